@@ -79,8 +79,8 @@ Result<LoadedIdentity> ReadIdentity(FileSystem& files, const std::string& path) 
   for (size_t bit = 0; identity.status().code() == Code::kCorrupt && bit < 8 * read.value(); ++bit) {
     const auto turn = [&] { bytes[bit / 8] ^= static_cast<uint8_t>(1 << bit % 8); };
     turn();
-    Result<Identity> mended = DecodeIdentity({bytes.data(), read.value()}, path);
-    if (mended.ok()) return LoadedIdentity{mended.value(), true};
+    Result<Identity> repaired = DecodeIdentity({bytes.data(), read.value()}, path);
+    if (repaired.ok()) return LoadedIdentity{repaired.value(), true};
     turn();
   }
   return identity.status();

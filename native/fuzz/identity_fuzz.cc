@@ -1,5 +1,5 @@
 // The file IDENTITY, or, if it is longer, a slot of the file WITNESS. First byte: odd for sealed checksums.
-#include "format/witness.h"
+#include "format/superblock.h"
 #include "fuzz/fuzz.h"
 
 using namespace scriptorium;
@@ -10,14 +10,14 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const bool sealed = input.Take<uint8_t>() % 2 == 1;
   std::vector<uint8_t> bytes = input.Rest();
   if (bytes.size() > kIdentityBytes) {
-    bytes.resize(kWitnessSlotBytes);
-    if (sealed) Seal(&bytes, kWitnessSlotBytes - 4);
-    const std::optional<Witness> witness = DecodeWitness(bytes);
-    if (!witness) return 0;
-    std::vector<uint8_t> again(kWitnessSlotBytes);
-    EncodeWitness(*witness, again.data());
-    const std::optional<Witness> same = DecodeWitness(again);
-    REQUIRE(same && same->sequence == witness->sequence && same->generation == witness->generation);
+    bytes.resize(kSuperblockSlotBytes);
+    if (sealed) Seal(&bytes, kSuperblockSlotBytes - 4);
+    const std::optional<Superblock> superblock = DecodeSuperblock(bytes);
+    if (!superblock) return 0;
+    std::vector<uint8_t> again(kSuperblockSlotBytes);
+    EncodeSuperblock(*superblock, again.data());
+    const std::optional<Superblock> same = DecodeSuperblock(again);
+    REQUIRE(same && same->sequence == superblock->sequence && same->write_count == superblock->write_count);
     return 0;
   }
   if (sealed) Seal(&bytes, kIdentityBytes - 4);

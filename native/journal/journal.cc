@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/crc32c.h"
-#include "format/witness.h"
+#include "format/superblock.h"
 #include "recovery/late_writes.h"
 
 namespace scriptorium {
@@ -40,9 +40,9 @@ Result<LoadedIdentity> LoadIdentity(FileSystem& files, const std::string& direct
   if (has(kIdentityName)) identity = ReadIdentity(files, JoinPath(directory, kIdentityName));
   if (identity.ok() || identity.status().is_short() || identity.status().code() == Code::kUnsupportedFormat)
     return identity;
-  Result<std::optional<Witness>> witness = ReadWitness(files, directory);
-  if (!witness.ok()) return witness.status();
-  return witness.value() ? Result<LoadedIdentity>({witness.value()->identity, true}) : identity;
+  Result<std::optional<Superblock>> superblock = ReadSuperblock(files, directory);
+  if (!superblock.ok()) return superblock.status();
+  return superblock.value() ? Result<LoadedIdentity>({superblock.value()->identity, true}) : identity;
 }
 
 Status RestoreIdentity(FileSystem& files, const std::string& directory, const Identity& identity) {
@@ -97,7 +97,7 @@ Status Journal::Begin(const OpenOptions& options, uint32_t segment, bool is_smal
   }
   // Write a block now. Its header says that the recovered blocks are durable, so a later recovery cannot drop them.
   // A small segment is begun too, so that a first record which is too large for it can go on to the next.
-  if ((!NothingToWitness() || is_small) && segments_->Exists(segment)) {
+  if ((!NothingToSeal() || is_small) && segments_->Exists(segment)) {
     const std::lock_guard lock(mutex_);  // This reads the index, which compaction and the scrubber already use.
     commit_->BeginSegment();
   }
@@ -125,7 +125,7 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
       report_(recovered.report),
       listener_(listener),
       index_(std::move(recovered.index)),
-      noted_(recovered.witnessed),
+      noted_(recovered.superblock_sequence),
       based_(recovered.based.begin(), recovered.based.end()),
       released_(recovered.released) {
   // Without an event descriptor the caller cannot wait for completed writes, so the journal needs its own thread.
@@ -143,7 +143,7 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
                            blocks_in_flight_, options.batching, options.window_bytes},
       GroupCommit::Start{{recovered.resume, report_.last_sequence + 1, recovered.next_ordinal, recovered.progress},
                          recovered.previous_crc,
-                         NothingToWitness(),
+                         NothingToSeal(),
                          report_.last_sequence - (report_.sealed ? 1 : 0)},
       *segments_, std::move(queue.queue), [this] { return index_.EncodeBases(); }, listener, counters_);
   segments_->OnIdle([this] { return NoteBegun() || commit_->zeros().Step() || Compact(); });
@@ -327,7 +327,7 @@ bool Journal::NoteBegun() {
 // Saves the number of the last durable block in the WITNESS file. If the disk is full, the file keeps its older number.
 Status Journal::NoteDurable(uint64_t sequence) {
   if (noted_ && sequence <= *noted_) return Status();
-  Status status = WriteWitness(files_, segments_->options().directory, identity_, sequence);
+  Status status = WriteSuperblock(files_, segments_->options().directory, identity_, sequence);
   if (status.ok()) noted_ = sequence;
   return status.is_short() ? Status() : status;
 }

@@ -165,7 +165,7 @@ class Journal {
   bool NoteBegun();
   Status NoteDurable(uint64_t sequence);
   // True if the journal was empty, idle or closed when its last process ended. Its blocks are then known to be durable.
-  bool NothingToWitness() const { return report_.sealed || report_.blocks == 0; }
+  bool NothingToSeal() const { return report_.sealed || report_.blocks == 0; }
   Status AdmitBatches(size_t batches, size_t bytes);
   Result<uint64_t> AppendEach(std::span<const BatchHeader> headers, std::span<const uint8_t> batches);
   Result<uint64_t> AppendParsed(const BatchHeader& header, std::span<const uint8_t> batch);
@@ -184,8 +184,8 @@ class Journal {
   bool Compact();
   bool SettleMoves();
   uint32_t FindWorthwhile() const;
-  void FindStragglers();
-  bool ScanForStragglers(uint32_t last, uint64_t* sublog, uint64_t* index);
+  void FindLiveBatches();
+  bool ScanForLiveBatches(uint32_t last, uint64_t* sublog, uint64_t* index);
   ReadPlan PlanMoves(bool* damaged);
   bool Move(const ReadPlan::Piece& piece, std::span<uint8_t> bytes, bool damaged);
   bool StandsAt(uint64_t sublog, uint64_t first_index, Position place) const;
@@ -220,7 +220,7 @@ class Journal {
   uint64_t released_;              // Segments below this number are no longer needed.
   uint32_t reclaim_below_ = 0;     // See Reclaim().
   std::deque<MovedBatch> moves_;
-  std::vector<ReadPlan::Piece> stragglers_;  // Batches that compaction will move. The last one is moved first.
+  std::vector<ReadPlan::Piece> live_batches_;  // Batches that compaction will move. The last one is moved first.
   Counters counters_;
   std::unique_ptr<SegmentStore> segments_;
   std::unique_ptr<GroupCommit> commit_;

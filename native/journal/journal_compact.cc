@@ -17,7 +17,7 @@ constexpr size_t kMaxMovedBytes = 1 << 20;
 // Compaction runs only if it frees at least this many bytes of disk space for each byte that it copies.
 constexpr int64_t kWorthWhile = 4;
 // Maximum length of the list of batches that compaction will move. The limit keeps the list at a few megabytes.
-constexpr size_t kMaxStragglers = 1 << 16;
+constexpr size_t kMaxLiveBatches = 1 << 16;
 // Compaction releases the journal's mutex after this many searched batches or finished moves, to let appends proceed.
 constexpr size_t kMaxScanned = 1 << 15;
 constexpr size_t kMaxSettled = 1 << 10;
@@ -37,9 +37,9 @@ bool Journal::Compact() {
     if (!moves_.empty()) return false;
   }
   // On a full disk, empty only the oldest segment: one free segment is enough to continue.
-  if (!segments_->space().ok()) stragglers_.clear();
-  if (stragglers_.empty()) FindStragglers();
-  if (stragglers_.empty()) return false;
+  if (!segments_->space().ok()) live_batches_.clear();
+  if (live_batches_.empty()) FindLiveBatches();
+  if (live_batches_.empty()) return false;
   bool damaged = false;
   const ReadPlan plan = PlanMoves(&damaged);
   std::vector<uint8_t> bytes(plan.bytes);
@@ -50,7 +50,7 @@ bool Journal::Compact() {
   for (const ReadPlan::Piece& piece : plan.pieces) {
     if (!Move(piece, std::span(bytes).subspan(offset, piece.bytes), damaged)) return offset > 0;
     offset += piece.bytes;
-    stragglers_.pop_back();
+    live_batches_.pop_back();
   }
   return true;
 }
@@ -106,7 +106,7 @@ uint32_t Journal::FindWorthwhile() const {
   return last;
 }
 
-void Journal::FindStragglers() {
+void Journal::FindLiveBatches() {
   uint32_t last;
   {
     std::lock_guard lock(mutex_);
@@ -115,13 +115,13 @@ void Journal::FindStragglers() {
   if (last == 0) return;
   uint64_t sublog = 0;
   uint64_t index = 0;
-  while (ScanForStragglers(last, &sublog, &index)) std::this_thread::sleep_for(kTurnOfOthers);
-  std::sort(stragglers_.begin(), stragglers_.end(), [](const auto& a, const auto& b) { return StandsBefore(b, a); });
-  if (stragglers_.size() > kMaxStragglers) stragglers_.erase(stragglers_.begin(), stragglers_.end() - kMaxStragglers);
+  while (ScanForLiveBatches(last, &sublog, &index)) std::this_thread::sleep_for(kTurnOfOthers);
+  std::sort(live_batches_.begin(), live_batches_.end(), [](const auto& a, const auto& b) { return StandsBefore(b, a); });
+  if (live_batches_.size() > kMaxLiveBatches) live_batches_.erase(live_batches_.begin(), live_batches_.end() - kMaxLiveBatches);
 }
 
 // Finds batches to copy out of old segments before these are deleted. If it returns true, call it again to continue.
-bool Journal::ScanForStragglers(uint32_t last, uint64_t* sublog, uint64_t* index) {
+bool Journal::ScanForLiveBatches(uint32_t last, uint64_t* sublog, uint64_t* index) {
   std::lock_guard lock(mutex_);
   size_t scanned = 0;
   for (auto log = index_.sublogs().lower_bound(*sublog); log != index_.sublogs().end(); ++log, *index = 0) {
@@ -135,10 +135,10 @@ bool Journal::ScanForStragglers(uint32_t last, uint64_t* sublog, uint64_t* index
         return true;
       }
       if (at->hole() || at->segment > last) continue;
-      stragglers_.push_back({log->first, at->first_index, at->segment, at->offset, at->bytes});
-      if (stragglers_.size() < 2 * kMaxStragglers) continue;
-      std::nth_element(stragglers_.begin(), stragglers_.begin() + kMaxStragglers, stragglers_.end(), StandsBefore);
-      stragglers_.resize(kMaxStragglers);
+      live_batches_.push_back({log->first, at->first_index, at->segment, at->offset, at->bytes});
+      if (live_batches_.size() < 2 * kMaxLiveBatches) continue;
+      std::nth_element(live_batches_.begin(), live_batches_.begin() + kMaxLiveBatches, live_batches_.end(), StandsBefore);
+      live_batches_.resize(kMaxLiveBatches);
     }
     ++scanned;
   }
@@ -150,9 +150,9 @@ ReadPlan Journal::PlanMoves(bool* damaged) {
   const auto stands = [&](const ReadPlan::Piece& piece) {
     return StandsAt(piece.sublog, piece.first_index, {piece.segment, piece.offset});
   };
-  while (!stragglers_.empty() && !stands(stragglers_.back())) stragglers_.pop_back();
+  while (!live_batches_.empty() && !stands(live_batches_.back())) live_batches_.pop_back();
   ReadPlan plan;
-  for (auto next = stragglers_.rbegin(); next != stragglers_.rend() && stands(*next) && !*damaged; ++next) {
+  for (auto next = live_batches_.rbegin(); next != live_batches_.rend() && stands(*next) && !*damaged; ++next) {
     const Sublog& log = index_.Find(next->sublog);
     const bool unreadable = log.Unreadable(log.Find(std::max(next->first_index, log.log_start().index + 1)));
     if (!plan.pieces.empty() && (unreadable || plan.bytes + next->bytes > kMaxMovedBytes)) break;

@@ -2,7 +2,7 @@
 // durable. So an interrupted creation can be repeated, but a journal that lost its identity is never overwritten.
 #include <algorithm>
 
-#include "format/witness.h"
+#include "format/superblock.h"
 #include "journal/journal.h"
 
 namespace scriptorium {
@@ -33,7 +33,7 @@ Result<std::vector<std::string>> Leftovers(FileSystem& files, const std::string&
   std::vector<std::string> leftovers;
   for (const std::string& name : names.value()) {
     if (MayBeBefore(name)) continue;
-    const bool ours = name == kPrepareName || name == kWitnessName || ParseSegmentName(name).has_value();
+    const bool ours = name == kPrepareName || name == kSuperblockName || ParseSegmentName(name).has_value();
     if (!half_made || !ours) return Status(Code::kNotEmpty, directory + ": not empty, it holds " + name);
     leftovers.push_back(name);
   }
@@ -117,7 +117,7 @@ Status Journal::Format(FileSystem& files, const FormatOptions& options) {
   }
   if (Status status = WriteGenesis(files, options, identity, volume.value(), first); !status.ok()) return status;
 
-  if (Status status = WriteWitness(files, directory, identity, 0); !status.ok()) return status;
+  if (Status status = WriteSuperblock(files, directory, identity, 0); !status.ok()) return status;
   if (Status status = files.Rename(path(kFormattingName), path(kIdentityName)); !status.ok()) return status;
   if (Status status = files.SyncDirectory(directory); !status.ok()) return status;
   return files.SyncDirectory(Parent(directory));

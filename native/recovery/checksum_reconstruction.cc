@@ -53,13 +53,13 @@ std::optional<uint32_t> ContentCrc(std::span<const uint8_t> block, const BlockHe
 }
 
 // What later blocks tell about a damaged block: whether it was durable, and the header of the next block, if valid.
-struct Witnesses {
+struct LaterBlocks {
   bool durable = false;
   std::optional<BlockHeader> next;
 };
 
-Result<Witnesses> FindWitnesses(SegmentScanner& scanner, uint32_t offset, uint64_t sequence) {
-  Witnesses found;
+Result<LaterBlocks> FindLaterBlocks(SegmentScanner& scanner, uint32_t offset, uint64_t sequence) {
+  LaterBlocks found;
   const SegmentHeader& segment = scanner.header();
   for (uint32_t at = offset + segment.alignment; at < segment.blocks_end() && !found.durable; at += segment.alignment) {
     BlockHeader block;
@@ -109,70 +109,70 @@ std::optional<BlockHeader> RebuildHeader(std::span<const uint8_t> bytes, uint32_
 }
 
 // Accepts a block with a valid header and an invalid content if checksums prove that only batch contents are damaged.
-Result<std::optional<ProvenBlock>> ProveContent(SegmentScanner& scanner, const BlockHeader& header,
+Result<std::optional<VerifiedBlock>> VerifyContent(SegmentScanner& scanner, const BlockHeader& header,
                                                 std::optional<uint64_t> first_ordinal) {
   Result<std::span<const uint8_t>> block = scanner.View(header.offset, header.block_bytes);
   if (!block.ok()) return block.status();
-  ProvenBlock proven;
-  proven.header = header;
+  VerifiedBlock verified;
+  verified.header = header;
   const uint64_t ordinal = first_ordinal.value_or(Load<uint64_t>(block.value().data() + kBlockHeaderBytes + 16));
-  const std::optional<uint32_t> content_crc = ContentCrc(block.value(), header, ordinal, &proven.damaged);
-  if (content_crc != header.content_crc) return std::optional<ProvenBlock>();
-  proven.bytes.assign(block.value().begin(), block.value().end());
-  return std::optional<ProvenBlock>(std::move(proven));
+  const std::optional<uint32_t> content_crc = ContentCrc(block.value(), header, ordinal, &verified.damaged);
+  if (content_crc != header.content_crc) return std::optional<VerifiedBlock>();
+  verified.bytes.assign(block.value().begin(), block.value().end());
+  return std::optional<VerifiedBlock>(std::move(verified));
 }
 
 // Returns a damaged block if checksums prove that only batch contents are lost. If needed, first rebuilds the header.
-Result<std::optional<ProvenBlock>> Reconstruct(SegmentScanner& scanner, uint32_t offset, const ExpectedBlock& expected,
+Result<std::optional<VerifiedBlock>> Reconstruct(SegmentScanner& scanner, uint32_t offset, const ExpectedBlock& expected,
                                                const PriorContent& prior, const std::optional<BlockHeader>& next) {
-  const std::optional<ProvenBlock> unproven;
+  const std::optional<VerifiedBlock> unverified;
   Result<Found> found = scanner.BlockAt(offset);
   if (!found.ok()) return found.status();
   if (found.value().kind == Found::Kind::kDamagedContent) {
     const BlockHeader& header = found.value().header;
     const bool next_one = header.sequence == expected.sequence && header.previous_crc == expected.previous_crc;
-    return next_one ? ProveContent(scanner, header, expected.first_ordinal) : unproven;
+    return next_one ? VerifyContent(scanner, header, expected.first_ordinal) : unverified;
   }
-  if (found.value().kind != Found::Kind::kNothing || !next) return unproven;
+  if (found.value().kind != Found::Kind::kNothing || !next) return unverified;
   const bool same_segment = next->nonce == scanner.header().nonce;
   const uint32_t end = same_segment ? next->offset : scanner.header().blocks_end();
   Result<std::span<const uint8_t>> bytes =
       scanner.View(offset, std::min<uint32_t>(end - offset, static_cast<uint32_t>(kMaxBlockBytes)));
   if (!bytes.ok()) return bytes.status();
-  ProvenBlock proven;
+  VerifiedBlock verified;
   const std::optional<BlockHeader> header =
-      RebuildHeader(bytes.value(), next->previous_crc, expected, offset, scanner.header(), prior, &proven.damaged);
-  if (!header || (same_segment && offset + header->block_bytes != end)) return unproven;
-  proven.header = *header;
-  proven.rebuilt = true;
-  proven.bytes.assign(bytes.value().begin(), bytes.value().begin() + header->block_bytes);
-  return std::optional<ProvenBlock>(std::move(proven));
+      RebuildHeader(bytes.value(), next->previous_crc, expected, offset, scanner.header(), prior, &verified.damaged);
+  if (!header || (same_segment && offset + header->block_bytes != end)) return unverified;
+  verified.header = *header;
+  verified.rebuilt = true;
+  verified.bytes.assign(bytes.value().begin(), bytes.value().begin() + header->block_bytes);
+  return std::optional<VerifiedBlock>(std::move(verified));
 }
 
 }  // namespace
 
-Result<std::optional<ProvenBlock>> ProveByItself(SegmentScanner& scanner, const BlockHeader& header) {
-  return ProveContent(scanner, header, std::nullopt);
+Result<std::optional<VerifiedBlock>> VerifyByItself(SegmentScanner& scanner, const BlockHeader& header) {
+  return VerifyContent(scanner, header, std::nullopt);
 }
 
-Result<std::optional<ProvenBlock>> ProveBlock(SegmentScanner& scanner, uint32_t offset, const ExpectedBlock& expected,
+Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32_t offset, const ExpectedBlock& expected,
                                               const PriorContent& prior, const std::optional<BlockHeader>& successor) {
-  const std::optional<ProvenBlock> unproven;
-  if (offset >= scanner.header().blocks_end()) return unproven;
-  Result<Witnesses> witnesses = FindWitnesses(scanner, offset, expected.sequence);
-  if (!witnesses.ok()) return witnesses.status();
+  const std::optional<VerifiedBlock> unverified;
+  if (offset >= scanner.header().blocks_end()) return unverified;
+  Result<LaterBlocks> later = FindLaterBlocks(scanner, offset, expected.sequence);
+  if (!later.ok()) return later.status();
   const bool follows = successor && successor->sequence == expected.sequence + 1;
   // The next segment continues without this block, so an earlier recovery dropped the block as torn.
-  if (!witnesses.value().durable && successor && !follows) return unproven;
-  std::optional<BlockHeader> next = witnesses.value().next;
+  if (!later.value().durable && successor && !follows) return unverified;
+  std::optional<BlockHeader> next = later.value().next;
   if (!next && follows) next = successor;
-  Result<std::optional<ProvenBlock>> proven = Reconstruct(scanner, offset, expected, prior, next);
-  if (!proven.ok() || !proven.value() || witnesses.value().durable) return proven;
-  const BlockHeader& header = proven.value()->header;
+  Result<std::optional<VerifiedBlock>> verified = Reconstruct(scanner, offset, expected, prior, next);
+  if (!verified.ok() || !verified.value() || later.value().durable) return verified;
+  const BlockHeader& header = verified.value()->header;
   // A segment is begun only when all earlier blocks are durable. The next segment exists, so this block was durable.
-  if (follows && successor->previous_crc == header.header_crc) return proven;
-  if (prior.CountUnwritten(proven.value()->bytes, offset) > header.same_sectors) return unproven;
-  return proven;
+  if (follows && successor->previous_crc == header.header_crc) return verified;
+  if (prior.CountUnwritten(verified.value()->bytes, offset) > header.same_sectors) return unverified;
+  return verified;
 }
 
 }  // namespace scriptorium

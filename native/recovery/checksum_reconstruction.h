@@ -16,7 +16,7 @@
 namespace scriptorium {
 
 // A damaged block. Checksums prove that all of its content is correct, except the contents of some batches.
-struct ProvenBlock {
+struct VerifiedBlock {
   BlockHeader header;
   bool rebuilt = false;  // The header was lost on disk and rebuilt from the records.
   std::vector<uint8_t> bytes;
@@ -31,11 +31,11 @@ struct ExpectedBlock {
 
 // Returns the damaged block at `offset` if checksums prove that only the content of batches is damaged. Returns nothing
 // if a crash may have left the block partly written. `successor`: first block of the next segment, if any.
-Result<std::optional<ProvenBlock>> ProveBlock(SegmentScanner& scanner, uint32_t offset, const ExpectedBlock& expected,
+Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32_t offset, const ExpectedBlock& expected,
                                               const PriorContent& prior, const std::optional<BlockHeader>& successor);
 
 // Returns the block of a valid `header` if only its batches are damaged. Works even if the previous block was deleted.
-Result<std::optional<ProvenBlock>> ProveByItself(SegmentScanner& scanner, const BlockHeader& header);
+Result<std::optional<VerifiedBlock>> VerifyByItself(SegmentScanner& scanner, const BlockHeader& header);
 
 }  // namespace scriptorium
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/little_endian.h"
-#include "format/witness.h"
+#include "format/superblock.h"
 #include "recovery/checksum_reconstruction.h"
 #include "recovery/footer_walk.h"
 #include "recovery/segment_scanner.h"
@@ -27,17 +27,17 @@ class Recovery {
 
   Status Run() {
     // Read the last durable block's number before the segments. Otherwise a block written in between would seem lost.
-    Result<std::optional<Witness>> witness = ReadWitness(files_, directory_);
-    if (!witness.ok()) return witness.status();
-    if (witness.value() && witness.value()->identity.storage_uuid == identity_.storage_uuid) {
-      result_.witnessed = witness.value()->sequence;
+    Result<std::optional<Superblock>> superblock = ReadSuperblock(files_, directory_);
+    if (!superblock.ok()) return superblock.status();
+    if (superblock.value() && superblock.value()->identity.storage_uuid == identity_.storage_uuid) {
+      result_.superblock_sequence = superblock.value()->sequence;
     }
     if (Status status = set_.List(); !status.ok()) return status;
     if (Status status = FindStart(); !status.ok()) return status;
     if (Status status = Walk(); !status.ok()) return status;
     if (!options_.end_at) {
       if (Status status = CheckTail(); !status.ok() && !HasGrown()) return status;
-      if (Status status = HearWitness(); !status.ok()) return status;
+      if (Status status = CheckAgainstSuperblock(); !status.ok()) return status;
     }
     if (Status status = CheckComplete(); !status.ok()) return status;
     return options_.make_durable ? MakeDurable() : Status();
@@ -52,15 +52,15 @@ class Recovery {
   Status WalkBlocks(size_t at);
   Result<bool> Continues(size_t at, SegmentScanner& scanner, uint32_t offset, Found* found);
   Status Keep(size_t at, SegmentScanner& scanner, const Found& found, SegmentWalk* walk);
-  Result<std::optional<ProvenBlock>> Prove(size_t at, SegmentScanner& scanner, uint32_t offset);
-  void MarkDamaged(size_t at, const ProvenBlock& proven);
+  Result<std::optional<VerifiedBlock>> VerifyDamaged(size_t at, SegmentScanner& scanner, uint32_t offset);
+  void MarkDamaged(size_t at, const VerifiedBlock& verified);
   Status EndSegment(size_t at, const SegmentWalk& walk);
   void MoveTo(size_t at, uint32_t offset);
   Status CheckComplete();
   Status CheckTail();
   bool HasGrown();
   bool HasArrived(size_t at, uint32_t offset);
-  Status HearWitness() const;
+  Status CheckAgainstSuperblock() const;
   Status CheckSegment(size_t at, uint32_t from, bool* untouched);
   Status CheckPlace(SegmentScanner& scanner, const PriorContent& prior, uint32_t offset);
   Status MakeDurable();
@@ -192,16 +192,16 @@ Status Recovery::WalkBlocks(size_t at) {
     Found found;
     Result<bool> continues = Continues(at, scanner, offset, &found);
     if (!continues.ok()) return continues.status();
-    std::optional<ProvenBlock> proven;
+    std::optional<VerifiedBlock> verified;
     if (!continues.value()) {
-      Result<std::optional<ProvenBlock>> damaged = Prove(at, scanner, offset);
+      Result<std::optional<VerifiedBlock>> damaged = VerifyDamaged(at, scanner, offset);
       if (!damaged.ok()) return damaged.status();
       if (!damaged.value() || HasArrived(at, offset)) break;
-      proven = std::move(damaged.value());
-      found = {Found::Kind::kBlock, proven->header, proven->bytes};
+      verified = std::move(damaged.value());
+      found = {Found::Kind::kBlock, verified->header, verified->bytes};
     }
     if (Status status = Keep(at, scanner, found, &walk); !status.ok()) return status;
-    if (proven) MarkDamaged(at, *proven);
+    if (verified) MarkDamaged(at, *verified);
     offset += found.header.block_bytes;
     MoveTo(at, offset);
     any = true;
@@ -256,24 +256,24 @@ Status Recovery::Keep(size_t at, SegmentScanner& scanner, const Found& found, Se
   return Status();
 }
 
-Result<std::optional<ProvenBlock>> Recovery::Prove(size_t at, SegmentScanner& scanner, uint32_t offset) {
+Result<std::optional<VerifiedBlock>> Recovery::VerifyDamaged(size_t at, SegmentScanner& scanner, uint32_t offset) {
   Result<PriorContent> prior = LoadPriorContent(*segments_[at].file, segments_[at].header);
   if (!prior.ok()) return prior.status();
   Result<std::optional<BlockHeader>> successor = set_.FirstBlockOf(segments_[at].header.number + 1, options_.alignment);
   if (!successor.ok()) return successor.status();
   const ExpectedBlock expected{NextSequence(), result_.next_ordinal, result_.previous_crc};
-  return ProveBlock(scanner, offset, expected, prior.value(), successor.value());
+  return VerifyBlock(scanner, offset, expected, prior.value(), successor.value());
 }
 
-void Recovery::MarkDamaged(size_t at, const ProvenBlock& proven) {
+void Recovery::MarkDamaged(size_t at, const VerifiedBlock& verified) {
   ++result_.report.damaged_blocks;
-  if (proven.rebuilt) ++result_.report.rebuilt_blocks;
+  if (verified.rebuilt) ++result_.report.rebuilt_blocks;
   const auto number = static_cast<uint32_t>(segments_[at].header.number);
-  for (const uint32_t offset : proven.damaged) {
-    const BatchHeader batch = ParseBatchHeader(std::span(proven.bytes).subspan(offset)).value();
+  for (const uint32_t offset : verified.damaged) {
+    const BatchHeader batch = ParseBatchHeader(std::span(verified.bytes).subspan(offset)).value();
     result_.index.Make(batch.sublog)
         .value()
-        ->MarkDamaged(batch.first_index, {number, proven.header.offset + offset}, batch.known_content_crc());
+        ->MarkDamaged(batch.first_index, {number, verified.header.offset + offset}, batch.known_content_crc());
   }
 }
 
@@ -357,10 +357,10 @@ bool Recovery::HasGrown() {
   return false;
 }
 
-Status Recovery::HearWitness() const {
+Status Recovery::CheckAgainstSuperblock() const {
   const RecoveryReport& report = result_.report;
-  if (report.last_sequence >= result_.witnessed.value_or(0)) return Status();
-  const std::string durable = "block " + std::to_string(*result_.witnessed) +
+  if (report.last_sequence >= result_.superblock_sequence.value_or(0)) return Status();
+  const std::string durable = "block " + std::to_string(*result_.superblock_sequence) +
                               " was durable, and the log ends with block " + std::to_string(report.last_sequence);
   if (report.finished) return Status(Code::kCorrupt, set_.PathOf(report.end.segment + 1) + ": is missing: " + durable);
   return Status::At(Code::kCorrupt, set_.PathOf(report.end.segment), report.end.offset,

@@ -27,7 +27,7 @@
 // block, or be dropped by a later truncation. Otherwise a batch is lost, and recovery refuses the directory.
 //
 // The newest segments. If the newest segment is missing, empty or an old copy, the rest looks like a complete log. The
-// file WITNESS (witness.h) reveals the loss, because it names a later durable block.
+// file WITNESS (superblock.h) reveals the loss, because it names a later durable block.
 #ifndef SCRIPTORIUM_RECOVERY_H_
 #define SCRIPTORIUM_RECOVERY_H_
 
@@ -87,7 +87,7 @@ struct Recovered {
   Position resume;                        // Position of the next block to write. Its segment may not exist yet.
   SegmentProgress progress;               // State of the segment that gets the next block.
   std::vector<uint64_t> based;            // Segments that begin with the state of all sublogs.
-  std::optional<uint64_t> witnessed;      // Last block that the WITNESS file calls durable.
+  std::optional<uint64_t> superblock_sequence;      // Last block that the WITNESS file calls durable.
   uint64_t released = 0;                  // Segments below this number are no longer needed.
   std::vector<Trailer> missing_trailers;  // Trailers that full segments lack. The journal writes them later.
   std::vector<uint64_t> dead;             // Numbers of old segments that are no longer needed.

@@ -76,14 +76,14 @@ Result<std::optional<SegmentProgress>> AdoptBase(SegmentScanner& scanner, LogInd
     if (!found.ok()) return found.status();
     const BlockHeader header = found.value().header;
     std::span<const uint8_t> block = found.value().block;
-    std::optional<ProvenBlock> proven;
+    std::optional<VerifiedBlock> verified;
     if (found.value().kind == Found::Kind::kDamagedContent) {
-      Result<std::optional<ProvenBlock>> damaged = ProveByItself(scanner, header);
+      Result<std::optional<VerifiedBlock>> damaged = VerifyByItself(scanner, header);
       if (!damaged.ok()) return damaged.status();
-      proven = std::move(damaged.value());
-      if (proven) block = proven->bytes;
+      verified = std::move(damaged.value());
+      if (verified) block = verified->bytes;
     }
-    if (found.value().kind != Found::Kind::kBlock && !proven) return none;
+    if (found.value().kind != Found::Kind::kBlock && !verified) return none;
     if (last.block_bytes == 0) {
       start.first_sequence = header.sequence;
       start.previous_crc = header.previous_crc;

@@ -34,7 +34,7 @@ struct Fixture {
     while (journal->Drive(true)) continue;
   }
   // A busy log fills so many segments and is dropped; in each a quiet log leaves one batch.
-  void LeaveStragglers(uint64_t segments) {
+  void LeaveLiveBatches(uint64_t segments) {
     for (uint64_t segment = 0; segment < segments; ++segment) {
       CHECK_OK(journal->Append(Quiet(++quiet)).status());
       for (int batch = 0; batch < 8; ++batch) {
@@ -77,7 +77,7 @@ struct Fixture {
 
 TEST("S46: one quiet batch in each segment keeps none of them, and a journal that nobody writes to comes to rest") {
   Fixture logs;
-  logs.LeaveStragglers(30);
+  logs.LeaveLiveBatches(30);
   CHECK(logs.journal->stats().segments >= 30);
   logs.DropBusy();
   CHECK(logs.journal->stats().segments <= 3);
@@ -118,7 +118,7 @@ TEST("S46: batches are moved only from where little else is wanted, and only onc
 
 TEST("S46 S53: a batch that rotted keeps no segments either; it stays damaged where it is moved, and can be repaired") {
   Fixture logs;
-  logs.LeaveStragglers(12);
+  logs.LeaveLiveBatches(12);
   // One in its content, the other in its header.
   constexpr uint64_t kDamaged[] = {2, 5};
   const size_t locations[] = {70, 34};

@@ -184,7 +184,7 @@ TEST(
 
 TEST("S12 S13 S39: a write that is lost or goes astray, at any operation, is noticed before anything wrong is told") {
   int noticed = 0;
-  int unwitnessed = 0;
+  int unnoticed = 0;
   for (const WriteMode mode : kModes) {
     const WorkloadOptions options{.mode = mode, .reopens = false};
     const uint64_t operations = SitesOf(options).size();
@@ -208,13 +208,13 @@ TEST("S12 S13 S39: a write that is lost or goes astray, at any operation, is not
         // Only the very last block can vanish with nobody to tell (S39), when no seal bears witness to it.
         if (workload.history().states().back() == holds || !workload.history().formatted()) continue;
         CHECK(!opened.value()->report().sealed);
-        ++unwitnessed;
+        ++unnoticed;
       }
     }
   }
-  std::printf("# %d noticed, %d unwitnessed\n", noticed, unwitnessed);
+  std::printf("# %d noticed, %d unwitnessed\n", noticed, unnoticed);
   CHECK(Stride() > 1 || noticed > 30);
-  CHECK(unwitnessed <= 4);
+  CHECK(unnoticed <= 4);
 }
 
 TEST("S09 S12: a bit that turns while it is written or read, at any operation, never gives a wrong record") {

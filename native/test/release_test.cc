@@ -1,7 +1,7 @@
 // Segments that come and go: opened by their footers, let go when nothing in them lives, used again under a new nonce.
 #include "format/free_segment.h"
 #include "format/sector_sums.h"
-#include "format/witness.h"
+#include "format/superblock.h"
 #include "test/support/check.h"
 #include "test/support/fixture.h"
 #include "tools/inspect.h"
@@ -162,7 +162,7 @@ TEST("S21 S06: a segment that is used again shows a torn write as torn, and no b
     Bytes torn = whole;
     std::copy(old.begin() + last.header.offset + 512 * kept, old.end(), torn.begin() + last.header.offset + 512 * kept);
     stopped->SetContent(path, torn);
-    stopped->Erase(JoinPath(kDirectory, kWitnessName));  // the power went before anybody had opened it again
+    stopped->Erase(JoinPath(kDirectory, kSuperblockName));  // the power went before anybody had opened it again
     auto opened = MustOpen(*stopped);
     CHECK_EQUAL(Describe(*opened), before);
     CHECK_EQUAL(opened->report().torn, kept > 0);

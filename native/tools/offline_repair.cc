@@ -5,7 +5,7 @@
 
 #include "base/crc32c.h"
 #include "base/little_endian.h"
-#include "format/witness.h"
+#include "format/superblock.h"
 #include "journal/journal.h"
 #include "recovery/late_writes.h"
 
@@ -193,8 +193,8 @@ Status Repairer::CutAt(const Cut& cut, const Identity& identity) {
     if (Status status = EndSegmentAt(cut.at, identity); !status.ok()) return status;
   }
   // Correct both copies of the last block's number in the file WITNESS, or the removed blocks will be reported as lost.
-  Status status = WriteWitness(files_, directory_, identity, cut.last_sequence);
-  return status.ok() ? WriteWitness(files_, directory_, identity, cut.last_sequence) : status;
+  Status status = WriteSuperblock(files_, directory_, identity, cut.last_sequence);
+  return status.ok() ? WriteSuperblock(files_, directory_, identity, cut.last_sequence) : status;
 }
 
 }  // namespace

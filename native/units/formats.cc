@@ -10,7 +10,7 @@
 #include "format/sector_sums.cc"
 #include "format/segment.cc"
 #include "format/trailer.cc"
-#include "format/witness.cc"
+#include "format/superblock.cc"
 #include "index/log_index.cc"
 #include "io/descriptor.cc"
 #include "io/file.cc"

@@ -175,7 +175,7 @@ bool GroupCommit::TakeNext(InFlight* next) {
     }
   }
   lingering_since_.reset();
-  while (!zeros_.Claim(stream_.front_end())) {
+  while (!zeros_.Reserve(stream_.front_end())) {
     if (options_.driven_by == DrivenBy::kCaller && !closing_) return false;
     lock.unlock();
     zeros_.AwaitPiece();

@@ -17,9 +17,9 @@ constexpr uint32_t kMaxPieceBytes = 768 << 10;
 
 }  // namespace
 
-bool ZeroFiller::Claim(Position end) {
+bool ZeroFiller::Reserve(Position end) {
   const std::lock_guard lock(mutex_);
-  claimed_ = end;
+  reserved_ = end;
   refused_ = piece_ && *piece_ < end;
   return !refused_;
 }
@@ -40,9 +40,9 @@ void ZeroFiller::Count(uint32_t block_bytes) {
 }
 
 // Returns where to look for the next hole. The caller of this function, and of the next one, must hold the mutex.
-Position ZeroFiller::Next() const { return std::max(filled_, Position{claimed_.segment, claimed_.offset + kGapBytes}); }
+Position ZeroFiller::Next() const { return std::max(filled_, Position{reserved_.segment, reserved_.offset + kGapBytes}); }
 
-bool ZeroFiller::IsDue() const { return earned_ > (Next().segment == claimed_.segment ? kMinNearPieceBytes : 0); }
+bool ZeroFiller::IsDue() const { return earned_ > (Next().segment == reserved_.segment ? kMinNearPieceBytes : 0); }
 
 bool ZeroFiller::Step() {
   std::unique_lock lock(mutex_);
@@ -81,7 +81,7 @@ std::optional<Position> ZeroFiller::Fill(Position from, uint32_t bytes) {
 // Returns false if the log has passed `at` meanwhile.
 bool ZeroFiller::BeginPiece(Position at) {
   const std::lock_guard lock(mutex_);
-  if (at < claimed_) return false;
+  if (at < reserved_) return false;
   piece_ = at;
   return true;
 }

@@ -30,10 +30,10 @@ class ZeroFiller {
 
   // `end`: where the log ends. `on_free` is called, on any thread, when a claim that was refused can be repeated.
   ZeroFiller(SegmentStore& segments, Position end, std::function<void()> on_free)
-      : segments_(segments), on_free_(std::move(on_free)), claimed_(end) {}
+      : segments_(segments), on_free_(std::move(on_free)), reserved_(end) {}
 
   // Keeps zeros away from everything before `end`. Returns false if a piece is being written there right now.
-  bool Claim(Position end);
+  bool Reserve(Position end);
   void AwaitPiece();
   // Call this for each durable block.
   void Count(uint32_t block_bytes);
@@ -53,7 +53,7 @@ class ZeroFiller {
 
   std::mutex mutex_;
   std::condition_variable piece_ended_;
-  Position claimed_;
+  Position reserved_;
   Position filled_{};              // No hole before this position is worth filling.
   std::optional<Position> piece_;  // Start of the piece that is being written.
   bool refused_ = false;           // True if a claim was refused because of this piece.

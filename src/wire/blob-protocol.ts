@@ -21,7 +21,7 @@ import {
 import { ARCHIVE_URL } from './configuration.ts';
 import { ENTRY_ID, HASH, UUID } from './fields.ts';
 import { FRAME_HEADER_BYTES } from './frame.ts';
-import { DESCRIPTOR, descriptorOf, idOf, manifestOf, type ObjectId, PROOF, type Proof } from './objects.ts';
+import { DESCRIPTOR, descriptorOf, idOf, manifestOf, type ObjectId, VERIFICATION, type Verification } from './objects.ts';
 import { MAX_PACK_BYTES, MAX_PACKS, PACK_CATALOG, PACK_IDS } from './pack.ts';
 import type { Snapshot } from './snapshot.ts';
 import { MAC, RANGES } from './ticket.ts';
@@ -34,28 +34,28 @@ export interface ListedObject {
   /** See `codeHashOf`. */
   readonly codeHash: string | null;
   /** Null for a bundle. */
-  readonly proven: { readonly snapshot: Snapshot; readonly proof: Proof } | null;
+  readonly verified: { readonly snapshot: Snapshot; readonly verification: Verification } | null;
 }
 
 const LISTED_OBJECT = struct({
   isWhole: flag,
   object: union(choice(['bundle', 'snapshot']), {
     bundle: struct({ id: HASH, codeHash: UUID }),
-    snapshot: struct({ descriptor: DESCRIPTOR, proof: PROOF }),
+    snapshot: struct({ descriptor: DESCRIPTOR, verification: VERIFICATION }),
   }),
 }).convert<ListedObject>(
   ({ isWhole, object }) => {
-    if (object.kind === 'bundle') return { id: object.id, isWhole, codeHash: object.codeHash, proven: null };
+    if (object.kind === 'bundle') return { id: object.id, isWhole, codeHash: object.codeHash, verified: null };
     const snapshot = manifestOf(object.descriptor);
     if (snapshot === null) throw badFrame('a proof for what is no snapshot');
-    return { id: idOf(object.descriptor), isWhole, codeHash: null, proven: { snapshot, proof: object.proof } };
+    return { id: idOf(object.descriptor), isWhole, codeHash: null, verified: { snapshot, verification: object.verification } };
   },
-  ({ id, isWhole, codeHash, proven }) => ({
+  ({ id, isWhole, codeHash, verified }) => ({
     isWhole,
     object:
-      proven === null
+      verified === null
         ? { kind: 'bundle', id, codeHash: codeHash ?? '' }
-        : { kind: 'snapshot', descriptor: descriptorOf(proven.snapshot), proof: proven.proof },
+        : { kind: 'snapshot', descriptor: descriptorOf(verified.snapshot), verification: verified.verification },
   }),
 );
 
@@ -94,7 +94,7 @@ export const BLOB_CALLS = {
   readBlob: struct({ id: BLOB_ID, block: u32, blocks: PIECE_BLOCKS }),
   askTicketKey: struct({}),
   readRanges: struct({ ranges: RANGES, mac: MAC }),
-  proveObject: struct({ id: HASH, proof: PROOF }),
+  markObjectVerified: struct({ id: HASH, verification: VERIFICATION }),
   discardObject: struct({ id: HASH }),
   listObjects: struct({}),
   describeObject: struct({ id: HASH }),

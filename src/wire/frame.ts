@@ -76,7 +76,7 @@ export const FRAME_TYPES = {
   measureLinks: 121,
   usage: 122,
   relay: 78,
-  proveObject: 81,
+  markObjectVerified: 81,
   discardObject: 82,
   listObjects: 83,
   describeObject: 84,
@@ -166,7 +166,7 @@ export function finishFrameBefore(writer: ByteWriter, piece: Uint8Array, hasHead
 }
 
 /** Returns the frame type without verifying the frame, or undefined if the frame is too short. */
-export const claimedType = (frame: Uint8Array): number | undefined => frame[TYPE_OFFSET];
+export const peekFrameType = (frame: Uint8Array): number | undefined => frame[TYPE_OFFSET];
 
 export function openFrame(frame: Uint8Array): OpenFrame {
   if (frame.length < FRAME_HEADER_BYTES) throw badFrame('shorter than its header');
@@ -214,7 +214,7 @@ export const PING = finishFrame(startFrame(FRAME_TYPES.ping, 0));
 export const PONG = finishFrame(startFrame(FRAME_TYPES.pong, 0));
 
 export function livenessOf(frame: Uint8Array): 'ping' | 'pong' | undefined {
-  switch (claimedType(frame)) {
+  switch (peekFrameType(frame)) {
     case FRAME_TYPES.ping:
       return Buffer.compare(frame, PING) === 0 ? 'ping' : undefined;
     case FRAME_TYPES.pong:

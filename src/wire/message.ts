@@ -8,7 +8,7 @@ import type { ByteWriter } from './byte-writer.ts';
 import { type Codec, choice, custom, flag, nullable, struct, u32, u64 } from './codec.ts';
 import { CONFIGURATION_OR_EMPTY, LOGGED_CONFIGURATION } from './configuration.ts';
 import { ENTRY_ID, ID, SERVER_ADDRESS, SET, UUID } from './fields.ts';
-import { claimedType, FRAME_TYPES, finishHead, frameInPlace, openFrame, readHead, startFrame } from './frame.ts';
+import { peekFrameType, FRAME_TYPES, finishHead, frameInPlace, openFrame, readHead, startFrame } from './frame.ts';
 
 /** The term of a candidate or a leader. Nobody can lead in term 0. */
 function readLivingTerm(head: ByteReader): number {
@@ -145,7 +145,7 @@ const carriesBatches = (message: Message): message is Append | ReadReply =>
 
 /** Returns true if the frame may hold batches. Decoded batches are views of the frame, so its memory must be kept. */
 export function framesBatches(frame: Uint8Array): boolean {
-  const type = claimedType(frame);
+  const type = peekFrameType(frame);
   return type === FRAME_TYPES.append || type === FRAME_TYPES.readReply;
 }
 

@@ -35,19 +35,19 @@ export const DESCRIPTOR = tagged(VERSION, FIELDS, 'an object of another version'
 export type Descriptor = ValueOf<typeof DESCRIPTOR>;
 
 /** A worker's word that a snapshot restores the state. Of two proofs for one snapshot, the later one counts. */
-export const PROOF = struct({
+export const VERIFICATION = struct({
   /** Milliseconds since 1970. */
-  provenMillis: u64,
+  verifiedMillis: u64,
   /** How much log is to follow a snapshot, or how old it is to be, before a scribe drops the log that it covers. */
   retention: struct({ bytes: u64, millis: u64 }),
 });
-export type Proof = ValueOf<typeof PROOF>;
-export type Retention = Proof['retention'];
+export type Verification = ValueOf<typeof VERIFICATION>;
+export type Retention = Verification['retention'];
 
 /** What a scribe notes of an object. */
-export const OBJECT_LABEL = struct({ descriptor: DESCRIPTOR, proof: nullable(PROOF) }).refuse(
+export const OBJECT_LABEL = struct({ descriptor: DESCRIPTOR, verification: nullable(VERIFICATION) }).refuse(
   'a proof for what is no snapshot',
-  ({ descriptor, proof }) => manifestOf(descriptor) === null && proof !== null,
+  ({ descriptor, verification }) => manifestOf(descriptor) === null && verification !== null,
 );
 export type Label = ValueOf<typeof OBJECT_LABEL>;
 

@@ -74,7 +74,7 @@ function configurationsIn(message: Message | ClientRequest | ClientReply): reado
     case 'objectDescription':
       return ofSnapshot(message.descriptor && manifestOf(message.descriptor));
     case 'objectList':
-      return message.objects.flatMap(({ proven }) => ofSnapshot(proven?.snapshot ?? null));
+      return message.objects.flatMap(({ verified }) => ofSnapshot(verified?.snapshot ?? null));
     default:
       return [];
   }

@@ -27,12 +27,12 @@ describe('reading the log back', { timeout: 120_000 }, () => {
   const indexes: number[] = [];
 
   const found = async (
-    claims: readonly (readonly [index: number, sequence: number])[],
+    acknowledged: readonly (readonly [index: number, sequence: number])[],
     quorums?: Quorums,
   ): Promise<number> => {
     const acknowledgements = new Acknowledgements();
-    for (const [index, sequence] of claims) acknowledgements.add(index, sequence, 1);
-    assert.equal(acknowledgements.count, claims.length);
+    for (const [index, sequence] of acknowledged) acknowledgements.add(index, sequence, 1);
+    assert.equal(acknowledgements.count, acknowledged.length);
     const file = await readClusterFile(cluster.clusterFile);
     return (await acknowledgements.readBack(quorums === undefined ? file : { ...file, quorums }, command)).found;
   };

@@ -205,7 +205,7 @@ test('named logs, whose records are in packs, with expiry held', async () => {
         await until('the snapshot in the archive', async () => (await listingOf(archive)).snapshots[0]);
       }
       rmSync(filesOf(archive, 'packs')[0]!);
-      assert.match(await operate(cluster, 'archive', 'verify', '--mend'), /the archive is whole/);
+      assert.match(await operate(cluster, 'archive', 'verify', '--repair'), /the archive is whole/);
       firstPack = filesOf(archive, 'packs')[0]!;
       index = await commitIndexOf(cluster);
       await log.delete();

@@ -57,7 +57,7 @@ async function underLoad(cluster: Cluster, use: (load: Load) => Promise<void>): 
   load.start();
   await load.moreWrites(WRITES_BETWEEN);
   await use(load);
-  load.nextGeneration();
+  load.nextKeySet();
   await load.moreWrites(WRITES_BETWEEN);
   const history = await load.finish();
   const { verdict, report } = checkHistory(history);

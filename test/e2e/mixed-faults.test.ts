@@ -73,7 +73,7 @@ async function round(context: TestContext, cluster: Cluster, disk: LoopDisk, see
   for (const name of done) {
     await FAULTS[name]!(cluster, random, disk);
     await load.moreWrites(WRITES_BETWEEN);
-    load.nextGeneration();
+    load.nextKeySet();
     await load.moreWrites(WRITES_BETWEEN);
   }
   const { verdict, report } = checkHistory(await load.finish());

@@ -79,7 +79,7 @@ test('P35: a leader whose event loop stands still for two seconds costs one elec
       const status = await cluster.workerStatus('w1');
       return status !== undefined && status.leader !== null ? status : undefined;
     });
-    load.nextGeneration();
+    load.nextKeySet();
     await load.moreWrites(200);
     assert.ok(behind.term <= term + 1, `term ${term} before, ${behind.term} after`);
     assert.equal(await termOf(cluster, 'w2'), behind.term);
@@ -231,7 +231,7 @@ test('P06 P09: clients of a leader that is cut off hear the truth in time, and g
     assert.ok(!early.includes('done'), 'what it cannot ask a quorum about, it does not answer');
     // Whoever has the other worker's address goes on without the old leader.
     assert.equal((await cluster.leader([id])).id, other.id);
-    load.nextGeneration();
+    load.nextKeySet();
     await load.moreWrites(WRITES_BETWEEN);
     // What is under way when its time is over is unknown even then; but no call stays there.
     await until('the old leader to take in nothing more', async () => {
@@ -246,7 +246,7 @@ test('P06 P09: clients of a leader that is cut off hear the truth in time, and g
       (await cluster.workerStatus(id))?.leader?.workerId === other.id ? true : undefined,
     );
     assert.equal(await write('after', 20_000), 'done', 'it names who leads');
-    load.nextGeneration();
+    load.nextKeySet();
     await load.moreWrites(WRITES_BETWEEN);
     const { verdict, report } = checkHistory(await load.finish());
     assert.equal(verdict, 'valid', report);

@@ -88,7 +88,7 @@ export async function survive(
     for (let round = 0; round < times; round += 1) {
       await fault(cluster, round);
       await load.moreWrites(WRITES_BETWEEN);
-      load.nextGeneration();
+      load.nextKeySet();
       await load.moreWrites(WRITES_BETWEEN);
     }
     const history = await load.finish();

@@ -8,8 +8,8 @@ import { copy, type Origin, textOf } from './snapshot.ts';
 
 export type Content =
   | { readonly kind: 'message'; readonly message: Message }
-  /** The process at the other end has started, for the `generation`-th time, and a link to it stands. */
-  | { readonly kind: 'up'; readonly generation: number }
+  /** The process at the other end has started, for the `restarts`-th time, and a link to it stands. */
+  | { readonly kind: 'up'; readonly restarts: number }
   /** The process at the other end is gone. */
   | { readonly kind: 'down' };
 

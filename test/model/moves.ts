@@ -41,7 +41,7 @@ const isSpentAtScribe = ({ gone }: ScribePart, { from, content }: Letter): boole
 function isSpentAtWorker(part: WorkerPart, { from, to, content }: Letter): boolean {
   if (part.gone.has(from)) return true;
   if (content.kind === 'down') return false;
-  if (content.kind === 'up') return (part.linked.get(from.slice(7, 9)) ?? -1) >= content.generation;
+  if (content.kind === 'up') return (part.linked.get(from.slice(7, 9)) ?? -1) >= content.restarts;
   if (to !== keyOfWorker(part)) return true; // no incarnation comes back
   const { message } = content;
   const { _state: state, _leadership: leadership, _following: following } = part.core;

@@ -218,7 +218,7 @@ export function explore(scope: Scope, cores: Cores, limits: Limits): Explored {
 function boundsFrom({ parts, setting }: Stage, more: Bounds): Bounds {
   const terms = parts.map((part) => (part.kind === 'scribe' ? part.core.hardState.term : part.core.term));
   const indexes = parts.map(({ tip }) => setting.nodes.idOf(tip).index);
-  const crashes = parts.reduce((sum, { generation }) => sum + generation, 0);
+  const crashes = parts.reduce((sum, { restarts }) => sum + restarts, 0);
   return {
     ...more,
     term: Math.max(...terms) + more.term,

@@ -45,7 +45,7 @@ export interface ScribePart {
   reads: ReadLog[];
   /** Letters sent by the event that led here. */
   sent: number[];
-  generation: number;
+  restarts: number;
   /** The log with everything pending. */
   tip: number;
   /** Highest node accepted in each term: appended durably while that was the disk's term. */
@@ -101,7 +101,7 @@ export function newScribe(setting: Setting, slot: number, tip: number): ScribePa
     pending: [],
     reads: [],
     sent: [],
-    generation: 0,
+    restarts: 0,
     tip,
     accepted: new Map(),
     votes: new Map(),
@@ -124,7 +124,7 @@ function announce(setting: Setting, slot: number, part: ScribePart): void {
   const { scribes } = setting.cast;
   for (let other = scribes; other < setting.slots; other++) {
     const to: PeerKey = `worker:${nameOf(setting.cast, other)}`;
-    send(part, setting.letters.put(keyOf(setting, slot), to, { kind: 'up', generation: part.generation }));
+    send(part, setting.letters.put(keyOf(setting, slot), to, { kind: 'up', restarts: part.restarts }));
   }
 }
 
@@ -208,7 +208,7 @@ export function crashScribe(setting: Setting, slot: number, before: ScribePart, 
   complete(setting, part, surviving);
   part.pending = [];
   part.reads = [];
-  part.generation++;
+  part.restarts++;
   part.tip = part.disk.tip;
   part.core = start(setting, slot, part.disk, part.now);
   for (const from of before.core._peers.keys()) link(part, from);

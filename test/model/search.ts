@@ -303,7 +303,7 @@ export class Search {
 
 export function crashesOf({ bodies }: MoveTable, state: ArrayLike<number>, slots: number): number {
   let crashes = 0;
-  for (let slot = 0; slot < slots; slot++) crashes += bodies.part(state[slot] as number).generation;
+  for (let slot = 0; slot < slots; slot++) crashes += bodies.part(state[slot] as number).restarts;
   return crashes;
 }
 

@@ -55,7 +55,7 @@ export interface WorkerPart {
   core: OpenWorker;
   now: number;
   incarnation: string;
-  generation: number;
+  restarts: number;
   ticks: number;
   commands: number;
   reads: number;
@@ -106,7 +106,7 @@ export function newWorker(setting: Setting, slot: number, members: number): Work
     core: start(setting, slot, 0, members, 0),
     now: 0,
     incarnation: incarnationOf(setting, slot, 0),
-    generation: 0,
+    restarts: 0,
     ticks: 0,
     commands: 0,
     reads: 0,
@@ -128,8 +128,8 @@ export function newWorker(setting: Setting, slot: number, members: number): Work
 
 /** A new process is linked to everybody the one before was linked to. */
 function link(setting: Setting, part: WorkerPart): void {
-  for (const [name, generation] of part.linked) {
-    const known: PeerKey = name.startsWith('S') ? `scribe:${name}` : `worker:${name}${generation}`;
+  for (const [name, restarts] of part.linked) {
+    const known: PeerKey = name.startsWith('S') ? `scribe:${name}` : `worker:${name}${restarts}`;
     const all =
       setting.bounds.covering === 'more' && !name.startsWith('S')
         ? setting.processesOf(slotOf(setting.cast, known))
@@ -138,12 +138,12 @@ function link(setting: Setting, part: WorkerPart): void {
   }
 }
 
-const incarnationOf = (setting: Setting, slot: number, generation: number): string =>
-  `${nameOf(setting.cast, slot)}${generation}`;
+const incarnationOf = (setting: Setting, slot: number, restarts: number): string =>
+  `${nameOf(setting.cast, slot)}${restarts}`;
 
-function start(setting: Setting, slot: number, generation: number, members: number, now: number): OpenWorker {
+function start(setting: Setting, slot: number, restarts: number, members: number, now: number): OpenWorker {
   const name = nameOf(setting.cast, slot);
-  const identity = { workerId: name, incarnation: incarnationOf(setting, slot, generation), address: name };
+  const identity = { workerId: name, incarnation: incarnationOf(setting, slot, restarts), address: name };
   return new setting.cores.WorkerCore({
     identity,
     configuration: setting.contact(members),
@@ -201,9 +201,9 @@ export function receiveAtWorker(
     return part;
   }
   const name = from.slice(7, 9);
-  if (before.gone.has(from) || (before.linked.get(name) ?? -1) >= content.generation) return null;
+  if (before.gone.has(from) || (before.linked.get(name) ?? -1) >= content.restarts) return null;
   const part = copy(before);
-  part.linked.set(name, content.generation);
+  part.linked.set(name, content.restarts);
   take(setting, part, { kind: 'linkUp', from, peer: peerOf(from) });
   return part;
 }
@@ -249,16 +249,16 @@ export function change(setting: Setting, before: WorkerPart, wish: MembershipCha
 export function crashWorker(setting: Setting, slot: number, before: WorkerPart, members: number): WorkerPart {
   const part = copy(before);
   tell(setting, slot, part, { kind: 'down' }, 0);
-  part.generation++;
+  part.restarts++;
   part.ticks = 0;
-  part.incarnation = incarnationOf(setting, slot, part.generation);
-  part.core = start(setting, slot, part.generation, members, part.now);
+  part.incarnation = incarnationOf(setting, slot, part.restarts);
+  part.core = start(setting, slot, part.restarts, members, part.now);
   part.floors = new Map();
   part.asked = new Set();
   part.tip = 0;
   part.applied = 0;
   link(setting, part);
-  tell(setting, slot, part, { kind: 'up', generation: part.generation }, setting.cast.scribes);
+  tell(setting, slot, part, { kind: 'up', restarts: part.restarts }, setting.cast.scribes);
   return part;
 }
 

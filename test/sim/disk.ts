@@ -48,10 +48,10 @@ export interface ScribeDisk extends FreeSpace {
   /** What was found damaged and is not repaired yet. */
   knownDamage(): readonly LogNode[];
   /**
-   * A moved batch in the place of a damaged one; false when the disk does not take it. `mended` is called when it is durable, and
+   * A moved batch in the place of a damaged one; false when the disk does not take it. `repaired` is called when it is durable, and
    * a crash before that may lose it. `later` runs something in as long as a write takes.
    */
-  repair(node: LogNode, later: (run: () => void) => void, mended: () => void): boolean;
+  repair(node: LogNode, later: (run: () => void) => void, repaired: () => void): boolean;
   /** There is no room for another segment, and `left` bytes in the last one; below zero what was taken stands behind its end (S27). */
   fill(left: number): void;
   /** There is room again, and the disk has found out. */
@@ -338,12 +338,12 @@ export class Disk implements ScribeDisk {
   }
 
   /** One that can be read is never replaced. */
-  repair(node: LogNode, later: (run: () => void) => void, mended: () => void): boolean {
+  repair(node: LogNode, later: (run: () => void) => void, repaired: () => void): boolean {
     if (!this.image.corrupt.has(node) || !this.admits(1, node.batch.bytes.length)) return false;
     later(() => {
       this.image.corrupt.delete(node);
       this.#known.delete(node);
-      mended();
+      repaired();
     });
     return true;
   }

@@ -34,7 +34,7 @@ interface Repair {
   readonly node: LogNode;
   readonly ticket: number;
   /** Whom it is told to. */
-  readonly mended: () => void;
+  readonly repaired: () => void;
 }
 
 export class EngineDisk implements ScribeDisk {
@@ -45,7 +45,7 @@ export class EngineDisk implements ScribeDisk {
   /** Handed over and not durable, with the engine's ticket. */
   #pending: { readonly record: DiskRecord; readonly ticket: number }[] = [];
   /** Handed over and not durable. */
-  #mending: Repair[] = [];
+  #repairing: Repair[] = [];
   #recovered: Recovered;
   /** Known to be damaged, and not handed to anybody yet. */
   #found: LogNode[] = [];
@@ -171,9 +171,9 @@ export class EngineDisk implements ScribeDisk {
     const durable = this.#engine.complete(write);
     const later = this.#pending.findIndex(({ ticket }) => ticket > durable);
     const last = this.#replay(later < 0 ? this.#pending.length : later, replayed);
-    const mended = this.#mending.filter(({ ticket }) => ticket <= durable);
-    this.#mending = this.#mending.slice(mended.length);
-    for (const repair of mended) this.#mended(repair);
+    const repaired = this.#repairing.filter(({ ticket }) => ticket <= durable);
+    this.#repairing = this.#repairing.slice(repaired.length);
+    for (const repair of repaired) this.#repaired(repair);
     return last;
   }
 
@@ -193,7 +193,7 @@ export class EngineDisk implements ScribeDisk {
     this.#pending = [];
     this.#isDown = true;
     // A repair that was on its way may have come through.
-    for (const { node } of this.#mending.splice(0)) {
+    for (const { node } of this.#repairing.splice(0)) {
       if (this.image.at(node.firstIndex) === node && this.#isReadable(node)) this.image.corrupt.delete(node);
     }
   }
@@ -208,8 +208,8 @@ export class EngineDisk implements ScribeDisk {
 
   /** The engine moves old batches. It may have read this one before it rotted, and then holds a good copy now. */
   scrub(node: LogNode): void {
-    const isMending = this.#mending.some((repair) => repair.node === node);
-    if (this.image.at(node.firstIndex) !== node || isMending || this.#isDropped(node)) return;
+    const isRepairing = this.#repairing.some((repair) => repair.node === node);
+    if (this.image.at(node.firstIndex) !== node || isRepairing || this.#isDropped(node)) return;
     if (this.#isReadable(node)) this.image.corrupt.delete(node);
   }
 
@@ -240,12 +240,12 @@ export class EngineDisk implements ScribeDisk {
     });
   }
 
-  repair(node: LogNode, later: (run: () => void) => void, mended: () => void): boolean {
+  repair(node: LogNode, later: (run: () => void) => void, repaired: () => void): boolean {
     try {
       const ticket = this.#engine.repair(node.batch.bytes);
-      const repair = { node, ticket, mended };
-      if (this.#bug === 'early') later(() => this.#mended(repair));
-      else this.#mending.push(repair);
+      const repair = { node, ticket, repaired };
+      if (this.#bug === 'early') later(() => this.#repaired(repair));
+      else this.#repairing.push(repair);
       return true;
     } catch (error) {
       if (!isRefusedRepair(error)) throw error;
@@ -254,9 +254,9 @@ export class EngineDisk implements ScribeDisk {
     }
   }
 
-  #mended({ node, mended }: Repair): void {
+  #repaired({ node, repaired }: Repair): void {
     this.image.corrupt.delete(node);
-    mended();
+    repaired();
   }
 
   /** The power goes and comes again. Of what was not durable the engine keeps a prefix: how many records. */

@@ -40,9 +40,9 @@ describe('simulator with the real engine', () => {
     const writes = ['crash with writes in flight', 'scribe truncates', 'read entries', 'scribe fetches'];
     const lost = ['append not stored', 'rot refused', 'rot reported', 'rot harmless'];
     const rotting = ['batch rots', 'batch rots while nothing runs', 'damage found', 'damage found at a start'];
-    const mending = ['read unknown', 'damage repaired', 'scribe unsure'];
+    const repairing = ['read unknown', 'damage repaired', 'scribe unsure'];
     const isUnreached = (branch: string): boolean => !results.some(({ reached }) => reached.has(branch));
-    assert.deepEqual([...writes, ...lost, ...rotting, ...mending].filter(isUnreached), []);
+    assert.deepEqual([...writes, ...lost, ...rotting, ...repairing].filter(isUnreached), []);
   });
 
   test('a seed in fifty, run again, is the same: the engine adds no chance of its own', () => {

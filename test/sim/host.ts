@@ -152,7 +152,7 @@ export abstract class Host implements Station {
     this.whenRunning(() => {
       // What an older link still delivers counts only where the plan lets stragglers in; the machine must bear them (P04).
       const current = this.links.get(key);
-      if (current === undefined || (current !== link && !this.world.plan.stragglers)) return;
+      if (current === undefined || (current !== link && !this.world.plan.lateMessages)) return;
       this.world.trace(() => `${this.site} <- ${this.world.nameOf(key)} ${this.world.describe(message)}`);
       this.step({ kind: 'message', from: key, message });
     });

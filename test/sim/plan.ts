@@ -62,7 +62,7 @@ export interface Plan {
   /** Largest deviation of a process's clock rate from true time. */
   readonly clockDrift: number;
   /** Whether messages of a link count that arrive after a newer link has replaced it. */
-  readonly stragglers: boolean;
+  readonly lateMessages: boolean;
   /** Mean pause of a client between operations. */
   readonly thinkMillis: number;
   /** Entries added to each batch, at most. */
@@ -174,7 +174,7 @@ export function makePlan(seed: number, random: Random): Plan {
     disk: { fromMillis: 0.1, toMillis: random.pick([1, 10, 40, 150]), maxWritesPerSync: random.pick([1, 3, 100]) },
     applyMillis: random.pick([0.5, 5, 60]),
     clockDrift: random.pick([0, 0.01, 0.05]),
-    stragglers: random.chance(0.5),
+    lateMessages: random.chance(0.5),
     thinkMillis: random.pick([3, 15, 60]),
     syntheticEntries: random.pick([0, 0, 2, 6]),
     worker: {

@@ -66,7 +66,7 @@ export const even: typeof calm = (changes, worker) =>
       clients: 0,
       disk: { fromMillis: 0.1, toMillis: 0.5, maxWritesPerSync: 100 },
       clockDrift: 0,
-      stragglers: false,
+      lateMessages: false,
       syntheticEntries: 0,
       ...changes,
     },

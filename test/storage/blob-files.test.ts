@@ -54,10 +54,10 @@ test('a blob and each kind of metadata are written and read as committed', async
   await addRun(files, 5, 0);
   await files.kept.save();
   const objects = await ObjectStore.open(files);
-  const proof = { provenMillis: 1, retention: { bytes: 2, millis: 3 } };
+  const verification = { verifiedMillis: 1, retention: { bytes: 2, millis: 3 } };
   await objects.store('snapshot', piecesOf(RECORDS), () => ({
     descriptor: descriptorOf(snapshotOf(50, [RECORDS])),
-    proof,
+    verification,
   }));
   const names = {
     blob: blobFileName(ID),

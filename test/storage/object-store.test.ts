@@ -5,27 +5,27 @@ import { test } from 'node:test';
 import { BlobFiles, blobFileName } from '../../src/storage/blobs/blob-files.ts';
 import { ObjectStore } from '../../src/storage/blobs/object-store.ts';
 import { type Pieces, piecesOf } from '../../src/wire/blob.ts';
-import { descriptorOf, idOfSnapshot, type Proof } from '../../src/wire/objects.ts';
+import { descriptorOf, idOfSnapshot, type Verification } from '../../src/wire/objects.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { blocksNamed, damage, snapshotOf } from './objects.ts';
 
 const BLOCKS = blocksNamed('the state');
-const proofAt = (provenMillis: number): Proof => ({ provenMillis, retention: { bytes: provenMillis, millis: 0 } });
+const verificationAt = (verifiedMillis: number): Verification => ({ verifiedMillis, retention: { bytes: verifiedMillis, millis: 0 } });
 const idAt = (index: number): string => idOfSnapshot(snapshotOf(index, BLOCKS));
 const indexesIn = ({ all }: ObjectStore) => all.map(({ snapshot }) => snapshot!.id.index).sort();
 
 async function open(directory = temporaryDirectory()) {
   const store = await ObjectStore.open(await BlobFiles.open(directory, 'c1'.repeat(16)));
   await store.recover();
-  const put = (index: number, proof: Proof | null = null, pieces: Pieces = piecesOf(Buffer.concat(BLOCKS))) =>
-    store.store('snapshot', pieces, () => ({ descriptor: descriptorOf(snapshotOf(index, BLOCKS)), proof }));
+  const put = (index: number, verification: Verification | null = null, pieces: Pieces = piecesOf(Buffer.concat(BLOCKS))) =>
+    store.store('snapshot', pieces, () => ({ descriptor: descriptorOf(snapshotOf(index, BLOCKS)), verification }));
   const restart = (): Promise<{ store: ObjectStore }> => store.settled().then(() => open(directory));
   return { directory, store, folder: store.files.folder, put, restart };
 }
 
 test('objects are written side by side, dropped one by one, and found after a restart', async () => {
   const { store, put, restart, folder } = await open();
-  await Promise.all([50, 60, 70, 70].map((index) => put(index, proofAt(1))));
+  await Promise.all([50, 60, 70, 70].map((index) => put(index, verificationAt(1))));
   store.drop(idAt(60));
   assert.deepEqual(indexesIn((await restart()).store), [50, 70]);
   assert.equal(readdirSync(folder.pathOf()).length, 4);
@@ -34,18 +34,18 @@ test('objects are written side by side, dropped one by one, and found after a re
 test('a snapshot is offered only once its proof is durable, and the later proof counts', async () => {
   const { store, put, restart } = await open();
   await put(50);
-  const proving = store.prove(idAt(50), proofAt(2));
+  const marking = store.markVerified(idAt(50), verificationAt(2));
   assert.equal(store.newest, null);
-  await Promise.all([proving, store.prove(idAt(50), proofAt(3)), store.prove(idAt(50), proofAt(1))]);
-  assert.deepEqual((await restart()).store.find(idAt(50))?.proof, proofAt(3));
-  await assert.rejects(store.prove(idAt(60), proofAt(1)), { code: 'RANGE_GONE' });
+  await Promise.all([marking, store.markVerified(idAt(50), verificationAt(3)), store.markVerified(idAt(50), verificationAt(1))]);
+  assert.deepEqual((await restart()).store.find(idAt(50))?.verification, verificationAt(3));
+  await assert.rejects(store.markVerified(idAt(60), verificationAt(1)), { code: 'RANGE_GONE' });
 });
 
 test('snapshots that are never proven do not pile up', async () => {
   const { store, put } = await open();
   for (const index of [50, 60, 70]) await put(index);
   assert.deepEqual(indexesIn(store), [60, 70]);
-  await store.prove(idAt(70), proofAt(1));
+  await store.markVerified(idAt(70), verificationAt(1));
   assert.deepEqual(indexesIn(store), [70]);
 });
 
@@ -67,7 +67,7 @@ test('P24: an upload that fails, is described wrongly or is interrupted leaves n
 
 test('S09: a damaged snapshot is not offered but serves its other blocks; a new copy keeps its proof', async () => {
   const { directory, store, put, restart } = await open();
-  await put(50, proofAt(1));
+  await put(50, verificationAt(1));
   damage(directory, BLOCKS[1]!);
   await assert.rejects(store.files.verify(idAt(50)), { code: 'CORRUPT' });
   assert.deepEqual([store.newest, store.atStart(50)?.id.index], [null, 50]);
@@ -79,7 +79,7 @@ test('S09: a damaged snapshot is not offered but serves its other blocks; a new 
 
 test('S09: one damaged copy of a label is mended, and an object without any is not taken for unfinished', async () => {
   const { put, restart, folder } = await open();
-  await put(50, proofAt(1));
+  await put(50, verificationAt(1));
   const path = folder.pathOf(`${idAt(50)}.label`);
   const sound = readFileSync(path);
   writeFileSync(path, Buffer.from(sound).fill(0, 40, 50));

@@ -122,7 +122,7 @@ export class WorkerActor {
   slow = false;
   applied = 0;
   readonly #stage: Stage;
-  #generation = 0;
+  #restarts = 0;
   #committed = 0;
 
   constructor(stage: Stage, name: string, workerId: string) {
@@ -132,7 +132,7 @@ export class WorkerActor {
   }
 
   get incarnation(): string {
-    return `${this.name}${this.#generation}`;
+    return `${this.name}${this.#restarts}`;
   }
 
   get key(): PeerKey {
@@ -147,7 +147,7 @@ export class WorkerActor {
   }
 
   start(): void {
-    this.#generation++;
+    this.#restarts++;
     this.applied = 0;
     this.#committed = 0;
     this.core = new this.#stage.cores.WorkerCore({

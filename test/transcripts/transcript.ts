@@ -30,5 +30,5 @@ export function play(text: string, cores: Cores = realCores): string {
 }
 
 /** How many claims it makes. */
-export const claimsIn = (text: string): number =>
+export const expectationsIn = (text: string): number =>
   text.split('\n').filter((line) => line.startsWith('> expect ')).length;

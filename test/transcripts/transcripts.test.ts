@@ -8,7 +8,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { ROOT } from '../harness/root.ts';
-import { claimsIn, play, titleOf } from './transcript.ts';
+import { expectationsIn, play, titleOf } from './transcript.ts';
 
 /** Compiled tests run from dist/test/transcripts; the texts lie with the sources. */
 const FOLDER = join(ROOT, 'test', 'transcripts');
@@ -24,7 +24,7 @@ describe('transcripts', () => {
     const text = readFileSync(path, 'utf8');
     test(`${file}: ${titleOf(text)}`, () => {
       const played = play(text);
-      assert.ok(claimsIn(text) > 0, 'it claims nothing');
+      assert.ok(expectationsIn(text) > 0, 'it claims nothing');
       if (process.env.UPDATE === '1') writeFileSync(path, played);
       else assert.equal(text, played, 'stale: read what changed, then UPDATE=1 node scripts/test.mjs transcripts');
     });

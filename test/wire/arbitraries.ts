@@ -257,7 +257,7 @@ export const snapshot: fc.Arbitrary<Snapshot> = fc
   );
 
 const objectId = fc.tuple(hex128, hex128).map((halves) => halves.join(''));
-const proof = record({ provenMillis: integer, retention: record({ bytes: integer, millis: integer }) });
+const verification = record({ verifiedMillis: integer, retention: record({ bytes: integer, millis: integer }) });
 const descriptor = record({
   kind: fc.constantFrom('snapshot' as const, 'bundle' as const),
   blocks: fc.integer({ min: 1, max: 2 ** 20 }),
@@ -292,7 +292,7 @@ export const clientRequest: fc.Arbitrary<ClientRequest> = fc.oneof(
   record({ kind: fc.constant('relay' as const), request: integer, leader: fc.option(address) }),
   record({ kind: fc.constant('writeBlob' as const), request: integer, upload: integer, block: u32, piece }),
   record({ kind: fc.constant('completeBlob' as const), request: integer, upload: integer, descriptor }),
-  record({ kind: fc.constant('proveObject' as const), request: integer, id: objectId, proof }),
+  record({ kind: fc.constant('markObjectVerified' as const), request: integer, id: objectId, verification }),
   record({
     kind: fc.constantFrom('discardObject' as const, 'describeObject' as const),
     request: integer,
@@ -349,7 +349,7 @@ export const clientReply: fc.Arbitrary<ClientReply> = fc.oneof(
   record({
     kind: fc.constant('objectList' as const),
     request: integer,
-    objects: fc.array(record({ id: objectId, isWhole: fc.boolean(), codeHash: hex128, proven: fc.constant(null) })),
+    objects: fc.array(record({ id: objectId, isWhole: fc.boolean(), codeHash: hex128, verified: fc.constant(null) })),
   }),
   record({ kind: fc.constant('noted' as const), request: integer }),
   record({ kind: fc.constant('skipped' as const), request: integer }),

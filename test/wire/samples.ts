@@ -213,7 +213,7 @@ const BUNDLE: Descriptor = {
   digest: OBJECT_ID,
   meta: Uint8Array.of(1, 2, 3),
 };
-const PROOF = { provenMillis: 1_700_000_000_000, retention: { bytes: 1024, millis: 60_000 } };
+const VERIFICATION = { verifiedMillis: 1_700_000_000_000, retention: { bytes: 1024, millis: 60_000 } };
 
 /** A frame does not look into its piece. */
 const PIECE = Buffer.from('blocks and sums');
@@ -265,7 +265,7 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   passTicket: { kind: 'passTicket', request: 6, ticket: Buffer.from('a ticket') },
   keepBodies: { kind: 'keepBodies', request: 6, through: { index: 77, term: 7 } },
   askSpace: { kind: 'askSpace', request: 6, bytes: 70_000 },
-  proveObject: { kind: 'proveObject', request: 7, id: OBJECT_ID, proof: PROOF },
+  markObjectVerified: { kind: 'markObjectVerified', request: 7, id: OBJECT_ID, verification: VERIFICATION },
   discardObject: { kind: 'discardObject', request: 7, id: OBJECT_ID },
   listObjects: { kind: 'listObjects', request: 8 },
   describeObject: { kind: 'describeObject', request: 8, id: OBJECT_ID },
@@ -337,8 +337,8 @@ export const REPLIES: { readonly [K in ClientReply['kind']]: Extract<ClientReply
     kind: 'objectList',
     request: 8,
     objects: [
-      { id: OBJECT_ID, isWhole: false, codeHash: INCARNATION, proven: null },
-      { id: idOfSnapshot(SNAPSHOT), isWhole: true, codeHash: null, proven: { snapshot: SNAPSHOT, proof: PROOF } },
+      { id: OBJECT_ID, isWhole: false, codeHash: INCARNATION, verified: null },
+      { id: idOfSnapshot(SNAPSHOT), isWhole: true, codeHash: null, verified: { snapshot: SNAPSHOT, verification: VERIFICATION } },
     ],
   },
   skipped: { kind: 'skipped', request: 10 },

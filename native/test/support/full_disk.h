@@ -9,7 +9,7 @@
 #include <thread>
 
 #include "base/little_endian.h"
-#include "format/witness.h"
+#include "format/superblock.h"
 #include "io/file.h"
 
 namespace scriptorium::test {
@@ -59,7 +59,7 @@ class FullDisk final : public FileSystem {
   Latch& list_latch() { return list_latch_; }
 
   Result<std::unique_ptr<File>> Open(const std::string& path, OpenMode mode, bool direct) override {
-    if (path.ends_with(kWitnessName)) latch_.Pass();
+    if (path.ends_with(kSuperblockName)) latch_.Pass();
     if (exhausted_) return FromErrno(EMFILE, "open", path);
     Result<std::unique_ptr<File>> opened = disk_.Open(path, mode, direct);
     const bool is_free_segment = path.find("/spare-") != std::string::npos;

@@ -290,9 +290,9 @@ export class Leadership {
       isCommitQuorum(configuration, (uuid) => this.#followers.roundOf(uuid) >= round),
     );
     if (confirmed === null) return;
-    for (const claim of confirmed.claims) {
-      if (claim.kind === 'admission') this.#followers.admit(claim);
-      else this.#serve(claim, confirmed.index);
+    for (const request of confirmed.requests) {
+      if (request.kind === 'admission') this.#followers.admit(request);
+      else this.#serve(request, confirmed.index);
     }
     this.#beginReads();
   }

@@ -20,11 +20,11 @@ export interface Admission {
 }
 
 /** A request that only the current leader may grant. It waits until a quorum confirms that this worker still leads. */
-export type Claim = ReadRequest | Admission;
+export type LeaderRequest = ReadRequest | Admission;
 
 export class ReadIndex {
-  #waiting: Claim[] = [];
-  #asked: { round: number; index: Index; claims: readonly Claim[] } | null = null;
+  #waiting: LeaderRequest[] = [];
+  #asked: { round: number; index: Index; requests: readonly LeaderRequest[] } | null = null;
   #round: number;
 
   /** `round`: this term's last ReadIndex round, or 0. New rounds get higher numbers, so old answers do not count. */
@@ -47,19 +47,19 @@ export class ReadIndex {
     return ++this.#round;
   }
 
-  add(claim: Claim): void {
-    this.#waiting.push(claim);
+  add(request: LeaderRequest): void {
+    this.#waiting.push(request);
   }
 
   /** Returns true if a new ReadIndex round is needed because reads wait. The caller must then ask the scribes. */
   begin(commit: Index): boolean {
     if (this.#asked !== null || this.#waiting.length === 0) return false;
-    this.#asked = { round: ++this.#round, index: commit, claims: this.#waiting };
+    this.#asked = { round: ++this.#round, index: commit, requests: this.#waiting };
     this.#waiting = [];
     return true;
   }
 
-  confirm(isConfirmed: (round: number) => boolean): { index: Index; claims: readonly Claim[] } | null {
+  confirm(isConfirmed: (round: number) => boolean): { index: Index; requests: readonly LeaderRequest[] } | null {
     const asked = this.#asked;
     if (asked === null || !isConfirmed(asked.round)) return null;
     this.#asked = null;
@@ -67,9 +67,9 @@ export class ReadIndex {
   }
 
   abandon(): readonly ReadRequest[] {
-    const claims = [...(this.#asked?.claims ?? []), ...this.#waiting];
+    const requests = [...(this.#asked?.requests ?? []), ...this.#waiting];
     this.#asked = null;
     this.#waiting = [];
-    return claims.filter((claim) => claim.kind === 'read');
+    return requests.filter((request) => request.kind === 'read');
   }
 }

@@ -22,7 +22,7 @@ export interface Observation {
   /** The scribes that keep up with this leader, and have all that they should, undamaged. */
   readonly healthy: ReadonlySet<StorageUuid>;
   /** False if a worker that follows has not told which scribes it reaches. */
-  readonly hasAllWitnesses: boolean;
+  readonly hasAllWorkerAnswers: boolean;
   /** The addresses that the operator has given for spares. */
   readonly spareAddresses: readonly string[];
   /** The scribes that answer there and can store a log: blank ones, and those that have begun to join. */
@@ -105,7 +105,7 @@ export class Replacement {
       return wait(`${stays} before it has been dead for ${this.#afterMillis / 1000} s`);
     if (unwell.length > 0)
       return wait(`${stays}: ${names(unwell)} must have been well for a while; it may be a partition`);
-    if (!seen.hasAllWitnesses) return wait(`${stays}: a worker does not tell whether it reaches it`);
+    if (!seen.hasAllWorkerAnswers) return wait(`${stays}: a worker does not tell whether it reaches it`);
     let why = 'no spare has been ready for long enough';
     for (const member of seen.spares.filter((it) => this.#ready.hasLasted(it, this.#calmMillis, now))) {
       const change = { kind: 'replace', scribeId: dead.scribeId, member } as const;

@@ -57,7 +57,7 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   beginBlob: OPERATORS,
   writeBlob: OPERATORS,
   completeBlob: OPERATORS,
-  proveObject: OPERATORS,
+  markObjectVerified: OPERATORS,
   discardObject: OPERATORS,
   awaitPack: OPERATORS,
   keepBodies: OPERATORS,

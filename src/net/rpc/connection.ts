@@ -12,7 +12,7 @@ import {
   encodeRequest,
   type Failure,
 } from '../../wire/client-protocol.ts';
-import { claimedType, FRAME_TYPES, livenessOf, PING } from '../../wire/frame.ts';
+import { peekFrameType, FRAME_TYPES, livenessOf, PING } from '../../wire/frame.ts';
 import {
   acceptAnswer,
   decodeHandshake,
@@ -249,7 +249,7 @@ export class Connection {
 
   /** Proposals are large, and every protocol has them, so they are not decoded to find that out. */
   #whyTooNew(frame: Uint8Array): ScriptoriumError | null {
-    if (this.protocol === PROTOCOL_MAX || claimedType(frame) === FRAME_TYPES.propose) return null;
+    if (this.protocol === PROTOCOL_MAX || peekFrameType(frame) === FRAME_TYPES.propose) return null;
     return whyTooNew(this.protocol, decodeRequest(frame));
   }
 

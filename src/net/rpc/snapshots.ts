@@ -41,7 +41,7 @@ export async function storeSnapshot(
  * Resolves when a quorum durably knows that a stored snapshot restores the state. Another call replaces `retention`. After an
  * error the outcome is unknown: a proof that has reached one scribe spreads to all.
  */
-export function markProven(
+export function markVerified(
   access: Access,
   scribes: readonly string[],
   quorum: number,
@@ -49,8 +49,8 @@ export function markProven(
   { bytes, millis }: Retention,
   signal?: AbortSignal,
 ): Promise<void> {
-  const proof = { provenMillis: systemClock.wallMillis(), retention: { bytes: whole(bytes), millis: whole(millis) } };
-  const call = { kind: 'proveObject', id: idOfSnapshot(snapshot), proof } as const;
+  const verification = { verifiedMillis: systemClock.wallMillis(), retention: { bytes: whole(bytes), millis: whole(millis) } };
+  const call = { kind: 'markObjectVerified', id: idOfSnapshot(snapshot), verification } as const;
   return withPeers(access, scribes, signal, async (links) => {
     const { answers, failed } = await askQuorum(links, quorum, (link) => ask(link, call, 'noted'));
     if (answers.length < quorum)
@@ -68,7 +68,7 @@ export function markProven(
  */
 export function compactLog(access: Access, snapshot: Snapshot): Promise<void> {
   const { scribes, quorum } = storageOf(snapshot.configuration.configuration);
-  return markProven(access, scribes, quorum, snapshot, { bytes: 0, millis: 0 });
+  return markVerified(access, scribes, quorum, snapshot, { bytes: 0, millis: 0 });
 }
 
 const whole = (number: number): number => Math.min(Math.floor(number), Number.MAX_SAFE_INTEGER);
@@ -99,11 +99,11 @@ export async function listSnapshots(
   const found = new Map<ObjectId, ListedSnapshot>();
   const listings = await withPeers(access, scribes, signal, listObjects);
   for (const { address, objects } of listings.answers)
-    for (const { id, isWhole, proven } of objects) {
-      if (proven === null) continue;
+    for (const { id, isWhole, verified } of objects) {
+      if (verified === null) continue;
       const known = found.get(id);
       const holders = [...(known?.holders ?? []), address];
-      found.set(id, { snapshot: proven.snapshot, holders, isWhole: isWhole || known?.isWhole === true });
+      found.set(id, { snapshot: verified.snapshot, holders, isWhole: isWhole || known?.isWhole === true });
     }
   if (found.size === 0) checkAbsence(listings);
   return [...found.values()].sort(

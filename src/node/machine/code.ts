@@ -48,7 +48,7 @@ export type Program = Bundle | { readonly module: string };
  */
 export interface MachineRuntime {
   /** Whether this bundle, which imports the entry point, runs on the runtime. */
-  claims(text: string): boolean;
+  recognizes(text: string): boolean;
   /** Returns the text with whatever else its hash must cover. */
   seal(text: string): string;
   /** What the earlier versions that it still runs would have made of a text that it has sealed. */
@@ -84,12 +84,12 @@ export interface DryRunOutcome {
   readonly checksum: number;
 }
 
-/** Null if no runtime claims the bundle. Loads only entry points that the bundle imports. */
+/** Null if no runtime recognizes the bundle. Loads only entry points that the bundle imports. */
 export async function runtimeOf(program: Program | Pick<Bundle, 'text'>): Promise<MachineRuntime | null> {
   if (!('text' in program)) return null;
   for (const [, specifier = ''] of program.text.matchAll(/require\("(scriptorium\/\w+)"\)/g)) {
     const { MACHINE_RUNTIME: runtime } = await import(/* webpackIgnore: true */ specifier);
-    if (runtime?.claims(program.text) === true) return runtime;
+    if (runtime?.recognizes(program.text) === true) return runtime;
   }
   return null;
 }

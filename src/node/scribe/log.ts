@@ -83,7 +83,7 @@ export class ScribeLog implements HostedLog {
     this.#timing = scribeTiming(options, start.hardState.term);
     this.#store = store;
     this.#objects = objects;
-    this.#notedSnapshot = objects.proven.at(-1)?.id;
+    this.#notedSnapshot = objects.verified.at(-1)?.id;
     this.#leaderWatch = new LeaderWatch(host.metrics);
     this.#archive = new ArchiveMark(() => this.configuration, options.maxUnarchivedBytes);
     this.#driver = this.#makeDriver(start);
@@ -358,7 +358,7 @@ export class ScribeLog implements HostedLog {
 
   /** `isFull`: a snapshot has found no room on the disk. */
   #snapshotsChanged(isFull: boolean): void {
-    const newest = this.#objects.proven.at(-1);
+    const newest = this.#objects.verified.at(-1);
     if (newest !== undefined && newest.id !== this.#notedSnapshot)
       this.#host.metrics.history.note('snapshot', { detail: `up to entry ${newest.snapshot.id.index}` });
     this.#notedSnapshot = newest?.id;

@@ -148,9 +148,9 @@ export interface StoredHistory {
   packIds(isHarmless: (catalog: PackCatalog) => boolean): Promise<readonly number[]>;
   /**
    * Lists the scribes' packs once. Resolves with a function that gets the bytes of one that was not open any more by then. Of a dead or
-   * cold pack, only a short copy may be left. With `provesEnd`, it rejects unless a scribe of each quorum still has one.
+   * cold pack, only a short copy may be left. With `verifiesEnd`, it rejects unless a scribe of each quorum still has one.
    */
-  packReader(): Promise<(id: number, provesEnd?: boolean) => Promise<readonly Uint8Array[]>>;
+  packReader(): Promise<(id: number, verifiesEnd?: boolean) => Promise<readonly Uint8Array[]>>;
   /** The members that answer soon, with their packs. */
   packHolders(): Promise<readonly PackHolder[]>;
   /** The highest index that any leader has passed to `markArchived`; 0 if none is known. */
@@ -182,7 +182,7 @@ export interface ColdTier {
   /** Checked bytes. Null if the archive has no such pack. */
   read(id: number, offset: number, length: number): Promise<Uint8Array | null>;
   /** Resolves when the archive's copies of these packs were read back and compared. Only a leader that writes there has it. */
-  readonly prove?: ((ids: readonly number[]) => Promise<void>) | undefined;
+  readonly verify?: ((ids: readonly number[]) => Promise<void>) | undefined;
 }
 
 /** A service that comes with this package. It is loaded and run only while the state machine requires it, or `isWanted`. */

@@ -37,7 +37,7 @@ export async function changeMembers(
         await awaitPassedOn(access, leaving.address, storageOf(goal), configuration.coldThrough);
       // While a change is under way, a removal only takes back the scribe that joins.
       if (cold?.through && configuration.target === undefined)
-        await proveLastCopies(access, leaving, configuration.scribes, cold);
+        await verifyLastCopies(access, leaving, configuration.scribes, cold);
     }
   }
   if ('member' in change) await checkNewEnough(change.member, driver, access);
@@ -57,11 +57,11 @@ export async function changeMembers(
 }
 
 /** A scribe that does not answer has no copy that could be kept, so it never holds up its own replacement. */
-async function proveLastCopies(
+async function verifyLastCopies(
   access: Access,
   leaving: ScribeMember,
   all: readonly ScribeMember[],
-  { url, through, prove }: ColdTier,
+  { url, through, verify }: ColdTier,
 ): Promise<void> {
   const others = all.filter((one) => one !== leaving).map(({ address }) => address);
   const ids = (await packsOnlyOn(access, leaving.address, others)).filter((id) => id <= through);
@@ -71,8 +71,8 @@ async function proveLastCopies(
       'CHANGE_REFUSED',
       `no other scribe has ${ids.length} of the packs on ${leaving.scribeId}, and their copies in the archive ${url} are not proven (${why}); mend that, or give another scribe room for them, then ask again`,
     );
-  if (prove === undefined) throw refusal('the leader does not write there');
-  await prove(ids).catch((error: Error) => Promise.reject(refusal(error.message)));
+  if (verify === undefined) throw refusal('the leader does not write there');
+  await verify(ids).catch((error: Error) => Promise.reject(refusal(error.message)));
 }
 
 function stillNeeded(archive: ArchiveSetting | undefined): ScriptoriumError {

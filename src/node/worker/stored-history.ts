@@ -92,8 +92,8 @@ export class HistoryOnScribes implements StoredHistory {
 
   async snapshots(): Promise<readonly Snapshot[]> {
     const { answers } = await listObjects(this.#voters);
-    const proven = answers.flatMap(({ objects }) => objects.flatMap((object) => object.proven?.snapshot ?? []));
-    return [...new Map(proven.map((snapshot) => [snapshot.id.index, snapshot])).values()].sort(
+    const verified = answers.flatMap(({ objects }) => objects.flatMap((object) => object.verified?.snapshot ?? []));
+    return [...new Map(verified.map((snapshot) => [snapshot.id.index, snapshot])).values()].sort(
       (one, other) => one.id.index - other.id.index,
     );
   }
@@ -120,10 +120,10 @@ export class HistoryOnScribes implements StoredHistory {
     const { answers, enough } = await this.#listPacks();
     const found = new Map(findPacks(answers, NO_CATALOG).found.map((pack) => [pack.id, pack]));
     const absence = answers.length < this.#voters.length ? 'UNREACHABLE' : 'RANGE_GONE';
-    return async (id, provesEnd = false) => {
+    return async (id, verifiesEnd = false) => {
       const { size = 0, sources = [] } = found.get(id) ?? {};
       if (size === 0) throw new ScriptoriumError(absence, `no scribe that answers has pack ${id}`);
-      if (provesEnd && sources.length < enough)
+      if (verifiesEnd && sources.length < enough)
         throw new ScriptoriumError(absence, `too few scribes still have pack ${id} to tell where it ends`);
       const parts: Uint8Array[] = [];
       for await (const { data } of readBlob(this.#voters, id, size)) parts.push(data);

@@ -29,7 +29,7 @@ import { BLOCK_BYTES, contentSize, damaged, Envelope, HEAD_BYTES, storedSize } f
 import type { ArchiveKey } from './format/key.ts';
 import {
   bundleKey,
-  CLAIM_KEY,
+  WRITER_LOCK_KEY,
   markKey,
   packKey,
   partKey,
@@ -226,12 +226,12 @@ export class Archive {
   }
 
   /** Names the incarnation of the worker that writes here; empty if none does. */
-  putClaim(incarnation: string): Promise<void> {
-    return this.#put('claim', CLAIM_KEY, [Buffer.from(incarnation)]);
+  putWriterLock(incarnation: string): Promise<void> {
+    return this.#put('writerLock', WRITER_LOCK_KEY, [Buffer.from(incarnation)]);
   }
 
-  getClaim(): Promise<string> {
-    return this.#get('claim', CLAIM_KEY, undefined, (content) => Buffer.from(content).toString());
+  getWriterLock(): Promise<string> {
+    return this.#get('writerLock', WRITER_LOCK_KEY, undefined, (content) => Buffer.from(content).toString());
   }
 
   /** For `prune`, which knows what may go. */

@@ -20,14 +20,14 @@ import {
   uploadOf,
 } from './format/names.ts';
 import { isUntil, type Until } from './plan/restore.ts';
-import { coverAfter, type Stretch } from './plan/spans.ts';
+import { coverAfter, type Generation } from './plan/spans.ts';
 import type { List, StoredObject } from './store/store.ts';
 
-/** Bounds the memory of a stretch. Only a state machine that takes no snapshots comes near it. */
+/** Bounds the memory of a generation. Only a state machine that takes no snapshots comes near it. */
 const MAX_SEGMENTS = 10_000_000;
 /**
  * Segments sort by their ends, so a long one stands behind short ones that begin later. So many names beyond the end of a
- * stretch are looked at: a few for what two leaders have both written, and at a hole as many as one segment may replace.
+ * generation are looked at: a few for what two leaders have both written, and at a hole as many as one segment may replace.
  */
 const NAMES_AHEAD = { usually: 16, atHole: 100_000 };
 
@@ -149,15 +149,15 @@ export class Lister {
   }
 
   /** What a restore to this moment needs, or to the end. */
-  async stretchAt(until?: Until): Promise<Stretch> {
-    return (await firstOf(this.stretches(await this.startFor(until), until ?? { index: Number.POSITIVE_INFINITY })))!;
+  async generationAt(until?: Until): Promise<Generation> {
+    return (await firstOf(this.generations(await this.startFor(until), until ?? { index: Number.POSITIVE_INFINITY })))!;
   }
 
   /**
-   * From a snapshot that has all its parts, or from the beginning, to the end; at least one. A name that belongs to two stretches
+   * From a snapshot that has all its parts, or from the beginning, to the end; at least one. A name that belongs to two generations
    * is the same object in both. The first reaches beyond `until`, also if snapshots are added meanwhile.
    */
-  async *stretches(first: SnapshotName | null, until: Until = { index: 0 }): AsyncGenerator<Stretch, void> {
+  async *generations(first: SnapshotName | null, until: Until = { index: 0 }): AsyncGenerator<Generation, void> {
     const heads = new Cursor(this.objects, FOLDERS.snapshots, first?.index ?? 0, parseSnapshotKey);
     const log = new Cursor(this.objects, FOLDERS.segments, first?.index ?? 0, parseSegmentKey);
     let held: SegmentName[] = [];

@@ -64,12 +64,12 @@ export class BlobFolder {
 
   /** Mends the files of metadata that have one damaged copy of their content. */
   async scrub(signal?: AbortSignal): Promise<void> {
-    const mend = async (name: string): Promise<void> => {
+    const repair = async (name: string): Promise<void> => {
       const sound = await this.#soundCopiesIn(name);
       if (sound.length === 1) await this.#writeTwice(name, sound[0]!);
     };
     for (const name of await this.names())
-      if (METADATA.test(name)) await this.#changing.run(1, () => mend(name), signal);
+      if (METADATA.test(name)) await this.#changing.run(1, () => repair(name), signal);
   }
 
   async newFile(usesReserve = false): Promise<NewFile> {

@@ -13,13 +13,13 @@ import {
   OBJECT_LABEL,
   type ObjectId,
   type ObjectKind,
-  type Proof,
+  type Verification,
 } from '../../wire/objects.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { BlobFiles } from './blob-files.ts';
 
 /** Each may take as much space as the state. Two workers can each wait for a proof; a third drops the oldest. */
-const MAX_UNPROVEN = 2;
+const MAX_UNVERIFIED = 2;
 
 export interface StoredObject extends Label {
   readonly id: ObjectId;
@@ -27,7 +27,7 @@ export interface StoredObject extends Label {
   readonly snapshot: Snapshot | null;
 }
 
-export interface ProvenSnapshot extends Proof {
+export interface VerifiedSnapshot extends Verification {
   readonly id: ObjectId;
   readonly snapshot: Snapshot;
   readonly isWhole: boolean;
@@ -82,27 +82,27 @@ export class ObjectStore {
   }
 
   /** All proven snapshots, also damaged ones, oldest first. */
-  get proven(): readonly ProvenSnapshot[] {
+  get verified(): readonly VerifiedSnapshot[] {
     return this.all
       .flatMap((object) => {
-        const { id, snapshot, proof } = object;
-        return snapshot === null || proof === null ? [] : [{ id, snapshot, ...proof, isWhole: this.isWhole(object) }];
+        const { id, snapshot, verification } = object;
+        return snapshot === null || verification === null ? [] : [{ id, snapshot, ...verification, isWhole: this.isWhole(object) }];
       })
-      .sort((one, other) => one.snapshot.id.index - other.snapshot.id.index || one.provenMillis - other.provenMillis);
+      .sort((one, other) => one.snapshot.id.index - other.snapshot.id.index || one.verifiedMillis - other.verifiedMillis);
   }
 
-  get unproven(): readonly StoredObject[] {
-    return this.all.filter(({ snapshot, proof }) => snapshot !== null && proof === null);
+  get unverified(): readonly StoredObject[] {
+    return this.all.filter(({ snapshot, verification }) => snapshot !== null && verification === null);
   }
 
   /** The newest snapshot that is proven and whole. */
   get newest(): Snapshot | null {
-    return this.proven.findLast(({ isWhole }) => isWhole)?.snapshot ?? null;
+    return this.verified.findLast(({ isWhole }) => isWhole)?.snapshot ?? null;
   }
 
   /** The manifest of the snapshot after which the log starts, even if its blocks are damaged. */
   atStart(logStart: number): Snapshot | null {
-    return this.proven.findLast(({ snapshot }) => snapshot.id.index === logStart)?.snapshot ?? null;
+    return this.verified.findLast(({ snapshot }) => snapshot.id.index === logStart)?.snapshot ?? null;
   }
 
   /**
@@ -111,10 +111,10 @@ export class ObjectStore {
    */
   store(kind: ObjectKind, pieces: Pieces, labelOf: () => Label): Promise<void> {
     return this.files.write(pieces, kind === 'snapshot', async (finish, blocks) => {
-      const { descriptor, proof } = labelOf();
+      const { descriptor, verification } = labelOf();
       if (blocks !== blocksIn(descriptor.bytes))
         throw new ScriptoriumError('BAD_SNAPSHOT', 'the descriptor does not describe the uploaded blocks');
-      const object = { id: idOf(descriptor), descriptor, proof, snapshot: manifestOf(descriptor) };
+      const object = { id: idOf(descriptor), descriptor, verification, snapshot: manifestOf(descriptor) };
       await this.#turn
         .run(1, () => finish(object.id).then(() => this.#label(object)))
         .catch((error: unknown) => {
@@ -125,12 +125,12 @@ export class ObjectStore {
   }
 
   /** Resolves when the proof, or a later one, is durable. Rejects with RANGE_GONE, SNAPSHOT_REFUSED or an error of the file system. */
-  prove(id: ObjectId, proof: Proof): Promise<void> {
+  markVerified(id: ObjectId, verification: Verification): Promise<void> {
     return this.#turn.run(1, async () => {
       const object = this.#objects.get(id);
       if (object === undefined) throw new ScriptoriumError('RANGE_GONE', `this scribe has no object ${id}`);
       if (object.snapshot === null) throw new ScriptoriumError('SNAPSHOT_REFUSED', 'this object is no snapshot');
-      await this.#label({ ...object, proof });
+      await this.#label({ ...object, verification });
     });
   }
 
@@ -146,7 +146,7 @@ export class ObjectStore {
 
   /** Makes room: drops the snapshots that wait for their proof, unless they cover entries after `index`. */
   discardThrough(index = Number.POSITIVE_INFINITY): void {
-    for (const { id, snapshot } of this.unproven) if (snapshot!.id.index <= index) this.drop(id);
+    for (const { id, snapshot } of this.unverified) if (snapshot!.id.index <= index) this.drop(id);
   }
 
   /** Resolves when the files of what was dropped are gone. */
@@ -156,11 +156,11 @@ export class ObjectStore {
 
   async #label(object: StoredObject): Promise<void> {
     const known = this.#objects.get(object.id);
-    if (known !== undefined && (object.proof?.provenMillis ?? -1) <= (known.proof?.provenMillis ?? -1)) return;
+    if (known !== undefined && (object.verification?.verifiedMillis ?? -1) <= (known.verification?.verifiedMillis ?? -1)) return;
     await this.files.folder.writeMetadata(`${object.id}.label`, OBJECT_LABEL, object);
     this.#objects.set(object.id, object);
     this.unknown.delete(object.id);
     this.discardThrough((this.newest?.id.index ?? 0) - 1);
-    for (const { id } of this.unproven.slice(0, -MAX_UNPROVEN)) this.drop(id);
+    for (const { id } of this.unverified.slice(0, -MAX_UNVERIFIED)) this.drop(id);
   }
 }

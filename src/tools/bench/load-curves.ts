@@ -56,17 +56,17 @@ const ALIKE = 1.15;
 
 /** A point for each rate that was tried. That of a highest rate is the load that has proved it. */
 export function openPoints(run: BenchRun, percentile: 'p50' | 'p99'): CurvePoint[] {
-  const proofs = run.answers.filter(({ value }) => value > 0).map(({ time }) => time);
+  const chosenTimes = run.answers.filter(({ value }) => value > 0).map(({ time }) => time);
   const trials = run.steps.flatMap(({ time, load: { batch, valueBytes, rate }, result }) => {
     const line = `${batch} per call, ${formatSize(valueBytes)}`;
     const micros = result.latencyMicros[percentile];
-    return rate === null ? [] : { line, outstanding: rate, throughput: rate, micros, isChosen: proofs.includes(time) };
+    return rate === null ? [] : { line, outstanding: rate, throughput: rate, micros, isChosen: chosenTimes.includes(time) };
   });
   return [...new Map(trials.map((it) => [`${it.line} ${it.throughput}`, it])).values()].map((point) => {
     const isNear = ({ throughput }: CurvePoint) => Math.abs(Math.log(throughput / point.throughput)) < Math.log(ALIKE);
     const alike = trials.filter((it) => it.line === point.line && isNear(it));
-    const proof = alike.find((it) => it.isChosen && it.throughput === point.throughput);
-    return proof ?? { ...point, micros: median(alike.map(({ micros }) => micros))! };
+    const chosen = alike.find((it) => it.isChosen && it.throughput === point.throughput);
+    return chosen ?? { ...point, micros: median(alike.map(({ micros }) => micros))! };
   });
 }
 

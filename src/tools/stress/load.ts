@@ -49,7 +49,7 @@ export class Load {
   readonly #observe: (call: Call) => void;
   #phase = emptyPhase();
   #acknowledgedWrites = 0;
-  #generation = 0;
+  #keySet = 0;
   #serial = 0;
   #stopped = false;
 
@@ -72,8 +72,8 @@ export class Load {
   }
 
   /** From here on other keys are used. */
-  nextGeneration(): void {
-    this.#generation += 1;
+  nextKeySet(): void {
+    this.#keySet += 1;
   }
 
   /**
@@ -89,7 +89,7 @@ export class Load {
   async closePhase(): Promise<Operation[]> {
     const old = this.#phase;
     this.#phase = emptyPhase();
-    this.nextGeneration();
+    this.nextKeySet();
     await this.#clients.until('the last calls of a chapter', () => old.open === 0);
     const keys = old.keys.values();
     await Promise.all(
@@ -144,7 +144,7 @@ export class Load {
   }
 
   #place(random: Random): string {
-    return `${this.#prefix}${this.#generation}:${random.integer(0, KEYS_OF_A_KIND)}`;
+    return `${this.#prefix}${this.#keySet}:${random.integer(0, KEYS_OF_A_KIND)}`;
   }
 
   /** Texts are left out: they grow, and each answer is written down. */

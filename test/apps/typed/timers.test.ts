@@ -243,7 +243,7 @@ const billing = (wording: string) =>
       ),
       cancel: command(z.string(), (_state, id, { cancel }) => cancel(id)),
       plan: command((_state, _input, { after }) => after(5, 'report')),
-      mend: command((state) => {
+      fix: command((state) => {
         state.isBroken = false;
       }),
     }),
@@ -285,7 +285,7 @@ test('a timer that throws is tried again with growing pauses, kept with its erro
   const { retry } = machineClient(running.service).failedTimers;
   assert.deepEqual([await retry([0, 0, 7]), fireAll(running)], [1, [0]]);
   assert.match((await failedIn(running))[0]!.error, /still bad/);
-  running.call('mend');
+  running.call('fix');
   assert.deepEqual([await retry([0]), fireAll(running), await retry([0])], [1, [0], 0]);
   assert.deepEqual([running.records('bills'), await failedIn(running)], [['"sent"'], []]);
 });

@@ -14,7 +14,7 @@ const C_IS_DEAD: Observation = {
   configuration: { scribes: [a, b, c] },
   alive: new Set(['a', 'b']),
   healthy: new Set(['a', 'b']),
-  hasAllWitnesses: true,
+  hasAllWorkerAnswers: true,
   spareAddresses: [spare.address],
   spares: [spare],
   zoneOf: () => null,
@@ -55,7 +55,7 @@ describe('a replacement', () => {
 
   test('is never made without the word of all workers, or by a spare with the name of another scribe', () => {
     assert.equal(
-      decidedAt(() => ({ hasAllWitnesses: false })),
+      decidedAt(() => ({ hasAllWorkerAnswers: false })),
       null,
     );
     assert.equal(

@@ -44,8 +44,8 @@ async function compareOn(program: string, context: TestContext): Promise<void> {
   // Which other guards there are depends on the server's version.
   assert.ok(guards.includes('sort'), `${guards}`);
   // That each guard is needed is shown for the further servers only in a soak.
-  const provesNeed = program === REDIS_SERVER || budget(false, true);
-  for (const [without, control] of Object.entries(CONTROLS).filter(([name]) => provesNeed && guards.includes(name)))
+  const showsNeed = program === REDIS_SERVER || budget(false, true);
+  for (const [without, control] of Object.entries(CONTROLS).filter(([name]) => showsNeed && guards.includes(name)))
     await context.test(`the contents differ only without the guard for ${without}`, async () => {
       const run = { program, seed: 1, ...control };
       const [guarded, unguarded] = await Promise.all([runDifferential(run), runDifferential({ ...run, without })]);

@@ -25,7 +25,7 @@ redis.call('HSET', 'stamps', n, stamp)
 return {n, stamp}`;
 const LAST = `return {redis.call('LLEN', 'list'), redis.call('LINDEX', 'list', -1), redis.call('GET', 'counter')}`;
 
-class Witnesses {
+class CheckingClients {
   /** Number of answers so far. */
   answers = 0;
   readonly #addresses: readonly string[];
@@ -179,10 +179,10 @@ const KILLS: readonly ((cluster: Cluster, leader: string) => Promise<void> | voi
 
 test('R25: no write that was acknowledged or read is lost, whatever is killed', NEEDS_REDIS, (context) =>
   withCluster(withEngine({ workerFlags: ['--snapshot-log-mib', '1'] }), async (cluster) => {
-    const witnesses = new Witnesses(cluster.workers.map(({ redis }) => redis));
+    const clients = new CheckingClients(cluster.workers.map(({ redis }) => redis));
     const goesOn = async (): Promise<void> => {
-      const wanted = witnesses.answers + ANSWERS_BETWEEN;
-      await until('answers', () => (witnesses.answers >= wanted ? true : undefined));
+      const wanted = clients.answers + ANSWERS_BETWEEN;
+      await until('answers', () => (clients.answers >= wanted ? true : undefined));
     };
     try {
       for (let round = 0; round < ROUNDS; round++) {
@@ -193,13 +193,13 @@ test('R25: no write that was acknowledged or read is lost, whatever is killed', 
       }
       await goesOn();
     } finally {
-      await witnesses.stop();
+      await clients.stop();
     }
     await sameState(cluster);
-    await witnesses.verify(await RedisClient.connect((await cluster.leader()).redis));
+    await clients.verify(await RedisClient.connect((await cluster.leader()).redis));
     const { logStart } = (await cluster.scribeStatus('a'))!;
     context.diagnostic(
-      `${ROUNDS * KILLS.length} kills, ${witnesses.answers} answers, a snapshot covers ${logStart.index} entries`,
+      `${ROUNDS * KILLS.length} kills, ${clients.answers} answers, a snapshot covers ${logStart.index} entries`,
     );
   }),
 );

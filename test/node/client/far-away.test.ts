@@ -99,7 +99,7 @@ test('N18: a client outlives the workers it was started with, since each tells i
   try {
     let serving = await begin();
     await using client = await Client.connect({ workers: [serving.address] });
-    for (let generation = 0; generation < 4; generation++) {
+    for (let round = 0; round < 4; round++) {
       const asked = client.status({ deadlineMillis: 60_000 });
       const { request, answer } = await serving.request();
       answer({ kind: 'statusReply', request: request.request, status: {} });

@@ -11,7 +11,7 @@ import { Peer } from '../../../src/net/rpc/peers.ts';
 import {
   discardSnapshot,
   listSnapshots,
-  markProven,
+  markVerified,
   readSnapshot,
   storeSnapshot,
 } from '../../../src/net/rpc/snapshots.ts';
@@ -40,9 +40,9 @@ async function startScribes(context: TestContext) {
   const configuration = { id: { index: 1, term: 1 }, configuration: { scribes: cluster.scribes } };
   const store = (index: number, on = addresses, quorum = 2) =>
     storeSnapshot(access, on, quorum, { ...SNAPSHOT, id: { index, term: 7 }, configuration }, BLOCKS);
-  const storeProven = async (index: number, on = addresses) => {
+  const storeVerified = async (index: number, on = addresses) => {
     const snapshot = await store(index, on);
-    await markProven(access, on, 2, snapshot, AT_ONCE);
+    await markVerified(access, on, 2, snapshot, AT_ONCE);
     return snapshot;
   };
   /** Stops the scribes, lets `hurt` change their directories, and starts them again. */
@@ -59,7 +59,7 @@ async function startScribes(context: TestContext) {
           .map((node) => node.status())
           .every(({ snapshot, objects }) => snapshot?.index === index && objects.damaged.length === 0) || undefined,
     );
-  return { rig, access, addresses, nodes, store, storeProven, restart, whole };
+  return { rig, access, addresses, nodes, store, storeVerified, restart, whole };
 }
 
 describe('objects on scribes', { concurrency: true }, () => {
@@ -73,9 +73,9 @@ describe('objects on scribes', { concurrency: true }, () => {
     for (const address of addresses) await discardSnapshot(access, [address], discarded);
     await until('the snapshot to go', () => nodes.every((node) => node.status().objects.held === 0) || undefined);
     await assert.rejects(collect(readSnapshot(access, addresses, discarded)), { code: 'RANGE_GONE' });
-    await assert.rejects(markProven(access, addresses, 2, discarded, AT_ONCE), { code: 'RANGE_GONE' });
+    await assert.rejects(markVerified(access, addresses, 2, discarded, AT_ONCE), { code: 'RANGE_GONE' });
     const snapshot = await store(50);
-    await markProven(access, addresses.slice(0, 1), 1, snapshot, AT_ONCE);
+    await markVerified(access, addresses.slice(0, 1), 1, snapshot, AT_ONCE);
     await whole(50); // the proof has spread
     assert.deepEqual((await listSnapshots(access, addresses))[0]?.snapshot, snapshot);
     await assert.rejects(store(30), { code: 'SNAPSHOT_REFUSED', message: /older than its start/ });
@@ -83,10 +83,10 @@ describe('objects on scribes', { concurrency: true }, () => {
   });
 
   test('a scribe that has missed a bundle and a snapshot fetches them', async (context) => {
-    const { access, addresses, nodes, storeProven, whole } = await startScribes(context);
+    const { access, addresses, nodes, storeVerified, whole } = await startScribes(context);
     const meta = Buffer.from('0123456789abcdef and a signature');
     const id = await writeObject(access, addresses.slice(1), 2, 'bundle', [Buffer.from('code')], meta);
-    const snapshot = await storeProven(50, addresses.slice(1));
+    const snapshot = await storeVerified(50, addresses.slice(1));
     await whole(50);
     const late = addresses.slice(0, 1);
     await until('its log to start there', () => nodes[0]?.status().logStart.index === 50 || undefined);
@@ -98,8 +98,8 @@ describe('objects on scribes', { concurrency: true }, () => {
   });
 
   test('S09: each scribe is damaged in another block, and all are repaired', async (context) => {
-    const { access, addresses, nodes, storeProven, restart, whole } = await startScribes(context);
-    const snapshot = await storeProven(50);
+    const { access, addresses, nodes, storeVerified, restart, whole } = await startScribes(context);
+    const snapshot = await storeVerified(50);
     await whole(50);
     const parts = [BLOCKS[2]!, BLOCKS[5]!, BLOCKS[0]!];
     await restart(ALL, (directory, number) => damage(directory, parts[number]!));
@@ -108,8 +108,8 @@ describe('objects on scribes', { concurrency: true }, () => {
   });
 
   test('S09: a copy with other bytes and matching checksums is found by its hash, and replaced', async (context) => {
-    const { rig, access, addresses, nodes, storeProven, whole } = await startScribes(context);
-    const snapshot = await storeProven(50);
+    const { rig, access, addresses, nodes, storeVerified, whole } = await startScribes(context);
+    const snapshot = await storeVerified(50);
     await whole(50);
     await nodes[0]!.stop();
     const files = await BlobFiles.open(rig.pathOf('s0'), access.clusterId);
@@ -120,8 +120,8 @@ describe('objects on scribes', { concurrency: true }, () => {
   });
 
   test('S09: a scribe mends a damaged label while it runs', async (context) => {
-    const { rig, storeProven, whole } = await startScribes(context);
-    const snapshot = await storeProven(50);
+    const { rig, storeVerified, whole } = await startScribes(context);
+    const snapshot = await storeVerified(50);
     await whole(50);
     const path = join(rig.pathOf('s0'), 'blobs', `${idOf(descriptorOf(snapshot))}.label`);
     const sound = readFileSync(path);
@@ -130,8 +130,8 @@ describe('objects on scribes', { concurrency: true }, () => {
   });
 
   test('S09: a block that is lost everywhere shows in the status, until the snapshot is stored again', async (context) => {
-    const { access, addresses, nodes, store, storeProven, restart, whole } = await startScribes(context);
-    const snapshot = await storeProven(50);
+    const { access, addresses, nodes, store, storeVerified, restart, whole } = await startScribes(context);
+    const snapshot = await storeVerified(50);
     await whole(50);
     await restart(ALL, (directory) => damage(directory, BLOCKS[5]!));
     await until('the reason', () => nodes[0]?.status().objects.lastError?.match(/is damaged/) ?? undefined);

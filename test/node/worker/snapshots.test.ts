@@ -1,7 +1,7 @@
 /** A snapshot counts only when it is proven, and a worker that has the state can always make one. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { listSnapshots, markProven, storeSnapshot } from '../../../src/net/rpc/snapshots.ts';
+import { listSnapshots, markVerified, storeSnapshot } from '../../../src/net/rpc/snapshots.ts';
 import { takeSnapshot } from '../../../src/ops/operator/control/snapshots.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import type { SeatsOptions } from '../machine/machines/seats.ts';
@@ -61,7 +61,7 @@ test('if the scribes hold nothing that rebuilds the state, it is stored as it se
   const good = await worker.takeSnapshot();
   const id = { ...good.id, index: await sell(worker, '1B') };
   const useless = await storeSnapshot(contacts, contacts.scribes, 1, { ...good, id }, [Uint8Array.of(1)]);
-  await markProven(contacts, contacts.scribes, 1, useless, { bytes: 0, millis: 0 });
+  await markVerified(contacts, contacts.scribes, 1, useless, { bytes: 0, millis: 0 });
   await until('the log to be dropped', () => (scribe.status().logStart.index === id.index ? true : undefined));
   await sell(worker, '1C');
   await worker.takeSnapshot();

@@ -1,7 +1,7 @@
 /** Workers and snapshots that are of no use. These tests wait for the product's own timers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { markProven, storeSnapshot } from '../../../src/net/rpc/snapshots.ts';
+import { markVerified, storeSnapshot } from '../../../src/net/rpc/snapshots.ts';
 import { takeSnapshot } from '../../../src/ops/operator/control/snapshots.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { ask, seatCluster, sell } from './seat-cluster.ts';
@@ -22,7 +22,7 @@ test('a worker that cannot restore the newest snapshot starts from the one befor
   const good = await worker.takeSnapshot({ compact: true });
   const id = { ...good.id, index: await sell(worker, '1B') };
   const useless = await storeSnapshot(contacts, contacts.scribes, 1, { ...good, id }, [Uint8Array.of(1)]);
-  await markProven(contacts, contacts.scribes, 1, useless, { bytes: 2 ** 30, millis: 2 ** 30 });
+  await markVerified(contacts, contacts.scribes, 1, useless, { bytes: 2 ** 30, millis: 2 ** 30 });
   await worker.kill();
   const next = await startWorker();
   for (const seat of ['1A', '1B']) assert.equal(await ask(next, seat), 'true');

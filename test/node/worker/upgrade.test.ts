@@ -11,7 +11,7 @@ import type { WorkerNode } from '../../../src/node/worker/node.ts';
 import { committedCommands } from '../../../src/ops/operator/control/committed-commands.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { decodeReply, encodeReply, encodeRequest } from '../../../src/wire/client-protocol.ts';
-import { claimedType, FRAME_TYPES } from '../../../src/wire/frame.ts';
+import { peekFrameType, FRAME_TYPES } from '../../../src/wire/frame.ts';
 import { decodeHandshake, encodeHandshake, type LinkIdentity, refusal } from '../../../src/wire/handshake.ts';
 import { PROTOCOL_MIN } from '../../../src/wire/protocols.ts';
 import { createRig } from '../../harness/cluster.ts';
@@ -21,7 +21,7 @@ import { ask, sell } from './seat-cluster.ts';
 // handshake and in a status. `npm run e2e -- upgrade` runs the real previous build.
 
 function withOlderStatus(frame: Uint8Array): Uint8Array {
-  const reply = claimedType(frame) === FRAME_TYPES.statusReply ? decodeReply(frame) : null;
+  const reply = peekFrameType(frame) === FRAME_TYPES.statusReply ? decodeReply(frame) : null;
   if (reply?.kind !== 'statusReply') return frame;
   const status = reply.status as ScribeStatus;
   return encodeReply({ ...reply, status: { ...status, host: { ...status.host, protocol: PROTOCOL_MIN } } });

@@ -114,7 +114,7 @@ test('a restore until a time has every entry of that time that the archive knows
   fc.assert(property, RUNS);
 });
 
-test('a stretch restores what the whole listing does, whichever pointers are lost or lead nowhere', async () => {
+test('a generation restores what the whole listing does, whichever pointers are lost or lead nowhere', async () => {
   const property = fc.asyncProperty(aListing, fc.array(aSnapshot), anIndex, async (whole, pointed, at) => {
     const heads = whole.snapshots.flatMap((name) => [snapshotKey(name), partKey(uploadOf(name), 0)]);
     const keys = [...new Set([...whole.segments.map(segmentKey), ...heads, ...pointed.flatMap(pointerKeys)])].sort();
@@ -122,13 +122,13 @@ test('a stretch restores what the whole listing does, whichever pointers are los
       for (const key of keys) if (key.startsWith(folder) && key > after) yield { key, bytes: 1, writtenMillis: 0 };
     }, false);
     for (const until of [undefined, { index: at }, { millis: at }]) {
-      const [part, all] = [await lister.stretchAt(until), whole]
+      const [part, all] = [await lister.generationAt(until), whole]
         .map((names) => planRestore(names, until))
         .map((plan) => (plan.kind === 'plan' ? carryOut(plan, until) : plan.kind));
       assert.equal(part, all);
     }
     const seen = new Set<string>();
-    for await (const { segments } of lister.stretches(null)) for (const name of segments) seen.add(segmentKey(name));
+    for await (const { segments } of lister.generations(null)) for (const name of segments) seen.add(segmentKey(name));
     assert.deepEqual(seen, new Set(whole.segments.map(segmentKey)));
   });
   await fc.assert(property, RUNS);
@@ -242,7 +242,7 @@ test('the loss of the oldest objects is found, and retention looks like none whe
     }
 });
 
-test('readers go from stretch to stretch, as far as a hole', async () => {
+test('readers go from generation to generation, as far as a hole', async () => {
   const { archive } = temporaryArchive();
   await fill(archive);
   const read = async (history: ReturnType<typeof historyFrom>): Promise<number[]> => {
@@ -253,7 +253,7 @@ test('readers go from stretch to stretch, as far as a hole', async () => {
   assert.deepEqual(await read(historyFrom(archive, 20, 0)), from(11, 40));
   assert.deepEqual(await read(historyFrom(archive, 1, millisOfDay(21))), from(21, 40));
   assert.deepEqual(await read(historyOfOneCode(archive, { index: 33 })), from(1, 33));
-  const { segments } = await archive.lister().stretchAt({ index: 16 });
+  const { segments } = await archive.lister().generationAt({ index: 16 });
   await archive.delete(segments.filter(({ firstIndex }) => firstIndex === 16).map(segmentKey));
   assert.deepEqual(await read(historyFrom(archive, 1, 0)), from(1, 15));
   assert.deepEqual(await read(historyOfOneCode(archive, undefined)), from(21, 40));

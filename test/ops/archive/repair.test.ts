@@ -36,16 +36,16 @@ test('a lost pack is not written again from a copy that may be short', async (co
 test('a pack that the scribes do not deliver fails its proof, unless it has died meanwhile', async () => {
   const before = { index: 9, through: 9, live: [7], open: [] };
   const holder = { packs: new Map([[7, { size: 1, isWhole: true }]]) };
-  const proveWith = (live: readonly number[]): Promise<void> => {
+  const verifyWith = (live: readonly number[]): Promise<void> => {
     const parts = {
       worker: { configuration: () => ({}), commitIndex: () => 10, livePacks: async () => ({ ...before, live }) },
       scribes: { packReader: async () => () => Promise.reject(new Error('no such pack')) },
       scrubber: { pack: async () => Uint8Array.of(1) },
-      holdsClaim: async () => true,
+      holdsWriterLock: async () => true,
       mayEvict: async () => true,
     };
-    return new TieringRound(parts as never, before, new Map(), [holder as never]).proveAll(new Set([7]));
+    return new TieringRound(parts as never, before, new Map(), [holder as never]).verifyAll(new Set([7]));
   };
-  await assert.rejects(proveWith([7]), /no such pack/);
-  await proveWith([]);
+  await assert.rejects(verifyWith([7]), /no such pack/);
+  await verifyWith([]);
 });

@@ -15,7 +15,7 @@ import type { LinksStatus } from '../../../src/net/links/links.ts';
 import type { TcpStatus } from '../../../src/net/links/tcp-statistics.ts';
 import type { HostStatus } from '../../../src/net/status/process-status.ts';
 import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../../src/net/status/status.ts';
-import { OTHER_HISTORY } from '../../../src/ops/archive/service/claim.ts';
+import { OTHER_HISTORY } from '../../../src/ops/archive/service/writer-lock.ts';
 import {
   type ArchiveProgress,
   type ArchiveStatus,
@@ -179,7 +179,7 @@ const withLogs = (logs: LogsStatus) => raising((alarms) => updateLogsAlarms(alar
 const withTimers = (timers: TimersStatus) => raising((alarms) => updateTimersAlarms(alarms, timers, true));
 const ARCHIVE = { setting: { url: '/a' }, wanted: { url: '/a' }, key: 'none' } as const;
 const PROGRESS = { index: 9, lagMillis: 0, snapshotIndex: 0, gaps: [], lastError: null };
-const SCRUB = { passed: 0, mended: 0, damaged: 0, missing: 0, lostPacks: 0, fault: 'quoted' };
+const SCRUB = { passed: 0, repaired: 0, damaged: 0, missing: 0, lostPacks: 0, fault: 'quoted' };
 const LOGS = { count: 1, bytes: 1, largest: [], busiest: [] };
 const TIMERS = { pending: 1, nextMillis: 1, failed: 0, lastFailure: null, lateMillis: 0, firingError: null };
 const archiving = (more: Partial<ArchiveProgress>): Planted => ({

@@ -20,7 +20,7 @@ const STATS: Readonly<Record<string, string>> = {
   ScribeStatus: `address archivedIndex commitIndex configuration directIo disk durableIndex electionTimeoutMillis history host
     isShortOfSpace leader links logBytes logBytesSinceSnapshot logStart maxLeaseMillis objects packs repaired scribeId snapshot
     storageUuid tail term workers writeMode written zone`,
-  ScrubStats: 'mended passed',
+  ScrubStats: 'passed repaired',
   SettingsStatus: 'kept override settings',
   SnapshotsStatus: 'logBytes',
   SparesStatus: 'afterMillis last',

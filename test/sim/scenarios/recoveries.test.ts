@@ -85,8 +85,8 @@ function playFarTerms(world: World): number {
   world.startAll();
   pass(world, 1500);
   const clients = new Clients(world);
-  for (let claims = world.random.integer(1, 7); claims > 0; claims--) {
-    claim(world);
+  for (let lies = world.random.integer(1, 7); lies > 0; lies--) {
+    announceFarTerm(world);
     pass(world, world.random.integer(0, 300));
   }
   const areNew = world.random.chance(0.5);
@@ -104,7 +104,7 @@ function playFarTerms(world: World): number {
 }
 
 /** One scribe hears of a leader that nobody has elected. */
-function claim({ random, scribes, network, leader }: World): void {
+function announceFarTerm({ random, scribes, network, leader }: World): void {
   const { process } = random.pick(scribes);
   const link = network.links.find(({ ends }) => {
     const other = ends.find((end) => end !== process);
@@ -113,10 +113,10 @@ function claim({ random, scribes, network, leader }: World): void {
   const liar = link?.ends.find((end) => end !== process)?.peer;
   if (process === null || link === undefined || liar?.role !== 'worker') return;
   const { term } = process.core.hardState;
-  const claimed = random.chance(0.8) ? term + MAX_TERM_LEAP : Number.MAX_SAFE_INTEGER;
+  const farTerm = random.chance(0.8) ? term + MAX_TERM_LEAP : Number.MAX_SAFE_INTEGER;
   process.message(
     link,
-    appendOf(claimed, { index: 0, term: 0 }, { incarnation: liar.identity.incarnation, echo: true }),
+    appendOf(farTerm, { index: 0, term: 0 }, { incarnation: liar.identity.incarnation, echo: true }),
   );
 }
 

@@ -14,9 +14,9 @@ import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import { listingOf } from '../../ops/archive/listing.ts';
 import { demand } from '../violation.ts';
 import { Cluster, SNAPSHOT_LOG_BYTES } from './cluster.ts';
-import { LogWitness } from './log-witness.ts';
+import { LogWorkload } from './log-workload.ts';
 import { begin, disturb, dropLog, PROGRESS, ROUND, type Scene, snapshot } from './stage.ts';
-import { commandOf, Witness } from './witness.ts';
+import { commandOf, Workload } from './workload.ts';
 import type { World } from './world.ts';
 
 export const ARCHIVE = { url: '/simulated/archive' };
@@ -102,7 +102,7 @@ async function* batchesAfter(archive: Archive, index: number): AsyncGenerator<[B
 }
 
 /** Every acknowledged command after the entry `index` is there, at its place; and so are snapshots and code. */
-export async function demandCommands(scene: Scene, { told, commandBytes }: Witness, index: number): Promise<void> {
+export async function demandCommands(scene: Scene, { told, commandBytes }: Workload, index: number): Promise<void> {
   const archive = archiveOf(scene);
   const batches: Batch[] = [];
   for await (const [batch] of batchesAfter(archive, index)) batches.push(batch);
@@ -128,27 +128,27 @@ export async function demandCommands(scene: Scene, { told, commandBytes }: Witne
 export async function archive(world: World): Promise<void> {
   const scene = await start(world);
   const { random, cluster } = scene;
-  const witness = new Witness(cluster);
+  const workload = new Workload(cluster);
   demandNoHoles(scene);
-  witness.write();
-  await witness.demandWrites(20, PROGRESS);
-  const { index } = witness.told.at(-1)!;
+  workload.write();
+  await workload.demandWrites(20, PROGRESS);
+  const { index } = workload.told.at(-1)!;
   await world.sleep(2000);
   demand((await endOf(scene)) >= index, 'archive-lags', () => `entry ${index} is not there after 2 s`);
   await withSickStore(scene, 1, async () => {
-    await witness.demandWrites(2 * ROUND, 'store-hinders', 20_000);
+    await workload.demandWrites(2 * ROUND, 'store-hinders', 20_000);
     await disturb(scene);
-    await witness.demandWrites(ROUND / 2, PROGRESS);
+    await workload.demandWrites(ROUND / 2, PROGRESS);
     const isTold = await world.until(15_000, async () => (await cluster.alarms()).includes('late-archive'));
     demand(isTold, 'healthy-while-archive-fails', () => 'no alarm');
   });
   await withSickStore(scene, random.pick([0, 0.1]), async () => {
     for (let round = 0; round < 2; round++) await disturb(scene);
   });
-  await witness.rest();
+  await workload.rest();
   await demandLevel(scene);
-  await demandCommands(scene, witness, 0);
-  await dropLog({ ...scene, witness });
+  await demandCommands(scene, workload, 0);
+  await dropLog({ ...scene, workload });
   await demandLevel(scene);
   await demandMarks(scene);
   const { puts } = world.bucket;
@@ -159,14 +159,14 @@ export async function archive(world: World): Promise<void> {
 /** The archive is turned on late. Then the store is away for longer than the scribes can wait. */
 export async function archiveGaps(world: World): Promise<void> {
   const stage = await begin(world, { ballastBytes: 0 });
-  const { cluster, witness, random } = stage;
+  const { cluster, workload, random } = stage;
   await dropLog(stage);
   const isDiskSmall = random.chance(0.5);
   cluster.workerOptions = { archive: ARCHIVE };
   if (!isDiskSmall) cluster.scribeOptions = { maxUnarchivedBytes: SNAPSHOT_LOG_BYTES };
   for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
   cluster.startAll();
-  await witness.demandWrites(20, PROGRESS);
+  await workload.demandWrites(20, PROGRESS);
   demand(await world.until(20_000, async () => (await endOf(stage)) > 0), 'archive-stalls', () => 'it never begins');
   await withSickStore(stage, 1, async () => {
     const end = await endOf(stage);
@@ -177,13 +177,13 @@ export async function archiveGaps(world: World): Promise<void> {
     // The leader has it all in memory still.
     for (const worker of cluster.workers) cluster.kill(worker);
     cluster.startAll();
-    await witness.demandWrites(20, 'store-hinders');
+    await workload.demandWrites(20, 'store-hinders');
   });
-  await witness.rest();
+  await workload.rest();
   await demandLevel(stage);
   const spans = spansOf(await listingOf(archiveOf(stage)));
-  await demandCommands(stage, witness, spans.at(-1)!.first.index);
-  await witness.check();
+  await demandCommands(stage, workload, spans.at(-1)!.first.index);
+  await workload.check();
   const gaps = () => JSON.stringify(archiveStats(leaderOf(cluster))?.progress?.gaps);
   const expected = JSON.stringify([{ from: spans[0]!.last.index + 1, to: (spans[1]?.first.index ?? 0) - 1 }]);
   demand(await world.until(20_000, () => gaps() === expected), 'gap-not-told', () => `${gaps()}, not ${expected}`);
@@ -195,12 +195,12 @@ export async function archiveLosses(world: World): Promise<void> {
   const scene = await start(world);
   const { random, cluster } = scene;
   const { objects } = world.bucket;
-  const witness = new Witness(cluster);
-  witness.commandBytes = 100;
+  const workload = new Workload(cluster);
+  workload.commandBytes = 100;
   const write = async (): Promise<void> => {
-    witness.write();
-    await witness.demandWrites(10, PROGRESS);
-    await witness.rest();
+    workload.write();
+    await workload.demandWrites(10, PROGRESS);
+    await workload.rest();
     await world.sleep(15_000);
     await demandLevel(scene);
   };
@@ -214,7 +214,7 @@ export async function archiveLosses(world: World): Promise<void> {
       cluster.startAll();
     }
     await write();
-    await demandCommands(scene, witness, 0);
+    await demandCommands(scene, workload, 0);
   }
   await cluster.workers[0]!.node!.takeSnapshot({ compact: true });
   await write();
@@ -229,14 +229,14 @@ export async function archiveRetention(world: World): Promise<void> {
     cluster.workerOptions = { archive: { ...ARCHIVE, retentionDays: 2 } };
   });
   const { cluster } = scene;
-  const witness = new Witness(cluster);
-  witness.commandBytes = 100;
+  const workload = new Workload(cluster);
+  workload.commandBytes = 100;
   const firstOfDay: number[] = [];
   for (let day = 0; day < 5; day++) {
-    witness.write();
-    await witness.demandWrites(10, PROGRESS);
-    firstOfDay.push(witness.told.at(-10)!.index);
-    await witness.rest();
+    workload.write();
+    await workload.demandWrites(10, PROGRESS);
+    firstOfDay.push(workload.told.at(-10)!.index);
+    await workload.rest();
     await world.sleep(70_000);
     await demandLevel(scene);
     for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
@@ -247,7 +247,7 @@ export async function archiveRetention(world: World): Promise<void> {
   const { index } = spans[0]!.first;
   demand(spans.length === 1 && index < firstOfDay[3]!, 'not-archived', () => JSON.stringify(spans));
   demand(index >= firstOfDay[1]! - 1, 'archive-unbounded', () => `it begins at ${index}; days began at ${firstOfDay}`);
-  await demandCommands(scene, witness, index);
+  await demandCommands(scene, workload, index);
 }
 
 /** Packs are merged and trimmed away while the store cannot take them. A restore to any entry still finds all that it needs. */
@@ -257,17 +257,17 @@ export async function archivedPacks(world: World): Promise<void> {
     cluster.workerOptions = { archive: ARCHIVE, machine: cluster.operator.load('logs.js').NAMED_LOGS, packing };
   });
   const { cluster } = scene;
-  const witness = new LogWitness(cluster);
+  const workload = new LogWorkload(cluster);
   demandNoHoles(scene);
-  await witness.write();
-  await witness.demandWrites(200 * 1024, PROGRESS);
+  await workload.write();
+  await workload.demandWrites(200 * 1024, PROGRESS);
   for (const failing of [1, 0.1])
     await withSickStore(scene, failing, async () => {
-      await witness.demandWrites(300 * 1024, 'store-hinders');
+      await workload.demandWrites(300 * 1024, 'store-hinders');
       await snapshot(scene);
       await disturb(scene);
     });
-  await witness.rest();
+  await workload.rest();
   await world.sleep(3000);
   await demandLevel(scene);
   const live = await demandPacks(archiveOf(scene));

@@ -133,8 +133,8 @@ export async function loneClock(world: World): Promise<void> {
 /** A snapshot is taken by a worker whose clock is behind, and a scribe's is ahead. The log before it stays for its time. */
 export async function agedSnapshot(world: World): Promise<void> {
   const stage = await begin(world, { ballastBytes: 0 }, 1);
-  const { cluster, witness } = stage;
-  await witness.rest();
+  const { cluster, workload } = stage;
+  await workload.rest();
   cluster.workerOptions = { retainLogMillis: 10_000 };
   cluster.kill(cluster.workers[0]!);
   world.clockErrors.set('w1', -WEEKS).set('s1', WEEKS);
@@ -144,19 +144,19 @@ export async function agedSnapshot(world: World): Promise<void> {
   await world.sleep(5000);
   demand(dropped().length === 0, 'one-clock-decides', () => `${dropped()} have dropped their log`);
   demand(await world.until(30_000, () => dropped().length >= 2), 'log-unbounded', () => `only ${dropped()} have`);
-  await witness.check();
+  await workload.check();
 }
 
 /** An operator whose clock is ahead restores a backup. */
 export async function restorersClock(world: World): Promise<void> {
   const stage = await begin(world, { ballastBytes: 0 }, 1);
-  const { cluster, witness } = stage;
-  await witness.rest();
+  const { cluster, workload } = stage;
+  await workload.rest();
   await snapshot(stage);
   await exportSnapshot(stage);
   world.clockErrors.set(cluster.operator.name, WEEKS);
   await restoreExport(stage);
-  await witness.check();
+  await workload.check();
   demand(!(await cluster.alarms()).includes('wrong-log-time'), 'one-clock-decides', () => 'the log is ahead');
 }
 
@@ -270,8 +270,8 @@ export const CLOCK_MUTANTS: readonly SystemMutant[] = [
     patches: [
       {
         file: 'node/scribe/retention/log-start.js',
-        find: 'now - this.#knownSince.get(proven.id)',
-        replace: 'Date.now() - proven.provenMillis',
+        find: 'now - this.#knownSince.get(verified.id)',
+        replace: 'Date.now() - verified.verifiedMillis',
       },
     ],
   },

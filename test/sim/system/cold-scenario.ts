@@ -4,7 +4,7 @@ import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import { idOfFile } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
 import { ARCHIVE, leaderOf, start, withSickStore } from './archive-scenarios.ts';
-import { LogWitness } from './log-witness.ts';
+import { LogWorkload } from './log-workload.ts';
 import { disturb, PROGRESS, replaceScribe, type Scene } from './stage.ts';
 import type { World } from './world.ts';
 
@@ -40,8 +40,8 @@ export async function coldPacks(world: World): Promise<void> {
     for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = DISK_BYTES;
   };
   shrinkDisks();
-  const witness = new LogWitness(cluster);
-  const bulk = (await witness.connect('bulk')).log('bulk');
+  const workload = new LogWorkload(cluster);
+  const bulk = (await workload.connect('bulk')).log('bulk');
   let count = 0;
   const append = async (): Promise<string | null> => {
     const code = await codeOf(bulk.append(recordOf(count + 1), { at: count + 1 }));
@@ -90,7 +90,7 @@ export async function coldPacks(world: World): Promise<void> {
   });
   await write(DISK_BYTES / 2);
   // Not before: against full disks, the retries of its clients would be most of the run.
-  await witness.write();
+  await workload.write();
   await replaceScribe(scene, random.integer(0, cluster.scribes.length), () => write(DISK_BYTES / 8));
   shrinkDisks();
   await disturb(scene);
@@ -99,16 +99,16 @@ export async function coldPacks(world: World): Promise<void> {
   const client = await cluster.connect('admin');
   const turnOff = () => codeOf(client.changeMembers({ kind: 'archive', archive: null }));
   const move = () => codeOf(client.changeMembers({ kind: 'archive', archive: { url: '/simulated/other' } }));
-  await witness.rest();
+  await workload.rest();
   await world.sleep(15_000);
   for (const change of [turnOff, move])
     demand((await change()) === 'CHANGE_REFUSED', 'record-lost', () => 'the only copy of cold packs was given up');
   const alarms = await cluster.alarms();
   demand(!alarms.some((code) => code.includes('pack')), 'cold-packs-missed', () => `${alarms}`);
-  await witness.check();
+  await workload.check();
   await read(count);
 
-  await witness.deleteAll();
+  await workload.deleteAll();
   await bulk.delete();
   const held = () =>
     cluster.scribes.flatMap((it) =>
@@ -138,7 +138,7 @@ export async function unsharedFolder(world: World): Promise<void> {
     2,
   );
   for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = DISK_BYTES;
-  const bulk = (await new LogWitness(cluster).connect('bulk')).log('bulk');
+  const bulk = (await new LogWorkload(cluster).connect('bulk')).log('bulk');
   const isRefused = () =>
     /no pack leaves.*another folder/.test(archiveStats(leaderOf(cluster))?.progress?.lastError ?? '');
   for (let count = 1; !isRefused(); count++) {

@@ -1,7 +1,7 @@
 /** Nothing fails, so nothing may be reported: an operator who is warned for nothing stops listening. */
 import { demand } from '../violation.ts';
 import { ARCHIVE, start } from './archive-scenarios.ts';
-import { LogWitness } from './log-witness.ts';
+import { LogWorkload } from './log-workload.ts';
 import { PROGRESS } from './stage.ts';
 import type { World } from './world.ts';
 
@@ -16,12 +16,12 @@ export async function healthy(world: World): Promise<void> {
     },
     2,
   );
-  const witness = new LogWitness(cluster, random.chance(0.5));
-  await witness.write();
-  await witness.demandWrites(300 * KIBIBYTE, PROGRESS);
+  const workload = new LogWorkload(cluster, random.chance(0.5));
+  await workload.write();
+  await workload.demandWrites(300 * KIBIBYTE, PROGRESS);
   await cluster.workers[0]!.node!.takeSnapshot({ compact: true });
-  await witness.demandWrites(100 * KIBIBYTE, PROGRESS);
-  await witness.rest();
+  await workload.demandWrites(100 * KIBIBYTE, PROGRESS);
+  await workload.rest();
   await world.sleep(15_000);
   // Each alarm is logged when it begins, so this sees those too that have ended.
   const alarms = [...world.trace.filter((line) => / (warn|error): /.test(line)), ...(await cluster.alarms())];

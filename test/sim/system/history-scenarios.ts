@@ -22,7 +22,7 @@ import { Cluster } from './cluster.ts';
 import { millisOf, OldStore } from './edges/old-store.ts';
 import type { SystemMutant } from './mutants.ts';
 import { PROGRESS, type Scene, snapshot } from './stage.ts';
-import { Witness } from './witness.ts';
+import { Workload } from './workload.ts';
 import type { World } from './world.ts';
 
 const ONE_HISTORY = 'two-histories';
@@ -40,11 +40,11 @@ function killAll(cluster: Cluster): void {
   for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
 }
 
-async function write(witness: Witness, count = 5): Promise<void> {
-  witness.commandBytes = 100;
-  witness.write();
-  await witness.demandWrites(count, PROGRESS);
-  await witness.rest();
+async function write(workload: Workload, count = 5): Promise<void> {
+  workload.commandBytes = 100;
+  workload.write();
+  await workload.demandWrites(count, PROGRESS);
+  await workload.rest();
 }
 
 async function demandAlarm(cluster: Cluster, code: string): Promise<void> {
@@ -55,7 +55,7 @@ async function demandAlarm(cluster: Cluster, code: string): Promise<void> {
 /** A copy runs, takes writes, and says why it archives nothing. */
 async function runCopy(copy: Cluster, code: string, writes?: number): Promise<void> {
   copy.startAll();
-  await write(new Witness(copy), writes);
+  await write(new Workload(copy), writes);
   await demandAlarm(copy, code);
   killAll(copy);
 }
@@ -67,11 +67,11 @@ function verified({ world, cluster: { operator, file } }: Scene) {
     .verifyArchive(new Archive(world.bucket.direct, file.clusterId));
 }
 
-async function demandHistoryOf(scene: Scene, witness: Witness): Promise<void> {
+async function demandHistoryOf(scene: Scene, workload: Workload): Promise<void> {
   const { isWhole, faults } = await verified(scene);
   demand(isWhole, ONE_HISTORY, () => faults.join());
   await demandLevel(scene);
-  await demandCommands(scene, witness, 0);
+  await demandCommands(scene, workload, 0);
 }
 
 /** The store fails the puts and gets that `isRefused` picks. Call it before any server starts. */
@@ -88,22 +88,22 @@ function refuse({ bucket }: World, isRefused: (process: string, key: string) => 
   };
 }
 
-async function quiet(world: World): Promise<[Scene, Witness]> {
+async function quiet(world: World): Promise<[Scene, Workload]> {
   const scene = await start(world);
-  const witness = new Witness(scene.cluster);
-  await write(witness);
+  const workload = new Workload(scene.cluster);
+  await write(workload);
   await demandLevel(scene);
-  return [scene, witness];
+  return [scene, workload];
 }
 
 /** Copies of the disks are started beside the quiet original, and while that is down. None of them gets to write. */
 export async function copiedCluster(world: World): Promise<void> {
-  const [scene, witness] = await quiet(world);
+  const [scene, workload] = await quiet(world);
   const { cluster, random } = scene;
   const beside = copyOf(scene, 'beside');
   if (random.chance(0.5)) beside.workerOptions = cluster.workerOptions;
   await runCopy(beside, 'other-history');
-  await demandHistoryOf(scene, witness);
+  await demandHistoryOf(scene, workload);
   killAll(cluster);
   await runCopy(beside, 'other-history');
 
@@ -116,39 +116,39 @@ export async function copiedCluster(world: World): Promise<void> {
 
   // That copy's log stays the longer one, so only its entries tell.
   cluster.startAll();
-  await write(witness);
+  await write(workload);
   await demandLevel(scene);
   killAll(cluster);
   harmless.workerOptions = {};
   await runCopy(harmless, 'other-history');
   cluster.startAll();
-  await write(witness);
-  await demandHistoryOf(scene, witness);
+  await write(workload);
+  await demandHistoryOf(scene, workload);
 }
 
 /** An object of another history appears. Later a copy takes the archive while the original cannot reach it. */
 export async function rivalWriters(world: World): Promise<void> {
   let isBarred = false;
   refuse(world, (process) => isBarred && !process.startsWith('rival/'));
-  const [scene, witness] = await quiet(world);
+  const [scene, workload] = await quiet(world);
   const { cluster } = scene;
   const archive = archiveOf(scene);
-  const last = (await archive.getSegment((await archive.lister().stretchAt()).segments.at(-1)!)).batches.at(-1)!;
+  const last = (await archive.getSegment((await archive.lister().generationAt()).segments.at(-1)!)).batches.at(-1)!;
   const other = encodeNoopBatch({ ...last, firstIndex: lastIndex(last), timestampMillis: last.timestampMillis + 1 });
   const name = await archive.putSegment({ batches: [other], packs: [] });
   await demandAlarm(cluster, 'other-history');
   demand(!(await verified(scene)).isWhole, ONE_HISTORY, () => 'verify finds nothing');
   await archive.delete([keyOf(name)]);
-  await write(witness);
-  await demandHistoryOf(scene, witness);
+  await write(workload);
+  await demandHistoryOf(scene, workload);
 
   const copy = copyOf(scene, 'rival');
-  const rival = [{ ...scene, cluster: copy }, new Witness(copy)] as const;
+  const rival = [{ ...scene, cluster: copy }, new Workload(copy)] as const;
   isBarred = true;
   copy.startAll();
   await write(rival[1]);
   await demandLevel(rival[0]);
-  await write(witness);
+  await write(workload);
   isBarred = false;
   await demandAlarm(cluster, 'other-history');
   await world.sleep(3000);
@@ -160,14 +160,14 @@ export async function rivalWriters(world: World): Promise<void> {
 export async function slowLog(world: World): Promise<void> {
   let isStuck = false;
   refuse(world, (_, key) => isStuck && key.includes('/log/'));
-  const [scene, witness] = await quiet(world);
+  const [scene, workload] = await quiet(world);
   demandNoHoles(scene);
   isStuck = true;
-  await write(witness);
+  await write(workload);
   demand(await snapshot(scene), PROGRESS, () => 'no snapshot');
   await world.sleep(5000);
   isStuck = false;
-  await demandHistoryOf(scene, witness);
+  await demandHistoryOf(scene, workload);
 }
 
 /** The leader bounds the segments between two snapshots. Then five years of such an archive are used in every way. */
@@ -180,14 +180,14 @@ export async function oldArchive(world: World): Promise<void> {
   const client = await cluster.connect('load');
   await client.proposeSyntheticBatch(Array(SNAPSHOT_SEGMENTS).fill(Buffer.alloc(1)), { deadlineMillis: 60_000 });
   const hasSnapshot = () => (archiveStats(leaderOf(cluster))?.progress?.snapshotIndex ?? 0) > 0;
-  demand(await world.until(30_000, hasSnapshot), AGELESS, () => 'no snapshot ends the stretch');
+  demand(await world.until(30_000, hasSnapshot), AGELESS, () => 'no snapshot ends the generation');
   await client.close();
   killAll(cluster);
 
   const { operator } = cluster;
-  const stretches = Math.ceil((5 * 365.25 * 86_400) / SNAPSHOT_SEGMENTS);
-  const end = stretches * SNAPSHOT_SEGMENTS - 1;
-  const old = random.integer(10, stretches - 10) * SNAPSHOT_SEGMENTS - 2;
+  const generations = Math.ceil((5 * 365.25 * 86_400) / SNAPSHOT_SEGMENTS);
+  const end = generations * SNAPSHOT_SEGMENTS - 1;
+  const old = random.integer(10, generations - 10) * SNAPSHOT_SEGMENTS - 2;
   const store = new OldStore(cluster.file.clusterId, end, SNAPSHOT_SEGMENTS);
   const archive = new (operator.load('ops/archive/archive.js').Archive)(store, cluster.file.clusterId);
   const demandCheap = async (what: string, expected: unknown, work: () => Promise<unknown>): Promise<void> => {
@@ -238,7 +238,7 @@ export async function oldArchive(world: World): Promise<void> {
   );
 }
 
-const CLAIM = 'ops/archive/service/claim.js';
+const WRITER_LOCK = 'ops/archive/service/writer-lock.js';
 
 export const HISTORY_MUTANTS: readonly SystemMutant[] = [
   {
@@ -246,35 +246,35 @@ export const HISTORY_MUTANTS: readonly SystemMutant[] = [
     scenario: 'copiedCluster',
     caughtBy: ONE_HISTORY,
     seed: 1,
-    patches: [{ file: CLAIM, find: "holder === '' && !this.#wasRefused", replace: 'true' }],
+    patches: [{ file: WRITER_LOCK, find: "holder === '' && !this.#wasRefused", replace: 'true' }],
   },
   {
     name: 'the holder of the claim answers without a new entry',
     scenario: 'copiedCluster',
     caughtBy: ONE_HISTORY,
     seed: 1,
-    patches: [{ file: CLAIM, find: 'this.#scribes.extend();', replace: '' }],
+    patches: [{ file: WRITER_LOCK, find: 'this.#scribes.extend();', replace: '' }],
   },
   {
     name: 'a leader goes on with any archive that is no longer than its log',
     scenario: 'copiedCluster',
     caughtBy: ONE_HISTORY,
     seed: 1,
-    patches: [{ file: CLAIM, find: 'own.term === term &&', replace: 'true ||' }],
+    patches: [{ file: WRITER_LOCK, find: 'own.term === term &&', replace: 'true ||' }],
   },
   {
     name: 'a leader trusts its claim for ever',
     scenario: 'rivalWriters',
     caughtBy: ONE_HISTORY,
     seed: 1,
-    patches: [{ file: CLAIM, find: 'systemClock.now() >= this.#trustedUntil', replace: 'false' }],
+    patches: [{ file: WRITER_LOCK, find: 'systemClock.now() >= this.#trustedUntil', replace: 'false' }],
   },
   {
     name: 'a leader does not look for objects of others',
     scenario: 'rivalWriters',
     caughtBy: ONE_HISTORY,
     seed: 1,
-    patches: [{ file: CLAIM, find: 'systemClock.now() >= this.#scanAt', replace: 'false' }],
+    patches: [{ file: WRITER_LOCK, find: 'systemClock.now() >= this.#scanAt', replace: 'false' }],
   },
   {
     name: 'readers do not compare objects that overlap',

@@ -4,7 +4,7 @@ import { blobFileName, idOfFile } from '../../../src/storage/blobs/blob-files.ts
 import { demand } from '../violation.ts';
 import { Cluster, type Scribe } from './cluster.ts';
 import { SEGMENT_BYTES } from './edges/disk.ts';
-import { KEPT_FOR_GOOD, LogWitness } from './log-witness.ts';
+import { KEPT_FOR_GOOD, LogWorkload } from './log-workload.ts';
 import { disturb, PROGRESS, replaceScribe, rotAt, type Scene, snapshot } from './stage.ts';
 import type { World } from './world.ts';
 
@@ -13,7 +13,7 @@ const KIBIBYTE = 1024;
 const NO_LEDGER = { version: 1, hasDigest: false, ballastBytes: 0, flaw: 'none', flawFrom: 0 } as const;
 
 interface LogStage extends Scene {
-  readonly witness: LogWitness;
+  readonly workload: LogWorkload;
   catalog(): Promise<Catalog>;
   /** Early packs with records that nobody trims. They can go only if those are merged into another. */
   readonly early: readonly number[];
@@ -26,16 +26,16 @@ async function begin(world: World, hasBodies = false): Promise<LogStage> {
   cluster.workerOptions = { machine: cluster.operator.load('logs.js').NAMED_LOGS, packing };
   await cluster.format();
   cluster.startAll();
-  const witness = new LogWitness(cluster, hasBodies);
-  await witness.write();
-  await witness.demandWrites(100 * KIBIBYTE, PROGRESS);
+  const workload = new LogWorkload(cluster, hasBodies);
+  await workload.write();
+  await workload.demandWrites(100 * KIBIBYTE, PROGRESS);
   const client = await cluster.connect('catalog');
   const catalog = async () => decodeCatalog(await client.read(encodeCatalogQuery(), { deadlineMillis: 90_000 }));
   const hasKeptRecords = (id: number): boolean =>
     cluster.scribes.some((it) => cluster.diskOf(it).blobs.files.get(blobFileName(id))?.bytes.includes(KEPT_FOR_GOOD));
   await world.until(10_000, async () => (await catalog()).live.length > 0);
   const early = (await catalog()).live.filter(hasKeptRecords);
-  return { world, random, cluster, witness, catalog, early };
+  return { world, random, cluster, workload, catalog, early };
 }
 
 const packsOn = (cluster: Cluster, scribe: Scribe) =>
@@ -68,19 +68,19 @@ function rotPacks({ world, random, cluster }: Scene): () => string[] {
 }
 
 /** The promise; and that the records were packed and merged, and their space comes back when the logs are deleted. */
-async function check({ world, cluster, witness, catalog, early }: LogStage): Promise<void> {
-  await witness.check();
-  await witness.demandRetention();
+async function check({ world, cluster, workload, catalog, early }: LogStage): Promise<void> {
+  await workload.check();
+  await workload.demandRetention();
   const isPacked = await world.until(10_000, async () => (await catalog()).tailBytes === 0);
   demand(isPacked, 'never-packed', () => 'records are still in memory');
   const { packs } = await catalog();
   const isMerged = early.some((id) => !packs.some((pack) => pack.id === id));
   demand(isMerged, 'never-merged', () => `all of the packs ${early} are still in use`);
-  await demandSpaceBack(world, cluster, witness);
+  await demandSpaceBack(world, cluster, workload);
 }
 
-async function demandSpaceBack(world: World, cluster: Cluster, witness: LogWitness): Promise<void> {
-  await witness.deleteAll();
+async function demandSpaceBack(world: World, cluster: Cluster, workload: LogWorkload): Promise<void> {
+  await workload.deleteAll();
   const left = () =>
     cluster.scribes.flatMap((scribe) =>
       [...packsOn(cluster, scribe), ...cluster.diskOf(scribe).kept.files].map(([name]) => name),
@@ -91,11 +91,11 @@ async function demandSpaceBack(world: World, cluster: Cluster, witness: LogWitne
 /** Crashes, pauses, cut links and power failures, also while packs are written. */
 export async function namedLogs(world: World): Promise<void> {
   const stage = await begin(world);
-  const { random, witness } = stage;
+  const { random, workload } = stage;
   for (let round = 0; round < 4; round++) {
     if (random.chance(0.4)) void snapshot(stage);
     await (round % 2 === 0 ? disturb(stage) : cutPowerWhilePacking(stage));
-    await witness.demandWrites(random.integer(30, 150) * KIBIBYTE, PROGRESS);
+    await workload.demandWrites(random.integer(30, 150) * KIBIBYTE, PROGRESS);
   }
   await check(stage);
 }
@@ -103,21 +103,21 @@ export async function namedLogs(world: World): Promise<void> {
 /** Every scribe is replaced and gone at once. Then the packs rot, and one good copy of each remains. */
 export async function lostPacks(world: World): Promise<void> {
   const stage = await begin(world);
-  const { cluster, random, witness } = stage;
+  const { cluster, random, workload } = stage;
   await replaceScribe(stage, random.integer(0, cluster.scribes.length), async (old) => {
     if (random.chance(0.5)) cluster.kill(old);
-    await witness.demandWrites(200 * KIBIBYTE, PROGRESS);
+    await workload.demandWrites(200 * KIBIBYTE, PROGRESS);
   });
   await disturb(stage);
-  await witness.demandWrites(100 * KIBIBYTE, PROGRESS);
+  await workload.demandWrites(100 * KIBIBYTE, PROGRESS);
   // Merging would soon write all records anew, and hide it if new scribes did not get the old packs.
-  await witness.rest();
-  await witness.demandRetention();
+  await workload.rest();
+  await workload.demandRetention();
   for (const position of cluster.scribes.keys()) await replaceScribe(stage, position, () => world.sleep(1000));
   // A scribe reads all its packs when it starts.
   for (const scribe of cluster.scribes) cluster.kill(scribe);
   const stillCorrupt = rotPacks(stage);
-  await witness.check();
+  await workload.check();
   const isRepaired = await world.until(60_000, () => stillCorrupt().length === 0);
   demand(isRepaired, 'rot-never-repaired', () => `${stillCorrupt()} after a minute`);
   await check(stage);
@@ -129,16 +129,16 @@ const keptOn = (cluster: Cluster, scribe: Scribe) =>
 /** Large appends among small ones, while servers fail, the log is dropped, and a scribe is replaced. */
 export async function bodies(world: World): Promise<void> {
   const stage = await begin(world, true);
-  const { cluster, random, witness } = stage;
+  const { cluster, random, workload } = stage;
   for (let round = 0; round < 4; round++) {
     if (random.chance(0.5)) void snapshot(stage);
     await (round % 2 === 0 ? disturb(stage) : cutPowerWhilePacking(stage));
-    await witness.demandWrites(random.integer(100, 600) * KIBIBYTE, PROGRESS);
+    await workload.demandWrites(random.integer(100, 600) * KIBIBYTE, PROGRESS);
   }
   await replaceScribe(stage, random.integer(0, cluster.scribes.length), async (old) => cluster.kill(old));
-  await witness.check();
-  await witness.demandRetention();
-  await demandSpaceBack(world, cluster, witness);
+  await workload.check();
+  await workload.demandRetention();
+  await demandSpaceBack(world, cluster, workload);
 }
 
 const KEPT = { records: 16, recordBytes: 200 * KIBIBYTE };
@@ -159,10 +159,10 @@ export async function keptSegments(world: World): Promise<void> {
   await cluster.format();
   cluster.startAll();
   const scene = { world, random, cluster };
-  const witness = new LogWitness(cluster);
+  const workload = new LogWorkload(cluster);
   const [absent, unlucky] = cluster.scribes as [Scribe, Scribe];
   const recordAt = (index: number): Buffer => Buffer.alloc(KEPT.recordBytes, `#${index};`);
-  const logs = await witness.connect('writer');
+  const logs = await workload.connect('writer');
   const demandRecords = async (when: string): Promise<void> => {
     let count = 0;
     const read = async (): Promise<void> => {
@@ -204,7 +204,7 @@ export async function keptSegments(world: World): Promise<void> {
       file.bytes.fill(0);
   await demandRecords(`on ${survivor.name} alone`);
   await logs.log('stays').delete();
-  await demandSpaceBack(world, cluster, witness);
+  await demandSpaceBack(world, cluster, workload);
 }
 
 const BULK = { logs: ['a', 'b', 'c'], records: 40, recordBytes: 15 * KIBIBYTE };
@@ -219,15 +219,15 @@ export async function bulkLogs(world: World): Promise<void> {
   cluster.workerOptions = { machine, packing, snapshotLogBytes: 0 };
   await cluster.format();
   cluster.startAll();
-  const witness = new LogWitness(cluster);
-  const writer = await witness.connect('writer');
+  const workload = new LogWorkload(cluster);
+  const writer = await workload.connect('writer');
   for (let index = 1; index <= BULK.records; index++) {
     await Promise.all(BULK.logs.map((log) => writer.log(log).append(bulkRecord(log, index))));
     await world.sleep(random.integer(0, 400));
   }
   await world.sleep(2000);
   const readAs = async (name: string): Promise<void> => {
-    const reader = await witness.connect(name);
+    const reader = await workload.connect(name);
     for (const log of BULK.logs) {
       let count = 0;
       for await (const { bytes } of reader.log(log).read())
@@ -258,7 +258,7 @@ export async function scatteredBodies(world: World): Promise<void> {
   await cluster.format();
   cluster.startAll();
   const scene = { world, random: world.random.fork(), cluster };
-  const logs = await new LogWitness(cluster).connect('writer');
+  const logs = await new LogWorkload(cluster).connect('writer');
   const names = Array.from({ length: SCATTERED.logs }, (_, number) => `log-${number}`);
   const recordOf = (log: string, index: number): Buffer => Buffer.alloc(SCATTERED.recordBytes, `${log}#${index};`);
   for (let index = 1; index <= SCATTERED.records; index++)

@@ -6,7 +6,7 @@ import { Cluster, SNAPSHOT_LOG_BYTES, type Worker } from './cluster.ts';
 import type { Disk } from './edges/disk.ts';
 import { Process } from './edges/process.ts';
 import { disturb, PROGRESS } from './stage.ts';
-import { Witness } from './witness.ts';
+import { Workload } from './workload.ts';
 import type { World } from './world.ts';
 
 const addressOf = ({ port }: Worker): string => `127.0.0.1:${port}`;
@@ -93,26 +93,26 @@ function begin(world: World) {
   const cluster = new Nodes(world);
   const first = world.random.integer(0, 3);
   const [a, b, c] = [0, 1, 2].map((at) => cluster.workers[(first + at) % 3]) as [Worker, Worker, Worker];
-  return { cluster, witness: new Witness(cluster), a, b, c };
+  return { cluster, workload: new Workload(cluster), a, b, c };
 }
 
 /** Three nodes form a cluster amid faults. Of the two that have the newest writes, one loses its disk while the other is down. */
 export async function wipedNode(world: World): Promise<void> {
-  const { cluster, witness, a, b, c } = begin(world);
+  const { cluster, workload, a, b, c } = begin(world);
   cluster.startAll();
   await world.sleep(world.random.integer(0, 500));
   await disturb({ world, random: world.random, cluster });
   await cluster.complete();
-  witness.write();
-  await witness.demandWrites(5, PROGRESS);
+  workload.write();
+  await workload.demandWrites(5, PROGRESS);
   cluster.kill(c);
-  await witness.demandWrites(10, PROGRESS);
+  await workload.demandWrites(10, PROGRESS);
   cluster.kill(a);
   cluster.wipe(b);
   for (const node of [b, c]) cluster.startWorker(node);
   await world.sleep(8000);
   await cluster.complete();
-  await witness.check();
+  await workload.check();
 
   // A wiped node that is started without its peers, while they are down, cannot know of them.
   for (const node of [b, c]) cluster.kill(node);
@@ -130,21 +130,21 @@ export async function wipedNode(world: World): Promise<void> {
   demand(cluster.serversOf(a)?.worker === null, 'second-cluster-serves', () => `${a.name} has started its worker`);
   cluster.wipe(a);
   await cluster.complete();
-  await witness.check();
+  await workload.check();
 }
 
 /** A cluster of one moves and grows to three. Blank nodes wait for it, and copies of its directory are refused. */
 export async function grownNode(world: World): Promise<void> {
-  const { cluster, witness, a, b, c } = begin(world);
+  const { cluster, workload, a, b, c } = begin(world);
   // It begins at an address that is later none of the peers'.
   const { port } = a;
   cluster.startWorker(Object.assign(a, { port: 7300 }), { address: addressOf(a) });
-  witness.write();
-  await witness.demandWrites(world.random.pick([5, 150]), PROGRESS);
-  await witness.rest();
+  workload.write();
+  await workload.demandWrites(world.random.pick([5, 150]), PROGRESS);
+  await workload.rest();
   cluster.kill(Object.assign(a, { port }));
   const alone = cluster.copyOf(a);
-  witness.write();
+  workload.write();
   const demandIdle = async (invariant: string): Promise<void> => {
     await world.sleep(4000);
     const running = [a, b].filter((node) => cluster.serversOf(node)?.scribe);
@@ -163,18 +163,18 @@ export async function grownNode(world: World): Promise<void> {
   await world.sleep(world.random.integer(0, 4000));
   await disturb({ world, random: world.random, cluster });
   await cluster.complete();
-  await witness.demandWrites(5, PROGRESS);
+  await workload.demandWrites(5, PROGRESS);
   cluster.wipe(a, alone);
   cluster.startWorker(a);
   await cluster.demandFailure([a], 'WRONG_IDENTITY', 'copy-votes');
   cluster.wipe(a);
   await cluster.complete();
-  await witness.check();
+  await workload.check();
 }
 
 /** A cluster of one grows while the lists of peers lag behind, or run ahead. Each is reported, and no member is pushed out. */
 export async function mislistedNode(world: World): Promise<void> {
-  const { cluster, witness, a, b, c } = begin(world);
+  const { cluster, workload, a, b, c } = begin(world);
   const restart = (node: Worker, ...peers: Worker[]): void => {
     cluster.kill(node);
     cluster.startWorker(node, { address: addressOf(node), peers: peers.map(addressOf) });
@@ -186,16 +186,16 @@ export async function mislistedNode(world: World): Promise<void> {
   // It begins at the address that `c` has later, and keeps the id of that.
   const { port } = a;
   restart(Object.assign(a, { port: c.port }));
-  witness.write();
-  await witness.demandWrites(5, PROGRESS);
-  await witness.rest();
+  workload.write();
+  await workload.demandWrites(5, PROGRESS);
+  await workload.rest();
   restart(Object.assign(a, { port }));
-  witness.write();
-  await witness.demandWrites(5, PROGRESS);
+  workload.write();
+  await workload.demandWrites(5, PROGRESS);
   await world.sleep(3000);
   restart(a, b);
   await demandAlarm('worker', 'absent-peer');
-  await witness.demandWrites(5, PROGRESS);
+  await workload.demandWrites(5, PROGRESS);
   restart(a);
   restart(b, a);
   await demandAlarm('scribe', 'unlisted-member');
@@ -214,6 +214,6 @@ export async function mislistedNode(world: World): Promise<void> {
   const waits = () => cluster.serversOf(c)?.whyNotReady()?.includes('belongs to the peer') === true;
   demand(await world.until(30_000, waits), 'mistake-unnoticed', () => `${cluster.serversOf(c)?.whyNotReady()}`);
   cluster.kill(c);
-  await witness.demandWrites(5, PROGRESS);
-  await witness.check();
+  await workload.demandWrites(5, PROGRESS);
+  await workload.check();
 }

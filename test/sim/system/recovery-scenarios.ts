@@ -3,7 +3,7 @@ import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import { demand } from '../violation.ts';
 import { ARCHIVE, leaderOf, start, withSickStore } from './archive-scenarios.ts';
 import type { Scribe } from './cluster.ts';
-import { LogWitness } from './log-witness.ts';
+import { LogWorkload } from './log-workload.ts';
 import { disturb, exportSnapshot, PROGRESS, restoreExport, type Scene, snapshot } from './stage.ts';
 import type { World } from './world.ts';
 
@@ -25,7 +25,7 @@ async function begin(world: World): Promise<Site> {
     const packing = { packBytes: 128 * KIBIBYTE, packMillis: 500 };
     cluster.workerOptions = { archive: TIERED, machine: cluster.operator.load('logs.js').NAMED_LOGS, packing };
   });
-  const connect = async () => (await new LogWitness(scene.cluster).connect('client')).log('orders');
+  const connect = async () => (await new LogWorkload(scene.cluster).connect('client')).log('orders');
   let log = await connect();
   let count = 0;
   async function write(records: number): Promise<void> {

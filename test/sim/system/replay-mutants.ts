@@ -50,7 +50,7 @@ export const REPLAY_MUTANTS: readonly SystemMutant[] = [
     scenario: 'nodeUpgrade',
     caughtBy: 'answer-not-rebuilt',
     seed: 1,
-    patches: [{ file: 'node/worker/replay/state-hash-writer.js', find: 'witness === undefined', replace: 'true' }],
+    patches: [{ file: 'node/worker/replay/state-hash-writer.js', find: 'successor === undefined', replace: 'true' }],
   },
   {
     name: 'a leader answers commands after its last snapshot',

@@ -10,7 +10,7 @@ import type { World } from './world.ts';
 /** Small commands, so that there are no snapshots but those of the upgrade. */
 async function beginOnNode20(world: World, workers: number, traits: Partial<Traits> = {}): Promise<Stage> {
   const stage = await begin(world, { dependsOnNode: true, ballastBytes: 0, ...traits }, workers);
-  stage.witness.commandBytes = 8;
+  stage.workload.commandBytes = 8;
   return stage;
 }
 
@@ -36,10 +36,10 @@ const leads = ({ node }: Worker): boolean => node?.status().role === 'leader';
 /** Rolling, under load. */
 export async function nodeUpgrade(world: World): Promise<void> {
   const stage = await beginOnNode20(world, 3);
-  const { cluster, witness, random } = stage;
+  const { cluster, workload, random } = stage;
   const leader = (): Worker | undefined => cluster.workers.find(leads);
 
-  await witness.rest();
+  await workload.rest();
   await world.sleep(3000);
   const old = leader()!;
   const [first, second] = cluster.workers.filter((worker) => worker !== old) as [Worker, Worker];
@@ -52,13 +52,13 @@ export async function nodeUpgrade(world: World): Promise<void> {
   demand(old.node!.status().tailIndex === tailIndex, 'idle-log-grows', () => `it ended at ${tailIndex}`);
 
   // The leader dies before its next state hash, and the new version is elected.
-  await witness.propose(await cluster.connect('last'));
+  await workload.propose(await cluster.connect('last'));
   second.process!.pause();
   cluster.kill(old);
   await world.until(5000, () => leader() === first);
   second.process!.resume();
-  witness.write();
-  await witness.demandWrites(5, PROGRESS);
+  workload.write();
+  await workload.demandWrites(5, PROGRESS);
   cluster.startAll();
 
   for (const nodeMajor of [24, 26])
@@ -66,22 +66,22 @@ export async function nodeUpgrade(world: World): Promise<void> {
       await world.sleep(random.integer(500, 4000));
       await cluster.stop(worker);
       startOn(stage, worker, nodeMajor);
-      await witness.demandWrites(5, PROGRESS, 20_000);
+      await workload.demandWrites(5, PROGRESS, 20_000);
     }
-  await witness.check();
+  await workload.check();
 }
 
 /** The only worker is killed, and comes back on another version. */
 export async function divergedReplay(world: World): Promise<void> {
   const stage = await beginOnNode20(world, 1);
-  const { cluster, witness } = stage;
+  const { cluster, workload } = stage;
   const worker = cluster.workers[0]!;
   const demandAlarm = async (code: string): Promise<void> =>
     demand((await cluster.alarms()).includes(code), 'silent-divergence', () => `\`check\` does not find ${code}`);
   /** Resolves with the entry that the error offers to skip. */
   const haltOn = async (nodeMajor: number): Promise<number> => {
-    await witness.demandWrites(50, PROGRESS);
-    await witness.rest();
+    await workload.demandWrites(50, PROGRESS);
+    await workload.rest();
     await world.sleep(3000);
     startOn(stage, worker, nodeMajor);
     const error = await readError(stage);
@@ -98,20 +98,20 @@ export async function divergedReplay(world: World): Promise<void> {
   await readError(stage);
   await cluster.stop(worker);
   startOn(stage, worker, 24);
-  await witness.check();
+  await workload.check();
 
   // The other one gives them up, once and for all state hashes.
-  witness.write();
+  workload.write();
   await cluster.operator.load('ops/operator/control/skip.js').skipEntry(cluster.contacts, await haltOn(26));
-  witness.told.length = 0;
-  witness.write();
-  await witness.demandWrites(5, PROGRESS, 20_000);
-  await witness.check();
+  workload.told.length = 0;
+  workload.write();
+  await workload.demandWrites(5, PROGRESS, 20_000);
+  await workload.check();
 
   // No state hash covers this command, and only the snapshot says which version has answered it.
   await cluster.stop(worker);
   startOn(stage, worker, 26);
-  await witness.propose(await cluster.connect('last'));
+  await workload.propose(await cluster.connect('last'));
   startOn(stage, worker, 28);
   await world.until(5000, () => leads(worker), 10);
   demand(await snapshot(stage), PROGRESS, () => 'a new leader refuses a snapshot');
@@ -121,15 +121,15 @@ export async function divergedReplay(world: World): Promise<void> {
 /** The old version dies before its last command has a state hash, and then before the state hash has a snapshot. */
 export async function uncheckedTail(world: World): Promise<void> {
   const stage = await beginOnNode20(world, 1);
-  const { cluster, witness } = stage;
+  const { cluster, workload } = stage;
   const old = cluster.workers[0]!;
   const upgraded = cluster.addWorker();
   const client = await cluster.connect('last');
-  await witness.rest();
+  await workload.rest();
   await world.sleep(3000);
   await snapshot(stage);
 
-  await witness.propose(client);
+  await workload.propose(client);
   cluster.kill(old);
   startOn(stage, upgraded, 24);
   await world.until(5000, () => leads(upgraded) && upgraded.node!.status().answeringNodeMajor === 20, 50);
@@ -137,7 +137,7 @@ export async function uncheckedTail(world: World): Promise<void> {
   await world.sleep(15_000);
   demand(leads(old), 'answer-not-rebuilt', () => 'the version that knows the last answer does not lead');
 
-  await witness.propose(client);
+  await workload.propose(client);
   await snapshot(stage);
   await world.until(5000, () => upgraded.node!.whyNotReady() !== null, 1);
   cluster.kill(old);
@@ -147,16 +147,16 @@ export async function uncheckedTail(world: World): Promise<void> {
   await world.sleep(5000);
   const error = await readError(stage);
   demand(error === null, 'state-not-rebuilt', () => `a snapshot has every command, but a read gets ${error}`);
-  await witness.check();
+  await workload.check();
 }
 
 /** The states differ, and no state hash shows it. The new version is in the zone that should lead. */
 export async function hiddenDifference(world: World): Promise<void> {
   const stage = await beginOnNode20(world, 2, { isSilent: true, hasDigest: false });
-  const { cluster, witness } = stage;
+  const { cluster, workload } = stage;
   const olds = [...cluster.workers];
   const demandOldState = async (when: string): Promise<void> => {
-    await witness.rest();
+    await workload.rest();
     await world.sleep(5000);
     const state = await cluster.workers.find(leads)!.node!.read(Buffer.of(0));
     const changed = JSON.parse(Buffer.from(state).toString()).filter(([, version]: Line) => version !== 20);
@@ -166,7 +166,7 @@ export async function hiddenDifference(world: World): Promise<void> {
   for (const worker of cluster.workers)
     worker.options = { zone: worker === upgraded ? 'near' : 'far', leaderZone: 'near' };
   for (const worker of olds) startOn(stage, worker, 20);
-  await witness.demandWrites(5, PROGRESS);
+  await workload.demandWrites(5, PROGRESS);
   startOn(stage, upgraded, 24);
   const hasMoved = await world.until(10_000, () => leads(upgraded));
   demand(!hasMoved, 'replayed-on-other-version', () => 'the lead has gone to another version without a snapshot');
@@ -189,15 +189,15 @@ export async function hiddenDifference(world: World): Promise<void> {
 /** The only worker stops right after a command, and the archive is restored on another version. */
 export async function restoredReplay(world: World): Promise<void> {
   const stage = await beginOnNode20(world, 1);
-  const { cluster, witness } = stage;
+  const { cluster, workload } = stage;
   const worker = cluster.workers[0]!;
-  await witness.rest();
+  await workload.rest();
   cluster.workerOptions = { archive: ARCHIVE };
   startOn(stage, worker, 20);
   await world.sleep(5000);
   await snapshot(stage);
   await world.sleep(30_000);
-  await witness.propose(await cluster.connect('last'));
+  await workload.propose(await cluster.connect('last'));
   await cluster.stop(worker);
 
   await restoreExport(stage, ARCHIVE.url);
@@ -207,18 +207,18 @@ export async function restoredReplay(world: World): Promise<void> {
   const error = await readError(stage);
   demand(error?.code === 'HALTED', 'silent-divergence', () => `a read gets ${error ?? 'an answer'}`);
   world.nodeMajors.delete(worker.name);
-  await witness.check();
+  await workload.check();
 }
 
 /** `upgrade-code --replay` to code that has the same digest now, and had another at the earlier state hashes. */
 export async function replayedCodeUpgrade(world: World): Promise<void> {
-  const { cluster, witness } = await beginOnNode20(world, 2, { hasDigest: true });
-  await witness.demandWrites(50, PROGRESS);
-  const image = { ...cluster.image, digestFrom: witness.told.length };
+  const { cluster, workload } = await beginOnNode20(world, 2, { hasDigest: true });
+  await workload.demandWrites(50, PROGRESS);
+  const image = { ...cluster.image, digestFrom: workload.told.length };
   const { pathname } = cluster.workers.map((worker) => cluster.install(worker, image))[0]!;
   const { upgradeMachine } = cluster.operator.load('ops/operator/control/upgrade-code.js');
   const outcome = await upgradeMachine(cluster.contacts, pathname, true).catch(String);
   demand(typeof outcome !== 'string', PROGRESS, () => `${outcome}`);
-  await witness.demandWrites(5, PROGRESS);
-  await witness.check();
+  await workload.demandWrites(5, PROGRESS);
+  await workload.check();
 }

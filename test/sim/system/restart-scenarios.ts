@@ -4,26 +4,26 @@ import { demand } from '../violation.ts';
 import { type Line, POISON, sourceOf } from './ledger.ts';
 import type { SystemMutant } from './mutants.ts';
 import { begin, disturb, dropLog, PROGRESS, replaceScribe, snapshot } from './stage.ts';
-import { commandOf } from './witness.ts';
+import { commandOf } from './workload.ts';
 import type { World } from './world.ts';
 
 /** R33: a worker that survives a skipped command applies it before it reads the order to skip it. Nobody may see that state. */
 export async function lateSkip(world: World): Promise<void> {
-  const { cluster, witness, random } = await begin(world, { survivesOn: 'w2' }, 1);
+  const { cluster, workload, random } = await begin(world, { survivesOn: 'w2' }, 1);
   const first = cluster.workers[0]!;
-  await witness.rest();
+  await workload.rest();
   cluster.workerOptions = { snapshotLogBytes: 0 };
   cluster.kill(first);
   cluster.startAll();
   const client = await cluster.connect('poisoner');
-  await witness.propose(client);
+  await workload.propose(client);
   // Large, so that it is read in another piece than the order.
   await client.propose(commandOf(POISON, 900_000), { deadlineMillis: 50 }).catch(() => {});
   const { skipEntry } = cluster.operator.load('ops/operator/control/skip.js');
   const isCured = await world.until(60_000, async () => {
     const index = /skip --index (\d+)/.exec(`${first.node?.whyNotReady()}`)?.[1];
     if (index !== undefined) await skipEntry(cluster.contacts, Number(index)).catch(() => {});
-    return await witness.propose(client);
+    return await workload.propose(client);
   });
   demand(isCured, 'stopped-after-skip', () => `${world.trace.at(-1)}`);
 
@@ -35,13 +35,13 @@ export async function lateSkip(world: World): Promise<void> {
     await world.until(5000, () => survivor.node !== null, 5);
     const calls = Array.from({ length: 40 }, async () => {
       await world.sleep(random.integer(0, 800));
-      if (random.chance(0.2)) await witness.propose(client);
+      if (random.chance(0.2)) await workload.propose(client);
       const lines: Line[] = JSON.parse(Buffer.from(await survivor.node!.read(Buffer.of(0))).toString());
       demand(!lines.some(([command]) => command === POISON), 'skipped-command-seen', () => `at start ${round}`);
     });
     await Promise.all(calls);
   }
-  await witness.check();
+  await workload.check();
 }
 
 /**
@@ -50,10 +50,10 @@ export async function lateSkip(world: World): Promise<void> {
  */
 export async function missedCodeUpgrade(world: World): Promise<void> {
   const stage = await begin(world, { name: 'ledger', onlyOn: 'w1' }, 1);
-  const { cluster, witness, random } = stage;
+  const { cluster, workload, random } = stage;
   const behind = random.pick(cluster.scribes);
   if (random.chance(0.8)) await snapshot(stage);
-  await witness.rest();
+  await workload.rest();
   cluster.kill(behind);
   const { onlyOn: _, ...portable } = cluster.image;
   const newPath = '/simulated/w1/ledger-2.js';
@@ -65,11 +65,11 @@ export async function missedCodeUpgrade(world: World): Promise<void> {
   cluster.startWorker(cluster.addWorker());
   await world.sleep(random.integer(500, 5000));
   cluster.startAll();
-  witness.write();
-  await witness.demandWrites(5, PROGRESS);
+  workload.write();
+  await workload.demandWrites(5, PROGRESS);
   const ending = () => world.trace.find((line) => line.includes('gives up'));
   demand(ending() === undefined, 'worker-gives-up', () => `${ending()}`);
-  await witness.check();
+  await workload.check();
 
   // A worker that really has another machine must still say so and end.
   world.files.write('/simulated/other.js', sourceOf({ ...portable, name: 'other' }));
@@ -82,13 +82,13 @@ export async function missedCodeUpgrade(world: World): Promise<void> {
 /** A scribe is replaced at its old address, and then another at a new one. Nobody goes on dialling those that have gone. */
 export async function reusedAddress(world: World): Promise<void> {
   const stage = await begin(world, {}, 2);
-  const { cluster, witness, random } = stage;
+  const { cluster, workload, random } = stage;
   if (random.chance(0.3)) await dropLog(stage);
   for (const position of [0, 1]) {
     await snapshot(stage);
     // The leader forgets what all scribes have, so the blank one must get that from its peers.
-    await witness.demandWrites(10, PROGRESS);
-    await replaceScribe(stage, position, () => witness.demandWrites(5, PROGRESS), position === 0);
+    await workload.demandWrites(10, PROGRESS);
+    await replaceScribe(stage, position, () => workload.demandWrites(5, PROGRESS), position === 0);
     const inVain = () =>
       cluster.scribes.flatMap(({ node }) => node!.status().links.wanted.filter(({ state }) => state === 'waiting'));
     await world.sleep(3000);
@@ -98,23 +98,23 @@ export async function reusedAddress(world: World): Promise<void> {
   }
   const toItself = world.trace.find((line) => line.includes('a link to oneself'));
   demand(toItself === undefined, 'dials-in-vain', () => `${toItself}`);
-  await witness.check();
+  await workload.check();
 }
 
 /** Clients know only the addresses of the scribes, whose ports the workers share. */
 export async function sharedPorts(world: World): Promise<void> {
   const stage = await begin(world, {}, 3, (cluster) => cluster.sharePorts());
-  const { cluster, witness } = stage;
+  const { cluster, workload } = stage;
   for (let fault = 0; fault < 3; fault++) await disturb(stage);
-  await witness.demandWrites(5, PROGRESS);
+  await workload.demandWrites(5, PROGRESS);
   const isHealthy = await world.until(120_000, async () => (await cluster.alarms()).length === 0);
   demand(isHealthy, 'unhealthy-after-faults', () => `${world.trace.at(-1)}`);
   demand(await snapshot(stage), PROGRESS, () => `${world.trace.at(-1)}`);
 
   world.network.part('afar', cluster.workers.find(({ node }) => node?.status().role === 'leader')!.name);
   const client = await cluster.connect('afar');
-  demand(await world.until(20_000, () => witness.propose(client)), PROGRESS, () => 'nobody relays to the leader');
-  await witness.check();
+  demand(await world.until(20_000, () => workload.propose(client)), PROGRESS, () => 'nobody relays to the leader');
+  await workload.check();
 }
 
 export const RESTART_MUTANTS: readonly SystemMutant[] = [

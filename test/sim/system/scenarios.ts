@@ -29,8 +29,8 @@ import {
   foreignPacks,
   lastHolder,
   lostSegments,
-  mendedHistory,
-  mendedPacks,
+  repairedHistory,
+  repairedPacks,
   partialRestore,
   tiering,
   unmountedShare,
@@ -55,7 +55,7 @@ import {
 } from './stage.ts';
 import { failingTimers } from './timer-scenarios.ts';
 import { typedDeploys } from './typed-deploy-scenario.ts';
-import { commandOf } from './witness.ts';
+import { commandOf } from './workload.ts';
 import type { World } from './world.ts';
 import { nearReads, spares, zoneLoss } from './zone-scenarios.ts';
 
@@ -67,7 +67,7 @@ const contentOf = (id: number): Buffer => Buffer.alloc(1 + ((id * 377_717) % MEB
 
 /** The power fails at any moment while packs are written, and then they fill the disks. */
 async function packs(world: World): Promise<void> {
-  const { cluster, witness, random } = await begin(world, { ballastBytes: 0 });
+  const { cluster, workload, random } = await begin(world, { ballastBytes: 0 });
   const { contacts, scribes } = cluster;
   const store = cluster.operator.load('net/rpc/packs.js').openPackStore(
     contacts,
@@ -114,7 +114,7 @@ async function packs(world: World): Promise<void> {
   let refusal: string | null = null;
   while (refusal === null) refusal = await write();
   demand(refusal === 'NO_SPACE', 'no-way-out', () => `a full disk answers ${refusal}`);
-  await witness.demandWrites(50, 'no-way-out');
+  await workload.demandWrites(50, 'no-way-out');
   // Not a byte is left now, so the scribes must delete before they can note the catalog.
   const capacities = scribes.map((scribe) => cluster.diskOf(scribe).capacityBytes);
   for (const scribe of scribes) cluster.diskOf(scribe).capacityBytes = 0;
@@ -123,20 +123,20 @@ async function packs(world: World): Promise<void> {
   for (const [position, scribe] of scribes.entries()) cluster.diskOf(scribe).capacityBytes = capacities[position]!;
   demand((await write()) === null, 'no-way-out', () => 'no pack is taken after all were deleted');
   store.close();
-  await witness.demandWrites(5, PROGRESS);
-  await witness.check();
+  await workload.demandWrites(5, PROGRESS);
+  await workload.check();
 }
 
 /** Crashes, pauses, cut links and power failures, also during snapshots. */
 async function crashes(world: World): Promise<void> {
   const stage = await begin(world);
-  while (stage.witness.told.length < 2 * ROUND && world.schedule.now < 60_000) {
+  while (stage.workload.told.length < 2 * ROUND && world.schedule.now < 60_000) {
     if (stage.random.chance(0.4)) void snapshot(stage);
     await world.sleep(stage.random.integer(0, 200));
     await disturb(stage);
   }
-  await stage.witness.demandWrites(5, PROGRESS);
-  await stage.witness.check();
+  await stage.workload.demandWrites(5, PROGRESS);
+  await stage.workload.check();
   const isHealthy = await world.until(30_000, async () => (await stage.cluster.alarms()).length === 0);
   demand(isHealthy, 'unhealthy-after-faults', () => `${world.trace.at(-1)}`);
 }
@@ -145,9 +145,9 @@ async function crashes(world: World): Promise<void> {
 async function lossy(world: World): Promise<void> {
   const flawFrom = world.random.pick([3, ROUND + 40]);
   const stage = await begin(world, { flaw: world.random.pick(FLAWS), flawFrom });
-  const { cluster, witness, random } = stage;
-  await witness.demandWrites(flawFrom + random.pick([10, ROUND + 20]), PROGRESS);
-  if (random.chance(0.5)) await witness.rest();
+  const { cluster, workload, random } = stage;
+  await workload.demandWrites(flawFrom + random.pick([10, ROUND + 20]), PROGRESS);
+  if (random.chance(0.5)) await workload.rest();
   await snapshot(stage);
   const isTold = await world.until(5000, async () => (await cluster.alarms()).includes('failing-snapshots'));
   if (random.chance(0.5)) {
@@ -157,14 +157,14 @@ async function lossy(world: World): Promise<void> {
     cluster.startAll();
     await world.sleep(6000);
   }
-  await witness.check();
+  await workload.check();
   demand(isTold, 'healthy-while-snapshots-fail', () => 'status does not find them failing');
 }
 
 /** Workers are started with other code: one by one, all at once, or only some of them. */
 async function deploys(world: World): Promise<void> {
   const stage = await begin(world);
-  const { cluster, witness, random } = stage;
+  const { cluster, workload, random } = stage;
   const first = cluster.image;
   for (let round = 2; round <= 4; round++) {
     const version = random.pick([1, round, round]);
@@ -178,25 +178,25 @@ async function deploys(world: World): Promise<void> {
       for (const worker of way === 'half' ? cluster.workers.slice(0, 1) : cluster.workers) {
         await cluster.stop(worker);
         cluster.startWorker(worker);
-        await witness.demandWrites(3, PROGRESS);
+        await workload.demandWrites(3, PROGRESS);
       }
     cluster.startAll();
     if (way === 'rolling' || way === 'at once') {
-      const isOver = await world.until(60_000, () => witness.told.at(-1)?.answer.includes(`,${version} `) === true);
+      const isOver = await world.until(60_000, () => workload.told.at(-1)?.answer.includes(`,${version} `) === true);
       demand(isOver, 'deploy-never-ends', () => `version ${version} does not answer`);
     }
-    await witness.demandWrites(random.integer(5, 60), PROGRESS);
+    await workload.demandWrites(random.integer(5, 60), PROGRESS);
     if (random.chance(0.5)) await snapshot(stage);
     if (random.chance(0.3)) await disturb(stage);
     if (way === 'flawed') cluster.image = before;
   }
-  await witness.check();
+  await workload.check();
 }
 
 /** M07: a server or the power fails just when the first worker has obeyed the order to run other code. */
 async function codeUpgrades(world: World): Promise<void> {
   const stage = await begin(world);
-  const { cluster, witness } = stage;
+  const { cluster, workload } = stage;
   for (let version = 2; version <= 3; version++) {
     cluster.image = { ...cluster.image, version };
     for (const worker of cluster.workers) cluster.kill(worker);
@@ -205,11 +205,11 @@ async function codeUpgrades(world: World): Promise<void> {
     const isObeyed = await world.until(60_000, () => world.trace.some((line) => obeyed.test(line)), 2);
     demand(isObeyed, 'deploy-never-ends', () => `version ${version} is not ordered`);
     await disturb(stage);
-    await witness.demandWrites(10, PROGRESS);
-    const answer = witness.told.at(-1)?.answer ?? '';
+    await workload.demandWrites(10, PROGRESS);
+    const answer = workload.told.at(-1)?.answer ?? '';
     demand(answer.includes(`,${version} `), 'answer-of-other-code', () => `"${answer}" after version ${version}`);
   }
-  await witness.check();
+  await workload.check();
 }
 
 /**
@@ -217,7 +217,7 @@ async function codeUpgrades(world: World): Promise<void> {
  * fifth must come to lead although nobody helps. It deploys their code, and they go on from its snapshot.
  */
 async function missingCode(world: World): Promise<void> {
-  const { cluster, witness, random } = await begin(world, { onlyOn: 'w1' }, 1);
+  const { cluster, workload, random } = await begin(world, { onlyOn: 'w1' }, 1);
   for (const worker of cluster.workers) cluster.kill(worker);
   const { onlyOn: _, ...image } = cluster.image;
   cluster.image = { ...image, version: 2 };
@@ -225,16 +225,16 @@ async function missingCode(world: World): Promise<void> {
   await world.sleep(random.integer(4000, 8000));
   cluster.startAll();
   // A worker that has stopped offers its lead every two election timeouts, and the three others may be asked first.
-  await witness.demandWrites(1, 'served-by-nobody', 12_000);
+  await workload.demandWrites(1, 'served-by-nobody', 12_000);
   const areReady = await world.until(60_000, () => cluster.workers.every(({ node }) => node?.whyNotReady() === null));
   demand(areReady, 'stopped-with-code', () => `${cluster.workers.map(({ node }) => node?.whyNotReady())}`);
-  await witness.check();
+  await workload.check();
 }
 
 /** M06 R33: commands end every thread that applies them. An operator has the entry skipped that the workers name. */
 async function poison(world: World): Promise<void> {
   const stage = await begin(world);
-  const { cluster, witness, random } = stage;
+  const { cluster, workload, random } = stage;
   const { skipEntry } = cluster.operator.load('ops/operator/control/skip.js');
   const client = await cluster.connect('poisoner');
   const isCured = async (writes: number): Promise<boolean> => {
@@ -243,18 +243,18 @@ async function poison(world: World): Promise<void> {
     if (index !== undefined)
       await skipEntry(cluster.contacts, Number(index)).catch((error: unknown) => world.note(`not skipped: ${error}`));
     // A worker that has just started is ready until it comes to the entry, so only writes prove the cure.
-    return witness.told.length >= writes && reasons.every((reason) => reason === null);
+    return workload.told.length >= writes && reasons.every((reason) => reason === null);
   };
   for (let round = 0; round < 2; round++) {
     const answer = await client.propose(commandOf(POISON, 4), { deadlineMillis: 2000 }).catch(() => null);
     demand(answer === null, 'poison-answered', () => `at ${answer?.index}`);
     if (random.chance(0.5)) await disturb(stage);
-    const writes = witness.told.length + 10;
+    const writes = workload.told.length + 10;
     const isOver = await world.until(60_000, () => isCured(writes));
     demand(isOver, 'stopped-after-skip', () => `${world.trace.at(-1)}`);
     if (random.chance(0.5)) await snapshot(stage);
   }
-  await witness.check();
+  await workload.check();
   // A thread refuses entries after a gap, so only the log of its worker shows that it was given some.
   const gap = world.trace.find((line) => line.includes('the state machine expects index'));
   demand(gap === undefined, 'apply-order', () => `${gap}`);
@@ -263,9 +263,9 @@ async function poison(world: World): Promise<void> {
 /** Every scribe's copy of the objects rots, each in other places, so that only the blocks of all of them make a whole. */
 async function rot(world: World): Promise<void> {
   const stage = await begin(world, { ballastBytes: 600_000 });
-  const { cluster, witness, random } = stage;
+  const { cluster, workload, random } = stage;
   await dropLog(stage);
-  await witness.rest();
+  await workload.rest();
   await world.sleep(15_000);
   const isStopped = random.chance(0.5);
   if (isStopped) for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
@@ -273,7 +273,7 @@ async function rot(world: World): Promise<void> {
   // Workers with other code need the bundle from the scribes too.
   cluster.image = { ...cluster.image, version: random.integer(1, 3) };
   cluster.startAll();
-  await witness.check();
+  await workload.check();
   const damaged = () => cluster.scribes.filter((it) => objectsOn(cluster, it).some(([, { isCorrupt }]) => isCorrupt));
   const isRepaired = await world.until(60_000, () => damaged().length === 0);
   demand(isRepaired, 'rot-never-repaired', () => `${damaged().map(({ name }) => name)} after a minute`);
@@ -282,32 +282,32 @@ async function rot(world: World): Promise<void> {
 /** The same block of each snapshot rots on all scribes. The workers have the state, so they can store it again. */
 async function lostObjects(world: World): Promise<void> {
   const stage = await begin(world, { ballastBytes: 300_000 });
-  const { cluster, witness, random } = stage;
+  const { cluster, workload, random } = stage;
   await dropLog(stage);
-  if (random.chance(0.5)) await witness.rest();
+  if (random.chance(0.5)) await workload.rest();
   await world.sleep(5000);
   for (const scribe of cluster.scribes)
     for (const [, file] of objectsOn(cluster, scribe)) if (file.bytes.length > 100_000) rotAt(file, 50_000);
   world.note('fault: all snapshots rot');
   await world.sleep(6000);
   demand(await snapshot(stage), 'no-new-snapshot', () => 'the workers have the state');
-  await witness.check();
+  await workload.check();
 }
 
 /** A worker that does not lead stands still. Snapshots do not wait for it. */
 async function pausedWorker(world: World): Promise<void> {
   const stage = await begin(world);
-  const { cluster, witness, random } = stage;
-  await witness.demandWrites(random.integer(20, ROUND), PROGRESS);
+  const { cluster, workload, random } = stage;
+  await workload.demandWrites(random.integer(20, ROUND), PROGRESS);
   cluster.workers.find(({ node }) => node?.status().role !== 'leader')?.process?.pause();
-  await Promise.all([witness.demandWrites(ROUND, 'sick-member-hinders', 8000), dropLog(stage)]);
-  await witness.check();
+  await Promise.all([workload.demandWrites(ROUND, 'sick-member-hinders', 8000), dropLog(stage)]);
+  await workload.check();
 }
 
 /** All kinds of faults, one upon the other. Only the promise is judged. */
 async function mixed(world: World): Promise<void> {
   const stage = await begin(world);
-  const { cluster, witness, random } = stage;
+  const { cluster, workload, random } = stage;
   const first = cluster.image;
   let cure = (): void => {};
   for (let round = 0; round < 8; round++) {
@@ -331,14 +331,14 @@ async function mixed(world: World): Promise<void> {
     await disturb(stage);
   }
   cure();
-  await witness.demandWrites(5, PROGRESS);
-  await witness.check();
+  await workload.demandWrites(5, PROGRESS);
+  await workload.check();
 }
 
 /** A program copies the commands. It is slow at times, and begins again where it was, a little behind the tail. */
 async function feed(world: World): Promise<void> {
   const stage = await begin(world);
-  const { cluster, witness, random } = stage;
+  const { cluster, workload, random } = stage;
   const { committedCommands } = new Process(world, 'reader').load('ops/operator/control/committed-commands.js');
   const copied: number[] = [];
   let from = 1;
@@ -356,11 +356,11 @@ async function feed(world: World): Promise<void> {
   };
   // The program is away for longer than its hold lasts, but less is written than is kept behind a snapshot.
   const fallBehind = async (): Promise<void> => {
-    await witness.demandWrites(1, PROGRESS);
-    await witness.rest();
+    await workload.demandWrites(1, PROGRESS);
+    await workload.rest();
     await snapshot(stage);
     await world.sleep(9000);
-    witness.write();
+    workload.write();
   };
   while (copied.length < 2 * ROUND) {
     const isLeft = random.chance(0.15);
@@ -373,17 +373,17 @@ async function feed(world: World): Promise<void> {
     await copy(false, -1);
     if (random.chance(0.3)) await fallBehind();
   }
-  await witness.rest();
+  await workload.rest();
   await copy(false, -1);
-  const applied = (await witness.check()).map(([command]) => command);
+  const applied = (await workload.check()).map(([command]) => command);
   demand(`${copied}` === `${applied}`, 'feed-has-gap', () => `${copied.length} copied, ${applied.length} applied`);
 }
 
 /** One scribe is slow, stalled, full or silent. Writes go on, and the logs of the others stay bounded. */
 async function sick(world: World): Promise<void> {
   const stage = await begin(world, { ballastBytes: 600_000 });
-  const { cluster, witness, random } = stage;
-  await witness.demandWrites(random.integer(1, ROUND + 20), PROGRESS);
+  const { cluster, workload, random } = stage;
+  await workload.demandWrites(random.integer(1, ROUND + 20), PROGRESS);
   const scribe = random.pick(cluster.scribes);
   const cure = sicken(stage, scribe);
   await writeWithinBounds(
@@ -393,8 +393,8 @@ async function sick(world: World): Promise<void> {
   cure();
   // The scribe that was sick must catch up, since it is now needed for a quorum.
   cluster.kill(random.pick(cluster.scribes.filter((one) => one !== scribe)));
-  await witness.demandWrites(5, PROGRESS);
-  await witness.check();
+  await workload.demandWrites(5, PROGRESS);
+  await workload.check();
 }
 
 /**
@@ -402,12 +402,12 @@ async function sick(world: World): Promise<void> {
  * the logs of the others. Under this load, those of a healthy cluster reach a little more than three times the bound.
  */
 async function straggler(world: World): Promise<void> {
-  const { cluster, witness, random } = await begin(world, { ballastBytes: 600_000 }, 2);
+  const { cluster, workload, random } = await begin(world, { ballastBytes: 600_000 }, 2);
   const [scribe, ...healthy] = cluster.scribes;
-  witness.commandBytes = 60 * 1024;
+  workload.commandBytes = 60 * 1024;
   const writeBounded = async (): Promise<void> => {
-    for (const end = witness.told.length + 120; witness.told.length < end; ) {
-      await witness.demandWrites(1, 'sick-member-hinders', 3000);
+    for (const end = workload.told.length + 120; workload.told.length < end; ) {
+      await workload.demandWrites(1, 'sick-member-hinders', 3000);
       const bytes = Math.max(...healthy.map((one) => logOn(cluster, one).bytes));
       demand(bytes <= 4.25 * SNAPSHOT_LOG_BYTES, 'log-unbounded', () => `a healthy scribe has ${bytes} bytes of log`);
     }
@@ -416,38 +416,38 @@ async function straggler(world: World): Promise<void> {
   await writeBounded();
   scribe!.process?.pause();
   await writeBounded();
-  await witness.check();
+  await workload.check();
 }
 
 /** The disks are too small for the log that is allowed. They must keep room for the snapshots that free them. */
 async function smallDisks(world: World): Promise<void> {
   const stage = await begin(world, { ballastBytes: 1_200_000 }); // more than is left when no segment fits
-  const { cluster, witness, random } = stage;
+  const { cluster, workload, random } = stage;
   for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = random.integer(18, 28) * MEBIBYTE;
   cluster.workerOptions = { snapshotLogBytes: 256 * MEBIBYTE };
-  witness.commandBytes = random.pick([MEBIBYTE / 4, MEBIBYTE / 2]);
+  workload.commandBytes = random.pick([MEBIBYTE / 4, MEBIBYTE / 2]);
   for (const worker of cluster.workers) cluster.kill(worker);
   cluster.startAll();
-  await witness.demandWrites((50 * MEBIBYTE) / witness.commandBytes, 'no-way-out', 120_000);
-  await witness.check();
+  await workload.demandWrites((50 * MEBIBYTE) / workload.commandBytes, 'no-way-out', 120_000);
+  await workload.check();
 }
 
 /** The cluster is replaced by one that begins with a backup, at the same addresses. */
 async function restore(world: World): Promise<void> {
   const stage = await begin(world);
-  const { cluster, witness, random } = stage;
+  const { cluster, workload, random } = stage;
   const old = await cluster.connect('old');
-  await witness.demandWrites(random.integer(1, ROUND), PROGRESS);
-  await witness.propose(old);
-  const backedUp = [...witness.told];
+  await workload.demandWrites(random.integer(1, ROUND), PROGRESS);
+  await workload.propose(old);
+  const backedUp = [...workload.told];
   demand(await snapshot(stage), PROGRESS, () => 'a healthy cluster takes no snapshot');
   await exportSnapshot(stage);
-  await witness.demandWrites(10, PROGRESS);
-  await witness.rest();
+  await workload.demandWrites(10, PROGRESS);
+  await workload.rest();
   await restoreExport(stage);
   if (random.chance(0.5)) cluster.image = { ...cluster.image, version: 2 };
-  await witness.check(backedUp);
-  const lastIndex = Math.max(...witness.told.map(({ index }) => index));
+  await workload.check(backedUp);
+  const lastIndex = Math.max(...workload.told.map(({ index }) => index));
   const { index } = await (await cluster.connect('new')).propose(commandOf(0));
   demand(index > lastIndex, 'another-history', () => `index ${index} was given out before the restore`);
   for (const call of [() => old.read(Buffer.of(0)), () => old.propose(commandOf(0)), () => old.propose(commandOf(0))]) {
@@ -459,7 +459,7 @@ async function restore(world: World): Promise<void> {
 /** Every scribe is replaced and gone at once, amid deploys, snapshots and crashes. The new ones must have all code and state. */
 async function members(world: World): Promise<void> {
   const stage = await begin(world);
-  const { cluster, witness, random } = stage;
+  const { cluster, workload, random } = stage;
   if (random.chance(0.5)) await dropLog(stage);
   for (const position of cluster.scribes.keys()) {
     await replaceScribe(stage, position, async (old) => {
@@ -471,14 +471,14 @@ async function members(world: World): Promise<void> {
       if (random.chance(0.3)) cluster.kill(old);
       await world.sleep(random.integer(500, 5000));
       if (random.chance(0.5)) void snapshot(stage);
-      await witness.demandWrites(1, PROGRESS);
+      await workload.demandWrites(1, PROGRESS);
     });
     if (random.chance(0.3)) await disturb(stage);
   }
-  await witness.demandWrites(5, PROGRESS);
+  await workload.demandWrites(5, PROGRESS);
   demand(await snapshot(stage), 'no-new-snapshot', () => 'all scribes are replaced');
   cluster.image = { ...cluster.image, version: 5 };
-  await witness.check();
+  await workload.check();
 }
 
 export const SCENARIOS = {
@@ -539,8 +539,8 @@ export const SCENARIOS = {
   oldArchive,
   archiveRetention,
   archivedPacks,
-  mendedHistory,
-  mendedPacks,
+  repairedHistory,
+  repairedPacks,
   lastHolder,
   partialRestore,
   tiering,

@@ -10,9 +10,9 @@ import { demand } from '../violation.ts';
 import { ARCHIVE, leaderOf, start } from './archive-scenarios.ts';
 import type { Scribe } from './cluster.ts';
 import { HARMS } from './edges/store.ts';
-import { LogWitness } from './log-witness.ts';
+import { LogWorkload } from './log-workload.ts';
 import { exportSnapshot, PROGRESS, replaceScribe, rotAt, type Scene, snapshot } from './stage.ts';
-import { Witness } from './witness.ts';
+import { Workload } from './workload.ts';
 import type { World } from './world.ts';
 
 const KIBIBYTE = 1024;
@@ -63,7 +63,7 @@ async function startWithPacks(world: World, minWorkers: number) {
   );
   const { cluster } = scene;
   const tools = toolsOf(scene);
-  const log = (await new LogWitness(cluster).connect('user')).log('orders');
+  const log = (await new LogWorkload(cluster).connect('user')).log('orders');
   const filesOn = (scribe: Scribe) =>
     [...cluster.diskOf(scribe).blobs.files].filter(([name]) => typeof idOfFile(name) === 'number');
   return {
@@ -177,7 +177,7 @@ export async function unmountedShare(world: World): Promise<void> {
   objects.clear();
   stage.restartWorkers();
   for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = 2 ** 40;
-  const scratch = (await new LogWitness(cluster).connect('other')).log('scratch');
+  const scratch = (await new LogWorkload(cluster).connect('other')).log('scratch');
   for (const log of [stage.log, scratch]) {
     for (let index = 1; index <= 8; index++) await log.append(recordOf(index));
     await world.sleep(2000);
@@ -229,7 +229,7 @@ export async function foreignPacks(world: World): Promise<void> {
 }
 
 /** Without tiering, the archive and the scribes mend each other's packs, and a full disk sends none away. */
-export async function mendedPacks(world: World): Promise<void> {
+export async function repairedPacks(world: World): Promise<void> {
   const stage = await startWithPacks(world, 1);
   const { cluster, random, archive, soon, held, keysIn } = stage;
   const { bucket } = world;
@@ -259,26 +259,26 @@ export async function mendedPacks(world: World): Promise<void> {
   const ids = stage.filesOn(cluster.scribes[0]!).map(([name]) => idOfFile(name));
   for (const key of keysIn('packs')) if (ids.includes(Number(key.slice(-16)))) bucket.harm(key, random.pick(HARMS));
   await world.sleep(3000);
-  await soon('never-mended', 'the archive is whole', stage.isWhole);
+  await soon('never-repaired', 'the archive is whole', stage.isWhole);
   demand(`${held()}` === before, 'copy-given-up', () => `without tiering the scribes have ${held()} packs`);
   disk.capacityBytes = 2 ** 40;
 
   for (const [, file] of cluster.scribes.flatMap(stage.filesOn)) rotAt(file, 100);
   await stage.read();
-  await soon('never-mended', 'the scribes are whole', () =>
+  await soon('never-repaired', 'the scribes are whole', () =>
     cluster.scribes.flatMap(stage.filesOn).every(([, file]) => !file.isCorrupt),
   );
 
   // The newest pass gets 200 more packs to read. It may read two objects a second, and has saved up for 30 s at most.
   const extra = Array.from({ length: 200 }, (_, at) => 1_000_000 + at);
   for (const id of extra) await archive.putPack(id, [recordOf(id)]);
-  const { segments } = await archive.lister().stretchAt();
+  const { segments } = await archive.lister().generationAt();
   await archive.putSegment({ ...(await archive.getSegment(segments.at(-1)!)), packs: extra });
   let reads = 0;
   bucket.read = (key) => {
     if (key.includes('/packs/') && extra.includes(Number(key.slice(-16)))) reads++;
   };
-  await soon('never-mended', 'a pass has reached them', () => reads > 0);
+  await soon('never-repaired', 'a pass has reached them', () => reads > 0);
   await world.sleep(9000);
   demand(reads >= 18 && reads <= 2 * (30 + 10) + 1, 'scrub-unbounded', () => `${reads} objects are read within 10 s`);
 }
@@ -333,7 +333,7 @@ export async function partialRestore(world: World): Promise<void> {
   cluster.startAll();
 
   const { isWhole, level, told } = toolsOf(stage);
-  const log = (await new LogWitness(cluster).connect('heir')).log('orders');
+  const log = (await new LogWorkload(cluster).connect('heir')).log('orders');
   await log.append(recordOf(RECORDS + 1), { at: RECORDS + 1 });
   await told('missing-pack');
   const unreadableFrom = async (first: number): Promise<number[]> => {
@@ -367,30 +367,30 @@ export async function partialRestore(world: World): Promise<void> {
 }
 
 /** Log, snapshots and code are mended while the scribes have them. After that, the loss is told, and a snapshot covers it. */
-export async function mendedHistory(world: World): Promise<void> {
+export async function repairedHistory(world: World): Promise<void> {
   const scene = await start(world);
   const { cluster, random } = scene;
   const { archive, soon, told, level, keysIn, isWhole, progress } = toolsOf(scene);
-  const witness = new Witness(cluster);
-  witness.commandBytes = 100;
+  const workload = new Workload(cluster);
+  workload.commandBytes = 100;
   const writeAround = async (meanwhile: () => Promise<unknown>): Promise<void> => {
-    witness.write();
-    await witness.demandWrites(5, PROGRESS);
+    workload.write();
+    await workload.demandWrites(5, PROGRESS);
     await world.sleep(2000);
     await meanwhile();
     await world.sleep(3000);
-    await witness.rest();
+    await workload.rest();
     await level();
   };
   await writeAround(() => snapshot(scene));
-  await soon('never-mended', 'a pass has begun', () => (progress()?.scrub?.passed ?? 0) > 0);
-  demand(progress()?.scrub?.mended === 0, 'idle-uploads', () => 'a good object was written again');
+  await soon('never-repaired', 'a pass has begun', () => (progress()?.scrub?.passed ?? 0) > 0);
+  demand(progress()?.scrub?.repaired === 0, 'idle-uploads', () => 'a good object was written again');
   // The loss of the newest objects is that of `archiveLosses`.
   for (const key of [...keysIn('log').slice(1, -1), ...keysIn('parts'), ...keysIn('bundles')])
     world.bucket.harm(key, random.pick(HARMS));
   for (const key of keysIn('snapshots')) world.bucket.harm(key, 'damage');
   await soon(
-    'never-mended',
+    'never-repaired',
     'the archive is whole',
     async () => (await isWhole()) && progress()?.scrub?.fault === null,
   );
@@ -399,7 +399,7 @@ export async function mendedHistory(world: World): Promise<void> {
   await writeAround(() => snapshot(scene));
   const oldest = [keysIn('log')[0]!, keysIn('snapshots')[0]!];
   for (const key of oldest) world.bucket.harm(key, 'lose');
-  await soon('never-mended', 'the oldest objects are back', () => oldest.every((key) => world.bucket.objects.has(key)));
+  await soon('never-repaired', 'the oldest objects are back', () => oldest.every((key) => world.bucket.objects.has(key)));
 
   // The scribes drop the log up to a snapshot, which lies in the middle of a segment.
   const leader = () => cluster.workers.find(({ node }) => node?.status().role === 'leader')!.node!;
@@ -410,7 +410,7 @@ export async function mendedHistory(world: World): Promise<void> {
   for (const key of keysIn('log')) world.bucket.harm(key, 'damage');
   await told('damaged-archive');
   await soon(
-    'never-mended',
+    'never-repaired',
     'the newest entry can be restored',
     async () => (await verifyArchive(archive)).spans.at(-1)?.last.index === leaderOf(cluster)?.commitIndex,
   );
@@ -420,7 +420,7 @@ export async function mendedHistory(world: World): Promise<void> {
   await writeAround(() => snapshot(scene));
   demand(progress()?.snapshotIndex === 0, 'not-archived', () => 'a snapshot counts as archived without its code');
   world.bucket.stored = () => {};
-  await soon('never-mended', 'the snapshot counts again', () => progress()!.snapshotIndex > 0);
+  await soon('never-repaired', 'the snapshot counts again', () => progress()!.snapshotIndex > 0);
 }
 
 /** The store loses every other new segment, while packs die as fast as they come. */

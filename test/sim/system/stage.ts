@@ -9,7 +9,7 @@ import type { Log } from './edges/log.ts';
 import type { Process } from './edges/process.ts';
 import { EXPORT_URL } from './edges/store.ts';
 import type { Traits } from './ledger.ts';
-import { COMMAND_BYTES, Witness } from './witness.ts';
+import { COMMAND_BYTES, Workload } from './workload.ts';
 import type { World } from './world.ts';
 
 /** So many commands fill the log up to its bound. */
@@ -25,7 +25,7 @@ export interface Scene {
 }
 
 export interface Stage extends Scene {
-  readonly witness: Witness;
+  readonly workload: Workload;
 }
 
 export async function begin(
@@ -45,10 +45,10 @@ export async function begin(
   prepare?.(cluster);
   await cluster.format();
   cluster.startAll();
-  const witness = new Witness(cluster);
-  witness.write();
-  await witness.demandWrites(5, PROGRESS);
-  return { world, random, cluster, witness };
+  const workload = new Workload(cluster);
+  workload.write();
+  await workload.demandWrites(5, PROGRESS);
+  return { world, random, cluster, workload };
 }
 
 /** One server crashes, pauses or is cut off for a while, or the power fails everywhere. */
@@ -178,9 +178,9 @@ export function sicken({ world, random, cluster }: Stage, scribe: Scribe): () =>
 const MAX_LOG_BYTES = 2.5 * SNAPSHOT_LOG_BYTES;
 
 /** Fills the log several times. Writes never stop, and the logs of these scribes stay bounded. */
-export async function writeWithinBounds({ cluster, witness }: Stage, healthy: readonly Scribe[]): Promise<void> {
+export async function writeWithinBounds({ cluster, workload }: Stage, healthy: readonly Scribe[]): Promise<void> {
   for (let written = 0; written < 3 * ROUND; written += 10) {
-    await witness.demandWrites(10, 'sick-member-hinders', 3000);
+    await workload.demandWrites(10, 'sick-member-hinders', 3000);
     for (const scribe of healthy) {
       const { bytes } = logOn(cluster, scribe);
       demand(bytes <= MAX_LOG_BYTES, 'log-unbounded', () => `${scribe.name} has ${bytes} bytes of log`);

@@ -8,7 +8,7 @@ import { Cluster, type Scribe, type Server, type Worker } from './cluster.ts';
 import { Process } from './edges/process.ts';
 import type { Line } from './ledger.ts';
 import { disturb, PROGRESS, type Stage, snapshot } from './stage.ts';
-import { Witness } from './witness.ts';
+import { Workload } from './workload.ts';
 import type { World } from './world.ts';
 
 const ZONES = ['x', 'y', 'z'];
@@ -48,11 +48,11 @@ async function beginZoned(
   for (const [at, worker] of cluster.workers.entries())
     worker.options = { ...worker.options, leaderZone: leaderZones[at] };
   cluster.startAll();
-  const witness = new Witness(cluster);
-  witness.commandBytes = random.pick([64, 4096]);
-  witness.write();
-  await witness.demandWrites(40, PROGRESS);
-  return { world, random, cluster, witness, voters, spares } satisfies Zoned;
+  const workload = new Workload(cluster);
+  workload.commandBytes = random.pick([64, 4096]);
+  workload.write();
+  await workload.demandWrites(40, PROGRESS);
+  return { world, random, cluster, workload, voters, spares } satisfies Zoned;
 }
 
 const zoneOf = (server: Server<unknown>): string | undefined => server.options?.zone;
@@ -90,14 +90,14 @@ function destroy({ cluster, random }: Stage, victims: readonly Server<unknown>[]
 }
 
 async function loseZone(stage: Stage, zone: string): Promise<void> {
-  const { cluster, witness, world } = stage;
+  const { cluster, workload, world } = stage;
   world.note(`fault: zone ${zone} is lost`);
   destroy(
     stage,
     [...cluster.scribes, ...cluster.workers].filter((server) => zoneOf(server) === zone),
   );
-  await witness.demandWrites(10, 'zone-loss-stops-service', 30_000);
-  await witness.check();
+  await workload.demandWrites(10, 'zone-loss-stops-service', 30_000);
+  await workload.check();
 }
 
 /** The leader moves into its zone and stays there, whatever the workers prefer. Then any zone is lost. */
@@ -199,14 +199,14 @@ const MISHAPS: Readonly<Record<string, (stage: Zoned, first: Scribe, fitting: Sc
 /** Whatever the spares were used for, the cluster must then survive the loss of any zone. */
 export async function spares(world: World): Promise<void> {
   const stage = await beginZoned(world, ['y', 'x']);
-  const { cluster, random, witness, voters } = stage;
+  const { cluster, random, workload, voters } = stage;
   const [name, mishap] = random.pick(Object.entries(MISHAPS));
   world.note(`s1 ${name}`);
   if (random.chance(0.5)) await snapshot(stage);
   await mishap(stage, voters[0] as Scribe, stage.spares[1] as Scribe);
   world.network.heal();
   cluster.startAll();
-  await witness.demandWrites(40, PROGRESS);
+  await workload.demandWrites(40, PROGRESS);
   demand(await world.until(60_000, () => isSettled(stage)), 'change-never-ends', () => 'all servers are back');
   await loseZone(stage, random.pick(['x', 'y', 'y', 'z']));
 }
@@ -214,7 +214,7 @@ export async function spares(world: World): Promise<void> {
 /** A new worker reads its snapshot in its own zone, and so does a client its queries, until that worker fails. */
 export async function nearReads(world: World): Promise<void> {
   const stage = await beginZoned(world, [], ['x', 'x', 'x'], BALLAST_BYTES);
-  const { cluster, witness, random } = stage;
+  const { cluster, workload, random } = stage;
   await world.until(30_000, () => leaderOf(stage)?.zone === 'x');
   demand(await snapshot(stage), PROGRESS, () => 'a healthy cluster takes no snapshot');
   await world.sleep(2000);
@@ -233,7 +233,7 @@ export async function nearReads(world: World): Promise<void> {
   const client = await Client.connect({ workers: [`127.0.0.1:${cluster.workers[0]?.port}`], zone });
   const read = async (times: number): Promise<void> => {
     for (let count = 0; count < times; count++) {
-      const last = witness.told.at(-1)?.command;
+      const last = workload.told.at(-1)?.command;
       const lines: Line[] = JSON.parse(Buffer.from(await client.read(Buffer.of(0))).toString());
       demand(
         lines.some(([command]) => command === last),
@@ -253,5 +253,5 @@ export async function nearReads(world: World): Promise<void> {
   await read(10);
   await client.close();
   world.network.heal();
-  await witness.check();
+  await workload.check();
 }

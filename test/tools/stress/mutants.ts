@@ -35,7 +35,7 @@ const patched = (name: string, patch: Patch, ...faults: readonly FaultName[]): S
 });
 
 /** Without these patches, a wrong snapshot would be refused, and no client could notice it. */
-const NO_PROOF: readonly Patch[] = [
+const NO_VERIFICATION: readonly Patch[] = [
   {
     file: 'node/worker/snapshots/copies.js',
     find: 'if (difference !== null)\n            throw new CopyDiffers',
@@ -44,9 +44,9 @@ const NO_PROOF: readonly Patch[] = [
   { file: 'node/worker/snapshots/take-snapshot.js', find: 'if (evidence !== null)', replace: 'if (false)' },
 ];
 
-const unproven = (name: string, patch: Patch, ...faults: readonly FaultName[]): ServerMutant => ({
+const unverified = (name: string, patch: Patch, ...faults: readonly FaultName[]): ServerMutant => ({
   name,
-  patches: [patch, ...NO_PROOF],
+  patches: [patch, ...NO_VERIFICATION],
   faults,
 });
 
@@ -118,7 +118,7 @@ const BUGS: readonly ServerMutant[] = [
     'kill',
     'partition',
   ),
-  unproven(
+  unverified(
     'a worker that starts from a snapshot forgets the sessions',
     {
       file: 'node/machine/runner.js',
@@ -127,7 +127,7 @@ const BUGS: readonly ServerMutant[] = [
     },
     'snapshot',
   ),
-  unproven(
+  unverified(
     'a snapshot lacks the entries before its end',
     {
       file: 'node/worker/snapshots/shadow.js',

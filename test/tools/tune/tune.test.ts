@@ -173,7 +173,7 @@ test('a scribe that is away only in the middle of tuning is named', async () => 
 });
 
 test('terminal, page, code and settings file say one thing about the settings, whatever the verdict', () => {
-  const claims = {
+  const patterns = {
     unmeasured: /were compared with others/,
     unsure: /cannot be told/,
     level: /Keep the|nothing to change/,
@@ -184,7 +184,7 @@ test('terminal, page, code and settings file say one thing about the settings, w
     unconfirmed: /before it was confirmed/,
     unknown: /may have kept/,
   };
-  const kinds = Object.keys(claims) as (keyof typeof claims)[];
+  const kinds = Object.keys(patterns) as (keyof typeof patterns)[];
   for (const kind of kinds) {
     const isVerdict = kind === 'unsure' || kind === 'level' || kind === 'behind';
     const verdict = { kind: isVerdict ? kind : 'behind', ratio: { median: 1.2, min: 1.1, max: 1.3 } } as const;
@@ -199,7 +199,7 @@ test('terminal, page, code and settings file say one thing about the settings, w
     const page = pageOfTuning(report);
     for (const text of [[...summaryOf(report), settingsFileOf(report)].join('\n'), page]) {
       assert.deepEqual(
-        kinds.filter((one) => claims[one].test(text)),
+        kinds.filter((one) => patterns[one].test(text)),
         [kind],
       );
       assert.equal(text.includes('[scribe]\nmax-block-bytes = 65536'), isAdvised, kind);

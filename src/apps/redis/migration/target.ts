@@ -27,7 +27,7 @@ export class Target {
    */
   static async fill<T>(cluster: Connection, work: (target: Target) => Promise<T>): Promise<T> {
     const target = new Target(cluster, await commandTableOf(cluster));
-    await target.#claim();
+    await target.#markForImport();
     return await work(target).catch(async (cause: unknown) => {
       if (isScriptoriumError(cause) && cause.code === 'CONNECTION_LOST') throw cause;
       const isEmpty = await target.#empty([]).then(
@@ -65,7 +65,7 @@ export class Target {
     });
   }
 
-  async #claim(): Promise<void> {
+  async #markForImport(): Promise<void> {
     const cluster = this.#cluster;
     ({ writes: this.#expectedWrites, evicted: this.#evictedBefore } = await this.#statistics());
     const libraries = (await cluster.call('FUNCTION', 'LIST')) as unknown[];

@@ -39,7 +39,7 @@ export function checkRuntime(version: number, what: string): void {
 
 /** What a worker needs to bundle, load and deploy a typed state machine. It finds this by itself; programs have no use for it. */
 export const MACHINE_RUNTIME: MachineRuntime = {
-  claims: (text) => text.includes('defineMachine'),
+  recognizes: (text) => text.includes('defineMachine'),
   seal: (text) => text + markOf(RUNTIME_VERSION),
   earlierSeals: (sealed) =>
     Array.from(

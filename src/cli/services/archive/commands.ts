@@ -7,7 +7,7 @@ import type { WorkerStatus } from '../../../net/status/status.ts';
 import { createKeyFile } from '../../../ops/archive/key-file.ts';
 import { type ArchiveOptions, readArchiveOptions } from '../../../ops/archive/service/open.ts';
 import { archiveStats, describeArchive } from '../../../ops/archive/service/status.ts';
-import { mendArchive } from '../../../ops/operator/archive/mend.ts';
+import { repairArchive } from '../../../ops/operator/archive/repair.ts';
 import { type ArchivePlace, withArchive } from '../../../ops/operator/archive/open.ts';
 import { type Verified, verifyArchive } from '../../../ops/operator/archive/verify.ts';
 import { describeHole, describeSpan, describeUnusable } from '../../../ops/operator/archive/wording.ts';
@@ -167,24 +167,24 @@ const verify = defineCommand({
   options: {
     from: archiveSource({ description: 'The archive: s3://BUCKET/PREFIX or a folder.' }),
     cluster: filePath({ description: "A running cluster's file: its archive is meant." }),
-    mend: toggle({ description: 'With --cluster: first write what is damaged or missing again, from the scribes.' }),
+    repair: toggle({ description: 'With --cluster: first write what is damaged or missing again, from the scribes.' }),
     archiveKey,
     ...accessOptions,
     json,
   },
   optionalOperand: 'from',
-  async run({ from, mend, archiveKey: keyFile, json: asJson, ...access }) {
+  async run({ from, repair, archiveKey: keyFile, json: asJson, ...access }) {
     if ((from === undefined) !== isClusterGiven(access)) throw badOption('either a URL or --cluster is needed');
-    if (mend && from !== undefined) throw badOption('--mend needs --cluster, whose scribes have the good copies');
-    const contacts = mend ? await readContacts(access) : null;
+    if (repair && from !== undefined) throw badOption('--repair needs --cluster, whose scribes have the good copies');
+    const contacts = repair ? await readContacts(access) : null;
     const place = from === undefined ? await archiveOf(access) : { url: from };
     const progress = stepProgress();
     const verified = await withArchive({ ...place, keyFile }, async (archive) => ({
-      ...(contacts && { mended: await mendArchive(archive, contacts, progress) }),
+      ...(contacts && { repaired: await repairArchive(archive, contacts, progress) }),
       ...(await verifyArchive(archive, { progress })),
     }));
     if (asJson) printJson(verified);
-    else print([...(verified.mended ?? []).map((was) => `mended: ${was}`), describe(verified)].join('\n'));
+    else print([...(verified.repaired ?? []).map((was) => `mended: ${was}`), describe(verified)].join('\n'));
     return verified.isWhole ? EXIT.done : EXIT.foundWrong;
   },
 });

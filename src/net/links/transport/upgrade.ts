@@ -56,7 +56,7 @@ function parse(text: string, rest: Buffer): Head {
 
 const message = (...lines: readonly string[]): string => `${lines.join('\r\n')}\r\n\r\n`;
 const UPGRADE = ['Upgrade: websocket', 'Connection: Upgrade'];
-const proofOf = (key: string): string => createHash('sha1').update(`${key}${KEY_SUFFIX}`).digest('base64');
+const acceptValueOf = (key: string): string => createHash('sha1').update(`${key}${KEY_SUFFIX}`).digest('base64');
 const printable = (text: string): string => text.slice(0, MAX_REFUSAL_CHARACTERS).replace(/[^ -~]/g, '?');
 
 const nativeIf = (isNative: boolean): readonly string[] => (isNative ? [`${NATIVE_HEADER}: 1`] : []);
@@ -90,8 +90,8 @@ export function failureIn(head: Head | null, key: string): DialFailure | null {
   const why = head.headers.get(REFUSAL_HEADER);
   if (why !== undefined) return { reason: `refused: ${printable(why)}`, isRefused: true };
   if (status !== '101') return { reason: `Unexpected server response: ${status}`, isRefused: false };
-  const isProven = head.headers.get('sec-websocket-accept') === proofOf(key);
-  return isProven ? null : { reason: 'the answer is no upgrade to WebSocket', isRefused: false };
+  const isAccepted = head.headers.get('sec-websocket-accept') === acceptValueOf(key);
+  return isAccepted ? null : { reason: 'the answer is no upgrade to WebSocket', isRefused: false };
 }
 
 const rejection = (status: string, body: string, ...lines: readonly string[]): string =>
@@ -119,7 +119,7 @@ export const acceptanceOf = (head: Head, isNative: boolean): string =>
   message(
     'HTTP/1.1 101 Switching Protocols',
     ...UPGRADE,
-    `Sec-WebSocket-Accept: ${proofOf(keyIn(head))}`,
+    `Sec-WebSocket-Accept: ${acceptValueOf(keyIn(head))}`,
     `${WHOLE_HEADER}: 1`,
     ...nativeIf(isNative),
   );

@@ -3,7 +3,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import type { ObjectStore } from '../../../storage/blobs/object-store.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
 import type { Pieces } from '../../../wire/blob.ts';
-import { type Label, manifestOf, type ObjectId, type ObjectKind, type Proof } from '../../../wire/objects.ts';
+import { type Label, manifestOf, type ObjectId, type ObjectKind, type Verification } from '../../../wire/objects.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 
 const MAX_UPLOADS = 8;
@@ -66,11 +66,11 @@ export class ObjectKeeper {
     }
   }
 
-  /** See `ObjectStore.prove`. */
-  async prove(id: ObjectId, proof: Proof): Promise<void> {
+  /** See `ObjectStore.markVerified`. */
+  async markVerified(id: ObjectId, verification: Verification): Promise<void> {
     const { labels, changed } = this.#options;
     this.#check(labels.find(id)?.snapshot ?? null);
-    await labels.prove(id, proof);
+    await labels.markVerified(id, verification);
     changed(false);
   }
 

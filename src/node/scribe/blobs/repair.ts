@@ -19,7 +19,7 @@ import { codeOf } from '../../../storage/file-errors.ts';
 import { BLOB_BLOCK_BYTES, type BlobId } from '../../../wire/blob.ts';
 import type { ListedObject } from '../../../wire/blob-protocol.ts';
 import { WrongHash } from '../../../wire/checked-blocks.ts';
-import type { ObjectId, Proof } from '../../../wire/objects.ts';
+import type { ObjectId, Verification } from '../../../wire/objects.ts';
 import type { PackAssembler } from './assembler.ts';
 import type { BulkScanner } from './bulk-scanner.ts';
 import type { ObjectKeeper, ObjectKeeperOptions } from './object-keeper.ts';
@@ -35,7 +35,7 @@ const MAX_SCRUB_STEP_MILLIS = 50;
 /** A round ends after so long, lest a snapshot that the log waits for stand behind all packs. */
 const ROUND_MILLIS = 5000;
 
-const indexOf = ({ proven }: ListedObject): number => proven?.snapshot.id.index ?? 0;
+const indexOf = ({ verified }: ListedObject): number => verified?.snapshot.id.index ?? 0;
 
 /** After a wrong hash, another copy may still be right. */
 const isLost = (error: unknown): boolean => isCorrupt(error) && !(error instanceof WrongHash);
@@ -82,8 +82,8 @@ export class BlobRepair {
     this.rounds = new RepairRounds(alarms, async () => {
       const addresses = peers();
       if (addresses === null) return [];
-      const mending = withPeers(access, addresses, this.rounds.signal, (links) => this.#mend(links));
-      return await mending.finally(() => isJoining() && this.rounds.soon());
+      const repairing = withPeers(access, addresses, this.rounds.signal, (links) => this.#repairFrom(links));
+      return await repairing.finally(() => isJoining() && this.rounds.soon());
     });
     void this.#scrub();
   }
@@ -102,7 +102,7 @@ export class BlobRepair {
   }
 
   /** A peer that does not answer is no error here: its own status tells that. */
-  async #mend(links: readonly BlobHolder[]): Promise<readonly unknown[]> {
+  async #repairFrom(links: readonly BlobHolder[]): Promise<readonly unknown[]> {
     const { files, labels, objects, options } = this.#store;
     const errors: unknown[] = [];
     const attempt = (work: Promise<void>) => work.catch((error: unknown) => void errors.push(error));
@@ -110,16 +110,16 @@ export class BlobRepair {
     const [described, { answers }] = await Promise.all([listObjects(links, enough), listPacks(links, enough)]);
     const listed = described.answers
       .flatMap((list) => list.objects)
-      .filter(({ proven }) => proven === null || options.takes(proven.snapshot));
-    for (const { id, proven } of listed)
-      if (proven !== null && labels.find(id) !== undefined) await attempt(objects.prove(id, proven.proof));
+      .filter(({ verified }) => verified === null || options.takes(verified.snapshot));
+    for (const { id, verified } of listed)
+      if (verified !== null && labels.find(id) !== undefined) await attempt(objects.markVerified(id, verified.verification));
     const wanted = this.#wantedObjects(listed);
     if (described.answers.length > 0) this.missingObjects = wanted;
     for (const object of labels.all)
-      if (!labels.isWhole(object)) await attempt(this.#fetchObject(links, object.id, object.proof, 0));
+      if (!labels.isWhole(object)) await attempt(this.#fetchObject(links, object.id, object.verification, 0));
     for (const object of wanted)
-      await attempt(this.#fetchObject(links, object.id, object.proven?.proof ?? null, indexOf(object)));
-    const hasPacks = await this.#mendPacks(answers, Math.max(0, ...listed.map(indexOf)), errors);
+      await attempt(this.#fetchObject(links, object.id, object.verified?.verification ?? null, indexOf(object)));
+    const hasPacks = await this.#repairPacks(answers, Math.max(0, ...listed.map(indexOf)), errors);
     // What its holders no longer have was deleted meanwhile.
     const failures = errors.filter((error) => codeOf(error) !== 'RANGE_GONE');
     const heard = Math.min(answers.length, described.answers.length);
@@ -143,7 +143,7 @@ export class BlobRepair {
       (one, other) => indexOf(other) - indexOf(one) || Number(other.isWhole) - Number(one.isWhole),
     );
     const wanted = [
-      ...listed.filter(({ proven }) => proven === null),
+      ...listed.filter(({ verified }) => verified === null),
       newestFirst.find((object) => this.#isStartMissing && indexOf(object) === options.logStart()),
       newestFirst.find((object) => indexOf(object) > (labels.newest?.id.index ?? 0)),
     ].filter((object) => object !== undefined);
@@ -152,7 +152,7 @@ export class BlobRepair {
   }
 
   /** `covers`: for a snapshot, its last entry. A scribe whose log ends before that is not throttled, or it might never catch up. */
-  async #fetchObject(holders: readonly BlobHolder[], id: ObjectId, proof: Proof | null, covers: number): Promise<void> {
+  async #fetchObject(holders: readonly BlobHolder[], id: ObjectId, verification: Verification | null, covers: number): Promise<void> {
     const { labels, objects, options } = this.#store;
     const damaged = labels.find(id);
     const descriptor = damaged?.descriptor ?? (await describeObject(holders, id));
@@ -161,7 +161,7 @@ export class BlobRepair {
       piecesOfObject(this.#withOwn(id, holders), id, descriptor),
       () => covers > options.tail(),
     );
-    await objects.store(kind, pieces, () => ({ descriptor, proof }), { bytes, covers });
+    await objects.store(kind, pieces, () => ({ descriptor, verification }), { bytes, covers });
     if (damaged !== undefined) this.repaired.objects++;
     options.log.info(
       { id, kind, bytes },
@@ -170,7 +170,7 @@ export class BlobRepair {
   }
 
   /** Resolves with whether there was little to do, and all of it was tried. `covered`: the last entry of the peers' snapshots. */
-  async #mendPacks(lists: readonly PackList[], covered: number, errors: unknown[]): Promise<boolean> {
+  async #repairPacks(lists: readonly PackList[], covered: number, errors: unknown[]): Promise<boolean> {
     const { files, packs, scanner, options } = this.#store;
     await scanner.scan();
     packs.hear(newestCatalog(lists));

@@ -3,7 +3,7 @@ import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { type BlobId, blocksIn, checked, type Piece, pieceIn } from '../../../wire/blob.ts';
 import type { BlobAnswer, BlobCall, ListedObject, NewBlob } from '../../../wire/blob-protocol.ts';
-import { codeHashOf, type Descriptor, MAX_BLOCKS, type ObjectId, type Proof } from '../../../wire/objects.ts';
+import { codeHashOf, type Descriptor, MAX_BLOCKS, type ObjectId, type Verification } from '../../../wire/objects.ts';
 import { blocksTouchedBy } from '../../../wire/pack.ts';
 import { SNAPSHOT_BLOCK_BYTES } from '../../../wire/snapshot.ts';
 import type { RangeReceiver } from './range-reads.ts';
@@ -30,7 +30,7 @@ class Upload {
     this.stored =
       blob.kind === 'pack'
         ? packs.store(blob.id, blob.size, this.#pieces())
-        : objects.store(blob.kind, this.#pieces(), () => ({ descriptor: this.#descriptor!, proof: null }));
+        : objects.store(blob.kind, this.#pieces(), () => ({ descriptor: this.#descriptor!, verification: null }));
   }
 
   /** Resolves when the piece is written. */
@@ -142,10 +142,10 @@ export class BlobService {
         return await this.#uploadOf(call).add(call.block, checked(pieceIn(Buffer.from(call.piece)), 'the upload'));
       case 'completeBlob':
         return await this.#uploadOf(call).complete(call.descriptor);
-      case 'proveObject':
-        return await this.#prove(call.id, call.proof);
+      case 'markObjectVerified':
+        return await this.#markVerified(call.id, call.verification);
       case 'discardObject':
-        return labels.unproven.some(({ id }) => id === call.id) ? labels.drop(call.id) : undefined;
+        return labels.unverified.some(({ id }) => id === call.id) ? labels.drop(call.id) : undefined;
       case 'awaitPack':
         return await scanner.reach(call.plan).then(() => assembler.assembled(call.pack));
       case 'keepBodies':
@@ -189,22 +189,22 @@ export class BlobService {
     if (index !== undefined) this.#store.options.holds.reads(this, index);
   }
 
-  async #prove(id: ObjectId, proof: Proof): Promise<void> {
+  async #markVerified(id: ObjectId, verification: Verification): Promise<void> {
     const object = this.#store.labels.find(id);
     if (object === undefined) this.#store.missed();
     // A worker's word replaces an earlier one, even if its clock is behind.
-    const provenMillis = Math.max(proof.provenMillis, (object?.proof?.provenMillis ?? -1) + 1);
-    await this.#store.objects.prove(id, { ...proof, provenMillis });
+    const verifiedMillis = Math.max(verification.verifiedMillis, (object?.verification?.verifiedMillis ?? -1) + 1);
+    await this.#store.objects.markVerified(id, { ...verification, verifiedMillis });
   }
 
   #listObjects(): ListedObject[] {
     const { labels } = this.#store;
     return labels.all.flatMap((object) => {
-      const { id, snapshot, proof, descriptor } = object;
-      const proven = snapshot === null || proof === null ? null : { snapshot, proof };
-      return snapshot !== null && proven === null
+      const { id, snapshot, verification, descriptor } = object;
+      const verified = snapshot === null || verification === null ? null : { snapshot, verification };
+      return snapshot !== null && verified === null
         ? []
-        : { id, isWhole: labels.isWhole(object), codeHash: codeHashOf(descriptor), proven };
+        : { id, isWhole: labels.isWhole(object), codeHash: codeHashOf(descriptor), verified };
     });
   }
 }

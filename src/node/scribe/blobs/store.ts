@@ -113,7 +113,7 @@ export class BlobStore {
         held: labels.all.length,
         bytes: labels.all.reduce((sum, { descriptor }) => sum + descriptor.bytes, 0),
         damaged: damaged.slice(0, MAX_LISTED),
-        missing: missing.slice(0, MAX_LISTED).map(({ id, proven }) => incomplete(id, proven?.snapshot ?? null)),
+        missing: missing.slice(0, MAX_LISTED).map(({ id, verified }) => incomplete(id, verified?.snapshot ?? null)),
         repaired: repair.repaired.objects,
         lastError,
       },

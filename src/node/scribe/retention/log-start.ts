@@ -5,7 +5,7 @@
 import type { Clock } from '../../../base/clock.ts';
 import type { Index } from '../../../core/types.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
-import type { ObjectStore, ProvenSnapshot } from '../../../storage/blobs/object-store.ts';
+import type { ObjectStore, VerifiedSnapshot } from '../../../storage/blobs/object-store.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
 import { BLOB_BLOCK_BYTES } from '../../../wire/blob.ts';
 import type { BlobStore } from '../blobs/store.ts';
@@ -35,7 +35,7 @@ export interface LogStartParts {
 }
 
 interface Kept extends KeptSnapshot {
-  readonly proven: ProvenSnapshot;
+  readonly verified: VerifiedSnapshot;
 }
 
 // Decides when a disk is short of space, and how much of it the log must leave to the snapshot that will free it.
@@ -84,9 +84,9 @@ export class LogStart {
   readonly #parts: LogStartParts;
   readonly #segmentBytes: number;
   /** The snapshot that the core was last told to start at. The journal follows late if its disk is full. */
-  #told: ProvenSnapshot | null = null;
+  #told: VerifiedSnapshot | null = null;
   /** When this process has first seen each snapshot proven. By the time of day, one wrong clock would drop history. */
-  #knownSince = new Map<ProvenSnapshot['id'], number>();
+  #knownSince = new Map<VerifiedSnapshot['id'], number>();
   #isJournalBehind = false;
   #durableTicket = 0;
   #isKeeping = false;
@@ -150,18 +150,18 @@ export class LogStart {
     const start = nextStart(before) ?? before.snapshots.findLast((it) => it.isWhole && it.index === before.logStart);
     if (
       start !== undefined &&
-      start.proven.id !== this.#told?.id &&
+      start.verified.id !== this.#told?.id &&
       start.index >= this.#toldIndex &&
       this.#hasKept(start)
     ) {
-      this.#told = start.proven;
+      this.#told = start.verified;
       this.#parts.blobs().scanner.skipTo(start.index);
-      driver.step({ kind: 'snapshot', snapshot: start.proven.snapshot });
+      driver.step({ kind: 'snapshot', snapshot: start.verified.snapshot });
       if (!start.isReached) this.#parts.blobs().missed();
     }
     const after = this.#facts(disk);
     this.#isJournalBehind = after.logStart < this.#toldIndex || this.#durableTicket < log.startTicket;
-    if (!this.#isJournalBehind) for (const { proven } of needless(after)) store.drop(proven.id);
+    if (!this.#isJournalBehind) for (const { verified } of needless(after)) store.drop(verified.id);
   }
 
   /**
@@ -195,7 +195,7 @@ export class LogStart {
   #reserve(disk: DiskFacts): void {
     const { log, store, budget, blobs } = this.#parts;
     const minBytes = MIN_HEADROOM_SEGMENTS * disk.segmentBytes;
-    const bytes = store.unproven.length > 0 ? minBytes : snapshotReserveOf(disk);
+    const bytes = store.unverified.length > 0 ? minBytes : snapshotReserveOf(disk);
     const waits = this.#isReserveShort && bytes > Math.max(minBytes, budget.reservedBytes);
     log.headroomBytes = waits ? 2 * disk.segmentBytes : minBytes;
     if (budget.fileSystemBytes < bytes - budget.reservedBytes + (disk.packBytes ?? 0)) budget.giveUpFreeSegments();
@@ -234,17 +234,17 @@ export class LogStart {
     const sublog = log.state();
     const logStart = sublog.logStart.index;
     const now = clock.now();
-    this.#knownSince = new Map(store.proven.map(({ id }) => [id, this.#knownSince.get(id) ?? now]));
-    const snapshots = store.proven.map((proven): Kept => {
-      const { snapshot, retention } = proven;
+    this.#knownSince = new Map(store.verified.map(({ id }) => [id, this.#knownSince.get(id) ?? now]));
+    const snapshots = store.verified.map((verified): Kept => {
+      const { snapshot, retention } = verified;
       const { index } = snapshot.id;
       return {
-        proven,
+        verified,
         index,
         bytes: snapshot.bytes,
-        isWhole: proven.isWhole && (index <= logStart || driver.core.takes(snapshot)),
+        isWhole: verified.isWhole && (index <= logStart || driver.core.takes(snapshot)),
         retention,
-        ageMillis: now - this.#knownSince.get(proven.id)!,
+        ageMillis: now - this.#knownSince.get(verified.id)!,
         logBytes: log.sizes.after(index),
         isReached: reaches(sublog, snapshot.id),
       };

@@ -22,7 +22,7 @@ import { storeBundle } from './bundles.ts';
 import {
   type HoldWrites,
   dryRunWithQuery,
-  proveOldCode,
+  verifyOldCode,
   dryRunQueryOf,
   tryCode,
   tryOnLastState,
@@ -54,7 +54,7 @@ export class Deploys {
   #stored: string | null = null;
   #storeAt = 0;
   /** For which of these a dry run has shown that the running code passes on its whole state. */
-  #proven: string | null = null;
+  #verified: string | null = null;
   readonly #unwatch: (() => void) | undefined;
   /** A count, since one order must not end the hold of another. */
   #holds = 0;
@@ -113,7 +113,7 @@ export class Deploys {
     const to = { file, hash, overrides: overrides.slice(0, MAX_OVERRIDES) };
     if (step === 'replay') return await this.#replay(to);
     // The dry run may have met this worker before it was in charge, and then nobody has looked at the old code.
-    if (this.#proven !== this.#keyOf(code)) await this.#prove(to).catch(notOrdered);
+    if (this.#verified !== this.#keyOf(code)) await this.#verify(to).catch(notOrdered);
     await this.#store(to);
     await this.#order(to, condition);
   }
@@ -186,14 +186,14 @@ export class Deploys {
     await this.#thread.library.programOf(to);
     await tryCode(this.#worker, this.#snapshots, to, this.#services.indispensable);
     if (!isLeader) return;
-    await this.#prove(to);
+    await this.#verify(to);
     await this.#store(to);
   }
 
-  async #prove(to: MachineCode): Promise<void> {
+  async #verify(to: MachineCode): Promise<void> {
     const key = this.#keyOf(this.#worker.host.code);
-    await proveOldCode(this.#snapshots, to);
-    this.#proven = key;
+    await verifyOldCode(this.#snapshots, to);
+    this.#verified = key;
   }
 
   /** Orders `to` right after the last entry that it has answered like the running code. All workers then restart. */

@@ -25,7 +25,7 @@ const SMALL_SNAPSHOT_BLOCKS = 1000;
 const MAX_BLOCKS = 256 * 1024;
 
 /** The state passes over as a snapshot of the old code, so whatever that forgets would be lost. */
-export async function proveOldCode(snapshots: Snapshots, to: MachineCode): Promise<void> {
+export async function verifyOldCode(snapshots: Snapshots, to: MachineCode): Promise<void> {
   await snapshots.urgently(() => snapshots.take()).catch(blameOldCode(to));
 }
 

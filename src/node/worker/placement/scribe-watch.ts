@@ -76,16 +76,16 @@ export class ScribeWatch {
       this.#waiting = null;
     }
     if (!decides && this.#polls++ % POLLS_FOR_ZONES !== 0) return;
-    const witnesses = decides ? followers() : [];
+    const askedWorkers = decides ? followers() : [];
     const [scribes, workers] = await Promise.all([
       peers.scribes([...members.memberAddresses, ...(decides ? this.#addresses : [])]),
-      peers.workers(witnesses),
+      peers.workers(askedWorkers),
     ]);
     this.#learnZones(scribes);
     if (!decides || !this.#decides) return;
     this.#spares = this.#addresses.map((address) => this.#describe(address, scribes));
-    const hasAllWitnesses = witnesses.every((address) => workers.some((it) => it.address === address));
-    const seen = { ...this.#observe(scribes, workers), hasAllWitnesses };
+    const hasAllWorkerAnswers = askedWorkers.every((address) => workers.some((it) => it.address === address));
+    const seen = { ...this.#observe(scribes, workers), hasAllWorkerAnswers };
     const decision = this.#replacement.observe(seen, systemClock.now());
     const waiting = decision.kind === 'wait' ? decision.why : null;
     if (waiting !== null && waiting !== this.#waiting) this.#worker.options.log.warn({}, waiting);
@@ -111,7 +111,7 @@ export class ScribeWatch {
     return state === 'joining' || (state === 'not-member' && tail.index === 0) ? 'ready' : 'not blank';
   }
 
-  #observe(scribes: Answers, workers: readonly PeerAnswer<WorkerStatus>[]): Omit<Observation, 'hasAllWitnesses'> {
+  #observe(scribes: Answers, workers: readonly PeerAnswer<WorkerStatus>[]): Omit<Observation, 'hasAllWorkerAnswers'> {
     const { driver, options } = this.#worker;
     const { core } = driver;
     const statuses = scribes.map(({ status }) => status);

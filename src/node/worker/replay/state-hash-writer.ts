@@ -222,9 +222,9 @@ export class StateHashWriter implements DriverObserver {
     const stillLeads = (): boolean => this.#leads && driver.core.term === term;
     for (const end = systemClock.now() + OFFER_MILLIS; isUnconfirmed && stillLeads() && systemClock.now() < end; ) {
       await pause(FOLLOWERS_MILLIS);
-      const [witness] = await this.#followersOn(answeredBy);
-      if (witness === undefined) break;
-      await driver.transferLeadership(witness);
+      const [successor] = await this.#followersOn(answeredBy);
+      if (successor === undefined) break;
+      await driver.transferLeadership(successor);
     }
     const index = await this.#newestSnapshot();
     if (index > 0 && stillLeads()) await this.#log({ kind: 'snapshot', index });

@@ -101,9 +101,9 @@ export class Copies {
 
   async #rebuild(copy: Shadow): Promise<Rebuilt> {
     const { options, members, signal } = this.worker;
-    const proven = await listSnapshots(options.access, members.scribeAddresses, signal);
+    const verified = await listSnapshots(options.access, members.scribeAddresses, signal);
     const stateHash = await this.liveStateHash();
-    const start = proven.find(({ snapshot }) => snapshot.id.index <= stateHash.index);
+    const start = verified.find(({ snapshot }) => snapshot.id.index <= stateHash.index);
     if (start !== undefined) await copy.restore(start.snapshot);
     await copy.catchUp(stateHash.index);
     const difference = differenceOf(stateHash, await copy.host.stateHash());

@@ -125,7 +125,7 @@ export class SnapshotScheduler {
     const whole = Math.max(0, ...all.map(coveredBy));
     this.#covered = Math.max(this.#covered, ...all.map(knownTo));
     this.#lostSince = all.length > 0 && whole < this.#covered ? (this.#lostSince ?? systemClock.now()) : null;
-    if (whole > 0) this.#snapshots.proven(whole);
+    if (whole > 0) this.#snapshots.verified(whole);
     const current = all.filter((status) => coveredBy(status) === this.#covered);
     const spacious = all.filter(({ isShortOfSpace }) => !isShortOfSpace).length;
     return {

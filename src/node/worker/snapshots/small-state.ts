@@ -28,7 +28,7 @@ export interface Captured extends Pick<Evidence, 'stateHash' | 'answers'> {
 }
 
 /** The blocks of the newest snapshot, if no command has come since. Under synthetic load, they only need a later index. */
-async function provenBlocks({ worker }: Copies, code: MachineCode, index: Index): Promise<Uint8Array[] | null> {
+async function verifiedBlocks({ worker }: Copies, code: MachineCode, index: Index): Promise<Uint8Array[] | null> {
   const { options, driver, members, signal } = worker;
   const snapshot = await newestBy(worker, code);
   if (snapshot === null || snapshot.bytes > SMALL_STATE_BYTES) return null;
@@ -60,8 +60,8 @@ export class SmallState {
     if (copied === null) return null;
     const { index } = copied.stateHash;
     // Under a load of commands, the scribes need not be asked.
-    const proven = driver.tally.lastChange < index ? await provenBlocks(copies, code, index) : null;
-    if (proven !== null) return { ...copied, blocks: proven, later: copied.stateHash };
+    const verified = driver.tally.lastChange < index ? await verifiedBlocks(copies, code, index) : null;
+    if (verified !== null) return { ...copied, blocks: verified, later: copied.stateHash };
     const enough = driver.tally.commandBytes + FOLLOWING_BYTES;
     for (let waited = 0; driver.tally.commandBytes < enough; waited += FOLLOWING_MILLIS.step) {
       if (waited >= FOLLOWING_MILLIS.max || signal.aborted) return null;

@@ -52,7 +52,7 @@ export class Snapshots {
   }
 
   /** Some worker has proven a snapshot up to this entry. That ends the failures of attempts that it covers. */
-  proven(index: Index): void {
+  verified(index: Index): void {
     if (this.#failed !== null && index >= this.#failed.index) this.#failed = null;
   }
 
@@ -181,9 +181,9 @@ export class Snapshots {
     try {
       this.#check();
       const snapshot = await SnapshotStorage.marking(this.#worker, async (storage) => {
-        const proven = await attempt(storage);
+        const verified = await attempt(storage);
         this.#guard.checkMaySnapshot(); // it may have later entries than were applied at first
-        return proven;
+        return verified;
       });
       this.#failed = null;
       return snapshot;
@@ -225,8 +225,8 @@ async function takeEngineSnapshot(
   const end = (): void => copy.close();
   signal.addEventListener('abort', end);
   try {
-    const proven = await listSnapshots(options.access, members.scribeAddresses, signal);
-    const covering = proven.find(({ snapshot, isWhole }) => isWhole && snapshot.id.index >= copy.base.id.index);
+    const verified = await listSnapshots(options.access, members.scribeAddresses, signal);
+    const covering = verified.find(({ snapshot, isWhole }) => isWhole && snapshot.id.index >= copy.base.id.index);
     if (covering !== undefined) return covering.snapshot;
     const snapshot = await storage.store({ ...copy.base, machine: worker.host.machineName, code: null }, copy.blocks());
     for await (const _ of readSnapshot(options.access, members.scribeAddresses, snapshot, signal)) {

@@ -3,7 +3,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { storageOf } from '../../../net/rpc/objects.ts';
 import { keepBodies } from '../../../net/rpc/packs.ts';
 import { withPeers } from '../../../net/rpc/peers.ts';
-import { type Described, discardSnapshot, markProven, storeSnapshot } from '../../../net/rpc/snapshots.ts';
+import { type Described, discardSnapshot, markVerified, storeSnapshot } from '../../../net/rpc/snapshots.ts';
 import type { Blocks } from '../../../wire/checked-blocks.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import { retentionOf } from '../options.ts';
@@ -17,15 +17,15 @@ export class SnapshotStorage {
     this.#worker = worker;
   }
 
-  /** Marks the snapshot with which `prove` resolves. From then on, the scribes may drop what it replaces. */
+  /** Marks the snapshot with which `verify` resolves. From then on, the scribes may drop what it replaces. */
   static async marking(
     worker: RunningWorker,
-    prove: (storage: SnapshotStorage) => Promise<Snapshot>,
+    verify: (storage: SnapshotStorage) => Promise<Snapshot>,
   ): Promise<Snapshot> {
     const { options, driver, signal } = worker;
     const storage = new SnapshotStorage(worker);
     try {
-      const snapshot = await prove(storage);
+      const snapshot = await verify(storage);
       if (driver.applier.isDiscarded)
         throw new ScriptoriumError('SNAPSHOT_REFUSED', 'an entry is skipped from now on; take the snapshot again');
       const { scribes, quorum } = storage.#members;
@@ -33,7 +33,7 @@ export class SnapshotStorage {
       const { lastBody } = driver.tally;
       if (lastBody !== null)
         await withPeers(options.access, scribes, signal, (links) => keepBodies(links, quorum, lastBody));
-      await markProven(options.access, scribes, quorum, snapshot, retentionOf(options), signal);
+      await markVerified(options.access, scribes, quorum, snapshot, retentionOf(options), signal);
       return snapshot;
     } catch (error) {
       signal.throwIfAborted(); // the scribes discard it by themselves, though later

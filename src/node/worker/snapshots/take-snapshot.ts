@@ -39,7 +39,7 @@ export class SnapshotAttempt {
   async run(captured?: Captured): Promise<Snapshot> {
     try {
       const { snapshot, evidence } = await (captured === undefined ? this.#store() : this.#storeCaptured(captured));
-      if (evidence !== null) await this.#prove(snapshot, evidence);
+      if (evidence !== null) await this.#verify(snapshot, evidence);
       return snapshot;
     } finally {
       this.#cancelPoll();
@@ -97,7 +97,7 @@ export class SnapshotAttempt {
     return { snapshot, evidence: { ...seen, later: async () => later, rehearsal: null } };
   }
 
-  async #prove(snapshot: Snapshot, evidence: Evidence): Promise<void> {
+  async #verify(snapshot: Snapshot, evidence: Evidence): Promise<void> {
     const fault = await this.#copies.withEmpty(async (restored) => {
       try {
         await restored.restore(snapshot);

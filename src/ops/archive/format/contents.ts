@@ -24,7 +24,7 @@ export const MAX_CONTENT_BYTES = {
   bundle: 4 + MAX_META_BYTES + MAX_BUNDLE_BYTES,
   pack: MAX_PACK_BYTES,
   pointer: 0,
-  claim: 64,
+  writerLock: 64,
 } as const;
 
 export interface Segment {

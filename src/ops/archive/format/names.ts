@@ -73,7 +73,7 @@ export const beforePointersUntil = (
 
 export const partKey = (upload: string, part: number): string => `${FOLDERS.parts}${upload}-${digits(part)}`;
 export const bundleKey = (hash: string): string => FOLDERS.bundles + hash;
-export const CLAIM_KEY = 'workers/claim';
+export const WRITER_LOCK_KEY = 'workers/claim';
 export const markKey = (incarnation: string): string => `workers/${incarnation}`;
 
 export const packKey = (id: number): string => FOLDERS.packs + digits(id);

@@ -9,12 +9,12 @@ export interface Restorable {
 }
 
 /** The names from one snapshot to the next, oldest first: both of them, and the segments that touch the entries in between. */
-export interface Stretch extends Restorable {
+export interface Generation extends Restorable {
   /** Null at the beginning of the archive. */
   readonly start: SnapshotName | null;
   /** Null at the end of the archive. */
   readonly next: SnapshotName | null;
-  /** Snapshots of which a part is gone. They end no stretch. */
+  /** Snapshots of which a part is gone. They end no generation. */
   readonly incompleteSnapshots: readonly SnapshotName[];
 }
 

@@ -15,7 +15,7 @@ import { damaged } from '../format/envelope.ts';
 import { bundleKey, keyOf, packKey, type SegmentName, type SnapshotName, startKey } from '../format/names.ts';
 import { firstOf } from '../lister.ts';
 import { DAY_MILLIS } from '../plan/retention.ts';
-import { coverAfter, type Hole, type Stretch } from '../plan/spans.ts';
+import { coverAfter, type Hole, type Generation } from '../plan/spans.ts';
 import { checkedBundle, hasBundle, isFault, orFault } from '../reading.ts';
 import { ArchiveRepair } from './repair.ts';
 
@@ -47,7 +47,7 @@ interface Item<Content> {
   /** Its pointer tells whether retention has deleted it. */
   readonly hasPointer?: true;
   read(effort: Effort): Promise<Content>;
-  mend(): Promise<void>;
+  repair(): Promise<void>;
 }
 
 export interface Fault extends Item<unknown> {
@@ -66,7 +66,7 @@ export interface ScrubberParts {
   livePacks(): ReadonlyMap<number, number | undefined>;
   nowMillis(): number;
   /** Told what was wrong with each object that is good again. */
-  mended(message: string): void;
+  repaired(message: string): void;
 }
 
 /** Methods reject with STORE_FAILED, unless their `Effort` retries. They may run side by side. */
@@ -85,7 +85,7 @@ export class Scrubber {
     this.#repair = new ArchiveRepair(parts.archive, parts.scribes, () => [...parts.livePacks().keys()], parts.signal);
   }
 
-  /** Reads all from a snapshot on, or from the beginning, and yields the times that it reaches. It lists a stretch at a time. */
+  /** Reads all from a snapshot on, or from the beginning, and yields the times that it reaches. It lists a generation at a time. */
   async *pass(
     first: SnapshotName | null,
     effort: Effort,
@@ -105,12 +105,12 @@ export class Scrubber {
       }
     };
     for (let start = first, end = Math.min(until, archivedIndex() + 1); (start?.index ?? 0) < end; ) {
-      const stretch = (await effort.retry(() => firstOf(archive.lister(signal).stretches(start))))!;
+      const generation = (await effort.retry(() => firstOf(archive.lister(signal).generations(start))))!;
       const from = start?.index ?? 0;
-      const { next } = stretch;
+      const { next } = generation;
       let isDead = (_id: number): boolean => false;
       await effort.spend(0);
-      for (const name of [...stretch.snapshots, ...stretch.incompleteSnapshots]) {
+      for (const name of [...generation.snapshots, ...generation.incompleteSnapshots]) {
         const head = name === next || name.index >= end ? null : await this.#snapshot(name, effort);
         if (head === null) continue;
         this.#note(head.snapshot);
@@ -118,7 +118,7 @@ export class Scrubber {
         if (name === start) isDead = deadBy(head.packs);
       }
       for (const id of packs) if (isDead(id)) packs.delete(id);
-      for (const piece of logOf(stretch)) {
+      for (const piece of logOf(generation)) {
         if (piece.lastIndex > archivedIndex()) continue;
         if (!('lastMillis' in piece)) {
           await this.#hole(piece, effort);
@@ -141,9 +141,9 @@ export class Scrubber {
     for (const index of await effort.retry(() => archive.lister(signal).strayPointers(() => effort.spend(0)))) {
       if (index > archivedIndex()) continue;
       const read = () => archive.checkStart(index, signal).then(() => null);
-      const mend = () => this.#repair.start(index, archivedIndex());
+      const repair = () => this.#repair.start(index, archivedIndex());
       const kind = index === 0 ? 'log' : 'snapshot';
-      await this.examine({ kind, key: startKey(index), neededAt: index, hasPointer: true, read, mend }, effort);
+      await this.examine({ kind, key: startKey(index), neededAt: index, hasPointer: true, read, repair }, effort);
     }
   }
 
@@ -171,7 +171,7 @@ export class Scrubber {
       return bytes;
     };
     return this.examine(
-      { kind: 'pack', key, pack: id, neededAt, read, mend: () => this.#repair.pack(id, size) },
+      { kind: 'pack', key, pack: id, neededAt, read, repair: () => this.#repair.pack(id, size) },
       effort,
     );
   }
@@ -186,9 +186,9 @@ export class Scrubber {
     // What has another key or format, or cannot be read at all, may be good. It is not overwritten.
     if (found.code === 'CORRUPT' || found.code === 'RANGE_GONE') {
       try {
-        await item.mend();
+        await item.repair();
         const content = await item.read(effort);
-        this.#parts.mended(message);
+        this.#parts.repaired(message);
         return this.#settle(item, content);
       } catch (error) {
         this.#parts.signal.throwIfAborted();
@@ -246,8 +246,8 @@ export class Scrubber {
       for await (const block of head.blocks()) await spend(block.length);
       return head;
     };
-    const mend = () => this.#repair.snapshot(name);
-    return this.examine({ kind: 'snapshot', key: keyOf(name), neededAt: name.index, read, mend }, effort);
+    const repair = () => this.#repair.snapshot(name);
+    return this.examine({ kind: 'snapshot', key: keyOf(name), neededAt: name.index, read, repair }, effort);
   }
 
   /** Like `pack`. */
@@ -259,8 +259,8 @@ export class Scrubber {
       else throw segment;
       return segment;
     };
-    const mend = () => this.#repair.segment(name);
-    return this.examine({ kind: 'log', key: rangeOf(name), neededAt: name.lastIndex - 1, read, mend }, effort);
+    const repair = () => this.#repair.segment(name);
+    return this.examine({ kind: 'log', key: rangeOf(name), neededAt: name.lastIndex - 1, read, repair }, effort);
   }
 
   async #hole(hole: ToldHole, effort: Effort): Promise<void> {
@@ -270,7 +270,7 @@ export class Scrubber {
       throw new ScriptoriumError('RANGE_GONE', `${key} are missing from the archive`);
     };
     await this.examine(
-      { kind: 'log', key, neededAt: hole.lastIndex - 1, read, mend: () => this.#repair.hole(hole) },
+      { kind: 'log', key, neededAt: hole.lastIndex - 1, read, repair: () => this.#repair.hole(hole) },
       effort,
     );
   }
@@ -286,7 +286,7 @@ export class Scrubber {
     const read = async ({ spend }: Effort): Promise<void> =>
       await spend((await checkedBundle(this.#parts.archive, hash, this.#parts.signal)).bytes.length);
     await this.examine(
-      { kind: 'bundle', key: bundleKey(hash), neededAt, read, mend: () => this.#repair.bundle(hash) },
+      { kind: 'bundle', key: bundleKey(hash), neededAt, read, repair: () => this.#repair.bundle(hash) },
       effort,
     );
   }
@@ -297,8 +297,8 @@ type ToldHole = Hole & { readonly untilMillis?: number };
 
 const rangeOf = ({ firstIndex, lastIndex }: Hole): string => `the entries ${firstIndex} to ${lastIndex}`;
 
-/** The segments of a stretch and the holes between them, in order. */
-function* logOf({ start, next, segments }: Stretch): Generator<SegmentName | ToldHole, void> {
+/** The segments of a generation and the holes between them, in order. */
+function* logOf({ start, next, segments }: Generation): Generator<SegmentName | ToldHole, void> {
   const from = start?.index ?? 0;
   const until = next?.index ?? Number.POSITIVE_INFINITY;
   const own = segments.filter(({ firstIndex, lastIndex }) => lastIndex > from && firstIndex <= until);

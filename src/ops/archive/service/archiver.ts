@@ -16,7 +16,7 @@ import type {
 import type { Archive } from '../archive.ts';
 import { isFault } from '../reading.ts';
 import { isGone } from './attempts.ts';
-import { isClaimedBy } from './claim.ts';
+import { isLockedBy } from './writer-lock.ts';
 import { type ArchiveOptions, keyState, type OwnArchive, openArchive, readArchiveOptions } from './open.ts';
 import { Reach } from './reach.ts';
 import { type ArchiveStatus, archiveMetrics, archiveStatus, updateArchiveAlarms } from './status.ts';
@@ -84,7 +84,7 @@ class Archiver implements BuiltInService {
       ...(this.#own.isReadOnly && { isReadOnly: true }),
       key: setting === undefined ? 'none' : keyState(setting, this.#own),
       ...(setting === undefined && this.#refusal !== null && { refusal: this.#refusal }),
-      ...(progress ? { progress } : { isReachable: this.#reach.isProven }),
+      ...(progress ? { progress } : { isReachable: this.#reach.isVerified }),
       suspects: this.#suspects,
     };
   }
@@ -127,12 +127,12 @@ class Archiver implements BuiltInService {
     return {
       url: setting.url,
       through: coldThrough,
-      prove: upkeep ? (ids) => upkeep.prove(ids) : undefined,
+      verify: upkeep ? (ids) => upkeep.verify(ids) : undefined,
       read: async (id, offset, length) => {
         try {
           const archive = this.#open(setting);
           const bytes = await archive.readPack(id, offset, length);
-          if (id <= coldThrough || (await isClaimedBy(archive, this.#worker.leaderIncarnation()))) return bytes;
+          if (id <= coldThrough || (await isLockedBy(archive, this.#worker.leaderIncarnation()))) return bytes;
           throw new ScriptoriumError(
             'STORE_FAILED',
             'the leader does not write there, so the pack may be of another history',
@@ -176,7 +176,7 @@ class Archiver implements BuiltInService {
         archivedIndex: () => 0,
         snapshotIndex: () => 0,
         suspects: () => this.#suspects,
-        holdsClaim: async () => false,
+        holdsWriterLock: async () => false,
         mayEvict: async () => false,
       });
       this.#bringingBack = { upkeep, ending };

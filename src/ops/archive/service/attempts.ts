@@ -7,7 +7,7 @@ import { FAILING_ARCHIVE } from './status.ts';
 
 export type Job =
   | 'opening'
-  | 'claim'
+  | 'writer lock'
   | 'reading the log'
   | 'log'
   | 'packs and code'
@@ -18,7 +18,7 @@ export type Job =
   | 'scrubbing packs'
   | 'scrubbing the newest'
   | 'scrubbing the history'
-  | 'mending'
+  | 'repairing'
   | 'moving packs'
   | 'retention';
 

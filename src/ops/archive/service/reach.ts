@@ -21,7 +21,7 @@ const GRACE_POLLS = 3;
 
 export class Reach {
   /** Whether this worker's last try as a follower has succeeded. */
-  isProven = false;
+  isVerified = false;
   readonly #worker: BuiltInContext;
   readonly #own: OwnArchive;
   readonly #open: (setting: ArchiveSetting) => Archive;
@@ -64,7 +64,7 @@ export class Reach {
     const url = this.#worker.isLeader() ? undefined : this.#worker.configuration().archive?.url;
     if (url === this.#url) return;
     this.#url = url;
-    this.isProven = false;
+    this.isVerified = false;
     if (url !== undefined) void this.#poll();
   }
 
@@ -102,7 +102,7 @@ export class Reach {
         () => null,
         (error: Error) => error.message,
       );
-    this.isProven = mayOpen && !leads && !this.#own.isReadOnly && why === null;
+    this.isVerified = mayOpen && !leads && !this.#own.isReadOnly && why === null;
     this.#polls = why === null ? 0 : this.#polls + 1;
     const { alarms } = this.#worker;
     const hasLasted = this.#polls >= GRACE_POLLS;

@@ -17,7 +17,7 @@ export interface ScrubStats {
   /** How often it has read an object whole and found it good. */
   readonly passed: number;
   /** How often it has written an object again. */
-  readonly mended: number;
+  readonly repaired: number;
   /** Objects that are damaged, and that it cannot mend. */
   readonly damaged: number;
   /** Objects that are gone, and that it cannot mend. A hole in the log counts as one. */
@@ -178,8 +178,8 @@ function checkScrub(
   alarms: Alarms,
   { damaged = 0, missing = 0, lostPacks = 0, fault }: Partial<ScrubStats> = {},
 ): void {
-  const unmended = `objects of the archive cannot be mended: ${formatCount(damaged)} damaged, ${formatCount(missing)} missing`;
-  alarms.update(DAMAGED_ARCHIVE, damaged + missing > 0 ? unmended : null, { cause: fault });
+  const unrepaired = `objects of the archive cannot be mended: ${formatCount(damaged)} damaged, ${formatCount(missing)} missing`;
+  alarms.update(DAMAGED_ARCHIVE, damaged + missing > 0 ? unrepaired : null, { cause: fault });
   const lost = `neither the archive nor a scribe has a good copy of ${formatCounted(lostPacks, 'pack')}`;
   alarms.update(LOST_PACK, lostPacks > 0 ? lost : null, { cause: fault });
 }
@@ -216,7 +216,7 @@ export function describeArchive({ setting, wanted, refusal, isReadOnly, progress
   if (index !== null) parts.push(`through entry ${formatCount(index)}`);
   parts.push(lagMillis === 0 ? 'up to date' : `lags by ${formatSpan(lagMillis)}`);
   for (const { from, to } of gaps) parts.push(`LACKS entries ${formatCount(from)} to ${formatCount(to)}`);
-  if (scrub?.mended) parts.push(`${formatCounted(scrub.mended, 'object')} mended`);
+  if (scrub?.repaired) parts.push(`${formatCounted(scrub.repaired, 'object')} mended`);
   if (scrub?.fault) parts.push(`${formatCounted(scrub.damaged + scrub.missing, 'object')} DAMAGED OR MISSING`);
   if (lastError !== null) parts.push(`FAILS: ${lastError}`);
   return parts.join('; ');
@@ -242,9 +242,9 @@ export function archiveMetrics(progress: ArchiveProgress | undefined): readonly 
       progress?.scrub?.passed ?? [],
     ),
     counter(
-      'scriptorium_archive_mended_objects_total',
+      'scriptorium_archive_repaired_objects_total',
       'Objects that were written again from the scribes.',
-      progress?.scrub?.mended ?? [],
+      progress?.scrub?.repaired ?? [],
     ),
     gauge(
       'scriptorium_archive_damaged_objects',

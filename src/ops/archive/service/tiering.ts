@@ -18,7 +18,7 @@ import type { Scrubber } from '../scrub/scrubber.ts';
 /** A large backlog moves in steps, so that space comes back soon, and no proof is old when a scribe acts on it. */
 const STEP = { packs: 64, bytes: 256 * 1024 * 1024 };
 /** Each is in memory twice. */
-const PROOFS_AT_ONCE = 2;
+const VERIFICATIONS_AT_ONCE = 2;
 /** So many packs that have left the scribes are looked for, before a store counts as another. */
 const SAMPLED_PACKS = 16;
 
@@ -30,7 +30,7 @@ export interface TieringParts {
   readonly scrubber: Scrubber;
   readonly signal: AbortSignal;
   /** Another cluster's archive has other packs under the same ids, and its retention would delete what this one leaves there. */
-  holdsClaim(): Promise<boolean>;
+  holdsWriterLock(): Promise<boolean>;
   /** Whether every worker can read the archive. It may reject with the reason why not. */
   mayEvict(): Promise<boolean>;
 }
@@ -68,7 +68,7 @@ export class TieringRound {
   }
 
   /** The same proof as before an eviction. Each pack that passes is taken out of `ids`; it rejects at the first that does not. */
-  async proveAll(ids: Set<number>): Promise<void> {
+  async verifyAll(ids: Set<number>): Promise<void> {
     if (!(await this.#isStoreFit()))
       throw new ScriptoriumError(
         'STORE_FAILED',
@@ -76,7 +76,7 @@ export class TieringRound {
       );
     const read = await this.#parts.scribes.packReader();
     for (const id of this.#live.filter((one) => ids.has(one))) {
-      await this.#prove(id, read);
+      await this.#verify(id, read);
       ids.delete(id);
     }
   }
@@ -106,23 +106,23 @@ export class TieringRound {
     const due = this.#live
       .filter((id) => wished.has(id) || (isWarm(id) && id < last))
       .slice(0, crowded.length * STEP.packs);
-    const proven = new Set<number>();
-    const turns = new Semaphore(PROOFS_AT_ONCE);
+    const verified = new Set<number>();
+    const turns = new Semaphore(VERIFICATIONS_AT_ONCE);
     const read = await scribes.packReader();
     await allEnded(
-      due.map((id) => this.#attempt(turns.run(1, () => this.#prove(id, read)).then(() => proven.add(id)))),
+      due.map((id) => this.#attempt(turns.run(1, () => this.#verify(id, read)).then(() => verified.add(id)))),
     );
-    const unproven = due.find((id) => isWarm(id) && !proven.has(id)) ?? Infinity;
-    const through = Math.max(this.#coldThrough, ...due.filter((id) => id < unproven));
+    const unverified = due.find((id) => isWarm(id) && !verified.has(id)) ?? Infinity;
+    const through = Math.max(this.#coldThrough, ...due.filter((id) => id < unverified));
     if (!(await this.#mark(through))) return;
-    const mayGo = (id: number): boolean => id <= through && proven.has(id);
+    const mayGo = (id: number): boolean => id <= through && verified.has(id);
     await allEnded([...wishes].map(([holder, ids]) => this.#attempt(holder.release(ids.filter(mayGo)))));
   }
 
   /** Whether the store may have only copies. It may reject with the reason why not. */
   async #isStoreFit(): Promise<boolean> {
-    const { holdsClaim, mayEvict } = this.#parts;
-    if (!(await holdsClaim()) || !(await mayEvict())) return false;
+    const { holdsWriterLock, mayEvict } = this.#parts;
+    if (!(await holdsWriterLock()) || !(await mayEvict())) return false;
     await this.#checkSameStore();
     return true;
   }
@@ -156,7 +156,7 @@ export class TieringRound {
   }
 
   /** Checksums show that an object is as it was written. Only comparing shows that it is this pack. */
-  async #prove(id: number, read: (id: number) => Promise<readonly Uint8Array[]>): Promise<void> {
+  async #verify(id: number, read: (id: number) => Promise<readonly Uint8Array[]>): Promise<void> {
     const stored = await this.#parts.scrubber.pack(id);
     if (stored === null) throw new ScriptoriumError('CORRUPT', this.#faultOf(id) ?? `pack ${id} is not archived`);
     if (this.#copiesOf(id) === 0) return;

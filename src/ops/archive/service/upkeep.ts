@@ -26,7 +26,7 @@ const POLL_MILLIS = { tiering: 250, other: 5000 };
 const ORDER_MILLIS = 30_000;
 /** Fewer missing packs are read when they are back, before their fault ends. */
 const MANY_PACKS = 16;
-const PROOF = { tries: 8, pauseMillis: 1000 };
+const VERIFICATION = { tries: 8, pauseMillis: 1000 };
 
 export interface UpkeepParts extends Omit<TieringParts, 'scrubber'> {
   archivedIndex(): Index;
@@ -46,7 +46,7 @@ export class Upkeep {
   #awaited: { readonly index: Index; readonly ids: ReadonlySet<number> } | null = null;
   /** Of the faulty packs, those that no scribe has either. */
   #lost: readonly number[] = [];
-  #mended = 0;
+  #repaired = 0;
   #calmSince = systemClock.now();
   #orderAt = 0;
   #listAt = 0;
@@ -59,8 +59,8 @@ export class Upkeep {
       ...parts,
       livePacks: () => this.#archived,
       nowMillis: worker.loggedMillis,
-      mended: (was) => {
-        this.#mended++;
+      repaired: (was) => {
+        this.#repaired++;
         this.#calmSince = systemClock.now();
         worker.logger.warn({ was }, 'an object of the archive was written again from the scribes');
       },
@@ -69,9 +69,9 @@ export class Upkeep {
     this.#keepScrubbing('scrubbing packs', (effort) => this.#scrubPacks(effort));
     this.#keepScrubbing('scrubbing the newest', (effort) => this.#scrubNewest(effort));
     this.#keepScrubbing('scrubbing the history', (effort) => this.#scrubHistory(effort));
-    const effort = this.#effortOf('mending');
+    const effort = this.#effortOf('repairing');
     this.#repeat(
-      'mending',
+      'repairing',
       () => POLL_MILLIS.other,
       () => this.#followUp(effort),
     );
@@ -89,7 +89,7 @@ export class Upkeep {
     const missing = all.filter(({ isMissing }) => isMissing).length;
     const lost = this.#lost.flatMap((id) => (this.#archived.has(id) && faults.get(packKey(id))) || []);
     const fault = (lost[0] ?? all.at(-1))?.message ?? null;
-    return { passed, mended: this.#mended, damaged: all.length - missing, missing, lostPacks: lost.length, fault };
+    return { passed, repaired: this.#repaired, damaged: all.length - missing, missing, lostPacks: lost.length, fault };
   }
 
   /** Whether the newest snapshot is known to be of no use, for a fault of its own, of a pack or of its code. */
@@ -122,7 +122,7 @@ export class Upkeep {
    * Writes a lost segment again, if the one before it is there. Resolves with whether it is back. To go back and upload all since
    * would leave a gap, once the scribes have deleted dead packs of that time.
    */
-  async mendAlone(key: string): Promise<boolean> {
+  async repairAlone(key: string): Promise<boolean> {
     const { archive, signal } = this.#parts;
     const name = parseSegmentKey(key);
     if (name === null) return false;
@@ -132,8 +132,8 @@ export class Upkeep {
     return await archive.has(key, signal);
   }
 
-  /** See `ColdTier.prove`. It tries for a while: packs move meanwhile, and a new leader must first hear from store and workers. */
-  async prove(ids: readonly number[]): Promise<void> {
+  /** See `ColdTier.verify`. It tries for a while: packs move meanwhile, and a new leader must first hear from store and workers. */
+  async verify(ids: readonly number[]): Promise<void> {
     const { worker, scribes, signal } = this.#parts;
     const parts = { ...this.#parts, scrubber: this.#scrubber };
     const left = new Set(ids);
@@ -141,11 +141,11 @@ export class Upkeep {
       try {
         const catalog = await this.#readCatalog(worker.tailIndex());
         if (catalog === null) return;
-        return await new TieringRound(parts, catalog, this.#archived, await scribes.packHolders()).proveAll(left);
+        return await new TieringRound(parts, catalog, this.#archived, await scribes.packHolders()).verifyAll(left);
       } catch (error) {
-        if (tries === PROOF.tries) throw error;
+        if (tries === VERIFICATION.tries) throw error;
       }
-      await sleep(PROOF.pauseMillis, signal);
+      await sleep(VERIFICATION.pauseMillis, signal);
     }
   }
 
@@ -247,7 +247,7 @@ export class Upkeep {
     // A new leader's state may be older than the mark, and lack packs that are cold.
     const catalog = await this.#readCatalog(worker.tailIndex());
     if (catalog === null) return;
-    if (isCrowded && (await this.#parts.holdsClaim())) await this.#noteUploaded(catalog);
+    if (isCrowded && (await this.#parts.holdsWriterLock())) await this.#noteUploaded(catalog);
     const parts = { ...this.#parts, scrubber: this.#scrubber };
     const hasMoved = await new TieringRound(parts, catalog, this.#archived, await scribes.packHolders()).run();
     this.#listAt = systemClock.now() + (hasMoved ? 0 : POLL_MILLIS.other);

@@ -15,7 +15,7 @@ import { segmentKey, snapshotKey } from '../format/names.ts';
 import { DAY_MILLIS } from '../plan/retention.ts';
 import { prune } from '../prune.ts';
 import { Attempts, isGone, type Job, sleep } from './attempts.ts';
-import { CLAIM_MILLIS, Claim } from './claim.ts';
+import { WRITER_LOCK_MILLIS, WriterLock } from './writer-lock.ts';
 import type { End } from './end.ts';
 import { findEnd, findGaps, type Gap } from './end.ts';
 import { type OwnArchive, openArchive } from './open.ts';
@@ -59,7 +59,7 @@ export class Uploader {
   readonly #attempts: Attempts;
   readonly #readers: Readers;
   #archive: Archive | null = null;
-  #claim: Claim | null = null;
+  #writerLock: WriterLock | null = null;
   /** It outlasts the runs: packs must come back from an archive that cannot go on. */
   #upkeep: Upkeep | null = null;
   /** The last entry that can be restored; null until the store has told. */
@@ -127,7 +127,7 @@ export class Uploader {
           cancel();
           resolve();
         };
-        Promise.resolve(this.#claim?.release()).then(end, end);
+        Promise.resolve(this.#writerLock?.release()).then(end, end);
       };
       this.#advanced();
     });
@@ -152,7 +152,7 @@ export class Uploader {
         this.#attempts.forget();
         this.#uploadSnapshots(run).catch(() => {}); // it ends with the run, as do these
         this.#report(run).catch(() => {});
-        this.#holdClaim(run).catch(() => {});
+        this.#holdWriterLock(run).catch(() => {});
         this.#watchGaps(run).catch(() => {});
         this.#untilLoss(run).then(
           () => {
@@ -178,9 +178,9 @@ export class Uploader {
   async #open(signal: AbortSignal): Promise<[Run, EntryId]> {
     const worker = this.#worker;
     const open = (guard?: Guard): Archive => openArchive(this.setting, worker.clusterId, this.#own, guard);
-    this.#claim ??= new Claim(worker, this.#scribes, open(), this.#stopping.signal);
-    const claim = this.#claim;
-    this.#archive ??= open((key) => claim.beforeWrite(key));
+    this.#writerLock ??= new WriterLock(worker, this.#scribes, open(), this.#stopping.signal);
+    const writerLock = this.#writerLock;
+    this.#archive ??= open((key) => writerLock.beforeWrite(key));
     const archive = this.#archive;
     this.#upkeep ??= new Upkeep({
       worker,
@@ -190,15 +190,15 @@ export class Uploader {
       signal: this.#stopping.signal,
       archivedIndex: () => this.#index ?? 0,
       snapshotIndex: () => this.#snapshotIndex,
-      holdsClaim: () =>
-        claim.beforeWrite().then(
+      holdsWriterLock: () =>
+        writerLock.beforeWrite().then(
           () => true,
           () => false,
         ),
       ...this.#readers,
     });
     const end = await findEnd(archive, this.#index ?? (await this.#scribes.archivedIndex()), signal);
-    await claim.take(end.id.index);
+    await writerLock.take(end.id.index);
     this.#tail.skipThrough(end.id);
     this.#snapshotIndex = end.snapshot?.index ?? 0;
     this.#snapshotParts = end.snapshot?.parts ?? 0;
@@ -309,28 +309,28 @@ export class Uploader {
     for (; ; await sleep(POLL_MILLIS, signal)) this.#scribes.markArchived(this.setting.url, this.#index ?? 0);
   }
 
-  async #holdClaim({ signal }: Run): Promise<unknown> {
+  async #holdWriterLock({ signal }: Run): Promise<unknown> {
     const repeat = async (job: Job, work: () => Promise<void>): Promise<never> => {
       for (;;) {
-        await sleep(CLAIM_MILLIS.read, signal);
+        await sleep(WRITER_LOCK_MILLIS.read, signal);
         await this.#attempts.once(job, signal, work).catch(() => {});
       }
     };
-    const claim = this.#claim!;
+    const writerLock = this.#writerLock!;
     return await Promise.all([
-      repeat('claim', () => claim.confirm()),
-      repeat('looking for other writers', () => claim.scanIfDue()),
+      repeat('writer lock', () => writerLock.confirm()),
+      repeat('looking for other writers', () => writerLock.scanIfDue()),
     ]);
   }
 
   /** Finds the gaps that earlier leaders have left, and again whenever the scrubber may have filled one. */
   async #watchGaps({ archive, signal }: Run): Promise<never> {
     for (;;) {
-      const mended = this.#upkeep?.stats.mended;
+      const repaired = this.#upkeep?.stats.repaired;
       const find = () => findGaps(archive, this.#worker.loggedMillis() - DAY_MILLIS, signal);
       this.#gaps = (await this.#attempts.repeat('looking for gaps', signal, find)).slice(-MAX_GAPS);
       do await sleep(WATCH_MILLIS, signal);
-      while (this.#gaps.length === 0 || this.#upkeep?.stats.mended === mended);
+      while (this.#gaps.length === 0 || this.#upkeep?.stats.repaired === repaired);
     }
   }
 
@@ -339,7 +339,7 @@ export class Uploader {
     for (;;) {
       await sleep(WATCH_MILLIS, signal);
       const key = await this.#attempts.repeat('looking for losses', signal, () => canaries.missing(archive, signal));
-      if (key !== null && (await this.#upkeep?.mendAlone(key).catch(() => false))) continue;
+      if (key !== null && (await this.#upkeep?.repairAlone(key).catch(() => false))) continue;
       this.#hasLostObjects ||= key !== null;
       if (key !== null) return this.#worker.logger.error({ key }, 'the archive has lost objects; it is filled again');
     }

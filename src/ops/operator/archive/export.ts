@@ -16,7 +16,7 @@ import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive, ArchivedSnapshot } from '../../archive/archive.ts';
 import { readKeyFile } from '../../archive/key-file.ts';
 import { hasBundle } from '../../archive/reading.ts';
-import { isClaimedBy } from '../../archive/service/claim.ts';
+import { isLockedBy } from '../../archive/service/writer-lock.ts';
 import { checkStoreUrl } from '../../archive/store/open.ts';
 import { type Contacts, findLeader } from '../control/members.ts';
 import { configurationOf, type NeededPacks, type PacksAt, takeSnapshot, withHeldPacks } from '../control/snapshots.ts';
@@ -90,7 +90,7 @@ async function assertUnused(url: string, target: Archive, setting: ArchiveSettin
   const isUsed =
     url === setting?.url ||
     (await clustersAt(url)).some((clusterId) => clusterId !== target.clusterId) ||
-    lastListed(await target.lister().stretchAt()) > 0;
+    lastListed(await target.lister().generationAt()) > 0;
   if (isUsed)
     throw new ScriptoriumError('NOT_EMPTY', `${url} has an archive already; give each export a place of its own`);
 }
@@ -141,7 +141,7 @@ async function readPack(
   const mayStandIn = async (): Promise<boolean> =>
     isCold
       ? (found?.sources.length ?? 0) > scribes.length - quorum
-      : await isClaimedBy(archive, (await findLeader(contacts)).status.incarnation);
+      : await isLockedBy(archive, (await findLeader(contacts)).status.incarnation);
   const [first, second] = isCold ? [fromArchive, fromScribes] : [fromScribes, fromArchive];
   return await first().catch(async (error: unknown) => {
     if (!(await mayStandIn().catch(() => false))) throw error;

@@ -5,7 +5,7 @@ import { type Batch, isNamingCommand, lastIndex, ORIGIN } from '../../../core/ty
 import type { Archive } from '../../archive/archive.ts';
 import type { SnapshotName } from '../../archive/format/names.ts';
 import type { Until } from '../../archive/plan/restore.ts';
-import { coverAfter, type Stretch, spansOf } from '../../archive/plan/spans.ts';
+import { coverAfter, type Generation, spansOf } from '../../archive/plan/spans.ts';
 import type { History } from '../control/history.ts';
 import { Route } from './route.ts';
 import { describePoint } from './wording.ts';
@@ -28,10 +28,10 @@ export async function historyFrom(
 ): Promise<History> {
   const lister = archive.lister(signal);
   const byTime = millis > 0 ? await lister.startFor({ millis: millis - 1 }) : null;
-  const stretch = await lister.stretchAt({ index: Math.max(index - 1, byTime?.index ?? 0) });
-  const reach = reachOf(stretch);
-  if (reach >= Math.max(1, index)) return await along(archive, stretch.start, Number.POSITIVE_INFINITY, signal);
-  const [span] = spansOf(stretch);
+  const generation = await lister.generationAt({ index: Math.max(index - 1, byTime?.index ?? 0) });
+  const reach = reachOf(generation);
+  if (reach >= Math.max(1, index)) return await along(archive, generation.start, Number.POSITIVE_INFINITY, signal);
+  const [span] = spansOf(generation);
   const why = reach === 0 && span ? `it begins at ${describePoint(span.first)}` : `it lacks entry ${reach + 1}`;
   throw new ScriptoriumError('RANGE_GONE', why);
 }
@@ -56,7 +56,7 @@ export async function historyOfOneCode(
   }
   while (start !== null) {
     const { index } = start;
-    const earlier = await archive.lister().stretchAt({ index: index - 1 });
+    const earlier = await archive.lister().generationAt({ index: index - 1 });
     if (reachOf(earlier) < index) break;
     if ((await read(new Route(archive, earlier, { index }), earlier.start)).changedAt !== null) break;
     start = earlier.start;
@@ -85,11 +85,11 @@ async function findChange(
   return { last, changedAt };
 }
 
-/** The last entry that follows the start of a stretch without a hole. */
-const reachOf = ({ start, segments }: Stretch): number =>
+/** The last entry that follows the start of a generation without a hole. */
+const reachOf = ({ start, segments }: Generation): number =>
   coverAfter(segments, start?.index ?? 0).at(-1)?.lastIndex ?? start?.index ?? 0;
 
-/** Through the entry `end`, or to the first hole if that is infinite. It holds the names of one stretch at a time. */
+/** Through the entry `end`, or to the first hole if that is infinite. It holds the names of one generation at a time. */
 export async function along(
   archive: Archive,
   name: SnapshotName | null,
@@ -99,10 +99,10 @@ export async function along(
   const start = name && (await archive.getSnapshot(name, signal));
   async function* batches(): AsyncGenerator<Batch, void> {
     let last = start?.snapshot.id ?? ORIGIN;
-    for await (const stretch of archive.lister(signal).stretches(name)) {
-      const next = stretch.next?.index ?? Number.POSITIVE_INFINITY;
-      const index = Math.min(next, Number.isFinite(end) ? end : reachOf(stretch));
-      for await (const some of new Route(archive, stretch, { index }, signal).log(stretch.start, last)) {
+    for await (const generation of archive.lister(signal).generations(name)) {
+      const next = generation.next?.index ?? Number.POSITIVE_INFINITY;
+      const index = Math.min(next, Number.isFinite(end) ? end : reachOf(generation));
+      for await (const some of new Route(archive, generation, { index }, signal).log(generation.start, last)) {
         yield* some;
         last = { index: lastIndex(some.at(-1)!), term: some.at(-1)!.term };
       }

@@ -66,7 +66,7 @@ async function choose(store: Store, found: readonly string[], wanted: string | u
   const choices: string[] = [];
   for (const clusterId of found) {
     const archive = new Archive(store, clusterId);
-    const end = spansOf(await archive.lister().stretchAt()).at(-1)?.last;
+    const end = spansOf(await archive.lister().generationAt()).at(-1)?.last;
     choices.push(`${archive.url} (${end === undefined ? 'nothing to restore' : `up to ${describePoint(end)}`})`);
   }
   const several = `${store.url} has the archives of ${found.length} clusters`;

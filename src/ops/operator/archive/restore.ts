@@ -25,7 +25,7 @@ import type { SnapshotPacks } from '../../archive/format/contents.ts';
 import type { SnapshotName } from '../../archive/format/names.ts';
 import { firstOf } from '../../archive/lister.ts';
 import type { Until } from '../../archive/plan/restore.ts';
-import { coverAfter, endOf, type Point, type Stretch } from '../../archive/plan/spans.ts';
+import { coverAfter, endOf, type Point, type Generation } from '../../archive/plan/spans.ts';
 import { checkedBundle, hasBundle, isFault, orFault, readAhead } from '../../archive/reading.ts';
 import {
   type ClusterFile,
@@ -122,7 +122,7 @@ interface Parts {
  */
 async function lateSkips(
   archive: Archive,
-  { segments, snapshots }: Stretch,
+  { segments, snapshots }: Generation,
   index: Index,
   progress: (share: number) => void,
   signal?: AbortSignal,
@@ -141,10 +141,10 @@ async function lateSkips(
   return [...skipped];
 }
 
-/** Points by which a leap clears the end of the archive. Of the last stretch, only what follows a leap needs to be listed. */
+/** Points by which a leap clears the end of the archive. Of the last generation, only what follows a leap needs to be listed. */
 async function endsOf(
   archive: Archive,
-  { segments, snapshots, next }: Stretch,
+  { segments, snapshots, next }: Generation,
   signal?: AbortSignal,
 ): Promise<Point[]> {
   if (next === null) return [...segments.slice(-1).map(endOf), ...snapshots.slice(-1)];
@@ -360,11 +360,11 @@ class Copy {
       );
     }
     const progress = (share: number): void => options.progress?.('checking what came after it', share);
-    const skipped = await lateSkips(archive, route.stretch, id.index, progress, options.signal);
+    const skipped = await lateSkips(archive, route.generation, id.index, progress, options.signal);
     // The old cluster may have leapt itself after this entry, so the leap must also clear the end of its archive.
     const known = [
       { index: id.index, millis: this.#millis },
-      ...(await endsOf(archive, route.stretch, options.signal)),
+      ...(await endsOf(archive, route.generation, options.signal)),
     ];
     const leapt = known.map(({ index, millis }) => index + indexLeap(millis, cluster.createdMillis));
     const firstIndex = Math.max(...leapt) + 1;

@@ -10,7 +10,7 @@ import type { Archive } from '../../archive/archive.ts';
 import type { Segment } from '../../archive/format/contents.ts';
 import { keyOf, type SegmentName, type SnapshotName } from '../../archive/format/names.ts';
 import { isUntil, planRestore, type RestorePlan, type Until } from '../../archive/plan/restore.ts';
-import type { Restorable, Stretch } from '../../archive/plan/spans.ts';
+import type { Restorable, Generation } from '../../archive/plan/spans.ts';
 import { orFault, readAhead } from '../../archive/reading.ts';
 import { disagreementsIn } from './overlaps.ts';
 import { notRestorable } from './wording.ts';
@@ -21,7 +21,7 @@ type TakePacks = (ids: readonly number[]) => Promise<ScriptoriumError | null>;
 export class Route {
   readonly until: Until;
   /** The names around the moment. */
-  readonly stretch: Stretch;
+  readonly generation: Generation;
   /** What is wrong with the objects that were left out. */
   readonly faults: ScriptoriumError[] = [];
   readonly #archive: Archive;
@@ -32,20 +32,20 @@ export class Route {
 
   /** Without `until`, the end of the archive: that stays the aim even if the objects at the end are damaged. */
   static async to(archive: Archive, until: Until | undefined, signal?: AbortSignal): Promise<Route> {
-    return new Route(archive, await archive.lister(signal).stretchAt(until), until, signal);
+    return new Route(archive, await archive.lister(signal).generationAt(until), until, signal);
   }
 
-  constructor(archive: Archive, stretch: Stretch, until: Until | undefined, signal?: AbortSignal) {
+  constructor(archive: Archive, generation: Generation, until: Until | undefined, signal?: AbortSignal) {
     this.#archive = archive;
     this.#signal = signal;
-    this.stretch = stretch;
-    this.#usable = stretch;
-    this.#earliest = stretch.start;
-    const index = lastListed(stretch);
+    this.generation = generation;
+    this.#usable = generation;
+    this.#earliest = generation.start;
+    const index = lastListed(generation);
     if (index === 0) throw new ScriptoriumError('BAD_OPTION', `${archive.url} holds nothing to restore`);
     this.until = until ?? { index };
-    for (const name of stretch.incompleteSnapshots)
-      if (name.index !== stretch.start?.index && isUntil(name, this.until)) this.faults.push(missingPart(name));
+    for (const name of generation.incompleteSnapshots)
+      if (name.index !== generation.start?.index && isUntil(name, this.until)) this.faults.push(missingPart(name));
   }
 
   /** Throws an error that says what can be had instead. */
@@ -55,13 +55,13 @@ export class Route {
     throw notRestorable(this.#archive.url, this.until, plan, this.faults);
   }
 
-  /** Does without a snapshot, and lists the stretch before it if the route must now begin there. */
+  /** Does without a snapshot, and lists the generation before it if the route must now begin there. */
   async avoidStart(name: SnapshotName, fault: ScriptoriumError): Promise<void> {
     this.#avoid(name, fault);
     const { segments, snapshots } = this.#usable;
     const index = this.#earliest?.index;
     if (index === undefined || snapshots.some((other) => isUntil(other, this.until))) return;
-    const earlier = await this.#archive.lister(this.#signal).stretchAt({ index: index - 1 });
+    const earlier = await this.#archive.lister(this.#signal).generationAt({ index: index - 1 });
     this.#earliest = earlier.start;
     this.#usable = {
       segments: [...earlier.segments.filter((other) => other.lastIndex < index), ...segments],
@@ -128,6 +128,6 @@ export class Route {
 export const missingPart = (name: SnapshotName): ScriptoriumError =>
   new ScriptoriumError('CORRUPT', `a part of ${keyOf(name)} is missing from the archive`);
 
-/** The highest index of which a stretch has any trace. */
-export const lastListed = ({ segments, snapshots, incompleteSnapshots }: Stretch): number =>
+/** The highest index of which a generation has any trace. */
+export const lastListed = ({ segments, snapshots, incompleteSnapshots }: Generation): number =>
   Math.max(segments.at(-1)?.lastIndex ?? 0, snapshots.at(-1)?.index ?? 0, incompleteSnapshots.at(-1)?.index ?? 0);

@@ -7,7 +7,7 @@ import type { Archive } from '../../archive/archive.ts';
 import type { SnapshotPacks } from '../../archive/format/contents.ts';
 import { keyOf, type SegmentName, type SnapshotName } from '../../archive/format/names.ts';
 import { firstOf } from '../../archive/lister.ts';
-import { type Hole, holesOf, type Restorable, type Span, type Stretch, spansOf } from '../../archive/plan/spans.ts';
+import { type Hole, holesOf, type Restorable, type Span, type Generation, spansOf } from '../../archive/plan/spans.ts';
 import { checkedBundle, hasBundle, orFault, readAhead } from '../../archive/reading.ts';
 import { disagreementsIn } from './overlaps.ts';
 import { lastListed, missingPart } from './route.ts';
@@ -31,7 +31,7 @@ export interface VerifyOptions {
 
 /** The archive may grow meanwhile, and retention may run. Rejects with WRONG_KEY and STORE_FAILED. */
 export async function verifyArchive(archive: Archive, { progress }: VerifyOptions = {}): Promise<Verified> {
-  const newest = await archive.lister().stretchAt();
+  const newest = await archive.lister().generationAt();
   await archive.checkKey(newest);
   const check = new Check(archive);
   const endMillis = newest.segments.at(-1)?.lastMillis ?? newest.start?.millis ?? 0;
@@ -41,7 +41,7 @@ export async function verifyArchive(archive: Archive, { progress }: VerifyOption
     startMillis ??= millis - 1;
     progress?.('checking the archive', Math.min(1, (millis - startMillis) / Math.max(1, endMillis - startMillis)));
   };
-  for await (const stretch of archive.lister().stretches(null)) await check.stretch(stretch, reached);
+  for await (const generation of archive.lister().generations(null)) await check.generation(generation, reached);
   return await check.result();
 }
 
@@ -71,7 +71,7 @@ class Check {
   /** The last snapshot that has passed. */
   #newest: SnapshotPacks = { through: 0, live: [] };
   #passed: Restorable = { segments: [], snapshots: [] };
-  /** The names of the stretch before. */
+  /** The names of the generation before. */
   #seen = new Set<SegmentName | SnapshotName>();
   #lastListed = 0;
   readonly #checked = { segments: 0, snapshots: 0, packs: 0 };
@@ -80,16 +80,16 @@ class Check {
     this.#archive = archive;
   }
 
-  async stretch(stretch: Stretch, reached: (millis: number) => void): Promise<void> {
-    const segments = stretch.segments.filter((name) => !this.#seen.has(name));
-    const snapshots = stretch.snapshots.filter((name) => !this.#seen.has(name));
-    this.#seen = new Set([...stretch.segments, ...stretch.snapshots]);
+  async generation(generation: Generation, reached: (millis: number) => void): Promise<void> {
+    const segments = generation.segments.filter((name) => !this.#seen.has(name));
+    const snapshots = generation.snapshots.filter((name) => !this.#seen.has(name));
+    this.#seen = new Set([...generation.segments, ...generation.snapshots]);
     const isDead = deadBy(this.#newest);
-    for (const name of stretch.incompleteSnapshots) this.failed.set(name, missingPart(name));
+    for (const name of generation.incompleteSnapshots) this.failed.set(name, missingPart(name));
     for (const name of snapshots) await this.note(name, this.snapshot(name));
     for await (const [{ lastMillis }] of readAhead(segments, (name) => this.note(name, this.segment(name))))
       reached(lastMillis);
-    for (const { names, error } of await disagreementsIn(this.#archive, stretch))
+    for (const { names, error } of await disagreementsIn(this.#archive, generation))
       for (const name of names) this.failed.set(name, error);
     for (const id of this.#packs.keys()) if (isDead(id)) this.#packs.delete(id);
     this.#passed = condensed({
@@ -98,7 +98,7 @@ class Check {
     });
     this.#checked.segments += segments.length;
     this.#checked.snapshots += snapshots.length;
-    this.#lastListed = lastListed(stretch);
+    this.#lastListed = lastListed(generation);
   }
 
   async note(name: SegmentName | SnapshotName, checking: Promise<undefined>): Promise<void> {

@@ -159,11 +159,11 @@ export function overviewOf(status: ClusterStatus): Overview {
   const alarms = checkHealth({ cluster: status });
   const scribes = status.scribes.map((it) => scribeRow(it, alarms, leader));
   const workers = status.workers.map((it) => workerRow(it, alarms, leader));
-  const witnesses = [
+  const histories = [
     ...reports.map(({ scribeId, history }) => ({ by: scribeId, events: history.events })),
     ...status.workers.map(({ workerId, history }) => ({ by: workerId, events: history.events })),
   ];
-  const changes = leaderChanges(witnesses);
+  const changes = leaderChanges(histories);
   const scribeIds = scribes.map(({ id }) => id);
   const activity = leader?.history.activity ?? null;
   return {
@@ -193,6 +193,6 @@ export function overviewOf(status: ClusterStatus): Overview {
     workers,
     services: describeServices(status.workers),
     charts: chartsOf(status.scribes, status.workers),
-    events: timelineOf(witnesses, outagesOf(status.workers, scribeIds, changes)),
+    events: timelineOf(histories, outagesOf(status.workers, scribeIds, changes)),
   };
 }

@@ -4,7 +4,7 @@ import { formatSpan } from '../../../base/format.ts';
 import type { EventKind, PastEvent } from '../../../net/status/event-history.ts';
 
 /** What one server remembers. `by`: its id. */
-export interface Witness {
+export interface ServerHistory {
   readonly by: string;
   readonly events: readonly PastEvent[];
 }
@@ -44,9 +44,9 @@ const LOSS_MILLIS = 60_000;
 const MAX_EVENTS = 60;
 
 /** All changes of the leader that any server remembers, the newest first. */
-export function leaderChanges(witnesses: readonly Witness[]): readonly LeaderChange[] {
+export function leaderChanges(histories: readonly ServerHistory[]): readonly LeaderChange[] {
   const byTerm = new Map<number, { readonly event: PastEvent; readonly told: readonly PastEvent[] }>();
-  for (const { events: told } of witnesses)
+  for (const { events: told } of histories)
     for (const event of told.filter(({ kind }) => kind === 'leader')) {
       const known = byTerm.get(event.term)?.event;
       // The leader itself knows best. Of the others, the first to hear of it does.
@@ -100,12 +100,12 @@ function joinReports(told: readonly Told[]): readonly TimelineEvent[] {
 
 /** The newest first. */
 export function timelineOf(
-  witnesses: readonly Witness[],
+  histories: readonly ServerHistory[],
   outages: readonly TimelineEvent[] = [],
 ): readonly TimelineEvent[] {
-  const all = witnesses.flatMap(({ by, events }) => events.map((event) => ({ by, event })));
+  const all = histories.flatMap(({ by, events }) => events.map((event) => ({ by, event })));
   const of = (...kinds: readonly EventKind[]): readonly Told[] => all.filter(({ event }) => kinds.includes(event.kind));
-  const changes = leaderChanges(witnesses);
+  const changes = leaderChanges(histories);
   const isSettled = ({ event }: Told): boolean =>
     changes.some(({ term, ageMillis }) => {
       return term === event.term || Math.abs(event.ageMillis - ageMillis) < SAME_EVENT_MILLIS;

@@ -63,10 +63,10 @@ export class OfflineJournal {
    * BAD_SNAPSHOT, CORRUPT, NO_SPACE or JOURNAL_FAILED, and with the errors of `blocks`.
    */
   async beginWith({ snapshot, blocks }: SnapshotSource): Promise<void> {
-    const proof = { provenMillis: systemClock.wallMillis(), retention: { bytes: 0, millis: 0 } };
+    const verification = { verifiedMillis: systemClock.wallMillis(), retention: { bytes: 0, millis: 0 } };
     await this.#store('snapshot', checkedBlocks(snapshot, 'the snapshot', blocks()), (totals) => ({
       descriptor: descriptorOf({ ...snapshot, ...totals }),
-      proof,
+      verification,
     }));
     const { index, term } = snapshot.id;
     await this.durable(this.journal.truncatePrefix(CLUSTER_SUBLOG, index, term));
@@ -76,7 +76,7 @@ export class OfflineJournal {
   storeBundle({ meta, bytes }: { readonly meta: Uint8Array; readonly bytes: Uint8Array }): Promise<void> {
     return this.#store('bundle', [bytes], (totals) => ({
       descriptor: { kind: 'bundle', ...totals, meta },
-      proof: null,
+      verification: null,
     }));
   }
 

@@ -106,8 +106,8 @@ export class StoppedScribe {
   #sources(objects: readonly StoredObject[], others: readonly StoppedScribe[]): readonly SnapshotSource[] {
     return objects
       .flatMap((object) => {
-        const { snapshot, proof } = object;
-        return snapshot === null || proof === null ? [] : [{ snapshot, blocks: () => this.#blocks(object, others) }];
+        const { snapshot, verification } = object;
+        return snapshot === null || verification === null ? [] : [{ snapshot, blocks: () => this.#blocks(object, others) }];
       })
       .sort((one, other) => other.snapshot.id.index - one.snapshot.id.index);
   }

@@ -28,8 +28,8 @@ const levelOf = (rate: number): number => Math.round(LEVELS_PER_DECADE * Math.lo
 
 const STRIDE = 4;
 /** Beyond the maximum, the search goes on only while it has no rate, or no miss above it. */
-const PROOFS = { min: 6, max: 12 };
-const PROOF_LENGTH = 4;
+const CONFIRMATIONS = { min: 6, max: 12 };
+const CONFIRMATION_LENGTH = 4;
 /** Only misses up to so many times the highest rate tell its limit and its range. Far above, something else may give way. */
 const NEAR = 2.1;
 
@@ -79,25 +79,25 @@ export async function highestRate(search: Search): Promise<Omit<Answer, 'name'>>
     highestOf(trials)?.level ?? lowest,
     latencyMicros.p99 <= p99Micros ? levelOf(closedRate) - STRIDE : lowest,
   );
-  const proofs: Trial[] = [];
+  const confirmations: Trial[] = [];
   const isBracketed = (): boolean => {
-    const best = highestOf(proofs);
+    const best = highestOf(confirmations);
     if (best === undefined) return false;
     const isAbove = (it: Trial): boolean => !it.isKept && it.level >= best.level;
-    if (proofs.length >= PROOFS.max) return proofs.some(isAbove);
+    if (confirmations.length >= CONFIRMATIONS.max) return confirmations.some(isAbove);
     // Misses before the best trial do not count: the stall that caused them may be over.
-    return proofs.slice(proofs.indexOf(best)).some((it) => isAbove(it) && it.level <= best.level + STRIDE);
+    return confirmations.slice(confirmations.indexOf(best)).some((it) => isAbove(it) && it.level <= best.level + STRIDE);
   };
-  for (let stride = STRIDE; proofs.length < PROOFS.min || !isBracketed(); ) {
-    const isKept = await isKeptAt(level, PROOF_LENGTH);
-    proofs.push(trials.at(-1)!);
+  for (let stride = STRIDE; confirmations.length < CONFIRMATIONS.min || !isBracketed(); ) {
+    const isKept = await isKeptAt(level, CONFIRMATION_LENGTH);
+    confirmations.push(trials.at(-1)!);
     if (!isKept && level === lowest) break;
-    if (proofs.length > 1) stride = isKept === proofs.at(-2)!.isKept ? stride + 1 : Math.ceil(stride / 2);
+    if (confirmations.length > 1) stride = isKept === confirmations.at(-2)!.isKept ? stride + 1 : Math.ceil(stride / 2);
     level = Math.max(lowest, level + (isKept ? stride : -stride));
   }
-  const { level: found, isKept, step } = highestOf(proofs) ?? proofs.at(-1)!;
+  const { level: found, isKept, step } = highestOf(confirmations) ?? confirmations.at(-1)!;
   const ceiling = highestOf(trials)?.level ?? lowest;
-  const floor = Math.min(found, ...proofs.flatMap((it) => (it.isKept ? [] : it.level)));
+  const floor = Math.min(found, ...confirmations.flatMap((it) => (it.isKept ? [] : it.level)));
   const near = trials.filter((it) => rateAt(it.level) <= NEAR * rateAt(ceiling));
   const misses = near.filter((it) => !it.isKept && it.level >= floor);
   const [low, high] = rangeOfTrials(near, floor, p99Micros);

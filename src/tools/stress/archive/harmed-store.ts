@@ -54,8 +54,8 @@ export class HarmedStore {
   }
 
   /** Of the objects that were harmed for good. */
-  get counts(): { readonly harmed: number; readonly mended: number } {
-    return { harmed: this.#forGood.length, mended: this.#forGood.filter((it) => !isStillHarmed(it)).length };
+  get counts(): { readonly harmed: number; readonly repaired: number } {
+    return { harmed: this.#forGood.length, repaired: this.#forGood.filter((it) => !isStillHarmed(it)).length };
   }
 
   /** Every request fails until `during` has ended. */

@@ -17,9 +17,9 @@ export async function checkRestore(
 ): Promise<Stats> {
   const before = await leaderStatus(cluster);
   await archivedThrough(cluster, before.commitIndex);
-  const { harmed, mended } = store.counts;
+  const { harmed, repaired } = store.counts;
   // The scrubber is slow on purpose. What the scribes no longer have stays harmed, and lies before the newest snapshot.
-  const verified = await scriptorium('archive', 'verify', '--mend', '--cluster', cluster.clusterFile);
+  const verified = await scriptorium('archive', 'verify', '--repair', '--cluster', cluster.clusterFile);
   const initFlags = [...(options.initFlags ?? []), '--from', store.url];
   const restored = await Cluster.create({
     ...options,
@@ -44,8 +44,8 @@ export async function checkRestore(
   const storage = logsStats(before)?.storage;
   return {
     'archive: objects harmed for good': harmed,
-    'archive: mended by the leader': mended,
-    'archive: mended by `archive verify`': store.counts.mended - mended,
+    'archive: mended by the leader': repaired,
+    'archive: mended by `archive verify`': store.counts.repaired - repaired,
     ...(storage && { 'archive: bytes of cold records in the end': storage.coldBytes ?? 0 }),
     'archive: entries restored, at least': before.commitIndex,
   };

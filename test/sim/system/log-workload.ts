@@ -62,7 +62,7 @@ function lastBeyondSize(model: Model, lastIndex: number): number {
   return 0;
 }
 
-export class LogWitness {
+export class LogWorkload {
   /** Bytes of acknowledged records. */
   written = 0;
   readonly #cluster: Cluster;
@@ -144,9 +144,9 @@ export class LogWitness {
 
   async #keepWriting(writing: NamedLogs, reading: NamedLogs, prefix: string, habit: Habit): Promise<void> {
     const random = this.#world.random.fork();
-    for (let generation = 1; !this.#resting.signal.aborted; generation++) {
+    for (let lifetime = 1; !this.#resting.signal.aborted; lifetime++) {
       // A name is not used again, since a deletion without an answer may still be on its way.
-      const name = `${prefix}-${generation}`;
+      const name = `${prefix}-${lifetime}`;
       const model: Model = {
         name,
         hasBodies: this.#hasBodies,

@@ -7,7 +7,7 @@ import { storageOf } from '../../../net/rpc/objects.ts';
 import { HistoryOnScribes } from '../../../node/worker/stored-history.ts';
 import type { Archive } from '../../archive/archive.ts';
 import { AT_ONCE, Scrubber } from '../../archive/scrub/scrubber.ts';
-import { isClaimedBy } from '../../archive/service/claim.ts';
+import { isLockedBy } from '../../archive/service/writer-lock.ts';
 import { archiveStats } from '../../archive/service/status.ts';
 import { type Contacts, findLeader } from '../control/members.ts';
 
@@ -15,7 +15,7 @@ import { type Contacts, findLeader } from '../control/members.ts';
  * Resolves with what was wrong with each object that is good again. Rejects with NO_LEADER, STORE_FAILED, and with CHANGE_REFUSED
  * if the cluster does not write to the archive; what was mended by then stays so.
  */
-export async function mendArchive(
+export async function repairArchive(
   archive: Archive,
   contacts: Contacts,
   progress?: (step: string, share: number) => void,
@@ -24,7 +24,7 @@ export async function mendArchive(
   const { configuration } = status;
   const index = archiveStats(status)?.progress?.index ?? null;
   // A copy of the cluster must not put its objects into the original's archive.
-  if (index === null || !(await isClaimedBy(archive, status.incarnation)))
+  if (index === null || !(await isLockedBy(archive, status.incarnation)))
     throw new ScriptoriumError(
       'CHANGE_REFUSED',
       'nothing was mended, since the leader does not write to this archive; `status` says why',
@@ -34,7 +34,7 @@ export async function mendArchive(
     voterAddresses: storageOf(configuration).scribes,
   };
   const ending = new AbortController();
-  const mended: string[] = [];
+  const repaired: string[] = [];
   const now = systemClock.wallMillis();
   const { signal } = ending;
   const scrubber = new Scrubber({
@@ -47,7 +47,7 @@ export async function mendArchive(
     archivedIndex: () => index,
     livePacks: () => new Map(),
     nowMillis: () => now,
-    mended: (message) => mended.push(message),
+    repaired: (message) => repaired.push(message),
   });
   try {
     await scrubber.starts(AT_ONCE);
@@ -56,7 +56,7 @@ export async function mendArchive(
       start ??= millis;
       progress?.('mending the archive', Math.min(1, (millis - start) / Math.max(1, now - start)));
     }
-    return mended;
+    return repaired;
   } finally {
     ending.abort();
   }

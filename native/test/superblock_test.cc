@@ -1,6 +1,6 @@
 // Files of a directory that are gone, or older than the others: nothing that was acknowledged is missed without a word,
 // and what can be had from elsewhere is.
-#include "format/witness.h"
+#include "format/superblock.h"
 
 #include "test/support/healthy.h"
 #include "tools/offline_repair.h"
@@ -11,7 +11,7 @@ using namespace scriptorium::test;
 namespace {
 
 const std::string kIdentity = JoinPath(kDirectory, kIdentityName);
-const std::string kWitness = JoinPath(kDirectory, kWitnessName);
+const std::string kSuperblock = JoinPath(kDirectory, kSuperblockName);
 
 using Damage = std::function<void(FaultFileSystem&)>;
 
@@ -122,7 +122,7 @@ TEST("S03 S05: an identity that is lost, cut, zeroed, or has any bit turned is h
     CheckOpens(healthy, set(kIdentity, Flipped(identity, bit)));
     // Also if the copy is lost.
     CheckOpens(healthy, [&](FaultFileSystem& disk) {
-      disk.Erase(kWitness);
+      disk.Erase(kSuperblock);
       disk.SetContent(kIdentity, Flipped(identity, bit));
     });
   }
@@ -130,16 +130,16 @@ TEST("S03 S05: an identity that is lost, cut, zeroed, or has any bit turned is h
 
 TEST("S22: a witness that is lost, or of which any part does not hold, keeps nobody out") {
   const Healthy healthy = Make(2, true);
-  const Bytes witness = healthy.disk->Content(kWitness);
-  CheckOpens(healthy, [](FaultFileSystem& disk) { disk.Erase(kWitness); });
-  CheckOpens(healthy, [](FaultFileSystem& disk) { disk.SetContent(kWitness, {}); });
-  for (const uint64_t slot : kWitnessSlots) {
-    for (size_t bit = 8 * slot; bit < 8 * (slot + kWitnessSlotBytes); bit += 7) {
-      CheckOpens(healthy, [&](FaultFileSystem& disk) { disk.SetContent(kWitness, Flipped(witness, bit)); });
+  const Bytes superblock = healthy.disk->Content(kSuperblock);
+  CheckOpens(healthy, [](FaultFileSystem& disk) { disk.Erase(kSuperblock); });
+  CheckOpens(healthy, [](FaultFileSystem& disk) { disk.SetContent(kSuperblock, {}); });
+  for (const uint64_t slot : kSuperblockSlots) {
+    for (size_t bit = 8 * slot; bit < 8 * (slot + kSuperblockSlotBytes); bit += 7) {
+      CheckOpens(healthy, [&](FaultFileSystem& disk) { disk.SetContent(kSuperblock, Flipped(superblock, bit)); });
     }
     // And then the identity can still be had from the other slot.
     CheckOpens(healthy, [&](FaultFileSystem& disk) {
-      disk.SetContent(kWitness, Patched(witness, slot, Bytes(kWitnessSlotBytes)));
+      disk.SetContent(kSuperblock, Patched(superblock, slot, Bytes(kSuperblockSlotBytes)));
       disk.Erase(kIdentity);
     });
   }

@@ -20,7 +20,7 @@ export function commandOf(number: number, length = COMMAND_BYTES): Buffer {
   return bytes;
 }
 
-export class Witness {
+export class Workload {
   readonly told: Told[] = [];
   commandBytes = COMMAND_BYTES;
   readonly #cluster: Cluster;

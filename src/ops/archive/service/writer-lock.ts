@@ -24,7 +24,7 @@ import {
 import { sleep } from './attempts.ts';
 
 /** The holder reads the claim so often, and trusts what it has read for less long than a rival waits. */
-export const CLAIM_MILLIS = { read: 1000, trust: 2000, wait: 3000 };
+export const WRITER_LOCK_MILLIS = { read: 1000, trust: 2000, wait: 3000 };
 /** Longer than the wait, so that of two rivals one gets through. */
 const REFUSED_MILLIS = 5000;
 const SCAN_MILLIS = 5000;
@@ -49,7 +49,7 @@ interface Entry extends EntryId {
   readonly bytes?: Uint8Array;
 }
 
-export class Claim {
+export class WriterLock {
   readonly #worker: BuiltInContext;
   readonly #scribes: StoredHistory;
   readonly #archive: Archive;
@@ -114,21 +114,21 @@ export class Claim {
   async release(): Promise<void> {
     await this.beforeWrite();
     this.#isHeld = false;
-    await this.#archive.putClaim('');
+    await this.#archive.putWriterLock('');
   }
 
   async #ask(): Promise<boolean> {
     const { incarnation } = this.#worker;
     const holder = await holderOf(this.#archive);
-    await this.#archive.putClaim(incarnation);
+    await this.#archive.putWriterLock(incarnation);
     if (holder === '' && !this.#wasRefused) return true;
-    await sleep(CLAIM_MILLIS.wait, this.#signal);
+    await sleep(WRITER_LOCK_MILLIS.wait, this.#signal);
     await this.#scan();
     return [incarnation, ''].includes(await holderOf(this.#archive));
   }
 
   async #askAgain(): Promise<boolean> {
-    await sleep(CLAIM_MILLIS.wait, this.#signal);
+    await sleep(WRITER_LOCK_MILLIS.wait, this.#signal);
     await this.#scan();
     return await this.#ask();
   }
@@ -139,13 +139,13 @@ export class Claim {
     const holder = await holderOf(this.#archive);
     if (holder !== incarnation || this.#foreign !== null) await this.#scan();
     if (holder !== incarnation && this.#isHeld) {
-      await this.#archive.putClaim(incarnation);
+      await this.#archive.putWriterLock(incarnation);
       if (holder !== '') {
         logger.warn({ holder }, 'another worker has claimed the archive; it may belong to a copy of this cluster');
         this.#scribes.extend();
       }
     }
-    this.#trustedUntil = askedAt + CLAIM_MILLIS.trust;
+    this.#trustedUntil = askedAt + WRITER_LOCK_MILLIS.trust;
     this.#alarms.clear(OTHER_HISTORY);
   }
 
@@ -220,13 +220,13 @@ export class Claim {
  * Whether the leader with this incarnation writes to the archive. If not, only the cold packs there are known to be its own: a copy
  * of a cluster and its original give the same ids to different packs. Rejects with STORE_FAILED.
  */
-export const isClaimedBy = async (archive: Archive, leader: string | null): Promise<boolean> =>
+export const isLockedBy = async (archive: Archive, leader: string | null): Promise<boolean> =>
   (await holderOf(archive)) === leader;
 
 /** Empty if there is none. */
 async function holderOf(archive: Archive): Promise<string> {
   try {
-    return await archive.getClaim();
+    return await archive.getWriterLock();
   } catch (error) {
     if (!isUnreadable(error)) throw error;
     return error.code === 'CORRUPT' ? 'unknown' : '';
