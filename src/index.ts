@@ -29,7 +29,7 @@ export type {
   ScribeId,
   ScribeMember,
   SnapshotBase,
-  Standing,
+  MembershipState,
   StateDigest,
   StorageUuid,
   Term,

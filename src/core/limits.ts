@@ -26,7 +26,7 @@ export const MAX_SCRIBES = 15;
 export const MAX_ID_LENGTH = 64;
 
 /** A message is not believed if its term is more than this far above the local term (P26). See decision 0034. */
-export const MAX_TERM_LEAP = 2 ** 32;
+export const MAX_TERM_JUMP = 2 ** 32;
 
 /** Highest election timeout that can be set, in milliseconds. A leader that is silent for this long may be replaced. */
 export const MAX_LEADER_TIMEOUT_MILLIS = 60_000;

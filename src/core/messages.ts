@@ -104,8 +104,8 @@ export interface AppendReply {
 }
 
 /** Scribe to leader: your log contradicts an entry that I know to be committed. Scribes have lost entries (R31). */
-export interface Objection {
-  readonly kind: 'objection';
+export interface CommitConflict {
+  readonly kind: 'commitConflict';
   readonly term: Term;
   readonly incarnation: Incarnation;
   /** The highest entry that the scribe knows to be committed. */
@@ -214,7 +214,7 @@ export type Message =
   | VoteReply
   | Append
   | AppendReply
-  | Objection
+  | CommitConflict
   | Read
   | ReadReply
   | Fetch

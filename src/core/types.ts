@@ -260,4 +260,4 @@ export const sameId = (left: EntryId, right: EntryId): boolean =>
 
 /** A scribe's own view of its membership. `unsure`: it cannot read the member list on its disk (R29). `ok`: it votes.
  *  `joining`: it is catching up to become a voter. `removed`: a worker told it that it is no longer a member. */
-export type Standing = 'unsure' | 'ok' | 'joining' | 'removed' | 'not-member';
+export type MembershipState = 'unsure' | 'ok' | 'joining' | 'removed' | 'not-member';

@@ -242,18 +242,18 @@ export class Servers {
     this.address = own.address;
     const hosts = [splitAddress(own.address).host];
     this.security = await peering.securityOf({ clusterId: NO_CLUSTER, role: 'scribe', id: own.scribeId }, hosts);
-    const seat = { ...role, own, listen };
+    const localVolume = { ...role, own, listen };
     // The separate workers of a single scribe call it until it has another cluster, so that one cannot wait for silence.
     const isAlone = (this.#plan.worker === null ? this.#plan.peers : peering.others).length === 0;
     const mayBeMissed = given !== undefined && isAlone && peering.secret !== null;
     let formatted = await readVolume(role);
     while (formatted === null) {
-      await form(peering, seat, this.security, mayBeMissed);
+      await form(peering, localVolume, this.security, mayBeMissed);
       formatted = await readVolume(role);
     }
-    await checkOwnership(peering, seat, formatted);
-    if (peering.secret === null) await runWithoutSecret(peering, seat, formatted);
-    else await takeFirstSecret(peering, seat, formatted);
+    await checkOwnership(peering, localVolume, formatted);
+    if (peering.secret === null) await runWithoutSecret(peering, localVolume, formatted);
+    else await takeFirstSecret(peering, localVolume, formatted);
     const { clusterId, scribeId, storageUuid } = formatted;
     const tls = await peering.securityOf({ clusterId, role: 'scribe', id: scribeId }, hosts, peering.log);
     this.#proceed();

@@ -48,7 +48,7 @@ export const FRAME_TYPES = {
   takeOver: 30,
   transferVote: 31,
   leaderGone: 32,
-  objection: 33,
+  commitConflict: 33,
   time: 34,
   propose: 48,
   proposed: 49,

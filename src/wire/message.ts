@@ -61,7 +61,7 @@ const HEADS: { readonly [One in Declared as One['kind']]: Codec<Omit<One, 'kind'
     turn: u32,
     answer: custom<ProbeReply>((head) => ({ kind: 'probeReply', ...PROBE_REPLY.read(head) }), PROBE_REPLY.write),
   }),
-  objection: struct({ ...LEADER, committed: ENTRY_ID }),
+  commitConflict: struct({ ...LEADER, committed: ENTRY_ID }),
   fetch: struct({ ...LEADER, source: UUID, upTo: ENTRY_ID, leaderTimeoutMillis: u32 }),
   configurationNotice: struct({ term: LIVING_TERM, configuration: LOGGED_CONFIGURATION, committed: flag }),
   follow: struct({ tail: ENTRY_ID }),

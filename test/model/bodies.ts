@@ -51,7 +51,7 @@ interface Body {
 function receiveCovering(setting: Setting, slot: number, part: ScribePart, letter: Letter): ScribePart[] {
   const isMore = setting.bounds.covering === 'more';
   if (isMore && letter.content.kind === 'down')
-    return part.core._heard._leader?.key === letter.from ? [tellGone(setting, slot, part, letter)] : [];
+    return part.core._heard._leader?.key === letter.from ? [announceLeaderGone(setting, slot, part, letter)] : [];
   return [part, lapse(setting, slot, part)].flatMap((before) => {
     const after = before === null ? null : receive(setting, slot, before, letter);
     if (before === null || after === null || comesLater(before, after)) return [];
@@ -59,7 +59,7 @@ function receiveCovering(setting: Setting, slot: number, part: ScribePart, lette
   });
 }
 
-function tellGone(setting: Setting, slot: number, part: ScribePart, letter: Letter): ScribePart {
+function announceLeaderGone(setting: Setting, slot: number, part: ScribePart, letter: Letter): ScribePart {
   const same = copy(part);
   same.sent.push(...(receive(setting, slot, part, letter)?.sent ?? []));
   return same;

@@ -97,7 +97,7 @@ export class MoveTable {
   readonly #reads = new Map<string, Moves>();
   readonly #hearings: Hearing[] = [];
   readonly #byPair = new Pairs();
-  readonly #standing = new Pairs();
+  readonly #withoutMoot = new Pairs();
   readonly #kept = new Pairs();
 
   constructor(bodies: Bodies, said: Said) {
@@ -139,14 +139,14 @@ export class MoveTable {
   }
 
   /** A set without the questions whose answers nobody in `body` waits for any more. */
-  standing(body: number, set: number): number {
-    let standing = this.#standing.get(body, set);
-    if (standing === -1) {
+  withoutMoot(body: number, set: number): number {
+    let remaining = this.#withoutMoot.get(body, set);
+    if (remaining === -1) {
       const part = this.bodies.part(body);
-      standing = this.said.enter(this.said.letters(set).filter((letter) => !isMoot(part, this.said.post.at(letter))));
-      this.#standing.put(body, set, standing);
+      remaining = this.said.enter(this.said.letters(set).filter((letter) => !isMoot(part, this.said.post.at(letter))));
+      this.#withoutMoot.put(body, set, remaining);
     }
-    return standing;
+    return remaining;
   }
 
   own(body: number): Moves {

@@ -239,7 +239,7 @@ export class Search {
     for (let other = 0; other < slots; other++) {
       if (other !== slot) all = table.said.union(all, table.hears(body, state[slots + other] as number).answers);
     }
-    all = table.standing(body, all);
+    all = table.withoutMoot(body, all);
     for (let other = 0; other < slots; other++) if (other !== slot) all = table.kept(state[other] as number, all);
     return all;
   }

@@ -129,8 +129,8 @@ export class ScribeChecks {
       case 'readReply':
         this.#readReply(to, message);
         break;
-      case 'objection':
-        demand(this.#world.rules.isForesworn, 'halted-without-loss', () => `${this.#name} objects to ${to}`);
+      case 'commitConflict':
+        demand(this.#world.rules.isForesworn, 'halted-without-loss', () => `${this.#name} reports a commit conflict to ${to}`);
         break;
       default:
         break;

@@ -109,7 +109,7 @@ export class ScribeHost extends Host implements LogStore {
     this.#checks = new ScribeChecks(world, place, this.core);
     this.#watch(this.core);
     world.trace(() => `${this.site} starts, term ${start.hardState.term}, tail ${describeId(start.tail)}`);
-    if (this.core.standing === 'unsure') world.reach('scribe unsure');
+    if (this.core.membershipState === 'unsure') world.reach('scribe unsure');
     world.network.enter(this);
     if (disk.takeFound().length > 0) world.reach('damage found at a start');
     this.#driver.damaged();

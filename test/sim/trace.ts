@@ -55,8 +55,8 @@ export function describeMessage(message: Message): string {
       return `follow tail ${describeId(message.tail)}`;
     case 'leaderNotice':
       return `leaderNotice T${message.term} ${message.leader === null ? 'lost' : message.leader.workerId}`;
-    case 'objection':
-      return `objection T${message.term} committed ${describeId(message.committed)}`;
+    case 'commitConflict':
+      return `commitConflict T${message.term} committed ${describeId(message.committed)}`;
     case 'leaderGone':
       return `leaderGone turn ${message.turn} T${message.answer.term} tail ${describeId(message.answer.tail)}`;
     case 'time':

@@ -43,7 +43,7 @@ function ask(stage: Stage, actor: Actor, field: string): string {
     if (actor.core === null) throw new Error(`${actor.name} does not run`);
     if (field === 'term') return String(actor.core.hardState.term);
     if (field === 'vote') return actor.core.hardState.votedFor ?? 'nobody';
-    if (field === 'standing') return actor.core.standing;
+    if (field === 'membershipState') return actor.core.membershipState;
     if (field === 'commit') return describeId(actor.core.commit);
   } else if (actor.core !== null) {
     if (field === 'role') return describeRole(actor.core);

@@ -199,7 +199,7 @@ export const MESSAGES: { readonly [K in Message['kind']]: Extract<Message, { kin
   follow: { kind: 'follow', tail: { index: 12, term: 3 } },
   leaderNotice: { kind: 'leaderNotice', term: 8, leader },
   leaderGone: { kind: 'leaderGone', turn: 1, answer: probeReply },
-  objection: { kind: 'objection', term: 8, incarnation: INCARNATION, committed: { index: 44, term: 7 } },
+  commitConflict: { kind: 'commitConflict', term: 8, incarnation: INCARNATION, committed: { index: 44, term: 7 } },
   time: { kind: 'time', wallMillis: 1_700_000_000_000 },
   indexRequest: { kind: 'indexRequest', request: 99 },
   indexReply: { kind: 'indexReply', request: 99, index: 2 ** 53 - 1 },

@@ -15,7 +15,7 @@ import type {
   ScribeStart,
   Send,
 } from '../effects.ts';
-import { MAX_TERM_LEAP } from '../limits.ts';
+import { MAX_TERM_JUMP } from '../limits.ts';
 import { matchBatches } from '../matching.ts';
 import type {
   Append,
@@ -37,7 +37,7 @@ import {
   lastIndex,
   ORIGIN,
   type SnapshotBase,
-  type Standing,
+  type MembershipState,
   type Term,
   type WorkerIdentity,
 } from '../types.ts';
@@ -45,7 +45,7 @@ import { decideVote } from '../vote-rule.ts';
 import { ScribeReads } from './donor.ts';
 import { ScribeFetch } from './fetch.ts';
 import { OwnHardState } from './hard-state.ts';
-import { HeardLeader, type Leader, tellGone } from './heard-leader.ts';
+import { CurrentLeader, type Leader, announceLeaderGone } from './current-leader.ts';
 import { ScribeLog } from './log.ts';
 import { OwnMembership } from './own-membership.ts';
 import { ScribeRepair } from './repair.ts';
@@ -58,7 +58,7 @@ export class ScribeCore {
   readonly #repair: ScribeRepair;
   readonly #peers = new Map<PeerKey, Peer>();
   readonly #hardState: OwnHardState;
-  readonly #heard: HeardLeader;
+  readonly #heard: CurrentLeader;
   readonly #maxLeaseMillis: number;
   #commit: EntryId;
   /** Vote requests that wait until no writes are in progress (R4). Oldest first, one per candidate. */
@@ -77,7 +77,7 @@ export class ScribeCore {
     this.#reads = new ScribeReads(this.#log, this.#repair);
     this.#fetch = new ScribeFetch(this.#log, options);
     this.#hardState = new OwnHardState(this.#log, start.hardState);
-    this.#heard = new HeardLeader(options, start.hardState.term, now);
+    this.#heard = new CurrentLeader(options, start.hardState.term, now);
     this.#maxLeaseMillis = options.maxLeaseMillis;
     this.#commit = start.commit.index < start.logStart.index ? start.logStart : start.commit;
     this.#now = now;
@@ -104,8 +104,8 @@ export class ScribeCore {
   get peers(): LoggedConfiguration {
     return this.#membership.newest;
   }
-  get standing(): Standing {
-    return this.#membership.standing;
+  get membershipState(): MembershipState {
+    return this.#membership.membershipState;
   }
   /** True if this disk may store log entries and snapshots. A disk that is no member's must not come to count (R26). */
   get mayStore(): boolean {
@@ -116,7 +116,7 @@ export class ScribeCore {
     const { terms } = this.#log;
     // Terms never decrease along a log, so a later entry of an earlier term is of another log.
     const isSound = id.index > this.#commit.index ? id.term >= this.#commit.term : terms.holds(id);
-    return this.mayStore && isSound && id.index >= terms.base.index && !this.#leaps(id.term);
+    return this.mayStore && isSound && id.index >= terms.base.index && !this.#jumpsTooFar(id.term);
   }
   get leader(): WorkerIdentity | null {
     const leader = this.#heard.leader;
@@ -221,7 +221,7 @@ export class ScribeCore {
         this.#sends.push(...this.#reads.answer(event.token, event.batches, this.#commit));
         break;
       case 'tick':
-        if (this.#heard.tick(now)) this.#tellGone();
+        if (this.#heard.tick(now)) this.#announceLeaderGone();
         break;
     }
     this.#answerVotes();
@@ -288,11 +288,11 @@ export class ScribeCore {
     this.#peers.delete(from);
     this.#reads.forget(from);
     this.#waitingVotes = this.#waitingVotes.filter((waiting) => waiting.from !== from);
-    if (this.#heard.linkDown(from, this.#now)) this.#tellGone();
+    if (this.#heard.linkDown(from, this.#now)) this.#announceLeaderGone();
   }
 
-  #tellGone(): void {
-    this.#sends.push(...tellGone(this.#peers, this.#answerProbe(0)));
+  #announceLeaderGone(): void {
+    this.#sends.push(...announceLeaderGone(this.#peers, this.#answerProbe(0)));
   }
 
   #onProbe(from: PeerKey, { round }: Probe): void {
@@ -344,7 +344,7 @@ export class ScribeCore {
     if (leader === null) return;
     const fresh = this.#accept(leader, message.prev, message.batches);
     if (fresh === 'conflict') {
-      if (message.prev.index <= this.#commit.index) this.#object(leader);
+      if (message.prev.index <= this.#commit.index) this.#reportCommitConflict(leader);
       const hint = this.#log.terms.hintFor(message.prev);
       this.#sendDurably(from, this.#appendReply(leader.identity.incarnation, this.#agreed(leader), hint, leader.round));
       return;
@@ -391,7 +391,7 @@ export class ScribeCore {
   /** Stores batches of the leader's log, sent by the leader or by another scribe (R16). Returns how many are new. */
   #accept(leader: Leader, prev: EntryId, batches: readonly Batch[]): number | 'conflict' {
     if (prev.index <= this.#log.terms.base.index && this.#log.contradictsStart(prev, batches)) {
-      this.#object(leader);
+      this.#reportCommitConflict(leader);
       return 0;
     }
     const match = matchBatches(this.#log.terms, prev, batches);
@@ -399,7 +399,7 @@ export class ScribeCore {
     if (match.truncateFrom !== null) {
       if (match.truncateFrom <= leader.matched.index) return 0; // never truncate entries that equal the leader's log
       if (match.truncateFrom <= this.#commit.index) {
-        this.#object(leader);
+        this.#reportCommitConflict(leader);
         return 0;
       }
       this.#log.truncateFrom(match.truncateFrom);
@@ -415,8 +415,8 @@ export class ScribeCore {
   }
 
   /** Tells the leader that its log contradicts a committed entry. The leader then serves no reads or writes (R31). */
-  #object({ key, identity, term }: Leader): void {
-    this.#send(key, { kind: 'objection', term, incarnation: identity.incarnation, committed: this.#commit });
+  #reportCommitConflict({ key, identity, term }: Leader): void {
+    this.#send(key, { kind: 'commitConflict', term, incarnation: identity.incarnation, committed: this.#commit });
   }
 
   #learnCommit(leader: Leader, message: Append, fresh: boolean): void {
@@ -445,7 +445,7 @@ export class ScribeCore {
     leader.heardAt = this.#now;
     leader.commit = Math.max(leader.commit, message.upTo.index);
     const { terms } = this.#log;
-    if (this.#log.contradictsStart(message.upTo, [])) this.#object(leader);
+    if (this.#log.contradictsStart(message.upTo, [])) this.#reportCommitConflict(leader);
     else if (message.upTo.index < terms.base.index || terms.holds(message.upTo)) {
       // Log Matching: all earlier entries are equal, too.
       if (message.upTo.index > leader.matched.index) leader.matched = message.upTo;
@@ -497,8 +497,8 @@ export class ScribeCore {
     this.#hardState.save(hardState);
   }
 
-  #leaps(term: Term): boolean {
-    return term - this.#hardState.current.term > MAX_TERM_LEAP;
+  #jumpsTooFar(term: Term): boolean {
+    return term - this.#hardState.current.term > MAX_TERM_JUMP;
   }
 
   /**
@@ -506,10 +506,10 @@ export class ScribeCore {
    * so much, so its own term rises as far as is plausible. After some more messages it is near enough.
    */
   #isBeyondReach(term: Term, worker: WorkerIdentity): boolean {
-    if (!this.#leaps(term)) return false;
+    if (!this.#jumpsTooFar(term)) return false;
     this.#disbelieved = worker;
     const { term: own } = this.#hardState.current;
-    if (!this.#heard.forbids(null, this.#now)) this.#adopt({ term: own + MAX_TERM_LEAP, votedFor: null });
+    if (!this.#heard.forbids(null, this.#now)) this.#adopt({ term: own + MAX_TERM_JUMP, votedFor: null });
     return true;
   }
 

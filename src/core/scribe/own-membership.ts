@@ -6,7 +6,7 @@
 
 import { type ConfigurationNotice, type PeerKey, scribeKey } from '../messages.ts';
 import { isMember, isNonVoter, isVoter, membersOf } from '../quorum.ts';
-import { compareIds, type LoggedConfiguration, ORIGIN, type Standing, type StorageUuid } from '../types.ts';
+import { compareIds, type LoggedConfiguration, ORIGIN, type MembershipState, type StorageUuid } from '../types.ts';
 import type { ScribeLog } from './log.ts';
 
 const NO_CONFIGURATION: LoggedConfiguration = { id: ORIGIN, configuration: { scribes: [] } };
@@ -56,7 +56,7 @@ export class OwnMembership {
     return this.#log.isConfigurationLost && !this.mayStore;
   }
 
-  get standing(): Standing {
+  get membershipState(): MembershipState {
     if (this.#log.isConfigurationLost) return 'unsure';
     if (!this.isMember && this.#isIn(this.logged)) return 'removed';
     if (isVoter(this.logged.configuration, this.#storageUuid)) return 'ok';

@@ -1,7 +1,7 @@
 /** Passes events to the role of a worker: learner, candidate or leader. A worker persists nothing and never votes. */
 
 import type { MissingEntry, Role, WorkerEffects, WorkerEvent, WorkerStart } from '../effects.ts';
-import { MAX_LEADER_TIMEOUT_MILLIS, MAX_TERM_LEAP } from '../limits.ts';
+import { MAX_LEADER_TIMEOUT_MILLIS, MAX_TERM_JUMP } from '../limits.ts';
 import {
   type Append,
   type AppendReply,
@@ -24,16 +24,16 @@ import {
   sameId,
   type Term,
 } from '../types.ts';
-import { AskedReads } from './asked-reads.ts';
+import { ForwardedReads } from './forwarded-reads.ts';
 import { Election, type ElectionResult } from './election.ts';
 import { Following } from './following.ts';
 import { Leadership } from './leadership.ts';
 import type { Resumption } from './resumption.ts';
 import { type KnownLeader, WorkerState } from './state.ts';
-import { lagShare, NO_REPLIES, Succession } from './succession.ts';
+import { lagShare, NO_REPLIES, ElectionTiming } from './election-timing.ts';
 
 /** When this worker last heard a leader, how long that leader may be silent, and the highest known commit index. */
-export interface HeardWord {
+export interface LeaderContact {
   readonly at: number;
   readonly leaderTimeoutMillis: number;
   readonly commit: Index;
@@ -42,8 +42,8 @@ export interface HeardWord {
 export class WorkerCore {
   readonly #state: WorkerState;
   readonly #following: Following;
-  readonly #succession: Succession;
-  readonly #askedReads: AskedReads;
+  readonly #electionTiming: ElectionTiming;
+  readonly #forwardedReads: ForwardedReads;
   #election: Election | null = null;
   #leadership: Leadership | null = null;
   /** Set after this worker has lost its quorum as leader. It leads again if the quorum returns before an election. */
@@ -52,13 +52,13 @@ export class WorkerCore {
   /** How long the last leader may be silent before it counts as dead, as that leader announced (R8). */
   #leaderTimeoutMillis = 0;
   #electionAt: number;
-  #heard: HeardWord = { at: Number.NEGATIVE_INFINITY, leaderTimeoutMillis: 0, commit: 0 };
+  #heard: LeaderContact = { at: Number.NEGATIVE_INFINITY, leaderTimeoutMillis: 0, commit: 0 };
 
   constructor(start: WorkerStart) {
     this.#state = new WorkerState(start);
     this.#following = new Following(this.#state);
-    this.#succession = new Succession(this.#state);
-    this.#askedReads = new AskedReads(this.#state);
+    this.#electionTiming = new ElectionTiming(this.#state);
+    this.#forwardedReads = new ForwardedReads(this.#state);
     // Probe soon after the start: a probe disturbs nobody (R7) and usually finds the current leader.
     this.#electionAt = start.now + start.random() * start.options.heartbeatMillis;
   }
@@ -93,7 +93,7 @@ export class WorkerCore {
   get missingEntry(): MissingEntry | null {
     return this.#state.missingEntry;
   }
-  get heard(): HeardWord {
+  get heard(): LeaderContact {
     return this.#heard;
   }
   get configuration(): LoggedConfiguration {
@@ -135,13 +135,13 @@ export class WorkerCore {
   /** True if no leader is known but one is likely to be found soon, so client calls can wait here. */
   get awaitsLeader(): boolean {
     if (this.#leadership !== null || this.halted !== null) return false;
-    return this.#election !== null || this.#resumption !== null || this.#succession.isLeaderMissed;
+    return this.#election !== null || this.#resumption !== null || this.#electionTiming.isLeaderMissed;
   }
   get wakeAt(): number {
     if (this.#leadership !== null) return this.#leadership.wakeAt;
     if (this.#resumption !== null) return this.#resumption.wakeAt;
     if (this.#election !== null) return this.#election.wakeAt;
-    return Math.min(this.#electionAt, this.#succession.standAt, this.#following.wakeAt);
+    return Math.min(this.#electionAt, this.#electionTiming.standAt, this.#following.wakeAt);
   }
 
   step(event: WorkerEvent, now: number): WorkerEffects {
@@ -151,7 +151,7 @@ export class WorkerCore {
       case 'linkUp':
         this.#state.peers.set(event.from, event.peer);
         this.#following.linkUp(event.from);
-        this.#askedReads.refuse(event.from); // the leader reconnected: its answers to earlier requests may be lost
+        this.#forwardedReads.refuse(event.from); // the leader reconnected: its answers to earlier requests may be lost
         this.#progress(this.#election?.linkUp(event.from));
         this.#resumption?.linkUp(event.from);
         if (this.#leadership !== null) this.#leadership.linkUp(event.from, event.peer);
@@ -172,7 +172,7 @@ export class WorkerCore {
         break;
       case 'read':
         if (this.#leadership !== null) this.#leadership.read(null, event.request);
-        else this.#askedReads.ask(event.request);
+        else this.#forwardedReads.ask(event.request);
         break;
       case 'change': {
         const { request, change } = event;
@@ -207,7 +207,7 @@ export class WorkerCore {
   }
 
   #receive(from: PeerKey, message: Message): void {
-    if ('term' in message && this.#leaps(message.term)) {
+    if ('term' in message && this.#jumpsTooFar(message.term)) {
       if (this.#leadership !== null) this.#state.distrustTerm(from);
       if (message.kind === 'probeReply') this.#onFarTerm(from, message);
       return;
@@ -228,9 +228,9 @@ export class WorkerCore {
       case 'appendReply':
         this.#onAppendReply(from, message);
         break;
-      case 'objection':
+      case 'commitConflict':
         if (message.term === this.#state.term && message.incarnation === this.#state.identity.incarnation)
-          this.#leadership?.objected(from, message);
+          this.#leadership?.onCommitConflict(from, message);
         break;
       case 'probeReply':
         if (message.leader !== null && message.leaderLive) this.#hearLeader(message.leader);
@@ -259,7 +259,7 @@ export class WorkerCore {
         else this.#state.send(from, { kind: 'indexReply', request: message.request, index: null });
         break;
       case 'indexReply':
-        this.#askedReads.receive(from, message);
+        this.#forwardedReads.receive(from, message);
         break;
       default:
         break; // ignore messages that are meant for scribes
@@ -283,7 +283,7 @@ export class WorkerCore {
     if (this.#leadership !== null) this.#stepDown();
     if (!take()) return;
     this.#heard = { at: this.#state.now, leaderTimeoutMillis, commit: Math.max(commit, this.#heard.commit) };
-    this.#succession.leaderHeard(term, true);
+    this.#electionTiming.leaderHeard(term, true);
     // A leader is alive, so end this worker's election, unless that leader itself asked this worker to take over.
     if (this.#election?.askedIn !== term) this.#endElection();
     this.#leaderTimeoutMillis = Math.min(leaderTimeoutMillis, MAX_LEADER_TIMEOUT_MILLIS);
@@ -303,7 +303,7 @@ export class WorkerCore {
     this.#following.stop();
     this.#enter('candidate');
     this.#election = new Election(this.#state, askedIn);
-    this.#progress(this.#election.begin(askedIn === null ? this.#succession.take() : NO_REPLIES));
+    this.#progress(this.#election.begin(askedIn === null ? this.#electionTiming.take() : NO_REPLIES));
   }
 
   #onAppendReply(from: PeerKey, reply: AppendReply): void {
@@ -332,33 +332,33 @@ export class WorkerCore {
 
   /** A scribe reports that its link to the leader closed (R9). */
   #onGone(from: PeerKey, gone: LeaderGone): void {
-    if (this.#leadership !== null || this.#leaps(gone.answer.term)) return;
+    if (this.#leadership !== null || this.#jumpsTooFar(gone.answer.term)) return;
     if (this.#election !== null) this.#progress(this.#election.receive(from, gone));
-    else this.#succession.told(from, gone);
+    else this.#electionTiming.told(from, gone);
     this.#standInTurn();
   }
 
   /** Called when another server reports who leads. If that leader has a higher term, this worker stops leading. */
   #hearLeader(leader: KnownLeader): void {
-    if (this.#leaps(leader.term)) return;
+    if (this.#jumpsTooFar(leader.term)) return;
     if (this.#holdsTerm && leader.term <= this.#state.term) return;
     if (this.#leadership !== null) this.#stepDown();
     if (leader.term > (this.#state.leader?.term ?? 0)) this.#electionAt = this.#timeoutFromNow();
     this.#state.hearLeader(leader);
-    this.#succession.leaderHeard(leader.term, false);
+    this.#electionTiming.leaderHeard(leader.term, false);
   }
 
   #leaderMayBeGone(): void {
     const { leader } = this.#state;
     if (this.#holdsTerm || this.#election !== null) return;
     if (leader !== null && this.#state.linked(workerKey(leader.identity.incarnation))) return;
-    this.#succession.miss();
+    this.#electionTiming.miss();
     this.#standInTurn();
   }
 
   #standInTurn(): void {
     if (this.#holdsTerm || this.#election !== null) return;
-    if (this.#succession.standAt <= this.#state.now) this.#stand(null);
+    if (this.#electionTiming.standAt <= this.#state.now) this.#stand(null);
   }
 
   #linkDown(from: PeerKey): void {
@@ -367,7 +367,7 @@ export class WorkerCore {
     this.#progress(this.#election?.linkDown(from));
     this.#leadership?.linkDown(from);
     this.#resumption?.linkDown(from);
-    this.#askedReads.refuse(from);
+    this.#forwardedReads.refuse(from);
     const { leader } = this.#state;
     if (leader !== null && workerKey(leader.identity.incarnation) === from) this.#leaderMayBeGone();
   }
@@ -382,7 +382,7 @@ export class WorkerCore {
     if (this.#resumption !== null) return;
     this.#following.tick();
     if (this.#election !== null) this.#progress(this.#election.tick());
-    else if (now >= Math.min(this.#electionAt, this.#succession.standAt)) this.#stand(null);
+    else if (now >= Math.min(this.#electionAt, this.#electionTiming.standAt)) this.#stand(null);
   }
 
   #progress(result: ElectionResult | undefined): void {
@@ -395,7 +395,7 @@ export class WorkerCore {
       // What this worker has heard of a leader that nobody elected must not keep it from following the one that lives (P26).
       if ((this.#state.leader?.term ?? 0) > result.term) {
         this.#following.forgetLeader();
-        this.#succession.leaderHeard(Number.POSITIVE_INFINITY, true);
+        this.#electionTiming.leaderHeard(Number.POSITIVE_INFINITY, true);
       }
       this.#electionAt = this.#timeoutFromNow();
     } else this.#electionAt = now + options.heartbeatMillis + random() * options.electionTimeoutMinMillis;
@@ -407,7 +407,7 @@ export class WorkerCore {
     this.#state.halted = null;
     this.#state.leader = null; // one of a later term was not elected (P26)
     this.#state.hearLeader({ identity: this.#state.identity, term });
-    this.#succession.leaderHeard(term, true);
+    this.#electionTiming.leaderHeard(term, true);
     this.#enter('leader');
     this.#leadership = new Leadership(this.#state, caughtUp, this.#resumption);
     this.#resumption = null;
@@ -441,8 +441,8 @@ export class WorkerCore {
   }
 
   /** True if the term is implausibly far ahead. Accepting such terms would exhaust the range of terms (P26). */
-  #leaps(term: Term): boolean {
-    return term - this.#state.term > MAX_TERM_LEAP;
+  #jumpsTooFar(term: Term): boolean {
+    return term - this.#state.term > MAX_TERM_JUMP;
   }
 
   #enter(role: Role): void {

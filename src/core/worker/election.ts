@@ -4,7 +4,7 @@
  * rests on the votes alone: each is a durable promise of one scribe to one incarnation in one term (R1, R3).
  */
 
-import { MAX_INTEGER, MAX_TERM_LEAP } from '../limits.ts';
+import { MAX_INTEGER, MAX_TERM_JUMP } from '../limits.ts';
 import { type Message, type PeerKey, type ProbeReply, scribeKey, type VoteReply } from '../messages.ts';
 import { isCommitQuorum, isVoteQuorum, votersOf } from '../quorum.ts';
 import {
@@ -20,7 +20,7 @@ import {
 import { couldVote } from '../vote-rule.ts';
 import { CatchUp, type CatchUpResult, type Donor } from './catch-up.ts';
 import type { WorkerState } from './state.ts';
-import type { ProbeResults } from './succession.ts';
+import type { ProbeResults } from './election-timing.ts';
 
 export type ElectionResult =
   | { readonly kind: 'going' }
@@ -198,7 +198,7 @@ export class Election {
 
   /** If terms are far apart in the first quorum that answers, wait for other scribes, to see which to believe (P26). */
   #awaitOthers(): void {
-    const isFarApart = this.#settledTerm - Math.min(...this.#reportedTerms) > MAX_TERM_LEAP;
+    const isFarApart = this.#settledTerm - Math.min(...this.#reportedTerms) > MAX_TERM_JUMP;
     if (!isFarApart || this.#doubtedIn === this.#round) return;
     this.#doubtedIn = this.#round;
     const until = this.#state.now + this.#state.options.heartbeatMillis;
@@ -208,7 +208,7 @@ export class Election {
 
   /** This worker ignores messages of terms far above its own, unless a quorum has come to them (P26). */
   #believe(settled: Term): void {
-    if (settled - this.#state.term > MAX_TERM_LEAP) this.#state.hearTerm(settled);
+    if (settled - this.#state.term > MAX_TERM_JUMP) this.#state.hearTerm(settled);
   }
 
   /**
@@ -295,9 +295,9 @@ export class Election {
     // A single scribe or worker that reports a term far above those of the others is not believed (P26).
     const settled = this.#settledTerm;
     this.#believe(settled);
-    for (const [from, { term }] of this.#probes) if (term - settled > MAX_TERM_LEAP) this.#state.distrustTerm(from);
+    for (const [from, { term }] of this.#probes) if (term - settled > MAX_TERM_JUMP) this.#state.distrustTerm(from);
     const terms = this.#reportedTerms;
-    const plausible = [...terms, this.#state.term].filter((term) => term - settled <= MAX_TERM_LEAP);
+    const plausible = [...terms, this.#state.term].filter((term) => term - settled <= MAX_TERM_JUMP);
     const { leader, options, random } = this.#state;
     const skipped = leader === null ? Math.floor(random() * options.termSpread) : 0;
     this.#term = Math.max(...plausible, settled) + 1 + skipped;

@@ -6,7 +6,7 @@
 
 import type { Peer } from '../effects.ts';
 import { isStable, type MembershipChange } from '../membership.ts';
-import type { AppendReply, Follow, Objection, PeerKey, ProbeReply } from '../messages.ts';
+import type { AppendReply, Follow, CommitConflict, PeerKey, ProbeReply } from '../messages.ts';
 import { commitValue, isCommitQuorum, isMember } from '../quorum.ts';
 import type { Batch, Configuration, Incarnation, Index, ScribeMember, StorageUuid } from '../types.ts';
 import { DiskWatch } from './disk-watch.ts';
@@ -164,7 +164,7 @@ export class Leadership {
   }
 
   /** A scribe reports an entry, committed in an earlier term, that this leader's log should contain but lacks. */
-  objected(from: PeerKey, { committed }: Objection): void {
+  onCommitConflict(from: PeerKey, { committed }: CommitConflict): void {
     const { peers, configuration, log } = this.#state;
     const peer = peers.get(from);
     if (peer?.role !== 'scribe' || !isMember(configuration.configuration, peer.storageUuid)) return;

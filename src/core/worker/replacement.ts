@@ -110,10 +110,10 @@ export class Replacement {
     for (const member of seen.spares.filter((it) => this.#ready.hasLasted(it, this.#calmMillis, now))) {
       const change = { kind: 'replace', scribeId: dead.scribeId, member } as const;
       const plan = planChange(configuration, change);
-      const objection = plan.kind === 'refused' ? plan.reason : whyWorse(configuration, change, seen.zoneOf);
-      if (objection === null)
+      const rejection = plan.kind === 'refused' ? plan.reason : whyWorse(configuration, change, seen.zoneOf);
+      if (rejection === null)
         return { kind: 'replace', change, what: `spare ${member.scribeId} replaces scribe ${dead.scribeId}` };
-      why = `with spare ${member.scribeId}, ${objection}`;
+      why = `with spare ${member.scribeId}, ${rejection}`;
     }
     return wait(`${stays}: ${why}`);
   }

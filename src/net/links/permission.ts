@@ -77,7 +77,7 @@ const MESSAGES: Readonly<Record<Message['kind'], readonly `${Sender} to ${PeerRo
   voteReply: ['scribe to worker'],
   append: ['worker to scribe', 'worker to worker'],
   appendReply: ['scribe to worker', 'worker to worker'],
-  objection: ['scribe to worker'],
+  commitConflict: ['scribe to worker'],
   read: ['worker to scribe', 'scribe to scribe', 'reader to scribe'],
   readReply: ['scribe to worker', 'scribe to scribe'],
   fetch: ['worker to scribe', 'worker to worker'],

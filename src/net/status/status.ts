@@ -2,7 +2,7 @@
 
 import type { Alarm } from '../../base/alarms/alarms.ts';
 import type { MissingEntry, Role } from '../../core/effects.ts';
-import type { Configuration, EntryId, MemoryUse, Standing, StateDigest } from '../../core/types.ts';
+import type { Configuration, EntryId, MemoryUse, MembershipState, StateDigest } from '../../core/types.ts';
 import type { Settings } from '../../wire/client-protocol.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { LinksStatus } from '../links/links.ts';
@@ -110,7 +110,7 @@ export interface ScribeStatus extends SettingsStatus {
   /** How far it knows the log to be committed. The leader may be further. */
   readonly commitIndex: number;
   /** Membership of this scribe in the cluster. `failed`: the scribe does not take part, because its journal failed. */
-  readonly state: Standing | 'failed';
+  readonly state: MembershipState | 'failed';
   /** Why this scribe does not count for the quorum now, as readable text; null if it does. */
   readonly notReady: string | null;
   /** The newest configuration (members and quorum sizes) in this scribe's log. */

@@ -119,12 +119,12 @@ export class ScribeLog implements HostedLog {
 
   /** The status of the scribe: that of this log, followed by that of its host. */
   status(): ScribeStatus {
-    const { hardState, tail, durableTail, commit, configuration, standing, leader, damaged, following } =
+    const { hardState, tail, durableTail, commit, configuration, membershipState, leader, damaged, following } =
       this.#driver.core;
     const { scribeId, storageUuid } = this.#host.identity;
     const { newest } = this.#objects;
     const { logStart, bytes: logBytes } = this.#store.state();
-    const state = this.#driver.stopped ? 'failed' : standing;
+    const state = this.#driver.stopped ? 'failed' : membershipState;
     const ofHost = this.#host.status();
     return {
       scribeId,
@@ -298,7 +298,7 @@ export class ScribeLog implements HostedLog {
     if (message.kind === 'read') this.#holds.reads(from, message.prev.index);
     // In these two cases the log alone cannot bring this scribe up to date. It needs a snapshot from its peers.
     if (message.kind === 'readReply' && message.outcome === 'gone') this.#blobs.missed();
-    if (message.kind === 'configurationNotice' && this.#driver.core.standing === 'unsure') this.#blobs.missed();
+    if (message.kind === 'configurationNotice' && this.#driver.core.membershipState === 'unsure') this.#blobs.missed();
   }
 
   #dial(role: 'scribes' | 'workers', addresses: Iterable<string>): void {

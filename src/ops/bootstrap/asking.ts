@@ -36,7 +36,7 @@ export const answerPeers = (
     admitsScribes: true,
     capacity: MAX_CONNECTIONS,
     hasLoginTimeout: true,
-    connected: (socket) => void socket.resume().end(`${JSON.stringify({ schema: SCHEMA, ...answer() })}\n`),
+    connected: (socket) => void socket.resume().end(`${encodeAnswer(answer())}\n`),
   });
 
 /** Never rejects: who proves nothing counts as silent. A formatted scribe answers under its own id, since it may have moved. */
@@ -77,6 +77,13 @@ export function ask(peer: Peer, { credentials }: Security, signal?: AbortSignal)
   });
 }
 
+/** Between peers, the key of `bootstrapPromise` is `pledge`. That spelling is part of the wire format. */
+function encodeAnswer(answer: Answer): string {
+  if (answer.kind !== 'blank') return JSON.stringify({ schema: SCHEMA, ...answer });
+  const { bootstrapPromise, ...rest } = answer;
+  return JSON.stringify({ schema: SCHEMA, ...rest, pledge: bootstrapPromise });
+}
+
 const isHex = (value: unknown): value is string => typeof value === 'string' && HEX_128.test(value);
 
 function parseAnswer(peer: Peer, text: string): Answer {
@@ -85,7 +92,7 @@ function parseAnswer(peer: Peer, text: string): Answer {
     const { schema, storageUuid, sinceMillis, pledge } = JSON.parse(text);
     const isTime = Number.isSafeInteger(sinceMillis) && sinceMillis >= 0;
     const isSound = schema === SCHEMA && isHex(storageUuid) && isTime && (pledge === null || isHex(pledge));
-    return isSound ? { ...peer, kind: 'blank', storageUuid, sinceMillis, pledge } : unreadable;
+    return isSound ? { ...peer, kind: 'blank', storageUuid, sinceMillis, bootstrapPromise: pledge } : unreadable;
   } catch {
     return unreadable;
   }

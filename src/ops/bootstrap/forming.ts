@@ -1,8 +1,8 @@
 /**
  * Decides how scribes with blank directories become one cluster. It does no I/O (decision 0068).
  *
- * A blank scribe first picks its storage uuid. When all peers say that they are blank, it pledges itself to the cluster of
- * exactly these uuids, and when all peers hold that pledge, it formats. One round would not do, because answers come at
+ * A blank scribe first picks its storage uuid. When all peers say that they are blank, it promises to join the cluster of
+ * exactly these uuids, and when all peers have made that promise, it formats. One round would not do, because answers come at
  * different times. After two, there was a time at which all directories were blank at once.
  */
 import { createHash } from 'node:crypto';
@@ -15,19 +15,22 @@ export type Peer = Pick<ScribeMember, 'scribeId' | 'address'>;
 export interface Blank {
   readonly storageUuid: string;
   readonly sinceMillis: number;
-  /** The newest is last. Another scribe may have formatted for an older one just before a peer was wiped. */
-  readonly pledges: readonly ClusterFile[];
+  /**
+   * The clusters that this scribe has promised to join, the newest last. Older promises are kept, because another scribe
+   * may have formatted for such a cluster just before a peer was wiped.
+   */
+  readonly bootstrapPromises: readonly ClusterFile[];
 }
 
 export type Answer = Peer &
   (
     | { readonly kind: 'silent'; readonly why: string }
-    /** `pledge`: the cluster id of its newest pledge. */
+    /** `bootstrapPromise`: the id of the cluster in the peer's newest promise. */
     | {
         readonly kind: 'blank';
         readonly storageUuid: string;
         readonly sinceMillis: number;
-        readonly pledge: string | null;
+        readonly bootstrapPromise: string | null;
       }
     | { readonly kind: 'formatted'; readonly clusterId: string }
   );
@@ -36,7 +39,7 @@ export type Wait = { readonly kind: 'wait'; readonly why: string };
 
 export type Step =
   | Wait
-  | { readonly kind: 'pledge'; readonly cluster: ClusterFile }
+  | { readonly kind: 'promise'; readonly cluster: ClusterFile }
   /** Format as one of the first scribes, under the uuid that was picked. */
   | { readonly kind: 'found'; readonly cluster: ClusterFile }
   /** Format without a vote, under a new uuid (R26). */
@@ -44,27 +47,27 @@ export type Step =
 
 const wait = (why: string): Wait => ({ kind: 'wait', why });
 
-export const answerOf = (peer: Peer, { storageUuid, sinceMillis, pledges }: Blank): Answer => ({
+export const answerOf = (peer: Peer, { storageUuid, sinceMillis, bootstrapPromises }: Blank): Answer => ({
   ...peer,
   kind: 'blank',
   storageUuid,
   sinceMillis,
-  pledge: pledges.at(-1)?.clusterId ?? null,
+  bootstrapPromise: bootstrapPromises.at(-1)?.clusterId ?? null,
 });
 
 /** `answers`: one of each peer, this scribe included, all asked for after its last step. */
-export function nextStep({ pledges }: Blank, answers: readonly Answer[]): Step {
+export function nextStep({ bootstrapPromises }: Blank, answers: readonly Answer[]): Step {
   if (answers.some(({ kind }) => kind === 'formatted')) {
     const clusterId = clusterAmong(answers);
     if (typeof clusterId !== 'string') return clusterId;
-    const cluster = pledges.find((pledge) => pledge.clusterId === clusterId);
+    const cluster = bootstrapPromises.find((promised) => promised.clusterId === clusterId);
     return cluster === undefined ? { kind: 'join', clusterId } : { kind: 'found', cluster };
   }
   const blanks = answers.filter((answer) => answer.kind === 'blank');
   if (blanks.length < answers.length) return wait(whyUnformed(answers));
   const cluster = clusterOf(blanks);
-  if (pledges.at(-1)?.clusterId !== cluster.clusterId) return { kind: 'pledge', cluster };
-  const undecided = blanks.filter(({ pledge }) => pledge !== cluster.clusterId).map(({ scribeId }) => scribeId);
+  if (bootstrapPromises.at(-1)?.clusterId !== cluster.clusterId) return { kind: 'promise', cluster };
+  const undecided = blanks.filter(({ bootstrapPromise }) => bootstrapPromise !== cluster.clusterId).map(({ scribeId }) => scribeId);
   if (undecided.length === 0) return { kind: 'found', cluster };
   return wait(
     `${undecided.join(', ')} must still agree to form the cluster; if this lasts, compare their lists of peers`,

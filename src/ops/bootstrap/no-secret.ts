@@ -11,7 +11,7 @@ import { removeFile, replaceFile } from '../operator/files/directories.ts';
 import { OfflineJournal } from '../operator/offline/offline-journal.ts';
 import { StoppedScribe } from '../operator/offline/stopped-scribe.ts';
 import type { Peering } from './peering.ts';
-import type { Formatted, Seat, Volume } from './volume.ts';
+import type { Formatted, LocalVolume, Volume } from './volume.ts';
 
 const markIn = (directory: string): string => join(directory, 'no-secret');
 const secretMarkIn = (directory: string): string => join(directory, 'has-secret');
@@ -25,7 +25,7 @@ function unlessFull(error: unknown): void {
 /** Leaves a mark for `takeFirstSecret`, and a cluster file, by which commands find a port that may be another at each start. */
 export async function runWithoutSecret(
   { names }: Peering,
-  { directory, own }: Seat,
+  { directory, own }: LocalVolume,
   { clusterId, scribeId, storageUuid }: Formatted,
 ): Promise<void> {
   // An unset variable must not open the node to all users of the machine, whose code the next start would sign.

@@ -7,12 +7,12 @@ import { splitAddress } from '../../net/address.ts';
 import { answerPeers } from './asking.ts';
 import { describe, type Peer } from './forming.ts';
 import type { Peering } from './peering.ts';
-import { type Formatted, notOwn, type Seat } from './volume.ts';
+import { type Formatted, notOwn, type LocalVolume } from './volume.ts';
 
 /** Resolves when the scribe may start. Rejects with WRONG_IDENTITY or BAD_OPTION if it must not. */
-export async function checkOwnership(peering: Peering, seat: Seat, formatted: Formatted): Promise<void> {
+export async function checkOwnership(peering: Peering, localVolume: LocalVolume, formatted: Formatted): Promise<void> {
   const { others, names, secret } = peering;
-  const { own, directory } = seat;
+  const { own, directory } = localVolume;
   const { clusterId, scribeId, storageUuid, members, lastIndex } = formatted;
   const listed = members.find((member) => member.storageUuid === storageUuid);
   const isAlone = listed !== undefined && members.length === 1;
@@ -24,19 +24,19 @@ export async function checkOwnership(peering: Peering, seat: Seat, formatted: Fo
   }
   if (hasMoved) {
     const owner = others.find((peer) => peer.scribeId === scribeId || peer.address === listed?.address);
-    if (owner !== undefined) throw notOwn(peering, seat, `belongs to scribe ${scribeId} at ${owner.address}`);
-    if (secret !== null) await ruleOutCopies(peering, seat, formatted, listed);
+    if (owner !== undefined) throw notOwn(peering, localVolume, `belongs to scribe ${scribeId} at ${owner.address}`);
+    if (secret !== null) await ruleOutCopies(peering, localVolume, formatted, listed);
   }
   if (!isAlone) return;
   // Nothing is committed without the only voter, so the cluster has grown since this directory was copied.
   const scribes = await peering.statusesOf(await peering.ask(), clusterId);
   if (scribes.some(({ commitIndex }) => commitIndex > lastIndex))
-    throw notOwn(peering, seat, 'is a copy from before the cluster has grown');
+    throw notOwn(peering, localVolume, 'is a copy from before the cluster has grown');
 }
 
 /** Each copy shows its certificate before it asks, so of two, at least one sees the other. */
-async function ruleOutCopies(peering: Peering, seat: Seat, { clusterId, scribeId }: Formatted, former?: Peer) {
-  const { own, listen } = seat;
+async function ruleOutCopies(peering: Peering, localVolume: LocalVolume, { clusterId, scribeId }: Formatted, former?: Peer) {
+  const { own, listen } = localVolume;
   // The former address may be another name of this very port, so it is asked while that does not answer.
   await check(former === undefined ? [] : [former]);
   const security = await peering.securityOf({ clusterId, role: 'scribe', id: scribeId }, [
@@ -59,7 +59,7 @@ async function ruleOutCopies(peering: Peering, seat: Seat, { clusterId, scribeId
       (one) => one.kind === 'formatted' && one.clusterId === clusterId && one.scribeId === scribeId,
     );
     if (duplicate !== undefined)
-      throw notOwn(peering, seat, `holds scribe ${scribeId}, which also runs at ${duplicate.address}`);
+      throw notOwn(peering, localVolume, `holds scribe ${scribeId}, which also runs at ${duplicate.address}`);
     return answers
       .filter(({ kind }) => kind === 'silent')
       .map(describe)

@@ -35,7 +35,7 @@ export interface Volume {
 }
 
 /** A directory, and where its scribe is to run. */
-export interface Seat extends Volume {
+export interface LocalVolume extends Volume {
   readonly own: Peer;
   readonly listen: { readonly host: string; readonly port: number; readonly share: PortShare };
 }
@@ -46,7 +46,7 @@ export interface Formatted extends JournalIdentity {
   readonly lastIndex: Index;
 }
 
-export const notOwn = ({ names }: Peering, { directory }: Seat, why: string): ScriptoriumError =>
+export const notOwn = ({ names }: Peering, { directory }: LocalVolume, why: string): ScriptoriumError =>
   new ScriptoriumError(
     'WRONG_IDENTITY',
     `${names.directory}: ${directory} ${why}; give this node its own directory, or an empty one, which the others fill`,
@@ -82,25 +82,25 @@ export async function readVolume({ directory, allowBuffered }: Volume): Promise<
  * Resolves when the directory is formatted, for a new cluster or for the one that a peer belongs to. `security` has a certificate
  * for no cluster. `mayBeMissed`: no peers were given, perhaps by mistake, so it first listens for a cluster that calls its address.
  */
-export async function form(peering: Peering, seat: Seat, security: Security, mayBeMissed: boolean): Promise<void> {
+export async function form(peering: Peering, localVolume: LocalVolume, security: Security, mayBeMissed: boolean): Promise<void> {
   const { waiting, log, names } = peering;
-  const { directory, allowBuffered, own } = seat;
-  let blank = await store(seat, await recall(peering, seat));
+  const { directory, allowBuffered, own } = localVolume;
+  let blank = await store(localVolume, await recall(peering, localVolume));
   let call = { at: systemClock.now(), why: 'it has no peers, and listens whether a cluster misses it' };
   const refused = (_remote: string, error: Error): void => {
     const caller = foreignClusterIn(error);
     const why = `servers of the cluster ${caller} call this address, so no new one is formed: give ${names.peers}, or stop them`;
     if (caller !== null) call = { at: systemClock.now(), why };
   };
-  const port = await answerPeers({ ...seat.listen, security, refused }, () => answerOf(own, blank));
+  const port = await answerPeers({ ...localVolume.listen, security, refused }, () => answerOf(own, blank));
   try {
     while (mayBeMissed && systemClock.now() < call.at + QUIET_MILLIS) await waiting.pause(call.why);
     for (;;) {
       const step = nextStep(blank, [answerOf(own, blank), ...(await peering.ask())]);
       waiting.signal.throwIfAborted();
       if (step.kind === 'wait') await waiting.pause(step.why);
-      else if (step.kind === 'pledge')
-        blank = await store(seat, { ...blank, pledges: [...blank.pledges, step.cluster] });
+      else if (step.kind === 'promise')
+        blank = await store(localVolume, { ...blank, bootstrapPromises: [...blank.bootstrapPromises, step.cluster] });
       else if (step.kind === 'found') {
         await formatScribe(step.cluster, own.scribeId, directory, { allowBuffered });
         return log.info({ clusterId: step.cluster.clusterId }, 'formatted as one of the first scribes of a cluster');
@@ -114,34 +114,36 @@ export async function form(peering: Peering, seat: Seat, security: Security, may
   }
 }
 
-/** The pledges of another scribe's record would let this one format under the uuid of its former self. */
-async function recall(peering: Peering, seat: Seat): Promise<Blank> {
-  const path = recordIn(seat.directory);
+/** The promises in another scribe's record would let this one format under the uuid of its former self. */
+async function recall(peering: Peering, localVolume: LocalVolume): Promise<Blank> {
+  const path = recordIn(localVolume.directory);
   const record = existsSync(path) ? await readRecord(path) : null;
-  if (record?.address === seat.own.address) return record;
+  if (record?.address === localVolume.own.address) return record;
   if (peering.others.some(({ address }) => address === record?.address))
-    throw notOwn(peering, seat, `belongs to the peer at ${record?.address}`);
-  return { storageUuid: randomHex(16), sinceMillis: systemClock.wallMillis(), pledges: [] };
+    throw notOwn(peering, localVolume, `belongs to the peer at ${record?.address}`);
+  return { storageUuid: randomHex(16), sinceMillis: systemClock.wallMillis(), bootstrapPromises: [] };
 }
 
 async function readRecord(path: string): Promise<Blank & { readonly address: unknown }> {
   try {
     const { schema, address, storageUuid, sinceMillis, pledges } = JSON.parse(await readFile(path, 'utf8'));
     if (schema !== SCHEMA) throw new Error(`its schema is ${schema}, and this build reads ${SCHEMA}`);
-    const arePledges = Array.isArray(pledges) && pledges.every((pledge) => HEX_128.test(pledge.clusterId));
-    if (!HEX_128.test(storageUuid) || !Number.isSafeInteger(sinceMillis) || !arePledges)
+    const arePromises = Array.isArray(pledges) && pledges.every((promised) => HEX_128.test(promised.clusterId));
+    if (!HEX_128.test(storageUuid) || !Number.isSafeInteger(sinceMillis) || !arePromises)
       throw new Error('it is malformed');
-    return { address, storageUuid, sinceMillis, pledges };
+    return { address, storageUuid, sinceMillis, bootstrapPromises: pledges };
   } catch (cause) {
     const message = `cannot use ${path}: ${(cause as Error).message}; remove it, and this scribe starts as a new one`;
     throw new ScriptoriumError('CORRUPT', message, { cause });
   }
 }
 
-async function store({ directory, own }: Seat, blank: Blank): Promise<Blank> {
+async function store({ directory, own }: LocalVolume, blank: Blank): Promise<Blank> {
   const path = recordIn(directory);
   await makeDurably(dirname(path));
-  await replaceFile(path, `${JSON.stringify({ schema: SCHEMA, ...blank, address: own.address })}\n`);
+  // In the file, the key of `bootstrapPromises` is `pledges`. That spelling is part of the stored format.
+  const { bootstrapPromises, ...rest } = blank;
+  await replaceFile(path, `${JSON.stringify({ schema: SCHEMA, ...rest, pledges: bootstrapPromises, address: own.address })}\n`);
   return blank;
 }
 

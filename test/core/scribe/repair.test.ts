@@ -180,7 +180,7 @@ describe('a scribe that cannot read its newest configuration', () => {
 
   test('R29 R26: neither votes nor acknowledges by an older one, and asks the others of that one for the newest', () => {
     start([{ id: at(1, 1), configuration }, lost]);
-    assert.equal(core.standing, 'unsure');
+    assert.equal(core.membershipState, 'unsure');
     assert.equal(vote(), 'storage');
     assert.deepEqual(kinds(receive('worker:v1', heartbeat)), ['probeReply']);
     const { sends } = step({ kind: 'damaged', from: 2, to: 2 });
@@ -206,13 +206,13 @@ describe('a scribe that cannot read its newest configuration', () => {
     start([{ id: at(1, 1), configuration }, lost]);
     step({ kind: 'damaged', from: 2, to: 2 });
     step({ kind: 'repaired', batch: batch(2, 1, 'configuration') });
-    assert.equal(core.standing, 'ok');
+    assert.equal(core.membershipState, 'ok');
     assert.equal(vote(), 'granted');
   });
 
   test('R29: does not need one that a newer configuration has replaced', () => {
     start([lost, { id: at(3, 1), configuration }]);
-    assert.equal(core.standing, 'ok');
+    assert.equal(core.membershipState, 'ok');
     assert.equal(vote(), 'granted');
   });
 });

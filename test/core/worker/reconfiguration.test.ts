@@ -307,7 +307,7 @@ describe('a scribe that its own log does not name', () => {
       receive({ ...append, batches: [batch(1, 1)] }).persists.map(({ kind }) => kind),
       ['hardState', 'append'],
     );
-    assert.equal(core.standing, 'joining');
+    assert.equal(core.membershipState, 'joining');
   });
 
   test('R27: one that is out hears it, and from then on neither votes nor stores', () => {
@@ -317,11 +317,11 @@ describe('a scribe that its own log does not name', () => {
       ...append,
       batches: [{ ...batch(1, 1, 'configuration'), configuration: { ...configuration, target: { scribes: abd } } }],
     });
-    assert.equal(core.standing, 'joining');
+    assert.equal(core.membershipState, 'joining');
     receive(notice(configuration, false));
-    assert.equal(core.standing, 'joining', 'what may be truncated proves nothing');
+    assert.equal(core.membershipState, 'joining', 'what may be truncated proves nothing');
     receive(notice(configuration));
-    assert.equal(core.standing, 'removed');
+    assert.equal(core.membershipState, 'removed');
     const [reply] = receive({ kind: 'probe', round: 1 }).sends;
     assert.ok(reply?.message.kind === 'probeReply');
     assert.deepEqual(reply.message.configuration.configuration, configuration, 'R28: and passes it on');
@@ -332,16 +332,16 @@ describe('a scribe that its own log does not name', () => {
     const { core, receive } = blank();
     const nonVoters = { ...configuration, target: { scribes: abd } };
     receive({ ...notice(nonVoters, false), term: 3, configuration: { id: at(5, 3), configuration: nonVoters } });
-    assert.equal(core.standing, 'joining');
+    assert.equal(core.membershipState, 'joining');
     receive({ ...notice(configuration), term: 2 });
     receive({ ...notice(configuration), term: 3 });
-    assert.equal(core.standing, 'joining', 'what it was told of in term 3 is newer than entry 2 of term 1');
+    assert.equal(core.membershipState, 'joining', 'what it was told of in term 3 is newer than entry 2 of term 1');
     receive({ ...append, term: 7, batches: [] });
     const old = { ...notice(nonVoters), term: 4, configuration: { id: at(6, 4), configuration } };
     receive({ ...old, committed: false });
-    assert.equal(core.standing, 'joining');
+    assert.equal(core.membershipState, 'joining');
     receive(old);
-    assert.equal(core.standing, 'not-member');
+    assert.equal(core.membershipState, 'not-member');
   });
 
   test('§7: a new voter votes by the entry that made it a non-voter, whether or not the joint one has reached it', () => {

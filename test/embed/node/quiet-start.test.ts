@@ -10,8 +10,8 @@ test('a worker gives the others time to start before it warns of them', () => {
   const clock = new ManualClock();
   const warnings: string[] = [];
   const scribes = [{ scribeId: 'a', storageUuid: '1', address: 'a:1', isReached: false }];
-  const standing = { ...unavailableView(new ScriptoriumError('NO_QUORUM', 'no quorum')), scribes, applied: 0 };
-  new Readiness(() => standing, { ...silentLogger, warn: (_, message) => warnings.push(message) }, clock).start();
+  const input = { ...unavailableView(new ScriptoriumError('NO_QUORUM', 'no quorum')), scribes, applied: 0 };
+  new Readiness(() => input, { ...silentLogger, warn: (_, message) => warnings.push(message) }, clock).start();
   clock.advance(30_000);
   assert.deepEqual(warnings, []);
   clock.advance(2000);

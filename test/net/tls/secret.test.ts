@@ -38,7 +38,7 @@ test('only a well-formed answer of the named peer with the same secret counts', 
   const port = await answerPeers({ host: '127.0.0.1', port: 0, security }, () => answer);
   context.after(() => port.close());
   const peer = { scribeId: 'a', address: `127.0.0.1:${port.port}` };
-  const blank = { storageUuid: '1'.repeat(32), sinceMillis: 1, pledges: [] };
+  const blank = { storageUuid: '1'.repeat(32), sinceMillis: 1, bootstrapPromises: [] };
   answer = answerOf(peer, blank);
   assert.deepEqual(await ask(peer, await securityOf(`${SECRET}\n`)), { ...answer, localHost: '127.0.0.1' });
   assert.match(JSON.stringify(await ask(peer, await securityOf(`${SECRET}b`))), /silent.*not of this secret/);

@@ -74,7 +74,7 @@ class World {
 
   #newVolume(): Volume {
     const storageUuid = String(++this.#volumes).padStart(32, '0');
-    return { blank: { storageUuid, sinceMillis: this.#volumes, pledges: [] }, journal: null };
+    return { blank: { storageUuid, sinceMillis: this.#volumes, bootstrapPromises: [] }, journal: null };
   }
 
   #fail(pod: Pod): void {
@@ -104,7 +104,7 @@ class World {
   *#form({ volume }: Pod): Generator<void> {
     while (volume.journal === null) {
       const step = this.#rules.nextStep(volume.blank, yield* this.#ask());
-      if (step.kind === 'pledge') volume.blank = { ...volume.blank, pledges: [...volume.blank.pledges, step.cluster] };
+      if (step.kind === 'promise') volume.blank = { ...volume.blank, bootstrapPromises: [...volume.blank.bootstrapPromises, step.cluster] };
       if (step.kind === 'join') volume.journal = { clusterId: step.clusterId, isFounder: false };
       if (step.kind === 'found') {
         assert.ok(step.cluster.scribes.some(({ storageUuid }) => storageUuid === volume.blank.storageUuid));
@@ -118,7 +118,7 @@ class World {
 
   /** A volume that a led cluster counts as a member never founds another one. */
   #checkForgotten(clusterId: string, { blank }: Volume): void {
-    const forgotten = blank.pledges.some((pledge) => pledge.clusterId !== clusterId && this.#led.has(pledge.clusterId));
+    const forgotten = blank.bootstrapPromises.some((promised) => promised.clusterId !== clusterId && this.#led.has(promised.clusterId));
     assert.ok(!forgotten, 'formed anew while a member remains');
   }
 
@@ -141,7 +141,7 @@ test('a scribe that formats after one round of answers makes two clusters', () =
   const hasty: typeof nextStep = (blank, answers) => {
     const step = nextStep(blank, answers);
     return step.kind === 'wait' && answers.every(({ kind }) => kind === 'blank')
-      ? { kind: 'found', cluster: blank.pledges.at(-1)! }
+      ? { kind: 'found', cluster: blank.bootstrapPromises.at(-1)! }
       : step;
   };
   assert.throws(() => explore({ nextStep: hasty }), /two clusters|has no vote/);
@@ -155,9 +155,9 @@ test('a scribe that takes silent peers for absent makes two clusters', () => {
   );
 });
 
-test('a scribe that forgets its older pledges loses its vote', () => {
+test('a scribe that forgets its older promises loses its vote', () => {
   const forgetful: typeof nextStep = (blank, answers) =>
-    nextStep({ ...blank, pledges: blank.pledges.slice(-1) }, answers);
+    nextStep({ ...blank, bootstrapPromises: blank.bootstrapPromises.slice(-1) }, answers);
   assert.throws(() => explore({ nextStep: forgetful }), /has no vote/);
 });
 

@@ -125,18 +125,18 @@ const LEASE_MUTANTS: readonly Mutant[] = [
   }),
   sceneMutant('R9', 'a closed connection ends a promise', 'connections-close', [
     {
-      file: 'core/scribe/heard-leader.js',
+      file: 'core/scribe/current-leader.js',
       find: 'this.#leader.linked = false;',
       replace: 'this.#leader.linked = false; this.#promise.end();',
     },
     {
-      file: 'core/scribe/heard-leader.js',
+      file: 'core/scribe/current-leader.js',
       find: 'get until() {',
       replace: 'end() { this.#until = Number.NEGATIVE_INFINITY; }\n    get until() {',
     },
   ]),
   sceneMutant('R10', 'no wait after a start', 'scribes-restart', [
-    { file: 'core/scribe/heard-leader.js', find: 'this.#until = now + presumedLeaseMillis;', replace: ';' },
+    { file: 'core/scribe/current-leader.js', find: 'this.#until = now + presumedLeaseMillis;', replace: ';' },
   ]),
   sceneMutant('R22', 'a lease counts from when the answer came', 'answers-late', [
     {

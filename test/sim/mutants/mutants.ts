@@ -286,7 +286,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'a read is forgotten with the link it was passed on over',
     rule: 'R15',
     caughtBy: 'not-converged-after-heal',
-    patches: [{ file: 'core/worker/core.js', find: 'this.#askedReads.refuse(event.from);', replace: '' }],
+    patches: [{ file: 'core/worker/core.js', find: 'this.#forwardedReads.refuse(event.from);', replace: '' }],
   },
   {
     name: 'a leader that hands over never takes back what nobody took',

@@ -67,7 +67,7 @@ export const ROT_MUTANTS: readonly Mutant[] = [
       {
         file: 'core/scribe/core.js',
         find: 'storageOk: this.#membership.isMember',
-        replace: "storageOk: this.#membership.isMember || this.#membership.standing === 'unsure'",
+        replace: "storageOk: this.#membership.isMember || this.#membership.membershipState === 'unsure'",
       },
     ],
     run: seedsOf('rot'),

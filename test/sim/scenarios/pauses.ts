@@ -60,7 +60,7 @@ export const PAUSE_MUTANTS: readonly Mutant[] = [
     caughtBy: 'leader-lost-in-pause',
     patches: [
       {
-        file: 'core/scribe/heard-leader.js',
+        file: 'core/scribe/current-leader.js',
         find: 'Math.max(this.#leaderTimeoutMillis, Math.min(leaderTimeoutMillis, MAX_LEADER_TIMEOUT_MILLIS))',
         replace: 'this.#leaderTimeoutMillis',
       },

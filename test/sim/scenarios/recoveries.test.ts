@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MAX_TERM_LEAP } from '../../../src/core/limits.ts';
+import { MAX_TERM_JUMP } from '../../../src/core/limits.ts';
 import { appendOf } from '../../core/worker/bench.ts';
 import { Clients } from '../clients.ts';
 import { realCores } from '../cores.ts';
@@ -113,7 +113,7 @@ function announceFarTerm({ random, scribes, network, leader }: World): void {
   const liar = link?.ends.find((end) => end !== process)?.peer;
   if (process === null || link === undefined || liar?.role !== 'worker') return;
   const { term } = process.core.hardState;
-  const farTerm = random.chance(0.8) ? term + MAX_TERM_LEAP : Number.MAX_SAFE_INTEGER;
+  const farTerm = random.chance(0.8) ? term + MAX_TERM_JUMP : Number.MAX_SAFE_INTEGER;
   process.message(
     link,
     appendOf(farTerm, { index: 0, term: 0 }, { incarnation: liar.identity.incarnation, echo: true }),

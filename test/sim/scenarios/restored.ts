@@ -195,9 +195,9 @@ export const RESTORED_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: 'core/scribe/core.js',
-        find: `this.#object(leader);
+        find: `this.#reportCommitConflict(leader);
                 return 0;`,
-        replace: 'this.#object(leader);',
+        replace: 'this.#reportCommitConflict(leader);',
       },
     ],
   }),
@@ -207,8 +207,8 @@ export const RESTORED_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: 'core/scribe/core.js',
-        find: '#object({ key, identity, term }) {',
-        replace: '#object({ key, identity, term }) {\n        return;',
+        find: '#reportCommitConflict({ key, identity, term }) {',
+        replace: '#reportCommitConflict({ key, identity, term }) {\n        return;',
       },
     ],
   }),
@@ -219,7 +219,7 @@ export const RESTORED_MUTANTS: readonly Mutant[] = [
     patches: [{ file: 'core/worker/election.js', find: 'leader === null ?', replace: 'false ?' }],
   }),
   mutant('late', {
-    name: 'a leader goes on committing when a scribe has objected',
+    name: 'a leader goes on committing when a scribe has reported a commit conflict',
     caughtBy: 'executed-while-missing',
     patches: [
       {

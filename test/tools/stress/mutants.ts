@@ -69,7 +69,7 @@ const BUGS: readonly ServerMutant[] = [
   patched(
     'a learner serves reads without asking the leader',
     {
-      file: 'core/worker/asked-reads.js',
+      file: 'core/worker/forwarded-reads.js',
       find: 'const { leader } = this.#state;',
       replace: 'return this.#state.readable(request, this.#state.commit);\nconst { leader } = this.#state;',
     },
@@ -78,7 +78,7 @@ const BUGS: readonly ServerMutant[] = [
   patched(
     'a learner that has lost the leader serves reads from what it has',
     {
-      file: 'core/worker/asked-reads.js',
+      file: 'core/worker/forwarded-reads.js',
       find: 'this.#state.refuseRead(request);\n            return;',
       replace: 'this.#state.readable(request, this.#state.commit);\n            return;',
     },

@@ -14,14 +14,14 @@ interface Progress {
 }
 
 /** A status, and the number that goes with it. */
-export type Objection = readonly [status: number, detail: number];
+export type ProducerRejection = readonly [status: number, detail: number];
 
 export class Producers {
   /** The one that has been silent for longest comes first. */
   readonly #progress = new Map<string, Progress>();
 
   /** Null if this is the producer's next append. */
-  check({ id, epoch, sequence }: Producer, timeMillis: number): Objection | null {
+  check({ id, epoch, sequence }: Producer, timeMillis: number): ProducerRejection | null {
     const known = this.#progress.get(id);
     if (known === undefined) {
       if (sequence !== 0) return [STREAM_STATUS.gap, 0];

@@ -28,7 +28,7 @@ import {
   TEXT,
 } from '../format/streams.ts';
 import type { Retention } from '../format/tiers.ts';
-import { type Objection, Producers } from './producers.ts';
+import { type ProducerRejection, Producers } from './producers.ts';
 
 interface Log extends Lineage {
   readonly isClosed: boolean;
@@ -236,9 +236,9 @@ export class Streams {
   #append(operation: AppendToStream, log: Log, timeMillis: number): Answer {
     const { log: name, producer, streamSequence, records } = operation;
     const found = this.#streams.get(log.id);
-    const objection = producer && (found?.producers ?? NO_PRODUCERS).check(producer, timeMillis);
-    if (objection !== null && (!log.isClosed || outranksClosure(objection)))
-      return this.#answer(name, objection[0], [objection[1], Number(log.isClosed)]);
+    const rejection = producer && (found?.producers ?? NO_PRODUCERS).check(producer, timeMillis);
+    if (rejection !== null && (!log.isClosed || outranksClosure(rejection)))
+      return this.#answer(name, rejection[0], [rejection[1], Number(log.isClosed)]);
     const status = this.#check(operation, log, found);
     if (status !== STATUS.done || log.isClosed) return this.#answer(name, status);
     this.#logs.append(name, records, timeMillis);
@@ -252,7 +252,7 @@ export class Streams {
     return this.#answer(name, STATUS.done);
   }
 
-  /** The status of an append to which its producer has no objection. */
+  /** The status of an append that has passed the checks of its producer. */
   #check(operation: AppendToStream, log: Log, stream: Stream | undefined): number {
     const { producer, streamSequence, records, at, origin } = operation;
     const onlyCloses = isNone(records) && operation.closes;
@@ -329,7 +329,7 @@ export class Streams {
 }
 
 /** A producer must learn that its append is stored, or that it was replaced, even if the stream was closed since. */
-const outranksClosure = ([status]: Objection): boolean =>
+const outranksClosure = ([status]: ProducerRejection): boolean =>
   status === STREAM_STATUS.duplicate || status === STREAM_STATUS.staleEpoch;
 
 interface Parentage {

@@ -79,8 +79,8 @@ export class Events {
       throw new RangeError(
         `emit: a command has at most ${MAX_EVENTS_PER_COMMAND} events of ${MAX_BYTES_PER_COMMAND} bytes in all`,
       );
-    const objection = this.#objection(log, isBytes ? record : null, nowMillis);
-    if (objection !== null) throw new Error(`emit: the log ${log} ${objection}`);
+    const reason = this.#whyRejected(log, isBytes ? record : null, nowMillis);
+    if (reason !== null) throw new Error(`emit: the log ${log} ${reason}`);
     const pending = this.#pending.get(log);
     if (pending === undefined) this.#pending.set(log, { records: [record], isJson: !isBytes });
     else {
@@ -119,7 +119,7 @@ export class Events {
     );
   }
 
-  #objection(name: string, bytes: Uint8Array | null, nowMillis: number): string | null {
+  #whyRejected(name: string, bytes: Uint8Array | null, nowMillis: number): string | null {
     const { streams, groups } = this.#table;
     const log = this.#table.at(name);
     if (!log.isOwned && groups.keepLettersIn(name)) return 'takes only the dead letters of a group; emit to another';

@@ -12,22 +12,22 @@ const POLLS_ALLOWED = 4;
 const STARTING_POLLS = 60;
 const WHILE_STARTING: readonly unknown[] = ['UNREACHABLE', 'NO_QUORUM', 'NO_LEADER'];
 
-export type Standing = ClusterView & {
+export type ReadinessInput = ClusterView & {
   readonly applied: number;
   /** Why the worker's engine could not take a client. */
   readonly engineFault?: string | null | undefined;
 };
 
 export class Readiness {
-  readonly #standing: () => Standing;
+  readonly #readInput: () => ReadinessInput;
   readonly #clock: Clock;
   readonly #outages: OutageLog;
   /** Commit index and last log index, recorded every half second to see whether commits progress. Oldest first. */
   #seen: { readonly commit: number; readonly tail: number }[] = [];
   #cancel: () => void = () => {};
 
-  constructor(standing: () => Standing, log: Logger, clock = systemClock) {
-    this.#standing = standing;
+  constructor(readInput: () => ReadinessInput, log: Logger, clock = systemClock) {
+    this.#readInput = readInput;
     this.#clock = clock;
     this.#outages = new OutageLog(log);
   }
@@ -46,7 +46,7 @@ export class Readiness {
   }
 
   whyNot(): string | null {
-    const { unavailableReason, commit, tail, applied, engineFault } = this.#standing();
+    const { unavailableReason, commit, tail, applied, engineFault } = this.#readInput();
     if (unavailableReason !== null) return `${unavailableReason.code}: ${unavailableReason.message}`;
     if (engineFault) return engineFault;
     const before = this.#seen[0];
@@ -60,10 +60,10 @@ export class Readiness {
   #schedulePoll(): () => void {
     return this.#clock.setTimer(POLL_MILLIS, () => {
       this.#cancel = this.#schedulePoll();
-      const standing = this.#standing();
-      this.#outages.poll(standing, this.#clock.now());
+      const input = this.#readInput();
+      this.#outages.poll(input, this.#clock.now());
       // A worker in trouble may not know the commit index yet.
-      this.#seen = standing.unavailableReason === null ? [...this.#seen, standing].slice(-POLLS_ALLOWED) : [];
+      this.#seen = input.unavailableReason === null ? [...this.#seen, input].slice(-POLLS_ALLOWED) : [];
     });
   }
 }

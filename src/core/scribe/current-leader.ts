@@ -65,7 +65,7 @@ class VotePromise {
   }
 }
 
-export class HeardLeader {
+export class CurrentLeader {
   readonly #leaderTimeoutMillis: number;
   readonly #promise: VotePromise;
   #leader: Leader | null = null;
@@ -170,7 +170,7 @@ export class HeardLeader {
 }
 
 /** Tells all workers that the leader is gone (R9). The message also gives each worker its turn for an election. */
-export function tellGone(peers: Peers, answer: ProbeReply): readonly Send[] {
+export function announceLeaderGone(peers: Peers, answer: ProbeReply): readonly Send[] {
   // Workers stand for election one after another. Sort them, so that all scribes announce the same order.
   const workers = workersOf(peers).sort();
   return workers.map((to, turn) => ({ to, message: { kind: 'leaderGone', turn, answer } }));

@@ -5,7 +5,7 @@
 import { type IndexReply, type PeerKey, workerKey } from '../messages.ts';
 import type { WorkerState } from './state.ts';
 
-export class AskedReads {
+export class ForwardedReads {
   readonly #state: WorkerState;
   readonly #asked = new Map<number, PeerKey>();
 

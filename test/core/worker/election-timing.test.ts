@@ -4,7 +4,7 @@ import { describe, test } from 'node:test';
 import type { WorkerEffects } from '../../../src/core/effects.ts';
 import type { PeerKey } from '../../../src/core/messages.ts';
 import type { EntryId } from '../../../src/core/types.ts';
-import { lagShare } from '../../../src/core/worker/succession.ts';
+import { lagShare } from '../../../src/core/worker/election-timing.ts';
 import { at, Bench, batch, sent } from './bench.ts';
 
 /** Of the bench's election timeout of 150 ms. */

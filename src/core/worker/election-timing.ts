@@ -24,7 +24,7 @@ export interface ProbeResults {
 
 export const NO_REPLIES: ProbeResults = { answers: new Map(), since: 0 };
 
-export class Succession {
+export class ElectionTiming {
   readonly #state: WorkerState;
   #told = new Map<PeerKey, LeaderGone>();
   #toldAt = 0;
