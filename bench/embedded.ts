@@ -1,6 +1,6 @@
 /**
  * `npm run bench -- embedded [ROUNDS [NODES [CHECKOUT]]]`: what a call through `startNode` costs, beside one of a `WorkerNode` that
- * runs with its scribe in the caller's own thread, from this build or that in CHECKOUT. The figure is the processor time of all
+ * runs with its scribe in the caller's own thread, from this build or that in CHECKOUT. The result is the processor time of all
  * threads of the process that leads. Each has its own, so that neither pays for the other's timers and garbage. The other scribes
  * of the NODES (3) run here. Ends with 1 if a ratio misses its target.
  */

@@ -1,6 +1,6 @@
 /**
  * `npm run bench -- micro`: times the code that runs for every batch or entry: checksums, encoding, decoding, and the
- * promises of appends. Use it to find out why a larger benchmark changed; alone, these figures mean little.
+ * promises of appends. Use it to find out why a larger benchmark changed; alone, these measurements mean little.
  */
 import { Bench } from 'tinybench';
 import { crc32c } from '../src/base/addon/addon.ts';

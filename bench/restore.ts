@@ -1,6 +1,6 @@
 /**
  * `npm run bench -- restore [MIB]`: how fast a new worker restores a snapshot from three scribes, from its start until it has the
- * state. Each figure stands beside what any restore must do, measured in the same run: hash the bytes, and copy them to new memory.
+ * state. Each measurement stands beside what any restore must do, measured in the same run: hash the bytes, and copy them to new memory.
  */
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
  * `npm run bench -- typed [ROUNDS [PART …]]`: what a typed state machine costs. The parts are counter, hold, timers, map and apply.
- * A target compares two figures of this run. Ends with 1 if a line misses its target.
+ * A target compares two measurements of this run. Ends with 1 if a line misses its target.
  */
 import assert from 'node:assert/strict';
 import { fileURLToPath } from 'node:url';

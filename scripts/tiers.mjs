@@ -171,7 +171,7 @@ const WAITING = [
 
 export const mostlyWaits = (file) => isAmong(WAITING, file);
 
-/** These judge what is slow, so only a file of the lowest priority runs beside them. */
+/** These assert on what is slow, so only a file of the lowest priority runs beside them. */
 const QUIET = ['tools/bench/starved'];
 
 export const needsQuiet = (file) => isAmong(QUIET, file);

@@ -1,5 +1,5 @@
 // A TLS session (link/tls.h) as a JavaScript object. JavaScript carries its bytes during the handshake and the upgrade,
-// judges the peer's certificate, and then hands the session to a native link.
+// checks the peer's certificate, and then hands the session to a native link.
 #ifndef SCRIPTORIUM_ADDON_TLS_H_
 #define SCRIPTORIUM_ADDON_TLS_H_
 

@@ -53,7 +53,7 @@ class Input {
   size_t size_;
 };
 
-// Puts the checksum of the bytes before `at` there, as whoever wrote them would have: chance does not find checksums.
+// Puts the checksum of the bytes before `at` there, as whoever wrote them would have: random mutation does not find checksums.
 inline void Seal(std::vector<uint8_t>* bytes, size_t at) {
   if (bytes->size() >= at + 4) Store<uint32_t>(bytes->data() + at, Crc32c(bytes->data(), at));
 }

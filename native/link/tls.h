@@ -1,5 +1,5 @@
 // TLS 1.3 with the OpenSSL that this process has loaded already, which is that of Node.js: nothing is linked or
-// shipped. A session only turns bytes into bytes. It does no I/O, and leaves it to its user to judge the peer.
+// shipped. A session only turns bytes into bytes. It does no I/O, and leaves it to its user to check the peer.
 #ifndef SCRIPTORIUM_TLS_H_
 #define SCRIPTORIUM_TLS_H_
 

@@ -17,7 +17,7 @@
 //   uncertain  All sectors of s were written, but no later block says that s was durable. So s was damaged after the
 //              write, and may have been acknowledged. Recovery keeps s if its content is proven as above, and else
 //              refuses the directory.
-// An invalid block is read again before it is judged, because one bad read proves nothing.
+// An invalid block is read again before it is classified, because one bad read proves nothing.
 //
 // Full segments. A segment begins with the state of every sublog in the journal at that time (the base). A full
 // segment ends with a list of its records (footer.h). If this list is valid, recovery reads only the list.
@@ -73,7 +73,7 @@ struct RecoveryOptions {
   uint32_t alignment = 4096;
   bool make_durable = true;
   bool use_footers = true;
-  // Another process may be writing. A block that becomes valid while it is judged was then on its way, and not damaged.
+  // Another process may be writing. A block that becomes valid while it is classified was then on its way, and not damaged.
   bool beside_writer = false;
   // Ignores all data after this position, to find out what would remain if it were removed (offline_repair.h).
   std::optional<Position> end_at;

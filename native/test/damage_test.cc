@@ -70,7 +70,7 @@ TEST("S07: a last block that was written whole and does not hold costs a batch i
   }
 }
 
-TEST("S07 S08 R29: the last block of a segment without a footer is judged by the first of the next one") {
+TEST("S07 S08 R29: the last block of a segment without a footer is classified by the first of the next one") {
   const Healthy torn = Make(4, false);
   const BlockSummary& dropped = torn.blocks.back();
   const BlockSummary& kept = torn.blocks[torn.blocks.size() - 2];

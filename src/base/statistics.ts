@@ -1,4 +1,4 @@
-/** Figures that stand for several values. */
+/** Statistics that summarize several values. */
 
 export const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 

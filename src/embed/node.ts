@@ -116,7 +116,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
     return this.#view.members;
   }
 
-  /** The alarms that are raised in this node now. `scriptorium check` judges the whole cluster. */
+  /** The alarms that are raised in this node now. `scriptorium check` covers the whole cluster. */
   get alarms(): readonly Alarm[] {
     return this.#view.alarms;
   }
@@ -309,7 +309,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   }
 }
 
-/** One alarm of each kind that only the first view has. The texts do not count: their figures change all the time. */
+/** One alarm of each kind that only the first view has. The texts do not count: their numbers change all the time. */
 function onlyIn(one: View, other: View): Iterable<Alarm> {
   const kindOf = ({ code, severity }: Alarm): string => `${severity} ${code}`;
   const byKind = new Map(one.alarms.map((alarm) => [kindOf(alarm), alarm]));

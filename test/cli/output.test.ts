@@ -1,4 +1,4 @@
-/** How figures and tables are printed. */
+/** How numbers and tables are printed. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { formatCount, formatFailures, formatMicros, formatTable } from '../../src/cli/output.ts';
@@ -12,7 +12,7 @@ test('a table aligns its columns, numbers to the right', () => {
   assert.equal(formatTable(rows), 'id    tail\na        7\nlong  1234');
 });
 
-test('figures read in the unit that fits', () => {
+test('numbers read in the unit that fits', () => {
   assert.equal(formatCount(1234567.4), '1,234,567');
   assert.equal(formatMicros(999.4), '999 µs');
   assert.equal(formatMicros(1234), '1.23 ms');

@@ -1,4 +1,4 @@
-/** `tune` from end to end, in windows so short that its figures mean nothing. */
+/** `tune` from end to end, in windows so short that its measurements mean nothing. */
 
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * Many named logs, written in turn: in a soak far more than the workers' memory holds. Memory and space are judged, and
+ * Many named logs, written in turn: in a soak far more than the workers' memory holds. Memory and space are checked, and
  * speeds are printed. As root, the workers' memory is limited.
  */
 

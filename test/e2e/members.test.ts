@@ -48,7 +48,7 @@ async function moveScribe({ scribes }: Cluster, id: string, to?: string): Promis
   return scribes[at];
 }
 
-/** Runs `use` under load, and judges everything that was said. */
+/** Runs `use` under load, and checks everything that was said. */
 async function underLoad(cluster: Cluster, use: (load: Load) => Promise<void>): Promise<string> {
   const addresses = cluster.workers.map((worker) => worker.address);
   const redis = cluster.workers.map((worker) => worker.redis);

@@ -1,6 +1,6 @@
 /**
  * Faults that `scriptorium stress` does not know: a disk is full, idle connections crowd in, a lock file is
- * deleted, and everything is killed in between. After every round the histories are judged and the logs compared; at the
+ * deleted, and everything is killed in between. After every round the histories are checked and the logs compared; at the
  * end every process answers SIGTERM.
  */
 
@@ -63,7 +63,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   },
 };
 
-/** Faults under load; then everything that was said is judged, and the logs are compared. */
+/** Faults under load; then everything that was said is checked, and the logs are compared. */
 async function round(context: TestContext, cluster: Cluster, disk: LoopDisk, seed: number): Promise<void> {
   const random = new Random(seed);
   const names = Object.keys(FAULTS);

@@ -1,4 +1,4 @@
-/** Rounds of one fault on a cluster of real processes under load; then everything that was said is judged, and read again. */
+/** Rounds of one fault on a cluster of real processes under load; then everything that was said is checked, and read again. */
 
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
@@ -74,7 +74,7 @@ async function eightWithCertificates(cluster: Cluster): Promise<Load> {
   );
 }
 
-/** Runs `fault` `times` times under load, then judges everything that was said and reads everything again. */
+/** Runs `fault` `times` times under load, then checks everything that was said and reads everything again. */
 export async function survive(
   context: TestContext,
   fault: Fault,

@@ -1,6 +1,6 @@
 /**
- * Writes go on after the leader is gone, without anybody's help. The gaps are printed, not judged: a test that judges time
- * judges the machine. `npm run bench -- failover` prints more of them.
+ * Writes go on after the leader is gone, without anybody's help. The gaps are printed, not checked: a test that asserts on time
+ * tests the machine. `npm run bench -- failover` prints more of them.
  */
 
 import assert from 'node:assert/strict';

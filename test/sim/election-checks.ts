@@ -1,6 +1,6 @@
 /**
  * What a worker must have heard before it asks for votes or goes on leading: a vote quorum's terms and tails (R2, R5),
- * a commit quorum's answers (R8). Judged from the messages delivered to it, on its own clock.
+ * a commit quorum's answers (R8). Checked from the messages delivered to it, on its own clock.
  */
 import type { Message, PeerKey, ProbeReply } from '../../src/core/messages.ts';
 import type { Configuration, EntryId, LoggedConfiguration } from '../../src/core/types.ts';
@@ -72,7 +72,7 @@ export class ElectionChecks {
   readonly #name: string;
   readonly #core: WorkerHost['core'];
   #round = 0;
-  /** The request for votes judged last: made again over a new link, it is still the same. */
+  /** The request for votes checked last: made again over a new link, it is still the same. */
   #lastChecked = '';
   /** Answers to the newest probe; a scribe asked again over a new link answers twice. */
   #replies: Told[] = [];

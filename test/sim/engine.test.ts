@@ -45,7 +45,7 @@ describe('simulator with the real engine', () => {
     assert.deepEqual([...writes, ...lost, ...rotting, ...repairing].filter(isUnreached), []);
   });
 
-  test('a seed in fifty, run again, is the same: the engine adds no chance of its own', () => {
+  test('a seed in fifty, run again, is the same: the engine adds no randomness of its own', () => {
     for (let at = 0; at < results.length; at += 50) {
       const { seed, kind } = results[at] as RunResult;
       assert.deepEqual(runSeed(seed, cores, kind), results[at], `${kind} ${seed}`);

@@ -2,7 +2,7 @@
  * Disks that rot (R29): batches of a scribe's log can no longer be read back, found when they are read, by scrubbing some time
  * later, or at the next start. Keeps one good copy: nothing rots that no other member can read, so everything can be
  * repaired; and a configuration only where those who can read it could elect a leader, since others do not vote after a start. Has
- * a stream of chance of its own: the other faults of a seed stay what they are.
+ * a random number stream of its own: the other faults of a seed stay what they are.
  */
 import type { Configuration } from '../../src/core/types.ts';
 import { Random } from '../../src/tools/stress/random.ts';

@@ -1,5 +1,5 @@
 /**
- * Kinds of runs that add one trouble to the usual faults. Each keeps every invariant, and meets what it is there for.
+ * Kinds of runs that add one kind of fault to the usual faults. Each keeps every invariant, and meets what it is there for.
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';

@@ -1,5 +1,5 @@
 /**
- * What a scribe may say and write, judged against its disk and against the log it was told to keep. Nothing here asks the
+ * What a scribe may say and write, checked against its disk and against the log it was told to keep. Nothing here asks the
  * machine what it believes, except to compare its public state with the records it wrote.
  */
 import type { Persist } from '../../src/core/effects.ts';

@@ -77,7 +77,7 @@ class HaltChecks {
 }
 
 // The clock on the wall of a worker's machine, as wrong as one can be (P34): in every other seed it jumps now and then,
-// by up to ten years either way. It may be logged and must decide nothing. Has a stream of chance of its own.
+// by up to ten years either way. It may be logged and must decide nothing. Has a random number stream of its own.
 
 /** Apart from the streams of the seed itself. */
 const STREAM = 11 * 2 ** 32;

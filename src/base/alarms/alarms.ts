@@ -4,7 +4,7 @@
  * Much fails in a server where no caller could be told: a background job, a file that is read again, a port that is full.
  * A line in the log is not enough for that, because nobody may read it in time, and because it does not say when the problem
  * has ended. So each server keeps one list of alarms, in which the server and its services raise and clear them. The status of
- * the server carries that list. The judge (`ops/operator/health`) joins the lists of all servers, and adds the alarms that no
+ * the server carries that list. The health checker (`ops/operator/health`) joins the lists of all servers, and adds the alarms that no
  * single server can see, such as a lost quorum. `status`, `check`, the dashboard and the metrics show the result.
  *
  * The list is bounded however many alarms are raised, and it logs each alarm once when it is raised and once when it is cleared.
@@ -52,12 +52,12 @@ export interface Alarm extends Omit<AlarmKind, 'scope'> {
   readonly detail?: string | undefined;
   /**
    * When the alarm was raised, in milliseconds since 1970 on the clock of the server that raised it. Null for an alarm that
-   * the judge has derived from one look at the statuses, which does not show when the problem began.
+   * the health checker has derived from one look at the statuses, which does not show when the problem began.
    */
   readonly sinceMillis: number | null;
-  /** The server in whose row the dashboard shows the alarm, such as `scribe a`. The judge sets it. */
+  /** The server in whose row the dashboard shows the alarm, such as `scribe a`. The health checker sets it. */
   readonly server?: string;
-  /** What that row shows as the state of the server, in a word or two. The judge sets it. */
+  /** What that row shows as the state of the server, in a word or two. The health checker sets it. */
   readonly state?: string;
 }
 

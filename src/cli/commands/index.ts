@@ -103,7 +103,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       command: async () => (await import('./measure/measure-job.ts')).measureJob,
     },
     stress: {
-      summary: 'try a cluster under faults, and judge whether it kept its promises',
+      summary: 'try a cluster under faults, and check whether it kept its promises',
       command: async () => (await import('./measure/stress.ts')).stress,
     },
     'probe-disk': {

@@ -37,7 +37,7 @@ export function fromNode(converted: Request, resolve: Resolve, connection: NodeC
   const raw = connection.request;
   const responder = new FetchResponder(converted, resolve, connection);
   return {
-    // Not the URL of `converted`, in which `..` is resolved: the application's middleware has judged the path as it was sent.
+    // Not the URL of `converted`, in which `..` is resolved: the application's middleware has checked the path as it was sent.
     head: headOf(raw),
     // Not the raw headers: a middleware may have removed one that no client may set.
     request: {

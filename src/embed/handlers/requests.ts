@@ -6,7 +6,7 @@ import { withLabels } from '../../ops/admin/exposition.ts';
 import type { AdminNode } from '../../ops/admin/nodes.ts';
 import type { Answers } from '../../ops/admin/pages.ts';
 
-/** Streams are served in the application's thread, which sends their figures along. */
+/** Streams are served in the application's thread, which sends their statistics along. */
 export interface StreamsReport {
   readonly status: object;
   readonly metrics: readonly ServiceMetric[];

@@ -466,7 +466,7 @@ const WAIT_FACTOR = 3;
 const FAST_MILLIS = 50;
 /** A scribe that has failed counts as this slow, so it is asked last. */
 const FAILED_MILLIS = 60_000;
-/** A scribe that was slow or has failed gets another chance after this time. */
+/** A scribe that was slow or has failed is tried again after this time. */
 const FORGET_MILLIS = 10_000;
 
 /** How fast a scribe has been. */

@@ -65,7 +65,7 @@ const LABELS = rule('strings by names of letters, digits and _', (labels) =>
 );
 const SAMPLES = required(listOf(shaped({ labels: LABELS, value: required(NUMBER) })));
 
-/** What the hooks of a service may return. An unknown field of a status is refused: it is likely a misplaced figure. */
+/** What the hooks of a service may return. An unknown field of a status is refused: it is likely a value that belongs in `stats`. */
 export const OWN_STATUS = nested(optionsCheck(STATUS_FIELDS));
 export const METRICS = listOf(
   shaped<ServiceMetric>({

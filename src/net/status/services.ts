@@ -8,13 +8,13 @@ import type { Severity } from '../../base/alarms/alarms.ts';
 /** The severity of the worst alarm, or `good` without any. */
 export type Health = 'good' | Severity;
 
-/** One figure at the top of the dashboard and of `top`, such as `Mail`, `12`, `waiting to be sent`. */
+/** One value at the top of the dashboard and of `top`, such as `Mail`, `12`, `waiting to be sent`. */
 export interface StatusTile {
   /** What is measured. */
   readonly label: string;
-  /** The figure, formatted for people. */
+  /** The value, formatted for people. */
   readonly value: string;
-  /** A few words beside the figure. */
+  /** A few words beside the value. */
   readonly note: string;
   /** Decides the tile's colour. */
   readonly health: Health;
@@ -36,10 +36,10 @@ export interface ServiceStatus {
   readonly stats?: object;
   /**
    * What `scriptorium status` prints.
-   * @defaultValue one line with the name of the service, and those of its figures that are no objects or arrays
+   * @defaultValue one line with the name of the service, and those of its statistics that are no objects or arrays
    */
   readonly lines?: readonly string[];
-  /** Figures for the top of the dashboard and of `top`. */
+  /** Values for the top of the dashboard and of `top`. */
   readonly tiles?: readonly StatusTile[];
   /** Tables for the dashboard and for `top`. */
   readonly tables?: readonly StatusTable[];
@@ -87,7 +87,7 @@ export interface ServicesStatus {
   readonly services?: Readonly<Record<string, ServiceStatus>>;
 }
 
-/** A status may only gain fields, and the protocol has the figures of these services as fields of the status itself. */
+/** A status may only gain fields, and the protocol has the statistics of these services as fields of the status itself. */
 export const TOP_LEVEL_STATS: readonly string[] = ['logs', 'timers', 'archive'];
 
 /** The fields that these statuses, each with the name of its service, add to that of their worker. */
@@ -104,7 +104,7 @@ export function servicesStatus(statuses: Iterable<readonly [string, ServiceStatu
 }
 
 /**
- * The figures that the service `name` reports in the status of a worker; undefined if it reports none. Their type is not checked.
+ * The statistics that the service `name` reports in the status of a worker; undefined if it reports none. Their type is not checked.
  * @example const count = figuresOf<{ count: number }>(worker.status(), 'logs')?.count;
  */
 export function statsOf<Stats>(status: ServicesStatus | null | undefined, name: string): Stats | undefined {

@@ -1,6 +1,6 @@
 /**
  * TLS by the addon (native/link/tls.h), for a connection that will become a native link: Node cannot hand over a session of
- * its own. Until then this stream stands in for a `TLSSocket`, so that the same code judges the peer and explains failures.
+ * its own. Until then this stream stands in for a `TLSSocket`, so that the same code checks the peer and explains failures.
  */
 import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';

@@ -2,7 +2,7 @@
  * The free space of a scribe's disk. It lies in three places: in the file system, in segment files that the journal keeps
  * for reuse, and in a reserve file, which holds room for the snapshot that will free a full disk.
  *
- * Space belongs to the disk and not to a log, so the host owns this, and a log asks here for every figure and every
+ * Space belongs to the disk and not to a log, so the host owns this, and a log asks here for every measurement and every
  * reservation. What to do about a shortage is for the log to decide (retention/log-start.ts).
  */
 

@@ -13,7 +13,7 @@ import type { LogService } from '../client/log-service.ts';
 /**
  * Makes a service, without waiting for anything. A worker calls it once it has reached the scribes, and again whenever it has
  * rebuilt its state or the service has failed. So a service keeps nothing that it cannot learn from the state again.
- * @example const service: ServiceFactory = (worker) => ({ status: () => ({ figures: { leads: worker.isLeader() } }) });
+ * @example const service: ServiceFactory = (worker) => ({ status: () => ({ statistics: { leads: worker.isLeader() } }) });
  */
 export type ServiceFactory = (worker: WorkerContext) => Service;
 
@@ -45,7 +45,7 @@ export interface Service {
   wake?(): Promise<void>;
   /**
    * Called once a second and before each status, so it must be quick. Here a service raises and clears, with
-   * `worker.alarms.update`, those alarms that follow from time or from figures and not from an event, such as a backlog.
+   * `worker.alarms.update`, those alarms that follow from time or from statistics and not from an event, such as a backlog.
    */
   checkAlarms?(): void;
   /** What `status` and the dashboard show of this service: at most 64 KiB as JSON. Called often, so it must be quick. */

@@ -1,6 +1,6 @@
 /**
  * The admin pages: `/livez` (the process answers), `/readyz` (200 if the server can do its work, else 503), `/status` (JSON, as in
- * net/status/status.ts), `/metrics` (for Prometheus), and the dashboard at `/`, which gets its figures from `/cluster`. All of them
+ * net/status/status.ts), `/metrics` (for Prometheus), and the dashboard at `/`, which gets its data from `/cluster`. All of them
  * are read-only. Who may see them is up to the admin port, or to the handler in an application's server.
  */
 import { prometheusContentType, Registry } from 'prom-client';

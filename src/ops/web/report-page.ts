@@ -53,7 +53,7 @@ export function phraseTile(label: string, phrase: string, more = ''): Tile {
   return { label, value: value.charAt(0).toUpperCase() + value.slice(1), note, isWide: true };
 }
 
-/** The axis for figures of each second, which stand in the middle of it. `from`: the first second. */
+/** The axis for measurements of each second, which stand in the middle of it. `from`: the first second. */
 export const timeAxis = (seconds: number, from = 0): Chart['x'] => ({
   label: 'minutes and seconds since the beginning',
   scale: 'time',

@@ -1,4 +1,4 @@
-/** The figures that a run is made for, each with the range in which chance may have moved it. */
+/** The measurements that a run is made for, each with the range in which random noise may have moved it. */
 import { mean } from '../../base/statistics.ts';
 import type { Limit } from './limit.ts';
 import type { BenchReport } from './report.ts';
@@ -21,7 +21,7 @@ const STUDENT = [0, 0, 12.71, 4.3, 3.18, 2.78, 2.57];
 export const MIN_RANGE_SECONDS = 3;
 
 /**
- * The 95 % confidence interval around `value`, from that figure in each second. A flush or a busy neighbour slows several
+ * The 95 % confidence interval around `value`, from that metric in each second. A flush or a busy neighbour slows several
  * seconds in a row, so what counts as independent is a few long blocks of them (the method of batch means).
  */
 export function rangeOf(value: number, seconds: readonly number[]): Answer['range'] {
@@ -35,7 +35,7 @@ export function rangeOf(value: number, seconds: readonly number[]): Answer['rang
   return [value / factor, value * factor];
 }
 
-/** One figure of one load. */
+/** One measurement of one load. */
 export function answerOf(name: string, metric: 'writes/s' | 'bytes/s' | 'p50' | 'p99', step: BenchReport): Answer {
   const { time, load, result, limit } = step;
   const isLatency = metric === 'p50' || metric === 'p99';

@@ -1,6 +1,6 @@
 /**
  * The demonstration that `npm start` runs: writes for some seconds and kills the leader with SIGKILL halfway. Then it
- * looks for every acknowledged entry on the scribes' disks. All printed figures come from the same run.
+ * looks for every acknowledged entry on the scribes' disks. All printed numbers come from the same run.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { ScriptoriumError } from '../../base/errors.ts';

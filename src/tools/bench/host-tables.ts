@@ -13,7 +13,7 @@ const bandwidthOf = (link: LinkStats | null | undefined): string =>
 
 export const ALONE = ['disk p50', 'disk p99', 'disk bandwidth', 'round trip', 'link bandwidth'];
 
-/** The figures named in ALONE that a quorum reaches. */
+/** The metrics named in ALONE that a quorum reaches. */
 export const quorumCells = (hardware: Hardware): string[] => [
   shown(quorumDisk(hardware, 'p50Micros'), formatMicros),
   shown(quorumDisk(hardware, 'p99Micros'), formatMicros),

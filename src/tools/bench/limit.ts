@@ -192,7 +192,7 @@ function longWaits(step: Measured, hardware: Hardware): Limit[] {
 /** One of these if they agree. */
 function agreed(found: readonly Limit[]): Limit | undefined {
   const names = [...new Set(found.map(({ kind }) => KINDS[kind][0]))];
-  return names.length > 1 ? limit('unknown', `the figures point at ${names.join(', and at ')}`) : found[0];
+  return names.length > 1 ? limit('unknown', `the measurements point at ${names.join(', and at ')}`) : found[0];
 }
 
 /** Finds what limits a load. `hardware`: as measured without it. */

@@ -1,4 +1,4 @@
-/** Draws a run as one HTML page: the answers, the charts, and the figures. */
+/** Draws a run as one HTML page: the answers, the charts, and the measurements. */
 import { formatCount, formatMicros } from '../../base/format.ts';
 import { type Chart, type ChartEvent, formatClock, type Line } from '../../ops/web/browser/data.ts';
 import { pageOf, type Table, timeAxis } from '../../ops/web/report-page.ts';

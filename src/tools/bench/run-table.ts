@@ -1,4 +1,4 @@
-/** Puts the figures of a run into tables, beside those of the disk alone. */
+/** Puts the measurements of a run into tables, beside those of the disk alone. */
 
 import { formatCount, formatCounted, formatMicros } from '../../base/format.ts';
 import { median } from '../../base/statistics.ts';
@@ -49,8 +49,8 @@ export const writesOf = (run: BenchRun): BenchReport[] =>
   answeringSteps(run).filter(({ load }) => load.workload !== 'read');
 
 export const statsTable = (run: BenchRun): Table => ({
-  title: 'Figures',
-  note: "× disk: the figure to its left, divided by that of a quorum's disk alone. syncs, bytes: what a scribe wrote for each write.",
+  title: 'Measurements',
+  note: "× disk: the value to its left, divided by that of a quorum's disk alone. syncs, bytes: what a scribe wrote for each write.",
   head: ['', 'writes/s', '× disk', 'p50', '× disk', 'p99', 'p99.9', 'max', 'syncs', 'bytes'],
   rows: writesOf(run).flatMap((step) => [
     rowOf(nameOf(step, run.steps), step, run.hardware),

@@ -27,7 +27,7 @@ const CROWDED = 0.2;
 const STOLEN = 0.05;
 /** Loads with this part of the highest throughput count as equally fast. */
 const AS_FAST = 0.95;
-/** Two runs agree if one has at most so many times the figure of the other. */
+/** Two runs agree if one has at most so many times the value of the other. */
 const AGREEING = 1.2;
 /** A disk stands out if it takes so many times as long as that which a quorum needs. */
 const SLOWER = 4;
@@ -119,7 +119,7 @@ function dropTile({ dropSecond }: NonNullable<BenchRun['sustained']>): Tile {
   );
 }
 
-/** Of several fixed loads, the figures are those of the best. */
+/** Of several fixed loads, the measurements are those of the best. */
 export function tilesOf(run: BenchRun): Tile[] {
   const shown = run.answers.filter((answer) => !isFixed(run) || stepOf(run, answer) === bestOf(run.steps));
   const which = (answer: Answer): string =>

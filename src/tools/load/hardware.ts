@@ -81,7 +81,7 @@ export function lastOfQuorum(
 
 type DiskMetric = Exclude<keyof Disk, 'fileSystem' | 'device'>;
 
-/** What the disks of a quorum reach. Each figure is chosen by itself, so they may be those of different disks. */
+/** What the disks of a quorum reach. Each metric is chosen by itself, so they may be those of different disks. */
 export function quorumDisk(hardware: Hardware, metric: DiskMetric): number | undefined {
   const sign = metric.endsWith('Micros') ? 1 : -1;
   return lastOfQuorum(hardware, ({ disk }) => (disk === null ? undefined : sign * disk[metric]))?.disk?.[metric];

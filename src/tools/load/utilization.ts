@@ -67,7 +67,7 @@ export function absencesIn({ leader, scribes }: Hardware, loads: readonly (reado
   if (leader === null) return [];
   if (isAway('leader', leader.id))
     return [
-      `${leader.id} on ${leader.host} was not seen to lead all the time, so the figures may include an election and one more hop. Measure again.`,
+      `${leader.id} on ${leader.host} was not seen to lead all the time, so the measurements may include an election and one more hop. Measure again.`,
     ];
   return scribes.flatMap(({ id }) => (isAway('scribe', id) ? `Scribe ${id} did not answer all the time.` : []));
 }

@@ -1,7 +1,7 @@
 /**
  * Clients that move money between accounts all the time. A transfer is one transaction: it changes two balances and adds its
  * number to a ledger. So the ledger says which transfers took effect, how often and in which order, and what every balance was
- * after each: judge-bank.ts compares that with what the clients were told.
+ * after each: check-bank.ts compares that with what the clients were told.
  */
 
 import { encodeQuery, encodeTransaction } from '../../apps/kv/format.ts';

@@ -1,5 +1,5 @@
 /**
- * Judges what happened to a bank (bank.ts). The ledger is an order of all transfers. It explains the history if every transfer
+ * Checks what happened to a bank (bank.ts). The ledger is an order of all transfers. It explains the history if every transfer
  * that was acknowledged is in it, none is in it twice, every answer is what the ledger gives at its place, and no call took
  * effect before one that had ended when it began. Then the bank is linearizable, each call took effect once, and no money
  * appeared or went.

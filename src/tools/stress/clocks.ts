@@ -1,4 +1,4 @@
-/** The wall clocks of a cluster under faults, and the judge of what the log makes of them. */
+/** The wall clocks of a cluster under faults, and the checker of what the log makes of them. */
 import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { committedCommands } from '../../ops/operator/control/committed-commands.ts';

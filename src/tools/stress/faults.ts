@@ -290,7 +290,7 @@ const NEED_SNAPSHOTS = ['snapshot', 'upgrade-code', 'deploy', 'snapshot-rot', 's
 
 /** Why a fault cannot be made in this kind of cluster, or null. */
 export function whyUnfit(name: FaultName, isEmbedded: boolean, machine?: UserMachine | null): string | null {
-  if (machine && name === 'lossy-deploy') return 'it does not go with --machine: it would judge other code than yours';
+  if (machine && name === 'lossy-deploy') return 'it does not go with --machine: it would test other code than yours';
   if (machine?.canSnapshot === false && NEED_SNAPSHOTS.includes(name)) return 'the state machine has no `snapshot`';
   if (!isEmbedded) return ONLY_EMBEDDED.includes(name) ? 'it needs --embedded' : null;
   return name in NOT_EMBEDDED ? `it does not go with --embedded: ${NOT_EMBEDDED[name]}` : null;

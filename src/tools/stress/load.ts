@@ -2,7 +2,7 @@
  * Clients that write and read all the time and write down what they were told. Keys come in generations: a fault falls into
  * the life of a generation and not between two, yet no key's history grows without bound. Many writes go to a key of their
  * own that nothing touches again until the end: it must still be there when everything is over. A long run closes one
- * chapter after another, and forgets each once it is judged.
+ * chapter after another, and forgets each once it is checked.
  */
 
 import { until } from '../cluster/until.ts';

@@ -79,7 +79,7 @@ const VERDICTS = {
     health: 'good',
   },
   invalid: { sign: '✗', name: 'Invalid', note: 'a promise was broken', health: 'bad' },
-  unknown: { sign: '?', name: 'Unknown', note: 'the run could not be judged', health: 'warning' },
+  unknown: { sign: '?', name: 'Unknown', note: 'the run could not be checked', health: 'warning' },
 } as const;
 
 const verdictInWords = (verdict: StressResult['verdict']): string =>
@@ -153,7 +153,7 @@ function limitOf([largest]: readonly SlowShare[]): string[] {
 
 function memoryChart({ memory }: StressResult, x: Chart['x']): Chart {
   const series = [
-    { name: 'clients and judge', values: memory.map(({ ownBytes }) => mebibytes(ownBytes)) },
+    { name: 'clients and checker', values: memory.map(({ ownBytes }) => mebibytes(ownBytes)) },
     { name: 'largest worker', values: memory.map(({ workerBytes }) => mebibytes(workerBytes)) },
     { name: 'largest scribe', values: memory.map(({ scribeBytes }) => mebibytes(scribeBytes)) },
   ].filter(({ values }) => values.some((value) => value !== null));
@@ -203,12 +203,12 @@ function statsTables({ stats }: StressResult): Table[] {
   return rows.length === 0 ? [] : [{ title: 'What was tried', head: ['what', 'count'], rows }];
 }
 
-/** `seed` and `command` let a reader repeat the run. */
 /** The JSON that `timeline.json` and the page hold. That stored format has the statistics under the key `figures`. */
 export function storedReportOf({ stats, ...rest }: StressResult, seed: number): object {
   return { seed, ...rest, figures: stats };
 }
 
+/** `seed` and `command` let a reader repeat the run. */
 export function stressPage(result: StressResult, seed: number, command: string): string {
   const { recorded, faults, verdict, report, calls } = result;
   const { p50, p99 } = recorded.latencyMicros;

@@ -1,6 +1,6 @@
 /**
  * Tries a cluster under faults. The clients of its workloads write and read all the time. After each fault a chapter ends,
- * and is judged. In the end the logs of the scribes are compared, and the archive, if there is one, is restored and judged.
+ * and is checked. In the end the logs of the scribes are compared, and the archive, if there is one, is restored and checked.
  */
 
 import { workerStatus } from '../../net/rpc/status-queries.ts';
@@ -27,7 +27,7 @@ export interface StressOptions {
   /** They run at the same time. Default: the key-value store's. */
   readonly workloads?: readonly OpenWorkload[];
   readonly onFault?: (fault: FaultRecord) => void;
-  /** Aborting ends the run early; what has happened is judged. */
+  /** Aborting ends the run early; what has happened is checked. */
   readonly signal?: AbortSignal;
 }
 
@@ -59,7 +59,7 @@ async function askServerEvents(
 }
 
 export interface StressResult extends Readonly<HostWatch['found']> {
-  /** `unknown`: the run could not be judged. */
+  /** `unknown`: the run could not be checked. */
   readonly verdict: 'valid' | 'invalid' | 'unknown';
   /** Why it is not valid, in words. */
   readonly report: string;
@@ -184,7 +184,7 @@ class Stress {
       if (fault !== null) onFault?.(fault);
       this.#hosts.noteMemory(this.#timeline.seconds);
       if (fault !== null) void this.#hosts.findScribes();
-      // At most two chapters are in memory: the one that is judged and the one that goes on.
+      // At most two chapters are in memory: the one that is checked and the one that goes on.
       await checked;
       checked = this.#closePhase((it) => it.closePhase());
       checked.catch(() => {}); // awaited with the next one

@@ -1,5 +1,5 @@
 /**
- * The workload of the key-value store. When a chapter ends, all that happened in it is read once more, judged, written to
+ * The workload of the key-value store. When a chapter ends, all that happened in it is read once more, checked, written to
  * files and forgotten, so a long run needs no more memory than a short one. In the end some values of every chapter are read
  * again.
  */

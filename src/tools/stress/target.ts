@@ -1,4 +1,4 @@
-/** The cluster that a run writes to and judges: one of its own, or one that somebody else runs. */
+/** The cluster that a run writes to and checks: one of its own, or one that somebody else runs. */
 
 import type { Access } from '../../net/security.ts';
 import { Client } from '../../node/client/client.ts';
@@ -35,7 +35,7 @@ export interface Target extends Servers {
   readonly minFaults: number;
   /**
    * Lets a chapter pass, and resolves to its fault. `served` resolves when some more writes are acknowledged, and
-   * `isValid` when the chapters before have been read again and judged.
+   * `isValid` when the chapters before have been read again and checked.
    */
   phase(timeline: Timeline, served: () => Promise<void>, isValid: () => Promise<boolean>): Promise<FaultRecord | null>;
   /** If it has an archive: restores that into a new cluster, which runs until `check` has ended. */

@@ -1,4 +1,4 @@
-/** Clients that use a cluster in one way while it is harmed, with the judge of what they are told. */
+/** Clients that use a cluster in one way while it is harmed, with the checker of what they are told. */
 import type { Call } from './clients.ts';
 import type { Random } from './random.ts';
 import type { Stats, Servers, Target } from './target.ts';
@@ -23,9 +23,9 @@ export interface Workload {
   start(): void;
   /** Resolves when some more writes are acknowledged. */
   served(): Promise<void>;
-  /** Judges what has happened so far, while the clients go on. */
+  /** Checks what has happened so far, while the clients go on. */
   closePhase(): Promise<void>;
-  /** Stops the clients, and judges the rest. */
+  /** Stops the clients, and checks the rest. */
   finish(): Promise<void>;
   /** After `finish`, if nothing was found: looks whether what was written long ago is there, in the target or a restore of it. */
   readAgain(servers: Servers): Promise<void>;

@@ -51,7 +51,7 @@ export function chooseLoad(points: readonly Point[], goal: Goal): LoadChoice | n
   return point === undefined ? null : { point, best: point, isKept: false };
 }
 
-/** The first figures of a load may be wrong by this part. */
+/** The first measurements of a load may be wrong by this part. */
 const FIRST_TOLERANCE = 0.25;
 
 /** The loads that may turn out to be the best when they are measured again. */

@@ -1,6 +1,6 @@
 /**
  * Compares each setting with the defaults. The table has only ratios: the settings were measured later than the loads, so
- * their own figures would be a second answer to what the chosen load gives.
+ * their own measurements would be a second answer to what the chosen load gives.
  */
 import type { Table } from '../../ops/web/report-page.ts';
 import type { TuneReport } from './tune.ts';
@@ -16,7 +16,7 @@ export function settingsTableOf({ settings, abRun }: Pick<TuneReport, 'settings'
   const rows = settings.flatMap(({ setting, point }) => {
     if (setting === null || defaults === undefined) return [];
     const name = settingInWords(setting);
-    // The best of many rough figures was also lucky, so its second measurement replaces the first.
+    // The best of many rough measurements was also lucky, so its second measurement replaces the first.
     const again = abRun !== null && settingInWords(abRun.setting) === name ? abRun.verdict.ratio : null;
     const isSure = again !== null && Number.isFinite(again.max);
     return [

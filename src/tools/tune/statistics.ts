@@ -1,7 +1,7 @@
 /** Medians, and how far they can be trusted. */
 import { median } from '../../base/statistics.ts';
 
-/** Half of the figures differ from their median by more than this part of it. 0 without any. */
+/** Half of the values differ from their median by more than this part of it. 0 without any. */
 export function spread(values: readonly number[]): number {
   const middle = median(values);
   return middle === null ? 0 : median(values.map((value) => Math.abs(value - middle)))! / middle;
@@ -17,8 +17,8 @@ export interface Range {
 const TOLERANCE = 0.05;
 
 /**
- * Returns the range that holds the true median with a probability of at least 95 %, however the figures are distributed:
- * each of them is above or below it like the toss of a coin. Below six figures, the range is unbounded.
+ * Returns the range that holds the true median with a probability of at least 95 %, however the values are distributed:
+ * each of them is above or below it like the toss of a coin. Below six values, the range is unbounded.
  */
 export function rangeOfMedian(values: readonly number[]): Range {
   const sorted = values.toSorted((left, right) => left - right);

@@ -67,7 +67,7 @@ interface SettingResult {
 interface Verdict {
   /**
    * `behind`: the defaults are clearly worse, by more than 5 %. `level`: they are not more than 5 % behind, as far as can be
-   * told, and surely not more than 10 %. `unsure`: the figures differ too much from round to round.
+   * told, and surely not more than 10 %. `unsure`: the measurements differ too much from round to round.
    */
   readonly kind: 'behind' | 'level' | 'unsure';
   /** Throughput with the fixed limits divided by that with the defaults. */
@@ -75,7 +75,7 @@ interface Verdict {
 }
 
 /**
- * Judges whether fixed limits of a worker's batches are better than its defaults. `ratios`: for each pair of
+ * Decides whether fixed limits of a worker's batches are better than its defaults. `ratios`: for each pair of
  * measurements, one right after the other, the throughput with fixed limits by the default.
  */
 export function verdictOf(ratios: readonly number[]): Verdict {
@@ -253,7 +253,7 @@ export class Tuning {
       const isNew = load.batch === 1 && point === null; // show the whole curve for single commands
       return isNew || !isFarBeyond(load, swept());
     });
-    // The best of many was also lucky, so measure all that come near it again: only the new figures count. If they are
+    // The best of many was also lucky, so measure all that come near it again: only the new measurements count. If they are
     // lower, more loads come near.
     const again = loads.map((load) => new Series(load));
     const isContender = ({ load }: Series): boolean =>
@@ -437,7 +437,7 @@ export class Tuning {
 
 const pointsOf = (all: readonly Series[]): readonly Point[] => all.flatMap(({ point }) => point ?? []);
 
-/** The figures of `again`, and those of `first` for the loads that have no others. */
+/** The measurements of `again`, and those of `first` for the loads that have no others. */
 function latestPoints(first: readonly Point[], again: readonly Series[]): readonly Point[] {
   const latest = pointsOf(again);
   return [...latest, ...first.filter((point) => !latest.some((other) => isSameLoad(point, other)))];

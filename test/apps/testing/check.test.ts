@@ -87,7 +87,7 @@ const FAULTS = [
     steps: ["apply('b')"],
   },
   {
-    name: 'chance in a machine of bytes',
+    name: 'randomness in a machine of bytes',
     text: bytes({ body: 'count += Math.random();' }),
     kind: 'nondeterministic',
     steps: ["apply('b')", "read('')"],

@@ -69,7 +69,7 @@ describe('a scribe', () => {
     assert.deepEqual([replies.at(-1)?.term, replies.at(-1)?.durable], [2, at(2, 2)]);
   });
 
-  test('R4: a vote waits for writes in flight and is judged by what they leave', () => {
+  test('R4: a vote waits for writes in flight and is decided by the log that they leave', () => {
     const bench = new Bench(1, [1]);
     bench.append(2, at(1, 1), [batch(2, 2)]);
     bench.step({ kind: 'linkDown', from: 'worker:v1' });

@@ -29,7 +29,7 @@ const POLLING_LIBRARY = `#!lua name=polling
 redis.register_function('poll', function(keys) redis.call('XREADGROUP', 'GROUP', 'all', 'ann', 'STREAMS', keys[1], '0') end)`;
 const LARGE = 'x'.repeat(5 * 1024 * 1024);
 
-/** Commands whose effects depend on chance, on the time and on scripts, and a value that is larger than a log entry. */
+/** Commands whose effects depend on randomness, on the time and on scripts, and a value that is larger than a log entry. */
 async function writeAllKinds(redis: RedisClient): Promise<void> {
   const replies = await Promise.all([
     redis.call('SADD', 'cards', ...'abcdefghijklmnopqrstuvwxyz'),
@@ -68,7 +68,7 @@ test('Redis servers behind the log', NEEDS_REDIS, (context) =>
     const direct = await RedisClient.connect(leader.redis);
     const passed = await RedisClient.connect(follower.redis);
 
-    await context.test('chance, time and scripts are decided once, through whichever worker', async () => {
+    await context.test('randomness, time and scripts are decided once, through whichever worker', async () => {
       await writeAllKinds(direct);
       await writeAllKinds(passed);
       assert.equal(await passed.call('GET', 'large'), LARGE + LARGE);

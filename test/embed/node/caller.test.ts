@@ -119,7 +119,7 @@ test('a large frame is used again, once its last write has ended, and no query l
   assert.deepEqual([ends, spare.memory.byteLength], [[4], 0]);
 });
 
-test('an answer that arrives while a handler blocks the event loop is read before its deadline is judged', async () => {
+test('an answer that arrives while a handler blocks the event loop is read before its deadline is checked', async () => {
   const answer = new Calls().start({ deadlineMillis: 500 }, (call) => {
     // Due with the timer that checks deadlines, and right after it.
     setTimeout(() => {

@@ -8,7 +8,7 @@ const USAGE = { ...processTimes(), stages: { fsync: { 200: 3 } }, written: { byt
 
 const ask = (status: object) => askUsage({ address: '', call: async () => ({ kind: 'statusReply', status }) as never });
 
-test('a usage with anything but numbers in its figures counts as no answer', async () => {
+test('a usage with anything but numbers in its statistics counts as no answer', async () => {
   assert.deepEqual(await ask(USAGE), USAGE);
   for (const wrong of [
     { nowMillis: null },

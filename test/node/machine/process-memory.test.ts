@@ -1,4 +1,4 @@
-/** How the memory of the whole process is judged, with made-up files and readings of the kernel. */
+/** How the memory of the whole process is checked, with made-up files and readings of the kernel. */
 import assert from 'node:assert/strict';
 import { totalmem } from 'node:os';
 import { test } from 'node:test';

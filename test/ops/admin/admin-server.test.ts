@@ -62,7 +62,7 @@ describe('the admin server', () => {
     assert.match(await reply.text(), /^a 1$/m);
   });
 
-  test('has a dashboard that may load nothing from elsewhere, and lives on when its figures fail', async () => {
+  test('has a dashboard that may load nothing from elsewhere, and lives on when its data cannot be fetched', async () => {
     const reply = await get('/');
     assert.match(reply.headers.get('content-security-policy') ?? '', /^default-src 'none'; script-src 'sha256-[^ ]+';/);
     assert.doesNotMatch(await reply.text(), /(src|href)="(?!data:)/);

@@ -1,4 +1,4 @@
-/** The dashboard as a browser shows it, served by the admin server from made-up figures. */
+/** The dashboard as a browser shows it, served by the admin server from made-up statistics. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -42,7 +42,7 @@ const OVERVIEW: OverviewText = {
 };
 
 test(
-  'a browser shows the figures, the charts and the events, and takes no text for markup',
+  'a browser shows the tiles, the charts and the events, and takes no text for markup',
   NEEDS_BROWSER,
   async (context) => {
     const server = await startAdminServer({
@@ -69,9 +69,9 @@ test(
 
       await page.setViewportSize({ width: 390, height: 700 });
       const tops = await page.evaluate<number[]>("[...document.querySelectorAll('.tile')].map((it) => it.offsetTop)");
-      assert.equal(tops[0], tops[1], 'a phone shows two figures in a row');
+      assert.equal(tops[0], tops[1], 'a phone shows two tiles in a row');
 
-      // As in an application's server: the page finds its figures below a prefix, with and without a slash.
+      // As in an application's server: the page finds its data below a prefix, with and without a slash.
       await page.route('http://app.example/**', async (route) => {
         const path = /\/admin\/?(.*)/.exec(route.request().url())?.[1];
         if (path === undefined) return await route.fulfill({ status: 404 });

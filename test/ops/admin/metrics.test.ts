@@ -71,7 +71,7 @@ describe('the metrics', () => {
     assert.deepEqual(valuesOf('scriptorium_certificate_expiry_timestamp_seconds'), [9]);
   });
 
-  test('count what the judge finds', () => {
+  test('count what the health checker finds', () => {
     const { samples } = families.find(({ name }) => name === 'scriptorium_alarms')!;
     const bad = samples.filter(({ labels, value }) => labels.severity === 'bad' && value > 0);
     assert.deepEqual(

@@ -1,4 +1,4 @@
-/** What goes wrong in running servers reaches the judge, and leaves it when its remedy is followed. */
+/** What goes wrong in running servers reaches the health checker, and leaves it when its remedy is followed. */
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
@@ -79,7 +79,7 @@ test('a failed timer, a stopped group and a lost token file show until they are 
   await assert.rejects(upgradeMachine(contacts, join(home, 'plain.mjs')), refusal);
 });
 
-test('an alarm from the figures of a service is logged when it begins and ends, although nobody asks for a status', async (context) => {
+test('an alarm from the statistics of a service is logged when it begins and ends, although nobody asks for a status', async (context) => {
   const kind: AlarmKind = { code: 'late-mail', severity: 'warning', costs: 'users wait', remedy: 'start the relay' };
   let isLate = true;
   const mail: ServiceFactory = ({ alarms }) => ({
@@ -117,7 +117,7 @@ test('an engine that dies at every start can be asked why, and serves again once
   await until('it to serve', () => worker.whyNotReady() === null || undefined);
 });
 
-test('a withdrawn certificate is named as the reason, by its holder and by the judge', async (context) => {
+test('a withdrawn certificate is named as the reason, by its holder and by the health checker', async (context) => {
   const rig = await createRig(context, { scribes: 1 });
   const authority = await newAuthority();
   const { clusterId, scribes } = rig.file;

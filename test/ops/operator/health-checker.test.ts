@@ -1,4 +1,4 @@
-/** Each fault that the judge knows, in made-up statuses of servers; and none where all is well. */
+/** Each fault that the health checker knows, in made-up statuses of servers; and none where all is well. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -189,7 +189,7 @@ const GROUP = { log: 'l', name: 'g', floor: 0, lag: 1, pending: 1, trimmed: 0, r
 const consuming = (more: object): Planted => ({
   w1: withLogs({ ...LOGS, groups: { count: 1, lagging: [{ ...GROUP, ...more }] } }),
 });
-/** The list of a worker whose services have checked sound figures. It knows all kinds that they look for. */
+/** The list of a worker whose services have checked sound statistics. It knows all kinds that they look for. */
 const SOUND_SERVICES = new Alarms(silentLogger);
 updateLogsAlarms(SOUND_SERVICES, LOGS, true);
 updateTimersAlarms(SOUND_SERVICES, TIMERS, true);
@@ -590,7 +590,7 @@ const PROBLEMS = new Map([
   }),
 ]);
 
-describe('the judge', () => {
+describe('the health checker', () => {
   test('finds nothing wrong with a sound cluster', () => {
     assert.deepEqual(checkHealth(factsWith({ w1: { alarms: SOUND_SERVICES.list() } })), []);
   });

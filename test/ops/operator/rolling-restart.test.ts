@@ -1,4 +1,4 @@
-/** Real servers tell the judge enough to say when the next one may be stopped, and a scribe knows when it counts. */
+/** Real servers tell the health checker enough to say when the next one may be stopped, and a scribe knows when it counts. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -52,15 +52,12 @@ export const DETAILS: Readonly<Record<string, string>> = {
   'TimersStatus.firingError': 'failing-job',
 };
 
-/** The statistics of an embedded log, which no server reports in its status. */
-const NOT_IN_A_STATUS = ['DurableLogStats', 'JournalStats'];
-
 /** As `Type.field`. They are read from the public declarations, so a new field counts as a problem until it is listed above. */
 export function problemFields(): readonly string[] {
   const declarationsOf = (module: string): string => readFileSync(join(ROOT, 'dist/src', `${module}.d.ts`), 'utf8');
   const types = [...declarationsOf('index').matchAll(/\{([^}]*)\} from '(.*)\.ts'/g)].flatMap(([, names, module]) =>
     [...declarationsOf(module!).matchAll(/^export interface (\w+(?:Status|Stats|Progress))\b.*?^\}/gms)].filter(
-      ([, type]) => names!.split(/\W+/).includes(type!) && !NOT_IN_A_STATUS.includes(type!),
+      ([, type]) => names!.split(/\W+/).includes(type!),
     ),
   );
   return types.flatMap(([text, type]) =>

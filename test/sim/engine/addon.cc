@@ -1,4 +1,4 @@
-// The real engine on its disk in memory, for the simulator: no thread, no clock, no chance but the seed's. The engine
+// The real engine on its disk in memory, for the simulator: no thread, no clock, no randomness but the seed's. The engine
 // is the shipped one, object file by object file; what is made here is only the disk, the queue, and who says when.
 //
 // A file that is open when the power goes must not be written any more, and writes in flight point to files: so a crash

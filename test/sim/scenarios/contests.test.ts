@@ -1,4 +1,4 @@
-/** Troubles that keep coming back: all times are virtual. */
+/** Faults that keep coming back: all times are virtual. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';

@@ -1,5 +1,5 @@
 /**
- * Troubles that keep coming back, each by itself in an otherwise quiet cluster: workers that all time out alike (P12), a process
+ * Faults that keep coming back, each by itself in an otherwise quiet cluster: workers that all time out alike (P12), a process
  * that crashes again and again soon after its start (P22), links that clog one by one and open in another order (P11). The checks
  * of the simulator hold throughout; what is measured here is how soon a leader is there, and how far terms rise.
  */

@@ -1,4 +1,4 @@
-/** A simulated cluster archives while servers and the store fail. The archive is judged by what the store holds, and nothing else. */
+/** A simulated cluster archives while servers and the store fail. The archive is checked by what the store holds, and nothing else. */
 
 import { decodeCatalog, encodeCatalogQuery } from '../../../src/apps/logs/format/queries.ts';
 import createNamedLogs from '../../../src/apps/logs/state/machine.ts';

@@ -1,4 +1,4 @@
-/** P34: clocks are set wrong, one by one and all together. The log's time is judged by the timestamps of records, and by what expires. */
+/** P34: clocks are set wrong, one by one and all together. The log's time is checked by the timestamps of records, and by what expires. */
 import { DAY_MILLIS } from '../../../src/ops/archive/plan/retention.ts';
 import { spansOf } from '../../../src/ops/archive/plan/spans.ts';
 import { archiveStats } from '../../../src/ops/archive/service/status.ts';

@@ -1,5 +1,5 @@
 /**
- * Writes, reads, follows, trims and deletes named logs in a simulated cluster, and judges each answer by a model. A log has
+ * Writes, reads, follows, trims and deletes named logs in a simulated cluster, and checks each answer against a model. A log has
  * one writer, and the bytes of a record follow from its log and index, so the model is a few numbers.
  */
 import type { ScriptoriumError } from '../../../src/index.ts';
@@ -112,7 +112,7 @@ export class LogWorkload {
     await this.rest();
     for (const worker of this.#cluster.workers) this.#cluster.kill(worker);
     this.#cluster.startAll();
-    const logs = await this.connect('judge');
+    const logs = await this.connect('checker');
     for (const model of this.#models) {
       const log = logs.log(model.name);
       const { firstIndex, lastIndex } = await this.#retry(model, () => log.status());

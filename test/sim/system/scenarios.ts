@@ -1,4 +1,4 @@
-/** What happens to a simulated cluster. Each scenario ends with the judgement of the promise, and some demand more. */
+/** What happens to a simulated cluster. Each scenario ends with a check of the promise, and some demand more. */
 
 import { hashOf } from '../../../src/node/machine/code.ts';
 import { blobFileName } from '../../../src/storage/blobs/blob-files.ts';
@@ -304,7 +304,7 @@ async function pausedWorker(world: World): Promise<void> {
   await workload.check();
 }
 
-/** All kinds of faults, one upon the other. Only the promise is judged. */
+/** All kinds of faults, one upon the other. Only the promise is checked. */
 async function mixed(world: World): Promise<void> {
   const stage = await begin(world);
   const { cluster, workload, random } = stage;

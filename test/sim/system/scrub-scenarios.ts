@@ -1,4 +1,4 @@
-/** A store loses, cuts, damages and forbids. The archive is judged by what the store holds, and the scribes by their disks. */
+/** A store loses, cuts, damages and forbids. The archive is checked by what the store holds, and the scribes by their disks. */
 
 import { logsStats } from '../../../src/apps/logs/server/status.ts';
 import { Archive } from '../../../src/ops/archive/archive.ts';

@@ -1,4 +1,4 @@
-/** Writes to a simulated cluster, remembers what it was told, and judges the promise by that alone. */
+/** Writes to a simulated cluster, remembers what it was told, and checks the promise by that alone. */
 import type { Client, ScriptoriumError } from '../../../src/index.ts';
 import { demand } from '../violation.ts';
 import type { Cluster } from './cluster.ts';
@@ -76,7 +76,7 @@ export class Workload {
     await this.rest();
     for (const worker of cluster.workers) cluster.kill(worker);
     cluster.startAll();
-    const client = await cluster.connect('judge');
+    const client = await cluster.connect('checker');
     const state = await client.read(Buffer.of(0), { deadlineMillis: RECOVERY_MILLIS }).catch((error: Error) => error);
     demand(!(state instanceof Error), 'state-not-rebuilt', () => String(state));
     await client.close();

@@ -1,4 +1,4 @@
-/** The judge of limits, on made-up figures. starved.test.ts gives it real ones. */
+/** How the limit is identified, on made-up measurements. starved.test.ts gives it real ones. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { limit, limitOf, whyMissed } from '../../../src/tools/bench/limit.ts';
@@ -23,7 +23,7 @@ const thread = (name: string, running: number, waiting = 0) => ({ threads: [{ na
 const crowded = { processors: { busy: 1, stolen: 0 }, ...thread('event loop', 0.3, 0.5) };
 const far = { link: { ...LINK, roundTripMicros: 5000 } };
 
-test('the disk of a quorum is the second of three, by the figure that is asked for', () => {
+test('the disk of a quorum is the second of three, by the metric that is asked for', () => {
   const disk = (p50Micros: number, bytesPerSecond: number) => ({ disk: { ...DISK, p50Micros, bytesPerSecond } });
   const hardware = withScribes(disk(100, 2), disk(200, 1), disk(300, 3));
   assert.deepEqual([quorumDisk(hardware, 'p50Micros'), quorumDisk(hardware, 'bytesPerSecond')], [200, 2]);
@@ -52,7 +52,7 @@ test('a thread with a core to itself is the limit, however full the others are, 
   assert.equal(limitWith({ w1: thread('state copy', 1) }).kind, 'unknown');
 });
 
-test('figures that point two ways name nothing, nor do those of a leader that has changed', () => {
+test('measurements that point two ways name nothing, nor do those of a leader that has changed', () => {
   assert.match(limitWith({ b: slow, c: slow, load: thread('event loop', 1) }).what, /^cannot be told: .*generator.*disks/);
   assert.match(limitWith({ b: slow, c: slow, w1: null }).what, /^cannot be told: the lead has moved/);
 });

@@ -1,4 +1,4 @@
-/** Runs with known figures: each load answers all its calls after the same time, on three idle hosts. */
+/** Runs with known measurements: each load answers all its calls after the same time, on three idle hosts. */
 
 import { Stages } from '../../../src/node/worker/health/stages.ts';
 import { limit } from '../../../src/tools/bench/limit.ts';

@@ -1,4 +1,4 @@
-/** What a run is turned into: lines for a terminal, findings, a page that draws its charts, and an interval log. */
+/** What a run is turned into: lines for a terminal, warnings, a page that draws its charts, and an interval log. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HistogramLogReader } from 'hdr-histogram-js';

@@ -1,6 +1,6 @@
 /**
  * Starves one thing at a time in a real cluster, and has `bench` name the limit. A wrong name fails, and so does "cannot be
- * told" too often. A soak judges the search for the highest rate, other runs one heavy load. No test of equal priority may run
+ * told" too often. A soak checks the search for the highest rate, other runs one heavy load. No test of equal priority may run
  * meanwhile: it would truly be the limit.
  */
 import assert from 'node:assert/strict';

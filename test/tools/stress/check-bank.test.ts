@@ -1,4 +1,4 @@
-/** The judge of the bank finds each way in which a transfer can go wrong. */
+/** The checker of the bank finds each way in which a transfer can go wrong. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { BankOperation, BankPhase } from '../../../src/tools/stress/bank.ts';
@@ -31,7 +31,7 @@ const balances = (startedAt: number, at: number, all: readonly number[], ledgerB
 const first = transfer(1, 10, [1, 2], [-10, 10, 2]);
 const second = transfer(2, 5, [3, 4], [-15, 15, 4]);
 
-describe('the judge of the bank', () => {
+describe('the checker of the bank', () => {
   const cases: readonly (readonly [string, BankPhase, RegExp | null])[] = [
     [
       'accepts what the ledger explains',

@@ -1,4 +1,4 @@
-/** The judges of the workloads of named logs pass what may happen, and name each kind of wrong answer. */
+/** The checkers of the workloads of named logs pass what may happen, and name each kind of wrong answer. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { WrongAnswer } from '../../../src/tools/stress/answers.ts';
@@ -9,7 +9,7 @@ import { START, StreamChecker } from '../../../src/tools/stress/logs/stream-chec
 const finds = (what: RegExp, run: () => unknown): void =>
   assert.throws(run, (error) => error instanceof WrongAnswer && what.test(error.message));
 
-describe('the judge of a stream', () => {
+describe('the checker of a stream', () => {
   const a = (number: number) => messageOf('s', 0, number);
   const b = (number: number) => messageOf('s', 1, number);
 
@@ -65,7 +65,7 @@ describe('the judge of a stream', () => {
   });
 });
 
-describe('the judge of a consumer group', () => {
+describe('the checker of a consumer group', () => {
   const job = (index: number, deliveries: number) => ({ index, deliveries });
   const receive = (checker: GroupChecker, index: number, deliveries: number): void =>
     checker.beginReceive()([job(index, deliveries)]);

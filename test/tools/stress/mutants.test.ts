@@ -13,7 +13,7 @@ import { budget } from '../../harness/tier.ts';
 import { ruleWith } from '../../native/mutate.ts';
 import { buildMutant, SERVER_MUTANTS, type ServerMutant } from './mutants.ts';
 
-/** Chance decides whether a bug shows. */
+/** Whether a bug shows is random. */
 const SECONDS = 600;
 /** One that shows at once proves that the method works. `npm run mutants` tries all. */
 const TRIED = SERVER_MUTANTS.filter(({ name }) => budget(name.startsWith('all proposals of a batch'), true));

@@ -1,4 +1,4 @@
-/** The judge of a typed state machine passes what may happen, and names each kind of wrong answer. */
+/** The checker of a typed state machine passes what may happen, and names each kind of wrong answer. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { WrongAnswer } from '../../../src/tools/stress/answers.ts';

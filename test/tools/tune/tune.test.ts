@@ -1,4 +1,4 @@
-/** What `tune` concludes from figures: made-up ones, so that the right answer is known. */
+/** What `tune` concludes from measurements: made-up ones, so that the right answer is known. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
@@ -209,7 +209,7 @@ test('terminal, page, code and settings file say one thing about the settings, w
   }
 });
 
-// The table of settings must not give a second figure for what the report has said already.
+// The table of settings must not give a second value for what the report has said already.
 
 const steady = (throughput: number, micros: number): Point => ({
   outstanding: 8,

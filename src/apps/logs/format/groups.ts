@@ -145,7 +145,7 @@ export function readGroupOperation(kind: number, reader: ByteReader): GroupOpera
   throw new Error(`the named logs have no operation ${kind}`);
 }
 
-/** `nowMillis`: the time by which deadlines are judged. The worker fills it in. */
+/** `nowMillis`: the time against which deadlines are checked. The worker fills it in. */
 export const OFFER_QUERY = tagged(GROUP_QUERY.offer, struct({ ...BY_ID, nowMillis: u64, max: u32, waitMillis: u32 }));
 export type OfferQuery = codec.ValueOf<typeof OFFER_QUERY>;
 

@@ -23,7 +23,7 @@ const REFRESH_MILLIS = 1000;
 /** How many calls of `applied` are kept between two refreshes, at most. */
 const MAX_SAMPLES = 32;
 
-/** Gets the figures of a feature. It is called at each refresh, so never while the logs are idle. */
+/** Gets the statistics of a feature. It is called at each refresh, so never while the logs are idle. */
 export type SummaryPart = () => Promise<Partial<LogsStatus>>;
 
 export class LogSummary {

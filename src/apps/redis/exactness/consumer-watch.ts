@@ -182,7 +182,7 @@ export class ConsumerWatch {
   }
 }
 
-/** Whether a match of REQUEST that ends at `end` may hide a command. The first `seen` characters were judged with the last chunk. */
+/** Whether a match of REQUEST that ends at `end` may hide a command. The first `seen` characters were checked with the last chunk. */
 function hides(name: string | undefined, text: string, end: number, seen: number): boolean {
   if (name === undefined) return end > seen;
   RESTORES_LIBRARY.lastIndex = end;

@@ -1,4 +1,4 @@
-/** Rewrites effects that a server would judge again by its own clock, before it is fed with them. The log keeps the originals. */
+/** Rewrites effects that a server would evaluate again by its own clock, before it is fed with them. The log keeps the originals. */
 import { command } from '../../resp/encode.ts';
 import { type Effect, EffectScan, joined, keyword } from './effect-scan.ts';
 import type { Guard } from './table.ts';

@@ -1,4 +1,4 @@
-/** Admission control: judges a request by its head, before any of its body is kept. */
+/** Admission control: checks a request by its head, before any of its body is kept. */
 import { isIP } from 'node:net';
 import { isLoopback } from '../../../net/address.ts';
 import { ANYBODY, type Caller, NOBODY } from './access.ts';

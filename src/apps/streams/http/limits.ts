@@ -1,4 +1,4 @@
-/** Resource limits: what the clients of the HTTP port may cost. docs/reference/http-port.md has the same figures. */
+/** Resource limits: what the clients of the HTTP port may cost. docs/reference/http-port.md has the same values. */
 const MIB = 1024 * 1024;
 
 export const HTTP_LIMITS = {

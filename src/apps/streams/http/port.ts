@@ -172,7 +172,7 @@ interface ProtectionOptions extends Reporting {
 }
 
 interface Certificate extends SecureContextOptions {
-  /** When it ends, and from when on that is an alarm. Absent for the worker's own, which is judged with the worker. */
+  /** When it ends, and from when on that is an alarm. Absent for the worker's own, which is checked with the worker. */
   readonly ending?: { readonly date: string; readonly fromMillis: number };
 }
 

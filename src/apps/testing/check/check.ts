@@ -116,7 +116,7 @@ const checkOptions = optionsCheck<CheckOptions>({
 
 /**
  * Runs random commands, queries and timers on independent instances of a state machine, without a cluster. The instances
- * differ as workers do: in clock and chance, in the queries that they get, and in their snapshots and restarts.
+ * differ as workers do: in clock and randomness, in the queries that they get, and in their snapshots and restarts.
  * It needs the package fast-check, which draws and shrinks the steps.
  * @param machine - What `defineMachine` has returned, or the URL of any state machine's module.
  * @example await checkMachine(seats, { commands: { hold: [{ seat: 'A1', user: 'ann' }] } });

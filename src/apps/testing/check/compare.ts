@@ -4,7 +4,7 @@ import { Instance, type Loader, Misuse, type Observation } from './instance.ts';
 import type { CheckFailure, Counterexample, Step, Verdict } from './steps.ts';
 
 interface Treatment {
-  /** Has clock and chance of another host. */
+  /** Has clock and randomness of another host. */
   readonly isElsewhere?: boolean;
   /** Gets only the queries that are for all, or only one that is the last step. */
   readonly queries?: 'for-all' | 'last';

@@ -1,4 +1,4 @@
-/** Gives each instance of a check the clock and chance of another host. Only the check's own thread may load this. */
+/** Gives each instance of a check the clock and randomness of another host. Only the check's own thread may load this. */
 import { Entry } from '../../../node/machine/entry.ts';
 
 /** The time of the first log entry of a check. */

@@ -69,7 +69,7 @@ export class Instance {
     const ofTimer = timers?.failed === failedTimers ? '' : `the timer ${timers?.lastFailure}`;
     const errors = [ofTimer, seen.outcome?.ending === 'failed' ? seen.outcome.text : ''].filter(Boolean).join('; ');
     if (refusalCount() > refusals)
-      throw new Misuse('nondeterministic', errors || 'it asks for clock or chance of its host, and catches the error');
+      throw new Misuse('nondeterministic', errors || 'it asks for clock or randomness of its host, and catches the error');
     if (UnstorableValue.count > unstorable && errors !== '') throw new Misuse('snapshot', errors);
     for (const [pattern, kind] of REFUSED_CHANGES) if (pattern.test(errors)) throw new Misuse(kind, errors);
     if (ofTimer !== '') throw new Misuse('failed-timer', ofTimer);

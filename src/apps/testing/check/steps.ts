@@ -23,7 +23,7 @@ export interface Outcome {
 
 /**
  * What `checkMachine` has found.
- * - `nondeterministic`: the same commands gave different results or states, or clock or chance of the host were asked for.
+ * - `nondeterministic`: the same commands gave different results or states, or clock or randomness of the host were asked for.
  * - `module-state`: something outside the state matters, so a worker that has restarted differs from the others.
  * - `query-changes-state`: a worker that has answered a query differs from one that has not.
  * - `snapshot`: the state cannot be stored, or is another one after `restore`.

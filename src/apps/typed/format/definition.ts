@@ -126,7 +126,7 @@ export interface CommandBuilder<
   ): Handler<undefined, Result>;
 }
 
-/** Makes a query, with or without an input. Its handler cannot change `state`, and has no clock and no chance. */
+/** Makes a query, with or without an input. Its handler cannot change `state`, and has no clock and no randomness. */
 export interface QueryBuilder<State, Settings = unknown> {
   <Schema extends StandardSchemaV1, Result>(
     schema: Schema,

@@ -1,4 +1,4 @@
-/** Gives a command the clock and chance of its log entry, and keeps those of the host out of all else that a machine does. */
+/** Gives a command the clock and randomness of its log entry, and keeps those of the host out of all else that a machine does. */
 import crypto from 'node:crypto';
 import os from 'node:os';
 import { Entry } from '../../../node/machine/entry.ts';
@@ -29,7 +29,7 @@ const CRYPTO = [
   'generateKeyPairSync',
   'generatePrimeSync',
 ];
-const NO_ENTRY = 'only a command has the clock and chance of the log, so pass the value in or keep it in the state';
+const NO_ENTRY = 'only a command has the clock and randomness of the log, so pass the value in or keep it in the state';
 const USE_NOW = 'use context.now in a command';
 
 /** Before and after the dates of most programs. They differ in every field, and one lies in summer time. */
@@ -40,7 +40,7 @@ const MAX_TRACED_READS = 8;
 /** Its multiples, modulo 1, spread evenly. */
 const GOLDEN_RATIO = 0.618_033_988_749_895;
 
-/** The clock and chance that libraries get within `timeless`. */
+/** The clock and randomness that libraries get within `timeless`. */
 interface MadeUpClock {
   millis: number | 'present';
   reads: number;
@@ -92,7 +92,7 @@ export function timeless<Result>(
 const describeRead = (trace: Error): string =>
   `${trace.message}${callerIn(trace) === 'library' ? ' in a library' : ''} (${placeOf(trace)})`;
 
-/** Notes a use of clock or chance where there is no entry, or refuses it. */
+/** Notes a use of clock or randomness where there is no entry, or refuses it. */
 function readMadeUp(what: string): MadeUpClock {
   if (madeUp === null) return refuse(what, NO_ENTRY);
   if (madeUp.reads < MAX_TRACED_READS) {

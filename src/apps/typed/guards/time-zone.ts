@@ -19,7 +19,7 @@ const OFFSET = /:\d[^+-]{0,64}([+-]\d+(?::\d+)?)/;
 
 const { parse, UTC } = Date;
 
-/** V8 is always told a zone at the end, where it wins. So a text that is misjudged here still means the same on all hosts. */
+/** V8 is always told a zone at the end, where it wins. So a text that is misclassified here still means the same on all hosts. */
 function parseInUtc(given: string): number {
   const [text = ''] = given.split('\0', 1); // V8 reads no further.
   const iso = ISO_TIME.exec(text);

@@ -1,5 +1,5 @@
 /**
- * Enforces determinism: stands between a typed state machine and the clock, chance, time zone and locale of its host. The globals
+ * Enforces determinism: stands between a typed state machine and the clock, randomness, time zone and locale of its host. The globals
  * of a thread are replaced once, and only where such a machine runs. Outside of `within` they do what they always did.
  */
 import Module from 'node:module';

@@ -150,7 +150,7 @@ function findOtherKind(value: unknown, initial: unknown, path: string): string |
   return null;
 }
 
-/** Only the top level can be judged: below it, keys are data as often as they are fields. */
+/** Only the top level can be checked: below it, keys are data as often as they are fields. */
 function findOtherField(state: Fields, defaults: Fields, old: Store): string | null {
   const declared = Object.keys(defaults);
   if (Array.isArray(defaults) || declared.length === 0) return null;

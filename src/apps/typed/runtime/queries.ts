@@ -57,7 +57,7 @@ export function checkTimers(definition: ConfiguredDefinition, { timers }: Parts)
   }
 }
 
-/** Throws if the input does not match its schema, unless the schema needs the clock or chance of an entry. */
+/** Throws if the input does not match its schema, unless the schema needs the clock or randomness of an entry. */
 function checkInput(handler: Handler, name: string, input: Uint8Array): void {
   const refusals = refusalCount();
   try {

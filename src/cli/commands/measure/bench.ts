@@ -156,7 +156,7 @@ const options = {
   basePort,
   transport,
   allowBuffered,
-  html: filePath({ description: 'Write a page with charts and findings to this file.' }),
+  html: filePath({ description: 'Write a page with charts and results to this file.' }),
   out: outputPath({ description: 'Write the report to this file, as JSON for programs and `bench compare`.' }),
   hlog: filePath({ description: 'Write a HdrHistogram log to this file, with a histogram per second.' }),
 };

@@ -1,4 +1,4 @@
-/** `stress`: tries a cluster under faults, and judges whether it kept its promises. */
+/** `stress`: tries a cluster under faults, and checks whether it kept its promises. */
 import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -69,7 +69,7 @@ const options = {
     description: 'Let power-loss force all hosts of a fleet to reboot, with all else that runs there.',
   }),
   cluster: filePath({
-    description: 'Cluster file: write to this running cluster and judge it instead; only a fleet gets faults.',
+    description: 'Cluster file: write to this running cluster and check it instead; only a fleet gets faults.',
   }),
   tls,
   experiment: choice({

@@ -22,7 +22,7 @@ const CLEAR_REST_OF_SCREEN = '\u001b[J';
 
 const options = {
   ...clusterContacts,
-  once: toggle({ description: 'Print the figures once, for scripts; also done where the output is no terminal.' }),
+  once: toggle({ description: 'Print the statistics once, for scripts; also done where the output is no terminal.' }),
 };
 
 interface Screen {
@@ -62,7 +62,7 @@ const tableLines = ({ title, head, rows }: StatusTable, isTitled: boolean): read
 
 const styleOf = (health: Health = 'good'): string | undefined => (health === 'good' ? undefined : COLOURS[health]);
 
-/** Draws the figures of a cluster for a terminal. */
+/** Draws the statistics of a cluster for a terminal. */
 function screenOf(text: OverviewText, { columns, rows, hasColours }: Screen): string {
   const { clusterId, tiles, tables, events } = text;
   const width = Math.max(...tiles.map(({ label }) => label.length));

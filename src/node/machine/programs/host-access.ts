@@ -19,7 +19,7 @@ const HOST_GLOBALS = ['process', 'navigator', 'fetch', 'WebSocket', 'localStorag
 const GLOBAL_OBJECTS = ['globalThis', 'global'];
 /** What `process` has that brings nothing into the machine. */
 const HARMLESS_OF_PROCESS = ['stdout', 'stderr', 'emitWarning', 'exit'];
-/** The modules of Node.js that only compute, and those whose clock, chance and timers are guarded when the machine runs. */
+/** The modules of Node.js that only compute, and those whose clock, randomness and timers are guarded when the machine runs. */
 const HARMLESS_MODULES =
   /^(node:)?(assert|buffer|console|crypto|events|path|perf_hooks|querystring|stream|string_decoder|timers|url|util|v8|zlib)(\/|$)/;
 

@@ -62,7 +62,7 @@ export class Readiness {
       this.#cancel = this.#schedulePoll();
       const input = this.#readInput();
       this.#outages.poll(input, this.#clock.now());
-      // A worker in trouble may not know the commit index yet.
+      // A worker that is unavailable may not know the commit index yet.
       this.#seen = input.unavailableReason === null ? [...this.#seen, input].slice(-POLLS_ALLOWED) : [];
     });
   }

@@ -97,7 +97,7 @@ export class Snapshots {
     return this.#inTurn(async () => {
       this.#check();
       const copies = this.#copies();
-      // The usual way meets the same trouble, and reports it.
+      // The usual way meets the same error, and reports it.
       const captured = await this.#small.capture(copies).catch(() => null);
       if (captured === null || this.#worker.driver.core.role !== 'leader') return null;
       return await this.#counted((storage) => new SnapshotAttempt(copies, storage, []).run(captured));

@@ -44,7 +44,7 @@ export interface ArchiveProgress {
   readonly scrub?: ScrubStats;
 }
 
-/** The figures of the service `archive`, which runs if the log names an archive or the worker was started with one. */
+/** The statistics of the service `archive`, which runs if the log names an archive or the worker was started with one. */
 export interface ArchiveStatus {
   /** What the log says; null if it names no archive. */
   readonly setting: ArchiveSetting | null;

@@ -172,7 +172,7 @@ export class TieringRound {
     }
   }
 
-  /** A pack may be merged or trimmed during a round. That the scribes have deleted it then is no trouble. */
+  /** A pack may be merged or trimmed during a round. That the scribes have deleted it then is no error. */
   async #nothingIfDead(id: number, error: unknown): Promise<[]> {
     const { livePacks, commitIndex } = this.#parts.worker;
     const catalog = await livePacks(commitIndex());

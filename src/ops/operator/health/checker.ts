@@ -1,5 +1,5 @@
 /**
- * The one judge of a cluster's health. It takes the statuses of all servers, and returns the alarms that they have raised together
+ * The only checker of a cluster's health. It takes the statuses of all servers, and returns the alarms that they have raised together
  * with those that its rules derive. `status`, `check`, the dashboard and the metrics only show that list. It must never do I/O
  * or read a clock.
  */

@@ -1,4 +1,4 @@
-/** What the rules of health judge: one look at a cluster, with some views of it. */
+/** What the rules of the health checker examine: one look at a cluster, with some views of it. */
 
 import { scribeKey, workerKey } from '../../../core/messages.ts';
 import { membersOf } from '../../../core/quorum.ts';
@@ -12,7 +12,7 @@ export interface Facts {
   readonly cluster: ClusterStatus;
   /** By id of the scribe, if disks were measured. Those are missing that did not tell. */
   readonly diskTimes?: ReadonlyMap<string, DiskTimes>;
-  /** The process that looks, if it is to be judged too. */
+  /** The process that looks, if it is to be checked too. */
   readonly own?: HostStatus;
 }
 

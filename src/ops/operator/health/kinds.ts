@@ -1,5 +1,5 @@
 /**
- * The kinds of alarms that the judge derives from the statuses of all servers, with their costs and remedies. The kinds that a
+ * The kinds of alarms that the health checker derives from the statuses of all servers, with their costs and remedies. The kinds that a
  * server raises by itself are in `base/alarms/kinds.ts`, and services bring further ones.
  */
 import type { Alarm, AlarmKind } from '../../../base/alarms/alarms.ts';

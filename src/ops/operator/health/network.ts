@@ -105,7 +105,7 @@ function checkCuts(facts: Facts): readonly Alarm[] {
   return brokenLinks.flatMap(({ from, address, why }) => {
     const to = titles.get(address);
     if (from === null || to === undefined || silent.has(address)) return [];
-    // The leader's links to scribes are judged with the scribes.
+    // The leader's links to scribes are checked with the scribes.
     if (from === leaderIn(facts)?.workerId && to.startsWith('scribe ')) return [];
     return [
       alarm(codeOfCut(why), {

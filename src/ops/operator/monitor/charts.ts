@@ -14,7 +14,7 @@ export interface Charts {
   readonly intervalMillis: number;
   /** Log entries that the cluster committed, for each second. */
   readonly throughput: readonly Line[];
-  /** How long batches took to be durable on a quorum, in microseconds. A leader that was lost took its figures along. */
+  /** How long batches took to be durable on a quorum, in microseconds. A leader that was lost took its statistics along. */
   readonly commits: readonly Line[];
   /** Median time in which each scribe reported a batch as durable, in microseconds. */
   readonly scribes: readonly Line[];

@@ -18,7 +18,7 @@ const MAX_POLLS = 4;
 export interface Verdict {
   /** The worst first. */
   readonly alarms: readonly Alarm[];
-  /** What could not be judged, one sentence each. */
+  /** What could not be checked, one sentence each. */
   readonly unknown: readonly string[];
   /** What was seen at the last poll. */
   readonly cluster: ClusterStatus;

@@ -1,4 +1,4 @@
-/** The figures of an overview as texts, so that the dashboard and `top` say the same in the same words. */
+/** The values of an overview as texts, so that the dashboard and `top` say the same in the same words. */
 
 import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatCount, formatMicros, formatSpan } from '../../../base/format.ts';

@@ -17,7 +17,7 @@ const codeOnly = (error: string | null): string | null => (error === null ? null
 
 const MAX_STATS_DEPTH = 4;
 
-/** The texts and lists among the figures of a service may be users' data, such as the names of logs. */
+/** The texts and lists among the statistics of a service may be users' data, such as the names of logs. */
 function numbersIn(stats: unknown, depth = 0): unknown {
   if (typeof stats === 'number' || typeof stats === 'boolean' || stats === null) return stats;
   if (typeof stats !== 'object' || Array.isArray(stats) || depth === MAX_STATS_DEPTH) return undefined;

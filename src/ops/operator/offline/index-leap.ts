@@ -16,7 +16,7 @@ const SCATTER = 2 ** 31;
 /**
  * How many indexes to leave out after the last entry that survives: a million for each second since it was written. So a
  * second restore from the same backup begins above the first one, too. Where the clock cannot keep two restores apart, because
- * it is behind the log or too far ahead, or the log has no time yet, chance does.
+ * it is behind the log or too far ahead, or the log has no time yet, a random offset does.
  */
 export function indexLeap(writtenMillis: number, nowMillis: number): number {
   const scattered = (leap: number): number => leap + Math.floor(random() * SCATTER);

@@ -137,7 +137,7 @@ async function poll(): Promise<void> {
   } catch (error) {
     document.body.className = 'stale';
     const reason = (error as Error).message;
-    showVerdict('bad', [`${location.host} does not answer: these figures are old. Try another server. (${reason})`]);
+    showVerdict('bad', [`${location.host} does not answer: these values are old. Try another server. (${reason})`]);
     return;
   } finally {
     setTimeout(poll, 1000);

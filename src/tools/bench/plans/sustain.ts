@@ -8,7 +8,7 @@ import { isKeptUp, settingOf } from '../report.ts';
 import type { Plan, Step } from '../run.ts';
 import { commonLimit } from './highest-rate.ts';
 
-/** The load is judged in so many parts. */
+/** The load is evaluated in so many parts. */
 const PARTS = 30;
 /** Less of a drop is the usual drift of a shared host. */
 const DROP = 0.7;

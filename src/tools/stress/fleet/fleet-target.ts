@@ -59,7 +59,7 @@ export function chooseFaults(
     onLeftOut(name, reason);
     return false;
   });
-  if (chosen.length === 0) throw refusal('BAD_OPTION', 'these hosts can do no fault', '--faults none only judges');
+  if (chosen.length === 0) throw refusal('BAD_OPTION', 'these hosts can do no fault', '--faults none only checks');
   return chosen;
 }
 
@@ -96,7 +96,7 @@ export async function harmFleet(
 ): Promise<Target> {
   const data = options.allowRandomCommands ? null : await foreignData(joined.workers, joined.tls);
   if (data !== null)
-    throw refusal('NOT_EMPTY', `this cluster holds ${data}`, 'use another fleet, or --faults none, which only judges');
+    throw refusal('NOT_EMPTY', `this cluster holds ${data}`, 'use another fleet, or --faults none, which only checks');
   const inventories = await allEnded(fleet.hosts.map((host) => takeInventory(host, fleet))).catch(unreachable);
   const faults = chooseFaults(inventories, options);
   await whole(fleet, contacts).catch(unreachable);

@@ -126,7 +126,7 @@ function explain(key: string, operations: readonly Operation[], budget: number):
   return lines.join('\n');
 }
 
-/** Judges `operations` in any order; `budget` bounds the configurations visited per key. */
+/** Checks `operations` in any order; `budget` bounds the configurations visited per key. */
 export function checkHistory(operations: readonly Operation[], budget: number = DEFAULT_BUDGET): Verdict {
   const keys = byKey(operations);
   let verdict: Verdict['verdict'] = 'valid';

@@ -1,6 +1,6 @@
 /**
  * The sequential meaning of every action on one key: what a store without any concurrency would do. Written from the
- * description of the commands, not from the store it judges, and shares nothing with it.
+ * description of the commands, not from the store it checks, and shares nothing with it.
  */
 import { type Action, REFUSED, type Result } from './history.ts';
 

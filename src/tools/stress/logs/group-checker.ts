@@ -1,5 +1,5 @@
 /**
- * Judges a consumer group by what its consumers are told. In the end each job is either acknowledged once, by the consumer
+ * Checks a consumer group by what its consumers are told. In the end each job is either acknowledged once, by the consumer
  * that got it last, or is a dead letter once, after a handler has seen it. Jobs are named by their index.
  */
 import { WrongAnswer } from '../answers.ts';

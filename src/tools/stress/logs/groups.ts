@@ -75,7 +75,7 @@ class GroupsWorkload implements Workload {
   #status = { floor: 0, deadLetters: 0 };
   #isProducing = true;
   #hasProducerEnded = false;
-  /** Acknowledgements whose answers the judge has not seen yet. */
+  /** Acknowledgements whose answers the checker has not seen yet. */
   #open = 0;
 
   constructor({ random, observe }: WorkloadContext, connections: readonly Caller[]) {
@@ -218,7 +218,7 @@ class GroupsWorkload implements Workload {
     if (message.deliveries > 1) this.#counts.again += 1;
     if (random.chance(0.005)) await pause(random.integer(GROUP.ackMillis, 2 * GROUP.ackMillis));
     if (message.index % FAILING === 0 || random.chance(0.1)) throw FAILURE;
-    // `work` does not tell whether its acknowledgement has counted, and the judge is stricter if it knows.
+    // `work` does not tell whether its acknowledgement has counted, and the checker is stricter if it knows.
     if (random.chance(0.5)) await this.#acknowledge(message);
     this.#checker.mayBeAcknowledged(message.index);
   }

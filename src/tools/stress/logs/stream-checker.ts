@@ -1,5 +1,5 @@
 /**
- * Judges what readers see of one stream. A position is the number of messages before it. The first reader who comes to a
+ * Checks what readers see of one stream. A position is the number of messages before it. The first reader who comes to a
  * position must find the next message of some producer there, and all later ones the same message.
  */
 import { sum } from '../../../base/statistics.ts';

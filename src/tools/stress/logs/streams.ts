@@ -226,7 +226,7 @@ class StreamsWorkload implements Workload {
     });
   }
 
-  /** Nothing is trimmed before each live reader has it, so together they judge every message. */
+  /** Nothing is trimmed before each live reader has it, so together they check every message. */
   async #follow(one: Stream, worker: string, reader: { at: Bookmark }, live: LiveMode): Promise<void> {
     const ending = await this.#read(one, { worker, from: reader.at, live }, (at) => {
       this.#counts.live += at.position - reader.at.position;
@@ -257,7 +257,7 @@ class StreamsWorkload implements Workload {
     return ending;
   }
 
-  /** Has the judge see all that one call of the client yields. */
+  /** Shows the checker all that one call of the client yields. */
   async #read(
     one: Stream,
     { worker, from, live }: { readonly worker: string; readonly from: Bookmark; readonly live: LiveMode },

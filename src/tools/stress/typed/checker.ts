@@ -1,4 +1,4 @@
-/** Judges a typed state machine by the events in its log, and by what callers and watchers were told. Throws WrongAnswer. */
+/** Checks a typed state machine by the events in its log, and by what callers and watchers were told. Throws WrongAnswer. */
 import { WrongAnswer } from '../answers.ts';
 import type { LoggedEvent } from './events.ts';
 

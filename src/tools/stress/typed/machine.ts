@@ -1,6 +1,6 @@
 /**
  * The typed state machine that is tried under faults. It guards against nothing: whatever runs, it numbers and writes to a
- * named log, so that the judge sees what ran twice or never.
+ * named log, so that the checker sees what ran twice or never.
  */
 import type * as Library from '../../../machine.ts';
 import { EVENTS, type Happening, type LoggedEvent } from './events.ts';
@@ -10,7 +10,7 @@ interface State {
   readonly counts: Record<string, number>;
 }
 
-/** A Standard Schema that passes everything: the judge's clients are the only ones. */
+/** A Standard Schema that passes everything: the checker's clients are the only ones. */
 const trusted = <Input>() => ({
   '~standard': {
     version: 1 as const,

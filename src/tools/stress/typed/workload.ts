@@ -87,7 +87,7 @@ class TypedWorkload implements Workload {
     await clients.until('all calls to be answered', () => this.#callers === 0);
     await clients
       .until('timers and watchers', () => checker.counts.events >= this.#highestAnswer && checker.isSettled)
-      .catch(() => clients.check()); // if the cluster still answers, the judge names what is missing
+      .catch(() => clients.check()); // if the cluster still answers, the checker names what is missing
     checker.finish(await this.#remotes[0]!.queries.count());
   }
 

@@ -53,7 +53,7 @@ test('a rollback replays what took effect, and repeats no event, timer or keyed 
   assert.deepEqual([cents(back), back.records('paid')], [522, ['500', '20', '1', '1']]);
 });
 
-test('a replayed call sees the time, chance and timers that it saw at first', () => {
+test('a replayed call sees the time, randomness and timers that it saw at first', () => {
   const second = migrated();
   second.call('later', 50);
   const draw = { name: 'draw', key: '', input: encodeValue('50') };

@@ -143,7 +143,7 @@ test('a refusal carries its code and data, also data of the state that it undoes
   assert.deepEqual(running.query('ask'), ['refused', { code: 'NO', data: { count: 0 } }]);
 });
 
-test('clock and chance are those of the log in a command, an error in a query, and untouched outside', (context) => {
+test('clock and randomness are those of the log in a command, an error in a query, and untouched outside', (context) => {
   const zone = process.env.TZ;
   context.after(() => (zone === undefined ? delete process.env.TZ : Object.assign(process.env, { TZ: zone })));
   process.env.TZ = 'Asia/Tokyo';

@@ -49,7 +49,7 @@ XDELEX $stream ${REFERENCES} IDS 2 $id $id; XACKDEL $stream $group ${REFERENCES}
 XNACK $stream $group SILENT|FAIL|FATAL IDS 2 $id $id _|RETRYCOUNT~3|FORCE
 VADD $vectors VALUES 2 $float $float $m _|SETATTR~$json; VREM $vectors $m; VSETATTR $vectors $m $json
 ARSET $array $n $v $v; ARMSET $array $n $v $n $v; ARINSERT $array $v; ARRING $array 4 $v; ARSEEK|ARDEL $array $n; ARDELRANGE $array $n $n
-EVAL $chance 2 $set $list; FCALL stamp 1 $string
+EVAL $unpredictable 2 $set $list; FCALL stamp 1 $string
 `
   .trim()
   .split(/\n|; /);
@@ -61,7 +61,7 @@ const TYPES = ['string', 'hll', 'list', 'set', 'zset', 'lex', 'geo', 'hash', 'st
 
 const SCRIPTS: Readonly<Record<string, string>> = {
   call: 'return redis.call(unpack(ARGV))',
-  chance: "return redis.call('RPUSH', KEYS[2], redis.call('SRANDMEMBER', KEYS[1]) or redis.call('TIME')[2])",
+  unpredictable: "return redis.call('RPUSH', KEYS[2], redis.call('SRANDMEMBER', KEYS[1]) or redis.call('TIME')[2])",
   restore: "local v = redis.call('DUMP', KEYS[1]) return v and redis.call('RESTORE', KEYS[2], ARGV[1], v, 'REPLACE')",
 };
 

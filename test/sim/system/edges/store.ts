@@ -25,7 +25,7 @@ export class Bucket {
   /** Called when an object has become visible. */
   stored: (key: string) => void = () => {};
 
-  /** For the judge: it takes no time, and never fails. */
+  /** For the checker: it takes no time, and never fails. */
   readonly direct: Store = this.#store(async (work) => work());
 
   harm(key: string, how: (typeof HARMS)[number]): void {

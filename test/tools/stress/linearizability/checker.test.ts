@@ -200,7 +200,7 @@ describe('the linearizability checker', () => {
       assert.ok(!isLinearizable(operationsOf(rows)), 'the naive checker disagrees');
     });
 
-  test('judges keys apart and names the one that is wrong', () => {
+  test('checks keys separately and names the one that is wrong', () => {
     const history = [
       ...operationsOf(GOOD['an unknown write that took effect much later']!, 'fine'),
       ...operationsOf(BAD['a stale read']!, 'stale'),
@@ -381,7 +381,7 @@ describe('the linearizability checker, on generated histories', () => {
     );
   });
 
-  test('judges an execution with one answer changed as the naive checker does', () => {
+  test('classifies an execution with one answer changed as the naive checker does', () => {
     fc.assert(
       fc.property(fc.array(call, { minLength: 1, maxLength: 6 }), fc.nat(5), anyResult, (calls, changed, result) => {
         const history = execute(calls).map(
@@ -396,7 +396,7 @@ describe('the linearizability checker, on generated histories', () => {
     );
   });
 
-  test('judges arbitrary small histories as the naive checker does', () => {
+  test('classifies arbitrary small histories as the naive checker does', () => {
     fc.assert(fc.property(fc.array(anyOperation, { maxLength: 6 }), checkAgainstNaive), { numRuns: 10_000 });
   });
 });
