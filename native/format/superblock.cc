@@ -10,12 +10,12 @@
 namespace scriptorium {
 namespace {
 
-constexpr uint64_t kSuperblockMagic = 0x5353454e54495753;  // Magic number of the file WITNESS: the text "SWITNESS".
+constexpr uint64_t kSuperblockMagic = 0x5353454e54495753;  // Part of the format on disk: the text "SWITNESS".
 constexpr uint32_t kSuperblockVersion = 1;
 constexpr size_t kIdentityOffset = 32;
 constexpr size_t kChecksumOffset = kSuperblockSlotBytes - 4;
 
-// The file WITNESS names the last durable block. It has two slots, written in turn; `next` is the slot to overwrite.
+// The superblock names the last durable block. It has two slots, written in turn; `next` is the slot to overwrite.
 struct Slots {
   std::optional<Superblock> last;
   size_t next = 0;

@@ -1,4 +1,4 @@
-// The file WITNESS stores a copy of the journal's identity, and the last block known to be durable. If a segment is
+// The superblock stores a copy of the journal's identity, and the last block known to be durable. If a segment is
 // missing, cut or replaced by an old copy, the stream ends before that block, and recovery reports the loss (S18). The
 // file has two slots, written in turn, so a torn write leaves the older one. Only offline repair lowers the value.
 #ifndef SCRIPTORIUM_SUPERBLOCK_H_
@@ -12,7 +12,7 @@
 
 namespace scriptorium {
 
-inline constexpr char kSuperblockName[] = "WITNESS";
+inline constexpr char kSuperblockName[] = "WITNESS";  // The name on disk is part of the format.
 inline constexpr size_t kSuperblockSlotBytes = 512;
 inline constexpr uint64_t kSuperblockSlots[] = {0, 4096};
 

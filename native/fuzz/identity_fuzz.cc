@@ -1,4 +1,4 @@
-// The file IDENTITY, or, if it is longer, a slot of the file WITNESS. First byte: odd for sealed checksums.
+// The file IDENTITY, or, if it is longer, a slot of the superblock. First byte: odd for sealed checksums.
 #include "format/superblock.h"
 #include "fuzz/fuzz.h"
 

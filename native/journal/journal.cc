@@ -318,13 +318,13 @@ Status Journal::Close() {
   return status;
 }
 
-// Saves the number of a new segment's first durable block in the WITNESS file. Returns true if the file was updated.
+// Saves the number of a new segment's first durable block in the superblock. Returns true if the file was updated.
 bool Journal::NoteBegun() {
   const uint64_t begun = commit_->begun_sequence();
   return begun > noted_.value_or(0) && NoteDurable(begun).ok() && noted_ == begun;
 }
 
-// Saves the number of the last durable block in the WITNESS file. If the disk is full, the file keeps its older number.
+// Saves the number of the last durable block in the superblock. If the disk is full, the file keeps its older number.
 Status Journal::NoteDurable(uint64_t sequence) {
   if (noted_ && sequence <= *noted_) return Status();
   Status status = WriteSuperblock(files_, segments_->options().directory, identity_, sequence);

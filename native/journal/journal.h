@@ -215,7 +215,7 @@ class Journal {
   std::mutex admission_mutex_;
   mutable std::mutex mutex_;  // Guards index_. Held during each append, so that index_ gets the records in disk order.
   LogIndex index_;
-  std::optional<uint64_t> noted_;  // Sequence of the last block that is durable according to the WITNESS file.
+  std::optional<uint64_t> noted_;  // Sequence of the last block that is durable according to the superblock.
   std::set<uint64_t> based_;       // Segments that begin with the state of all sublogs.
   uint64_t released_;              // Segments below this number are no longer needed.
   uint32_t reclaim_below_ = 0;     // See Reclaim().
@@ -234,7 +234,7 @@ inline constexpr char kLockName[] = "LOCK";
 // Tests the disk that holds `directory` by opening the file LOCK there. Lock the directory first: this creates LOCK.
 // Without `allow_buffered`, returns NO_DIRECT_IO if direct I/O fails or a power cut erases all data, as on tmpfs.
 Result<Volume> ChooseVolume(FileSystem& files, const std::string& directory, bool allow_buffered);
-// Reads the identity of a formatted directory. If the file IDENTITY is lost, reads the copy in the file WITNESS.
+// Reads the identity of a formatted directory. If the file IDENTITY is lost, reads the copy in the superblock.
 Result<LoadedIdentity> LoadIdentity(FileSystem& files, const std::string& directory);
 
 }  // namespace scriptorium

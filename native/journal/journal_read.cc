@@ -93,7 +93,7 @@ Result<Journal::PieceRead> Journal::ReadPiece(const ReadPlan::Piece& piece, uint
   return PieceRead{file.value()->path(), std::move(outcome)};
 }
 
-// Reads a batch a second time. One bad read proves nothing (S14); two bad reads in a row mean damage.
+// Reads a batch a second time. One bad read is not conclusive (S14); two bad reads in a row mean damage.
 Status Journal::ReadAlone(const ReadPlan::Piece& piece, uint8_t* to) {
   Result<PieceRead> read = ReadPiece(piece, to);
   if (!read.ok()) return read.status();

@@ -75,7 +75,7 @@ Status JournalView::Read(const ReadPlan& plan, uint8_t* to) const {
     const ReadSpan span = SpanFrom(plan, at, options_.alignment);
     const auto pieces = std::span(plan.pieces).subspan(at, span.end - at);
     Status status = ReadPieces(pieces, span, to);
-    if (!status.ok()) status = ReadPieces(pieces, span, to);  // One bad read proves nothing (S14).
+    if (!status.ok()) status = ReadPieces(pieces, span, to);  // One bad read is not conclusive (S14).
     if (Status kept = CheckKept(pieces[0].segment); !kept.ok()) return kept;
     if (!status.ok()) return status;
     for (; at < span.end; ++at) to += plan.pieces[at].bytes;

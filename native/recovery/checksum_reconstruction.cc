@@ -108,7 +108,7 @@ std::optional<BlockHeader> RebuildHeader(std::span<const uint8_t> bytes, uint32_
   return std::nullopt;
 }
 
-// Accepts a block with a valid header and an invalid content if checksums prove that only batch contents are damaged.
+// Accepts a block with a valid header and an invalid content if checksums show that only batch contents are damaged.
 Result<std::optional<VerifiedBlock>> VerifyContent(SegmentScanner& scanner, const BlockHeader& header,
                                                 std::optional<uint64_t> first_ordinal) {
   Result<std::span<const uint8_t>> block = scanner.View(header.offset, header.block_bytes);
@@ -122,7 +122,7 @@ Result<std::optional<VerifiedBlock>> VerifyContent(SegmentScanner& scanner, cons
   return std::optional<VerifiedBlock>(std::move(verified));
 }
 
-// Returns a damaged block if checksums prove that only batch contents are lost. If needed, first rebuilds the header.
+// Returns a damaged block if checksums show that only batch contents are lost. If needed, first rebuilds the header.
 Result<std::optional<VerifiedBlock>> Reconstruct(SegmentScanner& scanner, uint32_t offset, const ExpectedBlock& expected,
                                                const PriorContent& prior, const std::optional<BlockHeader>& next) {
   const std::optional<VerifiedBlock> unverified;

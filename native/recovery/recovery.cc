@@ -322,7 +322,7 @@ Status Recovery::CheckTail() {
     bool untouched = true;
     const uint32_t end = result_.report.finished ? header.blocks_end() : offset_;
     Status status = CheckSegment(at, at == current_ ? end : header.blocks_begin(), &untouched);
-    // Do not return UNCERTAIN_TAIL yet: a later segment may prove that the invalid block was durable.
+    // Do not return UNCERTAIN_TAIL yet: a later segment may show that the invalid block was durable.
     if (status.code() == Code::kUncertainTail) {
       if (uncertain.ok()) uncertain = status;
     } else if (!status.ok()) {
@@ -367,7 +367,7 @@ Status Recovery::CheckAgainstSuperblock() const {
                     durable + "; a later segment is missing, or this is an older copy");
 }
 
-// Looks for data after the last valid block. Returns CORRUPT if this data proves that a durable block was lost.
+// Looks for data after the last valid block. Returns CORRUPT if this data shows that a durable block was lost.
 Status Recovery::CheckSegment(size_t at, uint32_t from, bool* untouched) {
   SegmentScanner scanner = Scanner(at);
   const SegmentHeader& header = segments_[at].header;
@@ -380,11 +380,11 @@ Status Recovery::CheckSegment(size_t at, uint32_t from, bool* untouched) {
     BlockHeader block;
     Result<bool> is_header = scanner.HeaderAt(offset, &block);
     if (!is_header.ok()) return is_header.status();
-    // A later block alone does not prove that the missing one was durable: both may have been in flight together.
+    // A later block alone does not show that the missing one was durable: both may have been in flight together.
     if (is_header.value() && block.durable_through >= missing) {
       return Status::At(Code::kCorrupt, damaged_file, offset_,
                         "block " + std::to_string(missing) + " was durable and does not hold; block " +
-                            std::to_string(block.sequence) + " bears witness");
+                            std::to_string(block.sequence) + " records that it was durable");
     }
     if (is_header.value() && block.sequence > missing) ++result_.report.dropped_blocks;
     Result<std::span<const uint8_t>> bytes = scanner.View(offset, header.alignment);

@@ -11,13 +11,13 @@
 //              interrupted the write, and s was never acknowledged. Recovery drops s and the later blocks, which were
 //              being written at the same time. The journal continues in the next unused segment, so that dropped data
 //              cannot return to the log.
-//   corrupt     A later block says that s was durable, so the disk has lost or damaged s. If checksums still prove all
+//   corrupt     A later block says that s was durable, so the disk has lost or damaged s. If checksums still verify all
 //              of s except some batch contents (checksum_reconstruction.h), recovery keeps s and marks those batches as
 //              damaged. Otherwise recovery refuses the directory and names file and offset.
 //   uncertain  All sectors of s were written, but no later block says that s was durable. So s was damaged after the
-//              write, and may have been acknowledged. Recovery keeps s if its content is proven as above, and else
+//              write, and may have been acknowledged. Recovery keeps s if its content is verified as above, and else
 //              refuses the directory.
-// An invalid block is read again before it is classified, because one bad read proves nothing.
+// An invalid block is read again before it is classified, because one bad read is not conclusive.
 //
 // Full segments. A segment begins with the state of every sublog in the journal at that time (the base). A full
 // segment ends with a list of its records (footer.h). If this list is valid, recovery reads only the list.
@@ -27,7 +27,7 @@
 // block, or be dropped by a later truncation. Otherwise a batch is lost, and recovery refuses the directory.
 //
 // The newest segments. If the newest segment is missing, empty or an old copy, the rest looks like a complete log. The
-// file WITNESS (superblock.h) reveals the loss, because it names a later durable block.
+// superblock (format/superblock.h) reveals the loss, because it names a later durable block.
 #ifndef SCRIPTORIUM_RECOVERY_H_
 #define SCRIPTORIUM_RECOVERY_H_
 
@@ -87,7 +87,7 @@ struct Recovered {
   Position resume;                        // Position of the next block to write. Its segment may not exist yet.
   SegmentProgress progress;               // State of the segment that gets the next block.
   std::vector<uint64_t> based;            // Segments that begin with the state of all sublogs.
-  std::optional<uint64_t> superblock_sequence;      // Last block that the WITNESS file calls durable.
+  std::optional<uint64_t> superblock_sequence;      // Last block that the superblock calls durable.
   uint64_t released = 0;                  // Segments below this number are no longer needed.
   std::vector<Trailer> missing_trailers;  // Trailers that full segments lack. The journal writes them later.
   std::vector<uint64_t> dead;             // Numbers of old segments that are no longer needed.

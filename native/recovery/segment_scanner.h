@@ -39,7 +39,7 @@ class SegmentScanner {
   Result<Found> BlockAt(uint32_t offset);
   Result<bool> HeaderAt(uint32_t offset, BlockHeader* header);
   Result<std::span<const uint8_t>> View(uint32_t offset, uint32_t bytes);
-  // Discards the buffer, so that the next call reads from the disk again: one bad read proves nothing.
+  // Discards the buffer, so that the next call reads from the disk again: one bad read is not conclusive.
   void Forget() { window_bytes_ = 0; }
 
   const SegmentHeader& header() const { return header_; }

@@ -169,7 +169,7 @@ class Beside final : public FileSystem {
   uint64_t NowMillis() override { std::abort(); }
 
   int lists = 0;
-  // These bytes of a read are older than the others, so that a block can seem to have a hole, and proof behind it.
+  // These bytes of a read are older than the others, so that a block can seem to have a hole, and evidence of its durability behind it.
   std::pair<size_t, size_t> older{4096, 8192};
   std::function<void(std::span<uint8_t> bytes, uint64_t offset)> on_read = [](auto, auto) {};
 

@@ -56,7 +56,7 @@ TEST("S06: a last block of which only the first sectors arrived, at every 512-by
   }
 }
 
-TEST("S07: a last block that was written whole and does not hold costs a batch if it proves the rest, or is refused") {
+TEST("S07: a last block that was written whole and does not hold costs a batch if the rest can be verified, or is refused") {
   const Healthy healthy = Make(4, false);
   const BlockSummary& last = healthy.blocks.back();
   const Bytes whole = healthy.disk->Content(PathOf(last));
@@ -123,7 +123,7 @@ TEST("S07 S08 R29: the last block of a segment without a footer is classified by
   CHECK_EQUAL(Describe(*again.value()), holds);
 }
 
-TEST("S08 S09 R29: a flipped bit of a block that later ones bear witness to costs a batch at most, or is refused") {
+TEST("S08 S09 R29: a flipped bit of a block that later ones show to be durable costs a batch at most, or is refused") {
   const Healthy healthy = Make(4, true);
   for (const BlockSummary& block : healthy.blocks) {
     if (block.header.sequence == healthy.blocks.back().header.sequence) continue;  // The seal itself.

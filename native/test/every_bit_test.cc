@@ -19,8 +19,8 @@ struct Verdicts {
   size_t whole = 0;
 };
 
-// Opening refuses, or every batch is what was written or said to be damaged. Only where the last one never had a
-// witness may it be dropped, and then that is said.
+// Opening refuses, or every batch is what was written or said to be damaged. Only where nothing shows that the last
+// one was durable may it be dropped, and then that is said.
 void Check(const Healthy& healthy, uint64_t batches, bool sealed, Verdicts* verdicts) {
   Result<std::unique_ptr<Journal>> opened = Open(*healthy.disk);
   if (!opened.ok()) {

@@ -205,14 +205,14 @@ TEST("S12 S13 S39: a write that is lost or goes astray, at any operation, is not
         const std::string holds = Describe(*opened.value());
         if (holds.find(kCorruptPlace) != std::string::npos) continue;
         CHECK(workload.history().Knows(holds));
-        // Only the very last block can vanish with nobody to tell (S39), when no seal bears witness to it.
+        // Only the very last block can vanish with nobody to tell (S39), when no seal shows that it was durable.
         if (workload.history().states().back() == holds || !workload.history().formatted()) continue;
         CHECK(!opened.value()->report().sealed);
         ++unnoticed;
       }
     }
   }
-  std::printf("# %d noticed, %d unwitnessed\n", noticed, unnoticed);
+  std::printf("# %d noticed, %d unnoticed\n", noticed, unnoticed);
   CHECK(Stride() > 1 || noticed > 30);
   CHECK(unnoticed <= 4);
 }
@@ -239,7 +239,7 @@ TEST("S09 S12: a bit that turns while it is written or read, at any operation, n
 
 TEST(
     "S14: one read that gives another place's or yesterday's bytes ends in nothing that a second opening does not "
-    "mend") {
+    "repair") {
   int disturbed = 0;
   for (const WriteMode mode : kModes) {
     FaultFileSystem disk(42);

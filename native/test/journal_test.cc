@@ -98,7 +98,7 @@ TEST("S37: appenders, readers and a closing in many threads; each acknowledged b
   }
 }
 
-TEST("an idle journal seals itself once, and what was acknowledged is witnessed from then on") {
+TEST("an idle journal seals itself once, and what was acknowledged is known to be durable from then on") {
   FaultFileSystem disk(6);
   CHECK_OK(Journal::Format(disk, TinyFormat()));
   Waiter waiter;
@@ -164,7 +164,7 @@ TEST("S31: a disk that asks for 16 KiB alignment gets it, and a directory moved 
   }
 }
 
-TEST("S49: with threads of its own, a journal lets go of segments and moves stragglers while it is written and read") {
+TEST("S49: with threads of its own, a journal lets go of segments and moves live batches while it is written and read") {
   FaultFileSystem disk(8);
   FormatOptions format = TinyFormat();
   CHECK_OK(Journal::Format(disk, format));

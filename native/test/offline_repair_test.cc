@@ -24,7 +24,7 @@ std::string HoldsAfterOpening(FaultFileSystem& disk) {
   return Describe(*journal.value());
 }
 
-// Damages a header field of a block, which nothing proves if it is the last one.
+// Damages a header field of a block, which nothing verifies if it is the last one.
 void SpoilHeader(FaultFileSystem& disk, const BlockSummary& block) {
   disk.SetContent(PathOf(block), Flipped(disk.Content(PathOf(block)), 8 * (size_t{block.header.offset} + 8)));
 }
@@ -49,7 +49,7 @@ void CheckGoesOn(FaultFileSystem& disk, uint32_t next_index) {
   CHECK_OK(InspectDirectory(disk, kDirectory, 0).verdict);
 }
 
-// A full segment whose footer cannot be used, so that it is walked, with a block that proves nothing.
+// A full segment whose footer cannot be used, so that it is walked, with a block that cannot be verified.
 Healthy MakeCorruptInTheMiddle() {
   Healthy made = Make(16, true);
   Bytes first = made.disk->Content(kFirst);
@@ -158,7 +158,7 @@ TEST("S08: behind a whole segment only those that follow it are taken away") {
   const uint64_t last = healthy.blocks.back().segment;
   const BlockSummary& first = *std::find_if(healthy.blocks.begin(), healthy.blocks.end(),
                                             [&](const BlockSummary& block) { return block.segment == last; });
-  // In the base of the last segment, which nothing proves.
+  // In the base of the last segment, which nothing verifies.
   const size_t byte = first.header.offset + kBlockHeaderBytes + 4;
   healthy.disk->SetContent(PathOf(first), Flipped(healthy.disk->Content(PathOf(first)), 8 * byte));
   const DiskImage before = healthy.disk->Image();

@@ -128,7 +128,7 @@ TEST("S03 S05: an identity that is lost, cut, zeroed, or has any bit turned is h
   }
 }
 
-TEST("S22: a witness that is lost, or of which any part does not hold, keeps nobody out") {
+TEST("S22: a superblock that is lost, or of which any part does not hold, keeps nobody out") {
   const Healthy healthy = Make(2, true);
   const Bytes superblock = healthy.disk->Content(kSuperblock);
   CheckOpens(healthy, [](FaultFileSystem& disk) { disk.Erase(kSuperblock); });

@@ -192,7 +192,7 @@ Status Repairer::CutAt(const Cut& cut, const Identity& identity) {
   if (partly) {
     if (Status status = EndSegmentAt(cut.at, identity); !status.ok()) return status;
   }
-  // Correct both copies of the last block's number in the file WITNESS, or the removed blocks will be reported as lost.
+  // Correct both copies of the last block's number in the superblock, or the removed blocks will be reported as lost.
   Status status = WriteSuperblock(files_, directory_, identity, cut.last_sequence);
   return status.ok() ? WriteSuperblock(files_, directory_, identity, cut.last_sequence) : status;
 }

@@ -117,7 +117,7 @@ bool GroupCommit::NearEnd() const {
   return stream_.NearEnd();
 }
 
-// Appends a seal, which proves that earlier blocks were durable. A seal never begins a segment.
+// Appends a seal, which shows that earlier blocks were durable. A seal never begins a segment.
 void GroupCommit::AppendSeal() {
   sealed_ = true;
   if (!stream_.begun() || !segments_.Exists(stream_.open_segment())) return;

@@ -11,7 +11,7 @@
 // Order. Blocks can complete in any order, but the first block of a segment is submitted only when all earlier blocks
 // are durable. Recovery relies on this.
 //
-// Seals. Only a later block can prove that a block was durable. So if no record arrives for 5 ms, a block with one
+// Seals. Only a later block can show that a block was durable. So if no record arrives for 5 ms, a block with one
 // empty record, the seal, is written. Closing the journal also writes a seal.
 //
 // Failures. After the first failed write or fsync, the content of the disk is unknown. So nothing more is written or
@@ -86,7 +86,7 @@ class GroupCommit {
     BlockStream::Start stream;
     uint32_t previous_crc;
     bool sealed;
-    uint64_t told_sequence;  // Number of the last block with data. Later blocks only prove that it was durable.
+    uint64_t told_sequence;  // Number of the last block with data. Later blocks only show that it was durable.
   };
   using Appended = BlockStream::Appended;
 

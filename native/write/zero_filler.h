@@ -6,7 +6,7 @@
 // into the first hole ahead of the log: in the current segment, or else in the next one.
 //
 // Zeros only replace holes, so they never change what a file reads as, and recovery need not know about them. The one
-// danger is a piece that lands on a block. So the writer claims each block's place before it writes there.
+// danger is a piece that lands on a block. So the writer reserves each block's place before it writes there.
 #ifndef SCRIPTORIUM_ZERO_FILLER_H_
 #define SCRIPTORIUM_ZERO_FILLER_H_
 
@@ -28,7 +28,7 @@ class ZeroFiller {
   // Zeros keep this distance from the log, so that the log does not reach a piece while the piece is being written.
   static constexpr uint32_t kGapBytes = 512 << 10;
 
-  // `end`: where the log ends. `on_free` is called, on any thread, when a claim that was refused can be repeated.
+  // `end`: where the log ends. `on_free` is called, on any thread, when a reservation that was refused can be repeated.
   ZeroFiller(SegmentStore& segments, Position end, std::function<void()> on_free)
       : segments_(segments), on_free_(std::move(on_free)), reserved_(end) {}
 
@@ -56,7 +56,7 @@ class ZeroFiller {
   Position reserved_;
   Position filled_{};              // No hole before this position is worth filling.
   std::optional<Position> piece_;  // Start of the piece that is being written.
-  bool refused_ = false;           // True if a claim was refused because of this piece.
+  bool refused_ = false;           // True if a reservation was refused because of this piece.
   uint32_t earned_ = 0;            // Size of the next piece.
   uint32_t blocks_ = 0;            // Blocks since the last decision about a piece, and their bytes.
   uint32_t bytes_ = 0;

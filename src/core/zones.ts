@@ -43,7 +43,7 @@ export function describeRisk(voters: Voters, { zone, scribes, commitsAlone }: Zo
 
 /**
  * Says how a change makes the loss of a zone worse than it is now. Null if it does not, so that a bad layout can be
- * mended step by step, and if the change is refused or done anyway.
+ * fixed step by step, and if the change is refused or done anyway.
  */
 export function whyWorse(configuration: Configuration, change: MembershipChange, zoneOf: ZoneOf): string | null {
   const plan = planChange(configuration, change);

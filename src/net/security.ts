@@ -4,7 +4,7 @@ import { type Logger, silentLogger } from '../base/log.ts';
 import { OBJECT, rule, TEXT } from '../base/options.ts';
 import { Credentials } from './tls/credentials.ts';
 
-/** How a process proves who it is, and whether it may do without TLS. */
+/** How a process authenticates itself, and whether it may do without TLS. */
 export interface Security {
   /** Null: connections are neither encrypted nor authenticated. */
   readonly credentials: Credentials | null;

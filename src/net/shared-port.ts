@@ -1,5 +1,5 @@
 /**
- * One port for the scribe and the worker of a node (decision 0112). A caller's first bytes say whom it wants. They prove
+ * One port for the scribe and the worker of a node (decision 0112). A caller's first bytes say whom it wants. They authenticate
  * nothing: that server makes the handshake, with its own certificate and its own limits.
  */
 import { createServer, type Socket } from 'node:net';

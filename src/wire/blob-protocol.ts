@@ -26,7 +26,7 @@ import { MAX_PACK_BYTES, MAX_PACKS, PACK_CATALOG, PACK_IDS } from './pack.ts';
 import type { Snapshot } from './snapshot.ts';
 import { MAC, RANGES } from './ticket.ts';
 
-/** A bundle or a proven snapshot that a scribe has. */
+/** A bundle or a verified snapshot that a scribe has. */
 export interface ListedObject {
   readonly id: ObjectId;
   /** False if the scribe knows of damage in it. */
@@ -47,7 +47,7 @@ const LISTED_OBJECT = struct({
   ({ isWhole, object }) => {
     if (object.kind === 'bundle') return { id: object.id, isWhole, codeHash: object.codeHash, verified: null };
     const snapshot = manifestOf(object.descriptor);
-    if (snapshot === null) throw badFrame('a proof for what is no snapshot');
+    if (snapshot === null) throw badFrame('a verification for what is no snapshot');
     return { id: idOf(object.descriptor), isWhole, codeHash: null, verified: { snapshot, verification: object.verification } };
   },
   ({ id, isWhole, codeHash, verified }) => ({
@@ -109,7 +109,7 @@ export const BLOB_CALLS = {
   listPacks: struct({}),
   /** The scribe deletes no pack for a minute, unless this link ends or its disk is full. */
   holdPacks: struct({}),
-  /** The archive's copies of these cold packs were proven just now. The scribe deletes its own for as long as it needs the space. */
+  /** The archive's copies of these cold packs were verified just now. The scribe deletes its own for as long as it needs the space. */
   releasePacks: struct({ ids: PACK_IDS }),
 };
 

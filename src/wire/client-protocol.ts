@@ -168,7 +168,7 @@ const CALLS = {
   }),
   /** To a worker: take a snapshot and store it on the scribes. The reply is a `snapshotDescription`. */
   takeSnapshot: struct({
-    /** From a leader: recent queries, for the proof. Without them, a leader may pass the request on. */
+    /** From a leader: recent queries, for the verification. Without them, a leader may pass the request on. */
     queries: trailing(list(u8, bytes(u16)), undefined),
   }),
   /** Has no reply. The pieces of a body but the last come just before its proposal, with the same number. */

@@ -34,7 +34,7 @@ const FIELDS = struct({
 export const DESCRIPTOR = tagged(VERSION, FIELDS, 'an object of another version');
 export type Descriptor = ValueOf<typeof DESCRIPTOR>;
 
-/** A worker's word that a snapshot restores the state. Of two proofs for one snapshot, the later one counts. */
+/** A worker's word that a snapshot restores the state. Of two verifications for one snapshot, the later one counts. */
 export const VERIFICATION = struct({
   /** Milliseconds since 1970. */
   verifiedMillis: u64,
@@ -46,7 +46,7 @@ export type Retention = Verification['retention'];
 
 /** What a scribe notes of an object. */
 export const OBJECT_LABEL = struct({ descriptor: DESCRIPTOR, verification: nullable(VERIFICATION) }).refuse(
-  'a proof for what is no snapshot',
+  'a verification for what is no snapshot',
   ({ descriptor, verification }) => manifestOf(descriptor) === null && verification !== null,
 );
 export type Label = ValueOf<typeof OBJECT_LABEL>;

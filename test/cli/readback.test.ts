@@ -1,4 +1,4 @@
-/** The proof behind the demonstration: it finds what is on the disks, and misses what is not. */
+/** The verification behind the demonstration: it finds what is on the disks, and misses what is not. */
 
 import assert from 'node:assert/strict';
 import { join } from 'node:path';

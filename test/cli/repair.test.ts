@@ -66,7 +66,7 @@ describe('repair', () => {
   const flip = (bytes: Buffer): void => {
     bytes[0]! ^= 1;
   };
-  /** As after a kill: nothing bears witness to the last batch. */
+  /** As after a kill: nothing shows that the last batch was durable. */
   const unseal = (alter: (offset: number, length: number, to: (bytes: Buffer) => void) => void): void => {
     for (const { offset, blockBytes } of blocks.filter((block) => block.offset > batches.at(-1)!.offset))
       alter(offset, blockBytes, (bytes) => bytes.fill(0));
@@ -156,7 +156,7 @@ describe('repair', () => {
     assert.equal(await tailOf(directory), BATCHES - 1);
   });
 
-  test('S08: a corrupt block that proves nothing is cut off with what follows it, on demand', async () => {
+  test('S08: a corrupt block that cannot be verified is cut off with what follows it, on demand', async () => {
     const block = batches[1]!;
     const directory = damaged((alter) => alter(block.offset + 64 + 8, 1, flip));
     const { told } = await repair(directory);

@@ -54,7 +54,7 @@ describe('zones', () => {
       assert.match(whyWorse(layout(letters), change, zoneOf) ?? '', why);
   });
 
-  test('a bad layout may be mended step by step, and one without labels is left in peace', () => {
+  test('a bad layout may be fixed step by step, and one without labels is left in peace', () => {
     for (const [letters, change] of [
       ['xxx', add('y')],
       ['xxxy', add('z')],

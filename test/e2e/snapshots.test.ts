@@ -107,7 +107,7 @@ function writeHesitant(directory: string): string {
 test('a worker that restores a snapshot says so, and does not blame the scribes', () =>
   withCluster({ scribes: 1, workers: 1, machine: writeHesitant }, async (cluster) => {
     const go = join(cluster.machineDirectory, 'go');
-    writeFileSync(go, ''); // the proof of the snapshot restores it too
+    writeFileSync(go, ''); // the verification of the snapshot restores it too
     await operate(cluster, 'snapshot', 'take', '--compact');
     await until('the log to be dropped', async () =>
       ((await cluster.scribeStatus('a'))?.logStart.index ?? 0) > 0 ? true : undefined,

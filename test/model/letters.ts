@@ -8,7 +8,7 @@ import { copy, type Origin, textOf } from './snapshot.ts';
 
 export type Content =
   | { readonly kind: 'message'; readonly message: Message }
-  /** The process at the other end has started, for the `restarts`-th time, and a link to it stands. */
+  /** The process at the other end has started, after `restarts` restarts, and a link to it stands. */
   | { readonly kind: 'up'; readonly restarts: number }
   /** The process at the other end is gone. */
   | { readonly kind: 'down' };

@@ -40,7 +40,7 @@ export class Faults {
     for (const [kind, every] of world.plan.faults) this.#next(kind, every);
   }
 
-  /** No more faults, and what is broken is mended. */
+  /** No more faults, and what is broken is repaired. */
   end(): void {
     const world = this.#world;
     this.#over = true;

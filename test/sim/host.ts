@@ -150,7 +150,7 @@ export abstract class Host implements Station {
   message(link: Link, message: Message): void {
     const { key } = otherEnd(link, this);
     this.whenRunning(() => {
-      // What an older link still delivers counts only where the plan lets stragglers in; the machine must bear them (P04).
+      // What an older link still delivers counts only where the plan lets late messages in; the machine must bear them (P04).
       const current = this.links.get(key);
       if (current === undefined || (current !== link && !this.world.plan.lateMessages)) return;
       this.world.trace(() => `${this.site} <- ${this.world.nameOf(key)} ${this.world.describe(message)}`);

@@ -31,7 +31,7 @@ test('objects are written side by side, dropped one by one, and found after a re
   assert.equal(readdirSync(folder.pathOf()).length, 4);
 });
 
-test('a snapshot is offered only once its proof is durable, and the later proof counts', async () => {
+test('a snapshot is offered only once its verification is durable, and the later evidence counts', async () => {
   const { store, put, restart } = await open();
   await put(50);
   const marking = store.markVerified(idAt(50), verificationAt(2));
@@ -41,7 +41,7 @@ test('a snapshot is offered only once its proof is durable, and the later proof 
   await assert.rejects(store.markVerified(idAt(60), verificationAt(1)), { code: 'RANGE_GONE' });
 });
 
-test('snapshots that are never proven do not pile up', async () => {
+test('snapshots that are never verified do not pile up', async () => {
   const { store, put } = await open();
   for (const index of [50, 60, 70]) await put(index);
   assert.deepEqual(indexesIn(store), [60, 70]);
@@ -65,7 +65,7 @@ test('P24: an upload that fails, is described wrongly or is interrupted leaves n
   assert.deepEqual(readdirSync(folder.pathOf()), []);
 });
 
-test('S09: a damaged snapshot is not offered but serves its other blocks; a new copy keeps its proof', async () => {
+test('S09: a damaged snapshot is not offered but serves its other blocks; a new copy keeps its verification', async () => {
   const { directory, store, put, restart } = await open();
   await put(50, verificationAt(1));
   damage(directory, BLOCKS[1]!);
@@ -77,7 +77,7 @@ test('S09: a damaged snapshot is not offered but serves its other blocks; a new 
   assert.equal((await restart()).store.newest?.id.index, 50);
 });
 
-test('S09: one damaged copy of a label is mended, and an object without any is not taken for unfinished', async () => {
+test('S09: one damaged copy of a label is repaired, and an object without any is not taken for unfinished', async () => {
   const { put, restart, folder } = await open();
   await put(50, verificationAt(1));
   const path = folder.pathOf(`${idAt(50)}.label`);

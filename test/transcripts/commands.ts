@@ -197,7 +197,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   },
 };
 
-/** What a transcript claims; it stands whatever the machines do, so rewriting the transcript does not rewrite it. */
+/** What a transcript expects; it stands whatever the machines do, so rewriting the transcript does not rewrite it. */
 function expect(
   stage: Stage,
   [subject = '', field = '', ...wanted]: readonly string[],

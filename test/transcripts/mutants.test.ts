@@ -1,6 +1,6 @@
 /**
- * A claim that nothing can break shows nothing: the known bugs of the simulator's list are put into the core, and the claims of
- * the transcripts must notice most of them. Which claim notices which is printed.
+ * An expectation that nothing can break shows nothing: the known bugs of the simulator's list are put into the core, and the expectations of
+ * the transcripts must notice most of them. Which expectation notices which is printed.
  */
 
 import assert from 'node:assert/strict';
@@ -35,7 +35,7 @@ function broken(cores: Cores): readonly string[] {
   return names;
 }
 
-test('claims of transcripts break when a known bug is put into the core', async (context) => {
+test('expectations of transcripts break when a known bug is put into the core', async (context) => {
   const unnoticed: string[] = [];
   for (const { name, rule, patches } of MUTANTS) {
     const cores = await loadPatched(patches);

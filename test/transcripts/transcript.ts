@@ -9,7 +9,7 @@ import { Stage } from './stage.ts';
 /** The first line: which rule, row or sentence it shows. */
 export const titleOf = (text: string): string => (text.split('\n', 1)[0] ?? '').replace(/^#\s*/, '');
 
-/** The text as it must be. A command that cannot be carried out, and a claim that does not hold, throw. */
+/** The text as it must be. A command that cannot be carried out, and an expectation that does not hold, throw. */
 export function play(text: string, cores: Cores = realCores): string {
   const stage = new Stage(cores);
   const before = { shown: [] as readonly string[] };
@@ -29,6 +29,6 @@ export function play(text: string, cores: Cores = realCores): string {
   return `${lines.join('\n').trimEnd()}\n`;
 }
 
-/** How many claims it makes. */
+/** How many expectations a transcript has. */
 export const expectationsIn = (text: string): number =>
   text.split('\n').filter((line) => line.startsWith('> expect ')).length;

@@ -1,5 +1,5 @@
 /**
- * Every transcript must read as the machines of the core play it today. `UPDATE=1` writes those anew that do not; a claim in one
+ * Every transcript must read as the machines of the core play it today. `UPDATE=1` writes those anew that do not; an expectation in one
  * (`expect`) is never rewritten, so what a transcript shows cannot get lost in that.
  */
 
@@ -24,7 +24,7 @@ describe('transcripts', () => {
     const text = readFileSync(path, 'utf8');
     test(`${file}: ${titleOf(text)}`, () => {
       const played = play(text);
-      assert.ok(expectationsIn(text) > 0, 'it claims nothing');
+      assert.ok(expectationsIn(text) > 0, 'it expects nothing');
       if (process.env.UPDATE === '1') writeFileSync(path, played);
       else assert.equal(text, played, 'stale: read what changed, then UPDATE=1 node scripts/test.mjs transcripts');
     });
@@ -51,7 +51,7 @@ describe('the player of transcripts', () => {
     assert.equal(play(played.replace('x -> a b c: probe', 'x -> a: probe')), played);
   });
 
-  test('a claim that does not hold, a word or a name that is not known end it, with the line', () => {
+  test('an expectation that does not hold, a word or a name that is not known end it, with the line', () => {
     assert.throws(() => play('> scribes a\n> worker x\n> expect x commit 1\n'), /line 3.*commit is 0 and not 1/s);
     assert.throws(() => play('> scribes a\n> state\n> expect said nonsense\n'), /line 3.*does not hold/s);
     assert.throws(() => play('> dance\n'), /dance is no command/);

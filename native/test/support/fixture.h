@@ -27,7 +27,7 @@ inline Bytes MakeBatch(uint64_t sublog, uint64_t term, uint64_t first_index, uin
   for (uint32_t entry = 0; entry < count; ++entry) {
     uint8_t* to = at + 56 + size_t{entry} * (4 + entry_bytes);
     Store<uint32_t>(to, entry_bytes);
-    // Half of the entries are mostly zeros, so that a zero sector proves nothing by itself.
+    // Half of the entries are mostly zeros, so that a zero sector shows nothing by itself.
     for (uint32_t byte = 0; byte < entry_bytes; ++byte) {
       to[4 + byte] = static_cast<uint8_t>((first_index + entry) % 2 == 0 || byte % 700 == 0 ? first_index + byte : 0);
     }

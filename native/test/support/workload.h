@@ -1,6 +1,6 @@
 // One scripted life of a scribe: it formats a directory, opens it and works (votes, batches of three sublogs,
 // truncations, prefix drops, hints, several blocks to a segment, segments that are let go, used again and cleared of a
-// straggler, closing and opening again) until the end or until something fails. What a full disk has the journal refuse
+// live batch, closing and opening again) until the end or until something fails. What a full disk has the journal refuse
 // is tried once more and then left out. It keeps what the journal should hold
 // after each record and when each record was acknowledged, so that whatever a crash leaves can be held against it.
 #ifndef SCRIPTORIUM_TEST_WORKLOAD_H_

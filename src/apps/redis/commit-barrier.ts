@@ -63,7 +63,7 @@ interface Round {
   readonly releases: readonly (() => void)[];
   readonly mark: Mark | null;
   uncommittedEntries: number;
-  /** Whether the worker is known to have led after the replies came. The commit of an entry proves that too. */
+  /** Whether the worker is known to have led after the replies came. The commit of an entry shows that too. */
   isConfirmed: boolean;
 }
 

@@ -268,7 +268,7 @@ async function fireAllDue(timers: Timers): Promise<number | null> {
     if (failed > timers.failed) {
       timers.failed = failed;
       const { lastFailure } = await readFailedPage(timers.service, Number.MAX_SAFE_INTEGER);
-      const message = `a timer has thrown, and so changed nothing; mend ${lastFailure}`;
+      const message = `a timer has thrown, and so changed nothing; fix ${lastFailure}`;
       throw new ScriptoriumError('COMMAND_FAILED', message, { outcome: 'not-executed' });
     }
     if (nextMillis === null || nextMillis > nowMillis) return nextMillis;

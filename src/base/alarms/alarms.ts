@@ -71,7 +71,7 @@ export interface AlarmOptions {
   /** An error or a text, which becomes `Alarm.detail`. */
   readonly cause?: unknown;
   /**
-   * For an event that no later success disproves: the alarm ends so many milliseconds after it was last raised.
+   * For an event that no later success cancels: the alarm ends so many milliseconds after it was last raised.
    * @defaultValue it lasts until `clear`, or until the service that has raised it ends
    */
   readonly forMillis?: number;

@@ -14,7 +14,7 @@ export const FAILING_JOB: AlarmKind = {
   code: 'failing-job',
   severity: 'warning',
   costs: 'this work is not done meanwhile',
-  remedy: 'mend what the error names; the server tries again by itself',
+  remedy: 'fix what the error names; the server tries again by itself',
 };
 
 /** The alarm of a file that is read again when it changes, and cannot be used as it is now. */
@@ -51,7 +51,7 @@ export const HELD_WRITES: AlarmKind = {
   code: 'held-writes',
   severity: 'warning',
   costs: 'commands wait, and fail at their deadline',
-  remedy: 'mend what the reason names; commands with `evenIfFull` still pass',
+  remedy: 'fix what the reason names; commands with `evenIfFull` still pass',
 };
 
 export const SLOWED_WRITES: AlarmKind = {
@@ -65,7 +65,7 @@ export const CRASH_LOOP: AlarmKind = {
   code: 'crash-loop',
   severity: 'warning',
   costs: 'each time, the worker serves nobody until it has rebuilt its state',
-  remedy: 'mend what the error names; the alarm ends a minute after the last crash',
+  remedy: 'fix what the error names; the alarm ends a minute after the last crash',
 };
 
 export const UNREPEATABLE_STATE: AlarmKind = {
@@ -142,14 +142,14 @@ export const FAILING_REPAIR: AlarmKind = {
   code: 'failing-repair',
   severity: 'warning',
   costs: 'what this scribe lacks or cannot read stays on fewer disks',
-  remedy: 'mend what the error names; the scribe tries again by itself',
+  remedy: 'fix what the error names; the scribe tries again by itself',
 };
 
 export const FAILING_COMPACTION: AlarmKind = {
   code: 'failing-compaction',
   severity: 'warning',
   costs: 'its disk does not get back the space of old log and of deleted records',
-  remedy: 'mend what the error names; the scribe tries again each second',
+  remedy: 'fix what the error names; the scribe tries again each second',
 };
 
 export const WRONG_LOG_TIME: AlarmKind = {

@@ -32,7 +32,7 @@ export class DiskWatch {
 
 /** True if the answer shows that a scribe has lost an entry that it acknowledged in `term`. */
 export function isMissing(answer: ProbeReply, acknowledged: EntryId, term: Term): boolean {
-  // A newer leader may have replaced log entries. Then a missing entry does not prove that the disk has lost data.
+  // A newer leader may have replaced log entries. Then a missing entry does not show that the disk has lost data.
   if (acknowledged.index === 0 || answer.term > term) return false;
   const { tail } = answer;
   return answer.term < term || tail.index < acknowledged.index || tail.term < acknowledged.term;

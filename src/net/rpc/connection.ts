@@ -79,7 +79,7 @@ export class Connection {
   readonly protocol: number;
   readonly #link: Link;
   readonly #waiting = new Map<number, Waiting>();
-  /** Callers that wait for any frame from the worker, as proof that it is alive. */
+  /** Callers that wait for any frame from the worker, as a sign that it is alive. */
   readonly #listening = new Set<{ resolve(): void; reject(error: ScriptoriumError): void }>();
   #nextRequest = 1;
   #closed: ScriptoriumError | null = null;

@@ -1,6 +1,6 @@
 /**
- * Snapshots of the state machine as objects on the scribes (see objects.ts). A snapshot is first stored, then proven. Only a
- * proven one is listed, spreads to the other scribes, and lets them drop their log.
+ * Snapshots of the state machine as objects on the scribes (see objects.ts). A snapshot is first stored, then verified. Only a
+ * verified one is listed, spreads to the other scribes, and lets them drop their log.
  */
 import { systemClock } from '../../base/clock.ts';
 import type { Blocks } from '../../wire/checked-blocks.ts';
@@ -39,7 +39,7 @@ export async function storeSnapshot(
 
 /**
  * Resolves when a quorum durably knows that a stored snapshot restores the state. Another call replaces `retention`. After an
- * error the outcome is unknown: a proof that has reached one scribe spreads to all.
+ * error the outcome is unknown: a verification that has reached one scribe spreads to all.
  */
 export function markVerified(
   access: Access,
@@ -55,7 +55,7 @@ export function markVerified(
     const { answers, failed } = await askQuorum(links, quorum, (link) => ask(link, call, 'noted'));
     if (answers.length < quorum)
       throw failure(
-        `it takes ${quorum} of ${links.length} scribes to note that a snapshot is proven`,
+        `it takes ${quorum} of ${links.length} scribes to note that a snapshot is verified`,
         failed,
         'unknown',
       );
@@ -63,7 +63,7 @@ export function markVerified(
 }
 
 /**
- * Has the scribes drop the log before a proven snapshot now, also what readers hold. Rejects with the scribes' errors, and
+ * Has the scribes drop the log before a verified snapshot now, also what readers hold. Rejects with the scribes' errors, and
  * the outcome is then unknown.
  */
 export function compactLog(access: Access, snapshot: Snapshot): Promise<void> {
@@ -73,7 +73,7 @@ export function compactLog(access: Access, snapshot: Snapshot): Promise<void> {
 
 const whole = (number: number): number => Math.min(Math.floor(number), Number.MAX_SAFE_INTEGER);
 
-/** Has the scribes drop a snapshot that is not proven. Never rejects: a scribe that misses this drops it later. */
+/** Has the scribes drop a snapshot that is not verified. Never rejects: a scribe that misses this drops it later. */
 export async function discardSnapshot(access: Access, scribes: readonly string[], snapshot: Snapshot): Promise<void> {
   const call = { kind: 'discardObject', id: idOfSnapshot(snapshot) } as const;
   await withPeers(access, scribes, undefined, (links) => askQuorum(links, 1, (link) => link.call(call)));
@@ -88,7 +88,7 @@ export interface ListedSnapshot {
 }
 
 /**
- * The proven snapshots of the scribes that answer, newest first. If they have none and are fewer than half, rejects with
+ * The verified snapshots of the scribes that answer, newest first. If they have none and are fewer than half, rejects with
  * the errors of the others.
  */
 export async function listSnapshots(
@@ -112,7 +112,7 @@ export async function listSnapshots(
 }
 
 /**
- * Yields the checked blocks of a snapshot, proven or not. Throws RANGE_GONE if no scribe has it, CORRUPT if no copy is
+ * Yields the checked blocks of a snapshot, verified or not. Throws RANGE_GONE if no scribe has it, CORRUPT if no copy is
  * good, or a scribe's error.
  */
 export const readSnapshot = (
@@ -122,7 +122,7 @@ export const readSnapshot = (
   signal?: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> => readObject(access, scribes, idOfSnapshot(snapshot), signal);
 
-/** Has a worker take a snapshot. Resolves when it is proven. Rejects with the worker's refusal. */
+/** Has a worker take a snapshot. Resolves when it is verified. Rejects with the worker's refusal. */
 export async function requestSnapshot(connection: Connection, queries?: readonly Uint8Array[]): Promise<Snapshot> {
   return (await ask(connection, { kind: 'takeSnapshot', ...(queries && { queries }) }, 'snapshotDescription')).snapshot;
 }

@@ -132,7 +132,7 @@ export interface ScribeStatus extends SettingsStatus {
   /** Number of damaged log batches repaired since this scribe started. */
   readonly repaired: number;
   /**
-   * The newest proven, undamaged snapshot here, or null if it has none. It replaces the log entries up to `index`, of which the
+   * The newest verified, undamaged snapshot here, or null if it has none. It replaces the log entries up to `index`, of which the
    * last has the term `term`. `machine`: name of the state machine that made it. `bytes`: its size.
    */
   readonly snapshot: (EntryId & Pick<Snapshot, 'machine' | 'bytes'>) | null;

@@ -40,7 +40,7 @@ export async function bundleModule(module: URL, onPath?: (path: string) => void)
     directory = dirname(entry);
     if (await isBuiltModule(entry)) return await readBuiltModule(entry);
     return await bundleSource(entry, onPath).catch((error: unknown) => {
-      // A whole application often cannot be bundled, and may run where there is no bundler. That is not what its user must mend.
+      // A whole application often cannot be bundled, and may run where there is no bundler. That is not what its user must fix.
       if (!(error instanceof ScriptoriumError)) checkOwnModule(entry, readFileSync(entry, 'utf8'));
       throw error;
     });

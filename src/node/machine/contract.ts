@@ -61,7 +61,7 @@ export interface StateMachine {
   /**
    * Returns a text that stands for the whole state, such as a hash that `apply` keeps up to date. Only the first 64
    * characters count. Called about once a second, after the same log entries on all workers, so that they notice if their
-   * states differ, and to prove each snapshot. It must take much less than a millisecond, and change nothing.
+   * states differ, and to verify each snapshot. It must take much less than a millisecond, and change nothing.
    */
   digest?(): string;
   /**

@@ -81,7 +81,7 @@ export interface BuiltInContext extends WorkerContext {
 
   /** Whether snapshots are taken unasked: the state can be saved, and `snapshotLogBytes` is not 0. */
   takesSnapshots(): boolean;
-  /** Has a snapshot taken, proven and stored on the scribes. Rejects with SNAPSHOT_REFUSED, or with what has hindered it. */
+  /** Has a snapshot taken, verified and stored on the scribes. Rejects with SNAPSHOT_REFUSED, or with what has hindered it. */
   takeSnapshot(): Promise<Snapshot>;
 
   // Packs, history and the cold tier
@@ -135,7 +135,7 @@ export interface StoredHistory {
   batchAt(index: Index, signal: AbortSignal): Promise<Batch | null>;
   /** Has the leader append an entry that no state machine sees, and that no earlier copy of the disks has. Waits for nothing. */
   extend(): void;
-  /** The proven snapshots, oldest first; one for each index. */
+  /** The verified snapshots, oldest first; one for each index. */
   snapshots(): Promise<readonly Snapshot[]>;
   /** The bytes of a snapshot. */
   blocks(snapshot: Snapshot, signal: AbortSignal): AsyncIterable<Uint8Array>;

@@ -69,7 +69,7 @@ async function verifyLastCopies(
   const refusal = (why: string): ScriptoriumError =>
     new ScriptoriumError(
       'CHANGE_REFUSED',
-      `no other scribe has ${ids.length} of the packs on ${leaving.scribeId}, and their copies in the archive ${url} are not proven (${why}); mend that, or give another scribe room for them, then ask again`,
+      `no other scribe has ${ids.length} of the packs on ${leaving.scribeId}, and their copies in the archive ${url} are not verified (${why}); fix that, or give another scribe room for them, then ask again`,
     );
   if (verify === undefined) throw refusal('the leader does not write there');
   await verify(ids).catch((error: Error) => Promise.reject(refusal(error.message)));

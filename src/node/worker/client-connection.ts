@@ -65,7 +65,7 @@ export interface ClientBackend {
   upgradeCode(to: OfferedCode, step: CodeUpgradeStep, condition?: Uint8Array): Promise<void>;
   /** See `dryRunWithQuery`. */
   dryRun(to: OfferedCode, query: Uint8Array): Promise<DryRunResult>;
-  /** Resolves when a new snapshot is proven. `queries`: see `TakeSnapshotRequest`. */
+  /** Resolves when a new snapshot is verified. `queries`: see `TakeSnapshotRequest`. */
   takeSnapshot(queries?: readonly Uint8Array[]): Promise<Snapshot>;
   status(): object;
   usage(): Usage;

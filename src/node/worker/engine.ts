@@ -61,7 +61,7 @@ export interface EngineServer {
   changed(): void;
   /**
    * Copies the state with all that is applied, and nothing that is not committed. The scribes drop their log for it, and the worker
-   * cannot prove it, so check that it can be loaded. Reject with SNAPSHOT_REFUSED if the server cannot be copied now.
+   * cannot verify it, so check that it can be loaded. Reject with SNAPSHOT_REFUSED if the server cannot be copied now.
    */
   copy(): Promise<StateCopy>;
   /**

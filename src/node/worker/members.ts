@@ -192,7 +192,7 @@ function whyNotNow(
   if (plan.kind !== 'append' || isAside(configuration, change)) return null;
   const { outgoing, target, ...next } = plan.configuration;
   const goal = target ?? next;
-  // A new scribe may be down now: it gets a vote only after it has caught up, which proves that it is reachable.
+  // A new scribe may be down now: it gets a vote only after it has caught up, which shows that it is reachable.
   const voting = new Set(votersOf(configuration).map(({ storageUuid }) => storageUuid));
   const isThere = (storageUuid: StorageUuid): boolean => !voting.has(storageUuid) || isReached(storageUuid);
   if (isCommitQuorum(goal, isThere)) return null;

@@ -326,9 +326,9 @@ export class WorkerNode implements LogService {
 
   /**
    * Takes a snapshot with every write that was acknowledged before the call. Resolves when a quorum of scribes has it, and
-   * it is proven to restore the state. They drop the log before it later (see `retainLogBytes`), or with `compact` at once.
+   * it is verified to restore the state. They drop the log before it later (see `retainLogBytes`), or with `compact` at once.
    * @example const { id, bytes } = await worker.takeSnapshot();
-   * @throws SNAPSHOT_REFUSED without `snapshot`, or if the proof fails; BAD_OPTION, NO_LEADER, CLOSED, or a scribe's error.
+   * @throws SNAPSHOT_REFUSED without `snapshot`, or if the verification fails; BAD_OPTION, NO_LEADER, CLOSED, or a scribe's error.
    */
   async takeSnapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
     checkSnapshotOptions(options);

@@ -392,7 +392,7 @@ function syntheticRefusal({ logBytes, failures, lastError }: SnapshotsStatus): S
   const why =
     logBytes === null
       ? 'this cluster takes no snapshots; give its state machine `snapshot` and `restore`, and leave `snapshotLogBytes` on'
-      : `its snapshots fail (${lastError}); mend that first`;
+      : `its snapshots fail (${lastError}); fix that first`;
   return new ScriptoriumError(
     'SNAPSHOT_REFUSED',
     `no synthetic load was appended, as it would stay in the log: ${why}`,

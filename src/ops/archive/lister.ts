@@ -1,6 +1,6 @@
 /**
  * Finds objects by their names; unknown names are left alone. An archive may be years old, so every listing begins where it is
- * needed, and asks the store for more only as it is read. A name does not prove that its object can be read.
+ * needed, and asks the store for more only as it is read. A name does not show that its object can be read.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';

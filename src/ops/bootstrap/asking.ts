@@ -39,7 +39,7 @@ export const answerPeers = (
     connected: (socket) => void socket.resume().end(`${encodeAnswer(answer())}\n`),
   });
 
-/** Never rejects: who proves nothing counts as silent. A formatted scribe answers under its own id, since it may have moved. */
+/** Never rejects: a peer that does not authenticate itself counts as silent. A formatted scribe answers under its own id, since it may have moved. */
 export function ask(peer: Peer, { credentials }: Security, signal?: AbortSignal): Promise<Heard> {
   if (credentials === null || signal?.aborted)
     return Promise.resolve({ ...peer, kind: 'silent', why: 'it was not asked' });

@@ -35,7 +35,7 @@ import { type OpenFile, OpenFiles } from './open-files.ts';
 const CATALOG_FILE = 'CATALOG';
 /** Checksums are read for so many blocks at a time. */
 const TABLE_BLOCKS = 1024;
-/** Errors that a new copy mends. */
+/** Errors that a new copy repairs. */
 const DAMAGE = ['CORRUPT', 'ENOENT', 'EIO', 'EBADMSG', 'EACCES'];
 
 export const blobFileName = (id: BlobId): string => `${String(id).padStart(16, '0')}.blob`;

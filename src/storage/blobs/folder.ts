@@ -26,7 +26,7 @@ export class BlobFolder {
   readonly directory: string;
   readonly clusterId: string;
   reservedBytes = 0;
-  /** So that mending a file of metadata does not undo a change. */
+  /** So that repairing a file of metadata does not undo a change. */
   readonly #changing = new Semaphore(1);
   readonly #reserving = new Semaphore(1);
   #isMade = false;
@@ -62,7 +62,7 @@ export class BlobFolder {
     this.reservedBytes = (await this.sizeOf(RESERVE)) ?? 0;
   }
 
-  /** Mends the files of metadata that have one damaged copy of their content. */
+  /** Repairs the files of metadata that have one damaged copy of their content. */
   async scrub(signal?: AbortSignal): Promise<void> {
     const repair = async (name: string): Promise<void> => {
       const sound = await this.#soundCopiesIn(name);

@@ -1,6 +1,6 @@
 /**
  * The objects on one disk: blobs with a label, which is a file of metadata. An object counts once its label is durable, and a
- * snapshot is offered only once its proof is. Snapshots that are never proven are dropped here; when to drop a proven one is for
+ * snapshot is offered only once its verification is. Snapshots that are never verified are dropped here; when to drop a verified one is for
  * the owner to decide.
  */
 import { Semaphore } from '../../base/concurrency.ts';
@@ -18,7 +18,7 @@ import {
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { BlobFiles } from './blob-files.ts';
 
-/** Each may take as much space as the state. Two workers can each wait for a proof; a third drops the oldest. */
+/** Each may take as much space as the state. Two workers can each wait for a verification; a third drops the oldest. */
 const MAX_UNVERIFIED = 2;
 
 export interface StoredObject extends Label {
@@ -81,7 +81,7 @@ export class ObjectStore {
     return copy?.isWhole === true && copy.blocks === blocksIn(descriptor.bytes);
   }
 
-  /** All proven snapshots, also damaged ones, oldest first. */
+  /** All verified snapshots, also damaged ones, oldest first. */
   get verified(): readonly VerifiedSnapshot[] {
     return this.all
       .flatMap((object) => {
@@ -95,7 +95,7 @@ export class ObjectStore {
     return this.all.filter(({ snapshot, verification }) => snapshot !== null && verification === null);
   }
 
-  /** The newest snapshot that is proven and whole. */
+  /** The newest snapshot that is verified and whole. */
   get newest(): Snapshot | null {
     return this.verified.findLast(({ isWhole }) => isWhole)?.snapshot ?? null;
   }
@@ -106,7 +106,7 @@ export class ObjectStore {
   }
 
   /**
-   * Resolves when the object is durable. It replaces an older copy, and takes over its proof. `labelOf` is called after the last
+   * Resolves when the object is durable. It replaces an older copy, and takes over its verification. `labelOf` is called after the last
    * piece. Rejects with BAD_SNAPSHOT if that describes other blocks, and with the errors of `pieces` and of the file system.
    */
   store(kind: ObjectKind, pieces: Pieces, labelOf: () => Label): Promise<void> {
@@ -124,7 +124,7 @@ export class ObjectStore {
     });
   }
 
-  /** Resolves when the proof, or a later one, is durable. Rejects with RANGE_GONE, SNAPSHOT_REFUSED or an error of the file system. */
+  /** Resolves when the verification, or a later one, is durable. Rejects with RANGE_GONE, SNAPSHOT_REFUSED or an error of the file system. */
   markVerified(id: ObjectId, verification: Verification): Promise<void> {
     return this.#turn.run(1, async () => {
       const object = this.#objects.get(id);
@@ -144,7 +144,7 @@ export class ObjectStore {
     this.#turn.run(1, remove).catch((error: unknown) => this.onLeftOver(error));
   }
 
-  /** Makes room: drops the snapshots that wait for their proof, unless they cover entries after `index`. */
+  /** Makes room: drops the snapshots that wait for their verification, unless they cover entries after `index`. */
   discardThrough(index = Number.POSITIVE_INFINITY): void {
     for (const { id, snapshot } of this.unverified) if (snapshot!.id.index <= index) this.drop(id);
   }

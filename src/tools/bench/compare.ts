@@ -55,7 +55,7 @@ const EXCUSED = 0.5;
 
 const workOf = ({ run }: Contender): string => `${run.steps[0]!.load.workload} (${run.steps[0]!.load.mode})`;
 
-/** Why runs do not pass: an answer is below this share of the baseline's, unless by noise, or a run proves nothing. */
+/** Why runs do not pass: an answer is below this share of the baseline's, unless by noise, or a run is inconclusive. */
 export const failuresOf = (all: readonly Contender[], share: number): string[] =>
   all.flatMap((contender) => {
     const baseline = all[0]!;

@@ -1,6 +1,6 @@
 /**
  * Bottleneck analysis, for `bench` and `tune`. A resource is named only if it was used up, or if its own time accounts for
- * that of a call. The time of a stage proves nothing: on busy processors every stage is slow.
+ * that of a call. The time of a stage is not conclusive: on busy processors every stage is slow.
  */
 
 import { formatMicros, formatShare, formatSpeed } from '../../base/format.ts';

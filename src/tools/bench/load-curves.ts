@@ -54,7 +54,7 @@ export function loadCurves(all: readonly CurvePoint[], percentile: string, unit:
 /** Trials are short, and one stall spoils their p99. So a dot is the median of all within this factor of its rate. */
 const ALIKE = 1.15;
 
-/** A point for each rate that was tried. That of a highest rate is the load that has proved it. */
+/** A point for each rate that was tried. That of a highest rate is the load that has confirmed it. */
 export function openPoints(run: BenchRun, percentile: 'p50' | 'p99'): CurvePoint[] {
   const chosenTimes = run.answers.filter(({ value }) => value > 0).map(({ time }) => time);
   const trials = run.steps.flatMap(({ time, load: { batch, valueBytes, rate }, result }) => {

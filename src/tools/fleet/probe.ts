@@ -12,7 +12,7 @@ const MIN_FREE_BYTES = 512 * 1024 * 1024;
 const TOOLS = ['tar', 'gzip', 'setsid', 'flock', 'cmp', 'readlink'];
 const ARCHITECTURES: Readonly<Record<string, string>> = { x86_64: 'x64', aarch64: 'arm64' };
 
-/** The file that proves that a folder is the fleet's. */
+/** The file that shows that a folder is the fleet's. */
 export const markerOf = (fleet: Fleet, host: Host) => ({
   path: host.path('FLEET'),
   text: `made by scriptorium fleet ${fleet.file.fleetId} for scribe ${fleet.serversOn(host)[0].id}`,

@@ -1,4 +1,4 @@
-/** What a benchmark measures: a system, the calls that load it, and the proof that it kept what it acknowledged. */
+/** What a benchmark measures: a system, the calls that load it, and the check that it kept what it acknowledged. */
 
 import { hostname } from 'node:os';
 import { processTimes } from '../../net/status/threads.ts';

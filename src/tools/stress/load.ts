@@ -1,6 +1,6 @@
 /**
- * Clients that write and read all the time and write down what they were told. Keys come in generations: a fault falls into
- * the life of a generation and not between two, yet no key's history grows without bound. Many writes go to a key of their
+ * Clients that write and read all the time and write down what they were told. Keys come in sets: a fault falls into
+ * the life of a key set and not between two, yet no key's history grows without bound. Many writes go to a key of their
  * own that nothing touches again until the end: it must still be there when everything is over. A long run closes one
  * chapter after another, and forgets each once it is checked.
  */
@@ -22,7 +22,7 @@ interface Planned {
   readonly deadlineMillis: number;
 }
 
-/** What happens on some generations of keys, and on no others. */
+/** What happens on some key sets, and on no others. */
 interface Phase {
   readonly recorder: Recorder;
   readonly keys: Set<string>;

@@ -336,7 +336,7 @@ test('a packer whose worker stops warns of nothing', async (context) => {
   assert.equal(warn.mock.callCount(), 0);
 });
 
-test('a packer that fails says why, a lost pack is no gap, and both mend', async (context) => {
+test('a packer that fails says why, a lost pack is no gap, and both recover', async (context) => {
   const world = new PackedLogs(context, 1024);
   const log = world.logs.log('a');
   world.packs.disturb = (call) => assert.notEqual(call, 'write', 'the disks are full');

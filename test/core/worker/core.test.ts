@@ -391,7 +391,7 @@ describe('who counts', () => {
     assert.deepEqual([notice?.committed, notice?.configuration], [true, bench.core.configuration]);
     assert.deepEqual(sent(bench.linkScribe('b'), 'configurationNotice'), []);
     bench.append(2, at(2, 1), [{ ...batch(3, 2, 'configuration'), configuration: { scribes: [a] } }], 2);
-    assert.deepEqual(sent(bench.linkScribe('b'), 'configurationNotice'), [], 'what may be truncated proves nothing');
+    assert.deepEqual(sent(bench.linkScribe('b'), 'configurationNotice'), [], 'what may be truncated does not count');
     assert.deepEqual(sent(new Bench().linkScribe('d'), 'configurationNotice'), [], 'nor does what is only heard');
   });
 

@@ -161,7 +161,7 @@ describe('a worker', () => {
     assert.deepEqual([inForce(bench), changed], [configuration, true]);
   });
 
-  test('R28: what a probe tells is adopted when newer, and dropped when its own log proves it wrong', () => {
+  test('R28: what a probe tells is adopted when newer, and dropped when its own log contradicts it', () => {
     const bench = new Bench();
     bench.append(5, at(0, 0), [batch(1, 1, 'configuration')], 1);
     const round = bench.campaign();
@@ -319,7 +319,7 @@ describe('a scribe that its own log does not name', () => {
     });
     assert.equal(core.membershipState, 'joining');
     receive(notice(configuration, false));
-    assert.equal(core.membershipState, 'joining', 'what may be truncated proves nothing');
+    assert.equal(core.membershipState, 'joining', 'what may be truncated does not count');
     receive(notice(configuration));
     assert.equal(core.membershipState, 'removed');
     const [reply] = receive({ kind: 'probe', round: 1 }).sends;

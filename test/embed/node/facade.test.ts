@@ -73,7 +73,7 @@ test('a stop does not wait for `ready`', async (context) => {
   await refused;
 });
 
-test('`ready` outwaits late peers and says so, unless it has a deadline or time mends nothing', async (context) => {
+test('`ready` outwaits late peers and says so, unless it has a deadline or time fixes nothing', async (context) => {
   const { node, thread, events } = open(context);
   const codes: ErrorCode[] = ['NO_QUORUM', 'HALTED', 'DEADLINE_BEFORE_SEND', 'NO_QUORUM'];
   context.mock.method(thread, 'request', async () => {

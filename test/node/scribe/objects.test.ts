@@ -63,7 +63,7 @@ async function startScribes(context: TestContext) {
 }
 
 describe('objects on scribes', { concurrency: true }, () => {
-  test('a snapshot can be read back, but is not listed and drops nothing before it is proven', async (context) => {
+  test('a snapshot can be read back, but is not listed and drops nothing before it is verified', async (context) => {
     const { access, addresses, nodes, store, whole } = await startScribes(context);
     const discarded = await store(40, addresses, 3);
     assert.deepEqual(await collect(readSnapshot(access, addresses, discarded)), BLOCKS);
@@ -76,7 +76,7 @@ describe('objects on scribes', { concurrency: true }, () => {
     await assert.rejects(markVerified(access, addresses, 2, discarded, AT_ONCE), { code: 'RANGE_GONE' });
     const snapshot = await store(50);
     await markVerified(access, addresses.slice(0, 1), 1, snapshot, AT_ONCE);
-    await whole(50); // the proof has spread
+    await whole(50); // the verification has spread
     assert.deepEqual((await listSnapshots(access, addresses))[0]?.snapshot, snapshot);
     await assert.rejects(store(30), { code: 'SNAPSHOT_REFUSED', message: /older than its start/ });
     await assert.rejects(listSnapshots({ clusterId: 'ab'.repeat(16) }, addresses), { code: 'WRONG_CLUSTER' });
@@ -119,7 +119,7 @@ describe('objects on scribes', { concurrency: true }, () => {
     assert.deepEqual(await collect(readSnapshot(access, addresses.slice(0, 1), snapshot)), BLOCKS);
   });
 
-  test('S09: a scribe mends a damaged label while it runs', async (context) => {
+  test('S09: a scribe repairs a damaged label while it runs', async (context) => {
     const { rig, storeVerified, whole } = await startScribes(context);
     const snapshot = await storeVerified(50);
     await whole(50);

@@ -1,4 +1,4 @@
-/** Under a heavy load, a leader copies a small state instead of rebuilding it. The proof must be no weaker for that. */
+/** Under a heavy load, a leader copies a small state instead of rebuilding it. The verification must be no weaker for that. */
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
@@ -37,7 +37,7 @@ describe('the snapshot of a small state under a heavy load', () => {
     assert.equal(await ask(await startWorker(), '1A'), 'true');
   });
 
-  it('is taken under synthetic load without rebuilding, but only once the last command is in a proven one', async (context) => {
+  it('is taken under synthetic load without rebuilding, but only once the last command is in a verified one', async (context) => {
     const { worker, stored, startWorker } = await leaderWithOneSeat(context, {});
     const client = await Client.connect({ workers: [worker.address], responseTimeoutMillis: 60_000 });
     context.after(() => client.close());

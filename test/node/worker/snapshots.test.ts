@@ -1,4 +1,4 @@
-/** A snapshot counts only when it is proven, and a worker that has the state can always make one. */
+/** A snapshot counts only when it is verified, and a worker that has the state can always make one. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { listSnapshots, markVerified, storeSnapshot } from '../../../src/net/rpc/snapshots.ts';
@@ -26,7 +26,7 @@ for (const [options, message] of FLAWED)
     assert.match(lastError ?? '', /^[A-Z_]+: /, 'alarms and reports show only this code');
   });
 
-test('a follower proves its snapshot with the queries that only the leader was asked', async (context) => {
+test('a follower verifies its snapshot with the queries that only the leader was asked', async (context) => {
   const { contacts, startWorker } = await seatCluster(context);
   const leader = await startWorker({ flaw: 'forgets', shows: 'queries' });
   const follower = await startWorker({ flaw: 'forgets', shows: 'queries' });
@@ -39,7 +39,7 @@ test('a follower proves its snapshot with the queries that only the leader was a
 
 test('a snapshot has every write that was acknowledged, also while another one is being taken', async (context) => {
   const worker = await (await seatCluster(context)).startWorker();
-  await ask(worker, 'thread and time'); // its answer is no part of the state, and proves nothing
+  await ask(worker, 'thread and time'); // its answer is no part of the state, and shows nothing
   const first = await sell(worker, '1A');
   let isTaken = false;
   const taking = worker.takeSnapshot().finally(() => {

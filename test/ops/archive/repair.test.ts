@@ -33,7 +33,7 @@ test('a lost pack is not written again from a copy that may be short', async (co
   assert.ok(bytes.equals(await archive.getPack(7)));
 });
 
-test('a pack that the scribes do not deliver fails its proof, unless it has died meanwhile', async () => {
+test('a pack that the scribes do not deliver fails its verification, unless it has died meanwhile', async () => {
   const before = { index: 9, through: 9, live: [7], open: [] };
   const holder = { packs: new Map([[7, { size: 1, isWhole: true }]]) };
   const verifyWith = (live: readonly number[]): Promise<void> => {

@@ -131,7 +131,7 @@ async function checkFaults(context: TestContext, endpoint: string): Promise<void
       assert.deepEqual(await store.get('a/b', ALL), bytes);
     });
 
-  await context.test('a single fault is mended by asking again', async () => {
+  await context.test('a single fault is overcome by asking again', async () => {
     for (const fault of ['reset', 'slowDown', 'lostAnswer', 'cutBody'] as const) {
       const before = proxy.faults;
       proxy.fault = () => (proxy.faults === before ? fault : 'none');

@@ -42,7 +42,7 @@ const BILLS = {
   'tokens.json': formatTokenFile([]),
 };
 
-test('a failed timer, a stopped group and a lost token file show until they are mended', async (context) => {
+test('a failed timer, a stopped group and a lost token file show until they are fixed', async (context) => {
   const rig = await startRig(context);
   const home = writeTree(BILLS);
   const machine = { module: pathToFileURL(join(home, 'bills.mjs')) };
@@ -98,7 +98,7 @@ test('an alarm from the statistics of a service is logged when it begins and end
   assert.deepEqual(logged, ['mail is late', 'an alarm has ended']);
 });
 
-test('an engine that dies at every start can be asked why, and serves again once it is mended', async (context) => {
+test('an engine that dies at every start can be asked why, and serves again once it is fixed', async (context) => {
   let isBroken = true;
   class Dying extends Dice {
     override start(worker: EngineContext): Promise<EngineServer> {

@@ -242,14 +242,14 @@ const WRITER_LOCK = 'ops/archive/service/writer-lock.js';
 
 export const HISTORY_MUTANTS: readonly SystemMutant[] = [
   {
-    name: 'a leader does not wait for the holder of the claim',
+    name: 'a leader does not wait for the holder of the writer lock',
     scenario: 'copiedCluster',
     caughtBy: ONE_HISTORY,
     seed: 1,
     patches: [{ file: WRITER_LOCK, find: "holder === '' && !this.#wasRefused", replace: 'true' }],
   },
   {
-    name: 'the holder of the claim answers without a new entry',
+    name: 'the holder of the writer lock answers without a new entry',
     scenario: 'copiedCluster',
     caughtBy: ONE_HISTORY,
     seed: 1,
@@ -263,7 +263,7 @@ export const HISTORY_MUTANTS: readonly SystemMutant[] = [
     patches: [{ file: WRITER_LOCK, find: 'own.term === term &&', replace: 'true ||' }],
   },
   {
-    name: 'a leader trusts its claim for ever',
+    name: 'a leader trusts its writer lock for ever',
     scenario: 'rivalWriters',
     caughtBy: ONE_HISTORY,
     seed: 1,

@@ -75,14 +75,14 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     patches: [{ file: 'node/worker/driver.js', find: 'if (isOffer && !this.isServing)', replace: 'if (false)' }],
   },
   {
-    name: 'a deploy passes the state through a snapshot that was never proven',
+    name: 'a deploy passes the state through a snapshot that was never verified',
     scenario: 'lossy',
     caughtBy: 'answer-not-rebuilt',
     seed: 1,
     patches: [{ file: 'node/worker/code/deploys.js', find: 'await verifyOldCode(this.#snapshots, to);', replace: '' }],
   },
   {
-    name: 'a snapshot counts although its proof has failed',
+    name: 'a snapshot counts although its verification has failed',
     scenario: 'lossy',
     caughtBy: 'answer-not-rebuilt',
     seed: 1,
@@ -377,7 +377,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     patches: [{ file: 'ops/archive/service/tiering.js', find: 'if (this.#copiesOf(id) === 0)', replace: 'if (true)' }],
   },
   {
-    name: 'a pack that was proven once may leave any scribe later',
+    name: 'a pack that was verified once may leave any scribe later',
     scenario: 'tiering',
     caughtBy: 'copy-given-up',
     seed: 1,
@@ -491,7 +491,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     patches: [{ file: 'node/worker/change-members.js', find: 'ids.length === 0', replace: 'true' }],
   },
   {
-    name: 'no snapshot covers log that cannot be mended',
+    name: 'no snapshot covers log that cannot be repaired',
     scenario: 'repairedHistory',
     caughtBy: 'never-repaired',
     seed: 1,

@@ -151,7 +151,7 @@ async function lossy(world: World): Promise<void> {
   await snapshot(stage);
   const isTold = await world.until(5000, async () => (await cluster.alarms()).includes('failing-snapshots'));
   if (random.chance(0.5)) {
-    // The mended code cannot be given the state, since that passes through `snapshot` of the flawed one.
+    // The fixed code cannot be given the state, since that passes through `snapshot` of the flawed one.
     cluster.image = { ...cluster.image, version: 2, flaw: 'none' };
     for (const worker of cluster.workers) cluster.kill(worker);
     cluster.startAll();
@@ -242,7 +242,7 @@ async function poison(world: World): Promise<void> {
     const index = /skip --index (\d+)/.exec(`${reasons}`)?.[1];
     if (index !== undefined)
       await skipEntry(cluster.contacts, Number(index)).catch((error: unknown) => world.note(`not skipped: ${error}`));
-    // A worker that has just started is ready until it comes to the entry, so only writes prove the cure.
+    // A worker that has just started is ready until it comes to the entry, so only writes show that the cure has worked.
     return workload.told.length >= writes && reasons.every((reason) => reason === null);
   };
   for (let round = 0; round < 2; round++) {

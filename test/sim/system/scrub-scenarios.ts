@@ -117,7 +117,7 @@ export async function tiering(world: World): Promise<void> {
   bucket.harm(firstKey, random.pick(HARMS));
   await soon('no-way-out', 'only the full scribe has given its packs up', () => `${held()}` === `${[all, all, 0]}`);
 
-  // The log calls these packs cold by now, and that must not be taken for proof.
+  // The log calls these packs cold by now, and that must not be taken for a verification.
   bucket.stored = (key) => key.includes('/packs/') && bucket.harm(key, random.pick(HARMS));
   for (const key of keysIn('packs')) bucket.stored(key);
   squeeze(...cluster.scribes);
@@ -228,7 +228,7 @@ export async function foreignPacks(world: World): Promise<void> {
   demand(!(await succeeds(exportSnapshot(stage))), 'record-changed', () => "another's records are exported");
 }
 
-/** Without tiering, the archive and the scribes mend each other's packs, and a full disk sends none away. */
+/** Without tiering, the archive and the scribes repair each other's packs, and a full disk sends none away. */
 export async function repairedPacks(world: World): Promise<void> {
   const stage = await startWithPacks(world, 1);
   const { cluster, random, archive, soon, held, keysIn } = stage;
@@ -300,7 +300,7 @@ export async function lastHolder(world: World): Promise<void> {
   const remove = () => admin.changeMembers({ kind: 'remove', scribeId: leaver.name }, { deadlineMillis: 60_000 });
   for (const leave of [remove, () => replaceScribe(stage, 0, () => world.sleep(1000))]) {
     const answer = await leave().then(() => 'the last good copies have left', String);
-    demand(answer.includes('are not proven'), 'copy-given-up', () => answer);
+    demand(answer.includes('are not verified'), 'copy-given-up', () => answer);
   }
   bucket.stored = () => {};
   await remove();
@@ -366,7 +366,7 @@ export async function partialRestore(world: World): Promise<void> {
   demand((await unreadableFrom(next)).length === 0, 'record-lost', () => 'the trim has cost later records');
 }
 
-/** Log, snapshots and code are mended while the scribes have them. After that, the loss is told, and a snapshot covers it. */
+/** Log, snapshots and code are repaired while the scribes have them. After that, the loss is told, and a snapshot covers it. */
 export async function repairedHistory(world: World): Promise<void> {
   const scene = await start(world);
   const { cluster, random } = scene;

@@ -10,7 +10,7 @@ import type { World } from './world.ts';
 
 const LONG = { deadlineMillis: 60_000 };
 
-/** Four timers throw through faults. One is cancelled and one dropped; once the cause is mended, the others fire once each. */
+/** Four timers throw through faults. One is cancelled and one dropped; once the cause is fixed, the others fire once each. */
 export async function failingTimers(world: World): Promise<void> {
   const scene = await start(world, (cluster) => {
     cluster.workerOptions = { machine: ALARMS };

@@ -50,7 +50,7 @@ test('a gate fails what is below its share, but not by noise', () => {
   assert.deepEqual([...failuresOf([steady, slower], 0.8), ...failuresOf([steady, noisy], 0.9)], []);
 });
 
-test('a gate fails a run that proves nothing', () => {
+test('a gate fails a run that is inconclusive', () => {
   const failure = (change: object): string =>
     failuresOf([steady, { name: 'new', run: { ...steady.run, ...change } }], 0.9).join();
   assert.match(failure({ isComplete: false }), /Stopped early/);
@@ -59,7 +59,7 @@ test('a gate fails a run that proves nothing', () => {
   assert.match(failure({ readBack: { ...steady.run.readBack, found: 1 } }), /Writes lost/);
 });
 
-test('a gate fails a baseline that proves nothing, another workload, and a collapse however noisy', () => {
+test('a gate fails a baseline that is inconclusive, another workload, and a collapse however noisy', () => {
   const changed = (change: Partial<Contender['run']>) => ({ name: 'other', run: { ...steady.run, ...change } });
   const valued = (value: number) => changed({ answers: [{ ...steady.run.answers[0]!, value, range: [0, 200] }] });
   const steps = steady.run.steps.map((it) => ({ ...it, load: { ...it.load, workload: 'journal' as const } }));

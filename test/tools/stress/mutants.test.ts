@@ -1,4 +1,4 @@
-/** A cluster with a known bug is found out under faults: a verdict of "valid" would prove little otherwise. */
+/** A cluster with a known bug is found out under faults: a verdict of "valid" would show little otherwise. */
 
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync } from 'node:fs';
@@ -15,7 +15,7 @@ import { buildMutant, SERVER_MUTANTS, type ServerMutant } from './mutants.ts';
 
 /** Whether a bug shows is random. */
 const SECONDS = 600;
-/** One that shows at once proves that the method works. `npm run mutants` tries all. */
+/** A bug that is found at once shows that the method works. `npm run mutants` tries all. */
 const TRIED = SERVER_MUTANTS.filter(({ name }) => budget(name.startsWith('all proposals of a batch'), true));
 
 const whyNot = ({ faults }: ServerMutant): string | false =>

@@ -105,7 +105,7 @@ describe('tune', () => {
     assert.equal(verdictOf(times(12, [1.02, 0.99, 1.04])).kind, 'level');
     assert.equal(verdictOf(times(12, [0.8, 0.9])).kind, 'level');
     assert.equal(verdictOf(times(12, [0.7, 1.5, 1.1])).kind, 'unsure');
-    assert.equal(verdictOf([1.2, 1.2, 1.2]).kind, 'unsure', 'three rounds prove nothing');
+    assert.equal(verdictOf([1.2, 1.2, 1.2]).kind, 'unsure', 'three rounds are inconclusive');
     assert.equal(verdictOf([]).kind, 'unsure');
   });
 });

@@ -93,7 +93,7 @@ const FAILING_PACKING: AlarmKind = {
   severity: 'bad',
   scope: 'cluster',
   costs: 'appends to named logs may be refused, and dropped records keep their space',
-  remedy: 'mend what the error names; the leader tries again by itself',
+  remedy: 'fix what the error names; the leader tries again by itself',
 };
 
 /** All workers have the same state, so only the one that `leads` raises the alarms that follow from it. */

@@ -44,7 +44,7 @@ interface Pending {
   dueMillis: number;
   isRefused: boolean;
   isSuspect: boolean;
-  /** It gets another delivery whatever its count, since the last one proves nothing against it. */
+  /** It gets another delivery whatever its count, since the last delivery does not count against it. */
   isExcused: boolean;
 }
 

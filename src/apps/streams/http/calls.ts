@@ -13,7 +13,7 @@ export const FAILED_REQUEST: AlarmKind = {
   code: 'failed-request',
   severity: 'warning',
   costs: 'its client has got the status 500, or lost its stream',
-  remedy: 'mend your server if the error comes from it, or else report a bug',
+  remedy: 'fix your server if the error comes from it, or else report a bug',
 };
 
 /** For how long `check` shows what has happened to a request. */

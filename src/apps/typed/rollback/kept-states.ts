@@ -13,7 +13,7 @@ import { RUN, type Run, TEXT, Trace } from './trace.ts';
 
 const { ascii, bytes, list, nullable, struct, u8, u32, u64 } = codec;
 
-/** More than one, because the migration that is to mend a slip is written in a hurry. */
+/** More than one, because the migration that is to fix a slip is written in a hurry. */
 const MAX_STATES = 4;
 const BYTES_PER_RUN = 256;
 /** So that a small `maxCalls` leaves space for large inputs. */

@@ -114,7 +114,7 @@ export class Commands {
     if (keys.isFull)
       return overloaded('no more idempotency keys can be remembered; retry later, or raise idempotency.maxKeys');
     const outcome = this.#attempt(call, entry);
-    // Other outcomes are no answer of the machine, so the call may be tried again, perhaps with mended code.
+    // Other outcomes are no answer of the machine, so the call may be tried again, perhaps with fixed code.
     if (outcome.status === OUTCOME.returned || outcome.status === OUTCOME.refused)
       keys.remember(call, outcome, entry.timestampMillis);
     return outcome;

@@ -35,7 +35,7 @@ const LATE_TIMERS: AlarmKind = {
   severity: 'warning',
   scope: 'cluster',
   costs: 'what timers should do has not happened yet; none is lost',
-  remedy: 'mend what the error names; without one, more timers are due than the workers can run',
+  remedy: 'fix what the error names; without one, more timers are due than the workers can run',
 };
 
 const FAILED_TIMERS: AlarmKind = {
@@ -43,7 +43,7 @@ const FAILED_TIMERS: AlarmKind = {
   severity: 'warning',
   scope: 'cluster',
   costs: 'their work is not done, and one that sets itself again stands still',
-  remedy: 'see them with `timers failed`, mend the cause, and run `timers retry`, or `timers drop`',
+  remedy: 'see them with `timers failed`, fix the cause, and run `timers retry`, or `timers drop`',
 };
 
 /** All workers have the same timers, so only the one that `leads` raises an alarm for those that have failed. */

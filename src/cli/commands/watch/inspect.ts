@@ -32,7 +32,7 @@ function describeDamagedBlocks(
   { damagedBlocks, rebuiltBlocks }: InspectReport['report'],
   isLogDamaged: boolean,
 ): string {
-  const counted = `${damagedBlocks} damaged blocks that prove what they held`;
+  const counted = `${damagedBlocks} damaged blocks whose checksums verify what they held`;
   if (isLogDamaged) return counted;
   if (rebuiltBlocks > 0) return `${counted}, ${rebuiltBlocks} of them by the block behind alone`;
   return `${counted}, repaired: no log needs what cannot be read of them`;

@@ -184,7 +184,7 @@ const verify = defineCommand({
       ...(await verifyArchive(archive, { progress })),
     }));
     if (asJson) printJson(verified);
-    else print([...(verified.repaired ?? []).map((was) => `mended: ${was}`), describe(verified)].join('\n'));
+    else print([...(verified.repaired ?? []).map((was) => `repaired: ${was}`), describe(verified)].join('\n'));
     return verified.isWhole ? EXIT.done : EXIT.foundWrong;
   },
 });

@@ -57,7 +57,7 @@ const resolving = (name: 'retry' | 'drop', summary: string, outcome: string) =>
         if (!all && timer.number !== number) continue;
         if (all && name === 'retry' && timer.error === SKIPPED) {
           note(
-            `timer ${timer.number} is left out, since it has stopped the workers; once it is mended, give its --number`,
+            `timer ${timer.number} is left out, since it has stopped the workers; once it is fixed, give its --number`,
           );
           continue;
         }

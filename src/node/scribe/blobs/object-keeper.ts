@@ -1,4 +1,4 @@
-/** Decides which objects and proofs reach a scribe's disk, whether a worker sends them or a peer has them. */
+/** Decides which objects and verifications reach a scribe's disk, whether a worker sends them or a peer has them. */
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { ObjectStore } from '../../../storage/blobs/object-store.ts';
 import { codeOf } from '../../../storage/file-errors.ts';

@@ -148,7 +148,7 @@ export class PackKeeper {
     this.#spaceBytes = Math.min(Math.max(0, spaceBytes), Number.MAX_SAFE_INTEGER);
   }
 
-  /** Deletes as many of these packs as this disk needs to. The caller has just proven the archive's copies. */
+  /** Deletes as many of these packs as this disk needs to. The caller has just verified the archive's copies. */
   evict(ids: readonly number[]): Promise<void> {
     const evicting = this.#pruning.then(() => this.#evict(ids));
     this.#pruning = evicting.catch(() => {}); // the caller is told

@@ -1,6 +1,6 @@
 /**
  * Carries out what plan.ts decides: drops the start of the log and old snapshots, and tells how much of the
- * disk the log must leave. It never drops an entry unless a whole, proven snapshot on the same disk covers it (R24).
+ * disk the log must leave. It never drops an entry unless a whole, verified snapshot on the same disk covers it (R24).
  */
 import type { Clock } from '../../../base/clock.ts';
 import type { Index } from '../../../core/types.ts';
@@ -85,7 +85,7 @@ export class LogStart {
   readonly #segmentBytes: number;
   /** The snapshot that the core was last told to start at. The journal follows late if its disk is full. */
   #told: VerifiedSnapshot | null = null;
-  /** When this process has first seen each snapshot proven. By the time of day, one wrong clock would drop history. */
+  /** When this process has first seen each snapshot verified. By the time of day, one wrong clock would drop history. */
   #knownSince = new Map<VerifiedSnapshot['id'], number>();
   #isJournalBehind = false;
   #durableTicket = 0;
@@ -165,7 +165,7 @@ export class LogStart {
   }
 
   /**
-   * The bodies in the log are kept before it is dropped. A snapshot is proven only when a quorum has done that, so a scribe that
+   * The bodies in the log are kept before it is dropped. A snapshot is verified only when a quorum has done that, so a scribe that
    * has no room to do it goes on.
    */
   #hasKept(start: Kept): boolean {

@@ -1,5 +1,5 @@
 /**
- * Decides where a scribe's log starts, and which snapshots it keeps. The log starts at index 0 or at a whole, proven
+ * Decides where a scribe's log starts, and which snapshots it keeps. The log starts at index 0 or at a whole, verified
  * snapshot on the same disk. So history is kept by leaving the start at an older snapshot for a while.
  */
 import type { Index } from '../../../core/types.ts';
@@ -12,13 +12,13 @@ const HOLD_SHARE = 3 / 4;
 /** Snapshots that are kept only because they are being read. */
 const MAX_HELD = 2;
 
-/** A proven snapshot on this disk. */
+/** A verified snapshot on this disk. */
 export interface KeptSnapshot {
   readonly index: Index;
   readonly bytes: number;
   readonly isWhole: boolean;
   readonly retention: Retention;
-  /** Time since it was proven, or since the scribe has started. */
+  /** Time since it was verified, or since the scribe has started. */
   readonly ageMillis: number;
   /** Size of the log after it. */
   readonly logBytes: number;

@@ -36,7 +36,7 @@ export class PoisonWatch {
   async skip(index: Index): Promise<void> {
     const { members, adminCommands, options } = this.#worker;
     const addresses = members.memberAddresses;
-    // Every scribe is asked anew and waited for: an earlier answer proves nothing.
+    // Every scribe is asked anew and waited for: an earlier answer may be out of date.
     const statuses = await Promise.all(addresses.map((address) => scribeStatus(address, options.access)));
     if (statuses.some((status) => covers(status, index) || mayCover(status, index))) {
       const message = `a snapshot covers entry ${index}; workers that stopped before it go on from there by themselves`;

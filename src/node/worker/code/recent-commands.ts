@@ -107,7 +107,7 @@ export class RecentCommands {
   }
 }
 
-/** New code may answer otherwise. Its callers would then have sent other calls, so those that follow prove nothing. */
+/** New code may answer otherwise. Its callers would then have sent other calls, so those that follow are not conclusive. */
 function firstNewFailure(old: readonly DryRunOutcome[], found: readonly DryRunOutcome[]): string | null {
   const position = old.findIndex(({ checksum }, at) => checksum !== found[at]?.checksum);
   return found[position]?.failure ?? null;

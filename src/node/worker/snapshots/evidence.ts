@@ -13,7 +13,7 @@ import type { Shadow } from './shadow.ts';
 /** Between two answers to a query, so that an answer with the time of day shows itself. */
 const BETWEEN_ANSWERS_MILLIS = 2;
 
-/** About so much of the log after a snapshot is applied to prove it, if so much comes meanwhile. */
+/** About so much of the log after a snapshot is applied to verify it, if so much comes meanwhile. */
 export const FOLLOWING_BYTES = 4 * 1024 * 1024;
 
 export interface Answered {

@@ -17,13 +17,13 @@ import { describe } from './shadow.ts';
 export const SMALL_STATE_BYTES = 1024 * 1024;
 /** The state machine applies nothing meanwhile. It is asked for no further block or answer after this time. */
 const MAX_PAUSE_MILLIS = 50;
-/** How long to wait for the commands that prove the snapshot, and how often to look. */
+/** How long to wait for the commands that verify the snapshot, and how often to look. */
 const FOLLOWING_MILLIS = { max: 2000, step: 20 };
 
 export interface Captured extends Pick<Evidence, 'stateHash' | 'answers'> {
   readonly described: Described;
   readonly blocks: readonly Uint8Array[];
-  /** Of the state that serves, at least FOLLOWING_BYTES later, unless the blocks were proven before. */
+  /** Of the state that serves, at least FOLLOWING_BYTES later, unless the blocks were verified before. */
   readonly later: StateHash;
 }
 
@@ -39,7 +39,7 @@ async function verifiedBlocks({ worker }: Copies, code: MachineCode, index: Inde
   return blocks;
 }
 
-/** The newest proven snapshot; null if there is none, or if other code has made it. */
+/** The newest verified snapshot; null if there is none, or if other code has made it. */
 async function newestBy({ options, members, signal }: Copies['worker'], code: MachineCode): Promise<Snapshot | null> {
   const snapshot = (await listSnapshots(options.access, members.scribeAddresses, signal))[0]?.snapshot;
   return snapshot?.code != null && isSameCode(snapshot.code, code) ? snapshot : null;
@@ -88,7 +88,7 @@ export class SmallState {
     });
   }
 
-  /** Tries the empty query on a copy, once for each code. That code must have made a proven snapshot before. */
+  /** Tries the empty query on a copy, once for each code. That code must have made a verified snapshot before. */
   async #survives(copies: Copies, code: MachineCode): Promise<boolean> {
     if (this.#tried !== null && isSameCode(this.#tried.code, code)) return this.#tried.survives;
     const snapshot = await newestBy(copies.worker, code);

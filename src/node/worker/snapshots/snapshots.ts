@@ -51,14 +51,14 @@ export class Snapshots {
     return { lastError: this.#failed?.error ?? null, failures: this.#failed?.count ?? 0, logBytes };
   }
 
-  /** Some worker has proven a snapshot up to this entry. That ends the failures of attempts that it covers. */
+  /** Some worker has verified a snapshot up to this entry. That ends the failures of attempts that it covers. */
   verified(index: Index): void {
     if (this.#failed !== null && index >= this.#failed.index) this.#failed = null;
   }
 
   /**
-   * Takes a snapshot here, with every write that was acknowledged before the call. Resolves when it is proven, and a
-   * quorum has it. `queries` help to prove it.
+   * Takes a snapshot here, with every write that was acknowledged before the call. Resolves when it is verified, and a
+   * quorum has it. `queries` help to verify it.
    */
   async take(queries: readonly Uint8Array[] = []): Promise<Snapshot> {
     this.#check();
@@ -74,7 +74,7 @@ export class Snapshots {
   }
 
   /**
-   * Resolves with a new, proven snapshot. A leader leaves the work to another worker if it can. `bytes`: about so much is
+   * Resolves with a new, verified snapshot. A leader leaves the work to another worker if it can. `bytes`: about so much is
    * to be read.
    */
   async order(bytes: number, takeHere = (): Promise<Snapshot> => this.take()): Promise<Snapshot> {
@@ -84,7 +84,7 @@ export class Snapshots {
     return snapshot;
   }
 
-  /** Takes and proves a snapshot of whatever this worker has applied. */
+  /** Takes and verifies a snapshot of whatever this worker has applied. */
   takeApplied(): Promise<Snapshot> {
     return this.#takeNext([]);
   }

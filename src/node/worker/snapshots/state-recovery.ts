@@ -1,5 +1,5 @@
 /**
- * Finds the state with which a worker starts: the newest proven snapshot. If that cannot be restored, the next
+ * Finds the state with which a worker starts: the newest verified snapshot. If that cannot be restored, the next
  * incarnation tries the one before it, and at last the log from its first entry on, if a scribe still has it. The first scribe to
  * answer may be far behind, so a worker never gives up on its word alone.
  */

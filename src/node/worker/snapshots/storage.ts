@@ -1,4 +1,4 @@
-/** Snapshot storage: the requests to the scribes during one attempt at a snapshot. What was stored and not proven is discarded. */
+/** Snapshot storage: the requests to the scribes during one attempt at a snapshot. What was stored and not verified is discarded. */
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { storageOf } from '../../../net/rpc/objects.ts';
 import { keepBodies } from '../../../net/rpc/packs.ts';

@@ -1,5 +1,5 @@
 /**
- * Stores a snapshot of a state machine, proves it, and only then lets the scribes drop anything for it. There is never
+ * Stores a snapshot of a state machine, verifies it, and only then lets the scribes drop anything for it. There is never
  * more than one copy of the state besides the one that serves.
  */
 
@@ -18,7 +18,7 @@ const POLL_MILLIS = 50;
 
 interface Stored {
   readonly snapshot: Snapshot;
-  /** Null if the snapshot was proven before. */
+  /** Null if the snapshot was verified before. */
   readonly evidence: Evidence | null;
 }
 

@@ -73,6 +73,7 @@ export const beforePointersUntil = (
 
 export const partKey = (upload: string, part: number): string => `${FOLDERS.parts}${upload}-${digits(part)}`;
 export const bundleKey = (hash: string): string => FOLDERS.bundles + hash;
+/** The key is part of the archive's format, so it does not follow the name in the code. */
 export const WRITER_LOCK_KEY = 'workers/claim';
 export const markKey = (incarnation: string): string => `workers/${incarnation}`;
 

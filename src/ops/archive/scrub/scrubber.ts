@@ -1,5 +1,5 @@
 /**
- * Reads what an archive should have, since a name in a listing proves nothing. What is damaged or missing is written again
+ * Reads what an archive should have, since a name in a listing does not show that the object can be read. What is damaged or missing is written again
  * from the scribes, and read once more. What cannot be is remembered.
  */
 
@@ -52,7 +52,7 @@ interface Item<Content> {
 
 export interface Fault extends Item<unknown> {
   readonly isMissing: boolean;
-  /** What is wrong, and why it is not mended. */
+  /** What is wrong, and why it is not repaired. */
   readonly message: string;
 }
 
@@ -159,7 +159,7 @@ export class Scrubber {
     return hasBundle(code) && this.faults.has(bundleKey(code.hash));
   }
 
-  /** Resolves with the archive's copy, mended if need be; with null if it has no good one. */
+  /** Resolves with the archive's copy, repaired if need be; with null if it has no good one. */
   pack(id: number, effort = AT_ONCE, neededAt = this.#parts.archivedIndex()): Promise<Uint8Array | null> {
     const { archive, signal, livePacks } = this.#parts;
     const key = packKey(id);
@@ -176,7 +176,7 @@ export class Scrubber {
     );
   }
 
-  /** Resolves with its content, mended if need be; with null if it is among the faults now, or is not needed any more. */
+  /** Resolves with its content, repaired if need be; with null if it is among the faults now, or is not needed any more. */
   async examine<Content>(item: Item<Content>, effort: Effort): Promise<Content | null> {
     const found = await this.#read(item, effort);
     if (!isScriptoriumError(found)) return this.#settle(item, found);
@@ -192,7 +192,7 @@ export class Scrubber {
         return this.#settle(item, content);
       } catch (error) {
         this.#parts.signal.throwIfAborted();
-        message += `; it is not mended: ${(error as Error).message}`;
+        message += `; it is not repaired: ${(error as Error).message}`;
       }
     }
     const neededAt = Math.max(item.neededAt, this.faults.get(item.key)?.neededAt ?? 0);

@@ -26,7 +26,7 @@ import { Uploader } from './uploader.ts';
 const RETRY_MILLIS = 250;
 /** A new cluster has no archive until its first leader has named one. For so long after a start, that raises no alarm. */
 const NAMING_MILLIS = 10_000;
-/** A planned stop waits so long for the last segment, before which a new leader may have to wait for the claim. */
+/** A planned stop waits so long for the last segment, before which a new leader may have to wait for the writer lock. */
 const FLUSH_MILLIS = 4000;
 /** The status names so many packs that reads have failed on, each for long enough that the leader sees it. */
 const SUSPECTS = { count: 32, millis: 15_000 };

@@ -94,7 +94,7 @@ export class Prerequisites {
   /** Every upload loop has ended when this settles, so that attempts do not pile up. */
   async #putPacks(ids: readonly number[]): Promise<void> {
     const { worker, archive, scribes, signal } = this.#parts;
-    // Cold packs are the scrubber's to mend. One that is lost must not keep the log out of the archive.
+    // Cold packs are the scrubber's to repair. One that is lost must not keep the log out of the archive.
     const { coldThrough = 0 } = worker.configuration();
     const wanted = ids.filter((id) => id > coldThrough && !this.#packs.has(id));
     if (wanted.length === 0) return;

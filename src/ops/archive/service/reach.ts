@@ -40,7 +40,7 @@ export class Reach {
   }
 
   /**
-   * At the leader: whether each worker that a scribe knows of reads this very store. Silence is no proof. Rejects with STORE_FAILED
+   * At the leader: whether each worker that a scribe knows of reads this very store. Silence does not count as a yes. Rejects with STORE_FAILED
    * once the doubt has lasted.
    */
   async check(setting: ArchiveSetting): Promise<boolean> {
@@ -59,7 +59,7 @@ export class Reach {
     throw new ScriptoriumError('STORE_FAILED', `no pack leaves the scribes: ${why}`);
   }
 
-  /** A worker that begins to follow does not wait for the next poll, since full disks may wait for its proof. */
+  /** A worker that begins to follow does not wait for the next poll, since full disks may wait for its verification. */
   changed(): void {
     const url = this.#worker.isLeader() ? undefined : this.#worker.configuration().archive?.url;
     if (url === this.#url) return;

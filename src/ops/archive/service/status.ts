@@ -18,9 +18,9 @@ export interface ScrubStats {
   readonly passed: number;
   /** How often it has written an object again. */
   readonly repaired: number;
-  /** Objects that are damaged, and that it cannot mend. */
+  /** Objects that are damaged, and that it cannot repair. */
   readonly damaged: number;
-  /** Objects that are gone, and that it cannot mend. A hole in the log counts as one. */
+  /** Objects that are gone, and that it cannot repair. A hole in the log counts as one. */
   readonly missing: number;
   /** The damaged or missing packs that are in use, and of which no scribe has a whole copy either. */
   readonly lostPacks: number;
@@ -72,7 +72,7 @@ export const FAILING_ARCHIVE: AlarmKind = {
   severity: 'warning',
   scope: 'cluster',
   costs: 'if it stays, the archive falls behind, or lacks snapshots, or is not pruned',
-  remedy: 'mend what the error names',
+  remedy: 'fix what the error names',
 };
 
 export const UNREACHABLE_ARCHIVE: AlarmKind = {
@@ -96,7 +96,7 @@ const LATE_ARCHIVE: AlarmKind = {
   severity: 'warning',
   scope: 'cluster',
   costs: 'so much is lost with the site; scribes keep it up to a bound, beyond which the archive gets a gap',
-  remedy: 'mend what the error names; without one, the store or the way to it is too slow for the writes',
+  remedy: 'fix what the error names; without one, the store or the way to it is too slow for the writes',
 };
 
 const ARCHIVE_GAP: AlarmKind = {
@@ -178,7 +178,7 @@ function checkScrub(
   alarms: Alarms,
   { damaged = 0, missing = 0, lostPacks = 0, fault }: Partial<ScrubStats> = {},
 ): void {
-  const unrepaired = `objects of the archive cannot be mended: ${formatCount(damaged)} damaged, ${formatCount(missing)} missing`;
+  const unrepaired = `objects of the archive cannot be repaired: ${formatCount(damaged)} damaged, ${formatCount(missing)} missing`;
   alarms.update(DAMAGED_ARCHIVE, damaged + missing > 0 ? unrepaired : null, { cause: fault });
   const lost = `neither the archive nor a scribe has a good copy of ${formatCounted(lostPacks, 'pack')}`;
   alarms.update(LOST_PACK, lostPacks > 0 ? lost : null, { cause: fault });
@@ -216,7 +216,7 @@ export function describeArchive({ setting, wanted, refusal, isReadOnly, progress
   if (index !== null) parts.push(`through entry ${formatCount(index)}`);
   parts.push(lagMillis === 0 ? 'up to date' : `lags by ${formatSpan(lagMillis)}`);
   for (const { from, to } of gaps) parts.push(`LACKS entries ${formatCount(from)} to ${formatCount(to)}`);
-  if (scrub?.repaired) parts.push(`${formatCounted(scrub.repaired, 'object')} mended`);
+  if (scrub?.repaired) parts.push(`${formatCounted(scrub.repaired, 'object')} repaired`);
   if (scrub?.fault) parts.push(`${formatCounted(scrub.damaged + scrub.missing, 'object')} DAMAGED OR MISSING`);
   if (lastError !== null) parts.push(`FAILS: ${lastError}`);
   return parts.join('; ');
@@ -248,12 +248,12 @@ export function archiveMetrics(progress: ArchiveProgress | undefined): readonly 
     ),
     gauge(
       'scriptorium_archive_damaged_objects',
-      'Damaged objects that cannot be mended.',
+      'Damaged objects that cannot be repaired.',
       progress?.scrub?.damaged ?? [],
     ),
     gauge(
       'scriptorium_archive_missing_objects',
-      'Missing objects that cannot be mended.',
+      'Missing objects that cannot be repaired.',
       progress?.scrub?.missing ?? [],
     ),
   ];

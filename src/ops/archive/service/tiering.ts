@@ -1,6 +1,6 @@
 /**
  * The leader's part in moving packs between the scribes and the archive. Each scribe says how much it wants to be rid of, or would
- * take back. The leader does what scribes cannot, since they have neither credentials nor key: it proves the archive's copy, anew
+ * take back. The leader does what scribes cannot, since they have neither credentials nor key: it verifies the archive's copy, anew
  * for each deletion, and brings back what no scribe has. It keeps nothing that matters.
  */
 
@@ -15,7 +15,7 @@ import type { Archive } from '../archive.ts';
 import { packKey } from '../format/names.ts';
 import type { Scrubber } from '../scrub/scrubber.ts';
 
-/** A large backlog moves in steps, so that space comes back soon, and no proof is old when a scribe acts on it. */
+/** A large backlog moves in steps, so that space comes back soon, and no verification is old when a scribe acts on it. */
 const STEP = { packs: 64, bytes: 256 * 1024 * 1024 };
 /** Each is in memory twice. */
 const VERIFICATIONS_AT_ONCE = 2;
@@ -67,7 +67,7 @@ export class TieringRound {
     this.#live = catalog.live.toSorted((one, other) => one - other);
   }
 
-  /** The same proof as before an eviction. Each pack that passes is taken out of `ids`; it rejects at the first that does not. */
+  /** The same verification as before an eviction. Each pack that passes is taken out of `ids`; it rejects at the first that does not. */
   async verifyAll(ids: Set<number>): Promise<void> {
     if (!(await this.#isStoreFit()))
       throw new ScriptoriumError(
@@ -128,7 +128,7 @@ export class TieringRound {
   }
 
   /**
-   * The folder below a share that is not mounted, or a bucket at a wrong endpoint, passes every proof. What is left there is gone
+   * The folder below a share that is not mounted, or a bucket at a wrong endpoint, passes every verification. What is left there is gone
    * when that mistake is corrected.
    */
   async #checkSameStore(): Promise<void> {

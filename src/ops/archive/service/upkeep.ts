@@ -1,5 +1,5 @@
 /**
- * The leader looks after what is archived: it scrubs at a bounded cost, has a snapshot cover what cannot be mended, and moves
+ * The leader looks after what is archived: it scrubs at a bounded cost, has a snapshot cover what cannot be repaired, and moves
  * packs. It keeps nothing that matters: the next leader finds the same faults again.
  */
 
@@ -101,7 +101,7 @@ export class Upkeep {
     );
   }
 
-  /** Rejects with RANGE_GONE if one of these packs is absent, short or known to be damaged, and cannot be mended. */
+  /** Rejects with RANGE_GONE if one of these packs is absent, short or known to be damaged, and cannot be repaired. */
   async demandPacks(ids: readonly number[], neededAt: Index): Promise<void> {
     const { faults } = this.#scrubber;
     const doubtful = [...(await this.#absentOrShort(ids)), ...ids.filter((id) => faults.has(packKey(id)))];
@@ -166,7 +166,7 @@ export class Upkeep {
     await this.#readCatalog();
     const ids = [...this.#archived.keys()];
     const first = systemClock.wallMillis() % Math.max(1, ids.length);
-    // These are not throttled: each is mended once, and until then it has a copy too few.
+    // These are not throttled: each is repaired once, and until then it has a copy too few.
     for (const id of await effort.retry(() => this.#absentOrShort(ids))) await this.#examineNew(id);
     for (const id of [...ids.slice(first), ...ids.slice(0, first)])
       if (this.#archived.has(id)) await this.#scrubber.pack(id, effort);

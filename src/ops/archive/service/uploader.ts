@@ -345,7 +345,7 @@ export class Uploader {
     }
   }
 
-  /** Any worker may prove a snapshot, so the scribes are asked for them. Retention takes turns with this. */
+  /** Any worker may verify a snapshot, so the scribes are asked for them. Retention takes turns with this. */
   async #uploadSnapshots(run: Run): Promise<never> {
     const { signal } = run;
     const upload = async (): Promise<void> => {

@@ -1,7 +1,7 @@
 /**
  * Keeps an archive to one history. A cluster that is started from a copy of the disks has the id and the archive of the original,
  * and stores do not all refuse a conditional write. So a leader writes only if the end of the archive is in its own log, and
- * only while one object, the claim, has its name. Who replaces another's name waits. If that other still leads, it puts its name
+ * only while one object, the writer lock, has its name. Who replaces another's name waits. If that other still leads, it puts its name
  * back and archives a new entry, which the copy's log can never have.
  *
  * The times decide only who wins. If both should write, both notice, and readers refuse what disagrees.
@@ -23,7 +23,7 @@ import {
 } from '../format/names.ts';
 import { sleep } from './attempts.ts';
 
-/** The holder reads the claim so often, and trusts what it has read for less long than a rival waits. */
+/** The holder reads the lock so often, and trusts what it has read for less long than a rival waits. */
 export const WRITER_LOCK_MILLIS = { read: 1000, trust: 2000, wait: 3000 };
 /** Longer than the wait, so that of two rivals one gets through. */
 const REFUSED_MILLIS = 5000;
@@ -64,7 +64,7 @@ export class WriterLock {
   #scanFrom: [Index, Index] = [0, 0];
   /** The keys from there on that this leader has written or compared, each with its last entry. */
   readonly #known = new Map<string, Index>();
-  /** An object of another history. It counts while it is there, also when the log that disproved it is dropped. */
+  /** An object of another history. It counts while it is there, also when the log that contradicted it is dropped. */
   #foreign: Name | null = null;
 
   /** Writes to `archive` do not pass `beforeWrite`. It is closed when `signal` is aborted. */
@@ -89,9 +89,9 @@ export class WriterLock {
     this.#wasRefused = false;
   }
 
-  /** Before each put and delete. It costs no request while the claim is read in time. */
+  /** Before each put and delete. It costs no request while the lock is read in time. */
   async beforeWrite(key?: string): Promise<void> {
-    if (!this.#isHeld) throw new ScriptoriumError('CLOSED', 'this worker does not hold the claim to the archive');
+    if (!this.#isHeld) throw new ScriptoriumError('CLOSED', 'this worker does not hold the writer lock of the archive');
     if (systemClock.now() >= this.#trustedUntil) await this.confirm();
     const name = key === undefined ? null : (parseSegmentKey(key) ?? parseSnapshotKey(key));
     if (name !== null) this.#known.set(keyOf(name), lastIn(name));
@@ -141,7 +141,7 @@ export class WriterLock {
     if (holder !== incarnation && this.#isHeld) {
       await this.#archive.putWriterLock(incarnation);
       if (holder !== '') {
-        logger.warn({ holder }, 'another worker has claimed the archive; it may belong to a copy of this cluster');
+        logger.warn({ holder }, 'another worker has taken the writer lock of the archive; that worker may belong to a copy of this cluster');
         this.#scribes.extend();
       }
     }

@@ -1,4 +1,4 @@
-/** Mends a whole archive at once from the scribes of its running cluster. The leader does the same, but slowly. */
+/** Repairs a whole archive at once from the scribes of its running cluster. The leader does the same, but slowly. */
 
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -13,7 +13,7 @@ import { type Contacts, findLeader } from '../control/members.ts';
 
 /**
  * Resolves with what was wrong with each object that is good again. Rejects with NO_LEADER, STORE_FAILED, and with CHANGE_REFUSED
- * if the cluster does not write to the archive; what was mended by then stays so.
+ * if the cluster does not write to the archive; what was repaired by then stays so.
  */
 export async function repairArchive(
   archive: Archive,
@@ -27,7 +27,7 @@ export async function repairArchive(
   if (index === null || !(await isLockedBy(archive, status.incarnation)))
     throw new ScriptoriumError(
       'CHANGE_REFUSED',
-      'nothing was mended, since the leader does not write to this archive; `status` says why',
+      'nothing was repaired, since the leader does not write to this archive; `status` says why',
     );
   const members = {
     memberAddresses: membersOf(configuration).map(({ address }) => address),
@@ -54,7 +54,7 @@ export async function repairArchive(
     let start: number | undefined;
     for await (const millis of scrubber.pass(null, AT_ONCE)) {
       start ??= millis;
-      progress?.('mending the archive', Math.min(1, (millis - start) / Math.max(1, now - start)));
+      progress?.('repairing the archive', Math.min(1, (millis - start) / Math.max(1, now - start)));
     }
     return repaired;
   } finally {

@@ -13,7 +13,7 @@ import type { Snapshot } from '../../../wire/snapshot.ts';
 import { type Contacts, findLeader, newestConfiguration } from './members.ts';
 
 /**
- * Resolves when a quorum has a proven snapshot with every write that was acknowledged before. The leader chooses the
+ * Resolves when a quorum has a verified snapshot with every write that was acknowledged before. The leader chooses the
  * worker that takes it. Rejects with SNAPSHOT_REFUSED, a scribe's error, NO_LEADER, UNREACHABLE or a server's refusal.
  */
 export async function takeSnapshot(contacts: Contacts): Promise<Snapshot> {

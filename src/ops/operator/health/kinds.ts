@@ -143,7 +143,7 @@ export const DERIVED_ALARMS = {
   'failing-snapshots': {
     severity: 'bad',
     costs: 'no log is dropped, so the disks fill up, and there is no new backup',
-    remedy: 'mend what the error names, then run `snapshot take`; a corrected `snapshot` needs `upgrade-code --replay`',
+    remedy: 'fix what the error names, then run `snapshot take`; a corrected `snapshot` needs `upgrade-code --replay`',
   },
   'overdue-snapshot': {
     severity: 'bad',
@@ -168,7 +168,7 @@ export const DERIVED_ALARMS = {
   'refused-deploy': {
     severity: 'bad',
     costs: 'the old code goes on serving',
-    remedy: 'mend what the error names, or start the workers with the old code',
+    remedy: 'fix what the error names, or start the workers with the old code',
   },
   'zone-holds-entries': {
     severity: 'warning',
@@ -213,7 +213,7 @@ export const DERIVED_ALARMS = {
   'pending-replacement': {
     severity: 'warning',
     costs: 'until then, the cluster survives fewer further failures',
-    remedy: 'wait, or mend what is named; `members replace` does not wait',
+    remedy: 'wait, or fix what is named; `members replace` does not wait',
   },
   'missing-pack': {
     severity: 'warning',

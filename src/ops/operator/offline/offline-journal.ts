@@ -59,7 +59,7 @@ export class OfflineJournal {
   }
 
   /**
-   * Stores a snapshot as proven, and lets the log begin after it. Resolves when both are durable. Rejects with
+   * Stores a snapshot as verified, and lets the log begin after it. Resolves when both are durable. Rejects with
    * BAD_SNAPSHOT, CORRUPT, NO_SPACE or JOURNAL_FAILED, and with the errors of `blocks`.
    */
   async beginWith({ snapshot, blocks }: SnapshotSource): Promise<void> {

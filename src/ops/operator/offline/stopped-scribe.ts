@@ -45,7 +45,7 @@ export class StoppedScribe {
     return this.#opened.journal.damage().filter(({ sublog }) => sublog === CLUSTER_SUBLOG);
   }
 
-  /** Proven snapshots that this disk can read as far as is known, the newest first. */
+  /** Verified snapshots that this disk can read as far as is known, the newest first. */
   get snapshots(): readonly SnapshotSource[] {
     return this.#sources(
       this.#objects.all.filter((object) => this.#objects.isWhole(object)),

@@ -13,7 +13,7 @@ import { disagreementsIn } from '../archive/overlaps.ts';
 
 export type Progress = (step: string, share: number) => void;
 
-/** All calls reject with STORE_FAILED, WRONG_KEY or UNSUPPORTED_FORMAT: none of these proves that anything is lost. */
+/** All calls reject with STORE_FAILED, WRONG_KEY or UNSUPPORTED_FORMAT: none of these shows that anything is lost. */
 export class SurvivingArchive {
   /** The newest that can be read to its end. */
   snapshot: ArchivedSnapshot | null = null;

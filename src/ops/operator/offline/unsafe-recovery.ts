@@ -228,7 +228,7 @@ async function isWhole(log: SurvivingLog): Promise<boolean> {
   return compareIds(history.last, log.tail) === 0;
 }
 
-/** Reads those that no disk has: the operator confirms what is lost, and a name in the archive proves nothing. */
+/** Reads those that no disk has: the operator confirms what is lost, and a name in the archive does not show that the object can be read. */
 async function countPacks(history: SurvivingHistory, progress?: Progress) {
   const packs = await history.packs();
   const count = { found: 0, lost: 0, archived: 0, bytes: 0 };

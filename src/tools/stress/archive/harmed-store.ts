@@ -66,7 +66,7 @@ export class HarmedStore {
 
   /**
    * Harms a piece of the log and of the newest snapshot for good. Packs are put back after `during`, unless the cluster has
-   * mended them: a cold one has no other copy. Resolves with what was done, in words.
+   * repaired them: a cold one has no other copy. Resolves with what was done, in words.
    */
   async harm(clusterId: string, harm: Harm, random: Random, during: () => Promise<string>): Promise<string> {
     const hurt = (path: string): Victim => {

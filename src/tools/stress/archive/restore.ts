@@ -44,8 +44,8 @@ export async function checkRestore(
   const storage = logsStats(before)?.storage;
   return {
     'archive: objects harmed for good': harmed,
-    'archive: mended by the leader': repaired,
-    'archive: mended by `archive verify`': store.counts.repaired - repaired,
+    'archive: repaired by the leader': repaired,
+    'archive: repaired by `archive verify`': store.counts.repaired - repaired,
     ...(storage && { 'archive: bytes of cold records in the end': storage.coldBytes ?? 0 }),
     'archive: entries restored, at least': before.commitIndex,
   };

@@ -22,7 +22,7 @@ interface Answered {
 
 export interface SearchResult {
   readonly verdict: 'valid' | 'invalid' | 'undecided';
-  /** The longest order found in which every answer is right; the whole proof when valid. */
+  /** The longest order found in which every answer is right; the whole linearization when valid. */
   readonly longest: readonly Operation[];
   /** The value after `longest`. */
   readonly value: Value;

@@ -188,7 +188,7 @@ class GroupsWorkload implements Workload {
   async #consume(group: ConsumerGroup, random: Random): Promise<void> {
     const received = this.#checker.beginReceive();
     const options = { max: random.integer(1, MAX_AT_ONCE), waitMillis: WAIT_MILLIS, signal: this.#clients.signal };
-    // It may end without having written anything, so it is no proof that the cluster takes writes.
+    // It may end without having written anything, so it does not show that the cluster takes writes.
     const ending = await this.#clients.call('read', () => group.receive(options));
     if (ending.kind !== 'answered') return;
     for (const message of ending.value) checkJob(message);

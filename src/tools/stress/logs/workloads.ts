@@ -27,7 +27,7 @@ async function loadStreams(): Promise<OpenWorkload> {
 
 const REST_MILLIS = 250;
 
-/** Watches which packs the named logs have. A run in which records stay in memory would prove little, so it waits for packs. */
+/** Watches which packs the named logs have. A run in which records stay in memory would show little, so it waits for packs. */
 async function watchPacking({ target }: WorkloadContext): Promise<Workload> {
   const client = await Client.connect({ workers: target.workers, tls: target.tls });
   const clients = new Clients(() => {});

@@ -129,7 +129,7 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
     },
     closePhase: async () => clients.check(),
     async finish() {
-      // The calls go on meanwhile: only a later command proves that a state differs, and is not just ahead.
+      // The calls go on meanwhile: only a later command shows that a state differs, and is not just ahead.
       const index = checker.entries[0]?.digest === undefined ? 0 : acknowledgedIndex;
       await clients.until("a digest of the workers' state", () => comparedIndex >= index);
       isCalling = false;

@@ -70,7 +70,7 @@ export class TieredPacks implements PackStore {
       this.#reading--;
     }
     if (bytes !== null) return bytes;
-    // A folder that is not mounted has nothing in it, so this is no proof that a cold pack is lost.
+    // A folder that is not mounted has nothing in it, so this does not mean that a cold pack is lost.
     if (id <= cold.through) throw unreachable(cold, id, new Error('it is not found there'));
     throw new ScriptoriumError('RANGE_GONE', `neither the scribes nor the archive have pack ${id}`);
   }
