@@ -42,7 +42,7 @@ test('a server that differs is built again, and serves nobody meanwhile', NEEDS_
 
     await context.test('a write that is not replicated', async () => {
       await hide(client, "redis.call('SET', 'colour', 'red')");
-      assert.match(await whyRebuilt(cluster, follower.id, /stateHash/), /entry \d+ in a key in database 0$/);
+      assert.match(await whyRebuilt(cluster, follower.id, /state hash/), /entry \d+ in a key in database 0$/);
       assert.match(cluster.process(follower.id).output, DIFFERS);
       await sameState(cluster);
       assert.match(cluster.process(follower.id).output, /the key .{1,2}colour/);

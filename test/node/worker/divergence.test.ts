@@ -143,7 +143,7 @@ test("an engine that differs stops, and is built again from the leader's snapsho
   assert.deepEqual(ofFollower.server.throws, [7]);
   const { subject, message } = await checkFinds(rig, 'rebuilt-engine');
   assert.equal(subject, 'worker follower');
-  assert.match(message, /differs from the stateHash in entry \d+ in its throws/);
+  assert.match(message, /differs from the state hash in entry \d+ in its throws/);
 });
 
 test('an engine that differs goes on with what the log gives, if the leader is lost before its snapshot', async (context) => {
