@@ -67,7 +67,7 @@ const FILES = {
     'node/client/leader-finder',
     'node/machine/host',
     'node/scribe/objects',
-    'node/scribe/packs',
+    'node/scribe/data-blobs',
     'node/worker/divergence',
     'node/worker/small-state',
     'node/worker/snapshots',

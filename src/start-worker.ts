@@ -26,10 +26,10 @@ export interface WorkerNodeOptions extends BareWorkerOptions {
    */
   readonly archive?: ArchiveOptions | undefined;
   /**
-   * For tests: when named logs flush their records from memory to packs.
+   * For tests: when named logs flush their records from memory to data blobs.
    * @internal
    */
-  readonly packing?: { readonly packBytes?: number; readonly packMillis?: number } | undefined;
+  readonly flushing?: { readonly flushBytes?: number; readonly flushMillis?: number } | undefined;
 }
 
 const checkArchive = optionsCheck<ArchiveOptions>({
@@ -41,7 +41,7 @@ const checkArchive = optionsCheck<ArchiveOptions>({
 });
 /** @internal */
 export const ARCHIVE = nested(checkArchive);
-const checkOptions = optionsCheck<WorkerNodeOptions>({ ...WORKER_RULES, archive: ARCHIVE, packing: OBJECT });
+const checkOptions = optionsCheck<WorkerNodeOptions>({ ...WORKER_RULES, archive: ARCHIVE, flushing: OBJECT });
 
 /** What this package may give to a worker, which is more than a program can. */
 export type LaunchOptions = WorkerSettings & Omit<WorkerNodeOptions, keyof WorkerSettings>;
@@ -61,7 +61,7 @@ async function archiveService(options: ArchiveOptions = {}): Promise<BuiltInServ
 /** Starts a worker with the built-in services: for `startWorker`, the command line, an embedded node and a test cluster. */
 export async function launchWorker(options: LaunchOptions, overrides?: WorkerOverrides): Promise<WorkerNode> {
   checkOptions(options);
-  const logs = { load: async () => (await import('./apps/logs/server/server.ts')).logsServiceWith(options.packing) };
+  const logs = { load: async () => (await import('./apps/logs/server/server.ts')).logsServiceWith(options.flushing) };
   const services = { logs, ...BUILT_IN_SERVICES, archive: await archiveService(options.archive) };
   // Clients import this file too, through the package's root. The worker's thread pool fails to load in their bundles.
   const { WorkerNode } = await import('./node/worker/node.ts');

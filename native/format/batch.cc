@@ -46,12 +46,12 @@ bool HasSoundPlace(const uint8_t* batch) {
 }  // namespace
 
 bool IsWholeBulk(const BatchHeader& header, std::span<const uint8_t> batch) {
-  constexpr uint64_t kBlockBytes = 4096, kSumBytes = 4, kMaxPackBytes = 64 << 20;
+  constexpr uint64_t kBlockBytes = 4096, kSumBytes = 4, kMaxDataBlobBytes = 64 << 20;
   if (header.count != 1 || header.bytes() < kStubBytes || !HasSoundPlace(batch.data())) return false;
   if (Load<uint32_t>(&batch[kBatchHeaderBytes]) != header.bytes() - kPlaceOffset) return false;
-  const uint64_t pack = Load<uint64_t>(&batch[kPlaceOffset]);
+  const uint64_t data_blob = Load<uint64_t>(&batch[kPlaceOffset]);
   const uint64_t offset = Load<uint32_t>(&batch[kPlaceOffset + 8]), length = Load<uint32_t>(&batch[kPlaceOffset + 12]);
-  if (pack > kMaxInteger || offset + length > kMaxPackBytes) return false;
+  if (data_blob > kMaxInteger || offset + length > kMaxDataBlobBytes) return false;
   if (header.kind == kBatchPlan) return header.bytes() == kStubBytes + length;
   return (offset | length) % kBlockBytes == 0 &&
          header.bytes() == kStubBytes + length + length / kBlockBytes * kSumBytes;

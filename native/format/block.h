@@ -26,9 +26,9 @@ struct Position {
   uint32_t segment = 0;
   uint32_t offset = 0;
 
-  uint64_t Packed() const { return (uint64_t{segment} << 32) | offset; }
-  static Position Unpack(uint64_t packed) {
-    return {static_cast<uint32_t>(packed >> 32), static_cast<uint32_t>(packed)};
+  uint64_t Encode() const { return (uint64_t{segment} << 32) | offset; }
+  static Position Decode(uint64_t encoded) {
+    return {static_cast<uint32_t>(encoded >> 32), static_cast<uint32_t>(encoded)};
   }
   auto operator<=>(const Position&) const = default;
 };

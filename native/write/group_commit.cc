@@ -30,7 +30,7 @@ GroupCommit::GroupCommit(const Options& options, const Start& start, SegmentStor
       told_sequence_(start.told_sequence),
       zeros_(segments, start.stream.position, [this] { OnPrepared(); }),
       window_(options.window_bytes),
-      durable_end_(start.stream.position.Packed()) {
+      durable_end_(start.stream.position.Encode()) {
   segments_.OnSpace([this] { listener_.OnSpace(); });
   segments_.OnPrepared([this] { OnPrepared(); });
 }
@@ -320,7 +320,7 @@ void GroupCommit::Publish() {
     bytes += block.block->content_bytes();
     const Position end{block.block->position().segment, block.header.offset + block.header.block_bytes};
     if (BlockStream::Block unused = window_.Keep(std::move(block.block))) finished.push_back(std::move(unused));
-    durable_end_.store(end.Packed(), std::memory_order_release);
+    durable_end_.store(end.Encode(), std::memory_order_release);
   }
   if (bytes == 0) return;
   {

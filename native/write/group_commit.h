@@ -136,7 +136,7 @@ class GroupCommit {
   // Writes all waiting records and ends the background thread. Returns the error if the journal has failed. Idempotent.
   Status Close();
 
-  Position durable_end() const { return Position::Unpack(durable_end_.load(std::memory_order_acquire)); }
+  Position durable_end() const { return Position::Decode(durable_end_.load(std::memory_order_acquire)); }
   uint64_t told_sequence() const { return told_sequence_; }
   // Number of the newest durable block that begins a segment. 0 if none was written since the journal was opened.
   uint64_t begun_sequence() const { return begun_sequence_; }

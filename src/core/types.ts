@@ -37,16 +37,16 @@ export const FIRST_TERM: Term = 1;
  */
 export type BatchKind = 'noop' | 'command' | 'configuration' | 'skip' | 'codeUpgrade' | 'synthetic' | BulkKind;
 
-/** Bulk batches hold what only scribes need. `body`: a part of a later command's body. `plan`: how to assemble a pack. */
+/** Bulk batches hold what only scribes need. `body`: a part of a later command's body. `plan`: how to assemble a data blob. */
 export type BulkKind = 'body' | 'plan';
 
 export const isBulk = (kind: BatchKind): kind is BulkKind => kind === 'body' || kind === 'plan';
 
-/** `length` bytes of the pack with the id `pack`, from the byte `offset` on. */
-export interface PackRange {
-  /** The pack's id. */
-  readonly pack: number;
-  /** Bytes from the start of the pack's content. */
+/** `length` bytes of the data blob with the id `dataBlob`, from the byte `offset` on. */
+export interface DataBlobRange {
+  /** The data blob's id. */
+  readonly dataBlob: number;
+  /** Bytes from the start of the data blob's content. */
   readonly offset: number;
   /** In bytes. */
   readonly length: number;
@@ -146,8 +146,8 @@ export interface Batch {
   readonly restored?: RestoreMark;
   /** Set in a synthetic batch that holds one. */
   readonly note?: ReplayNote;
-  /** Set in a bulk batch: the pack that its content is for. */
-  readonly place?: PackRange;
+  /** Set in a bulk batch: the data blob that its content is for. */
+  readonly place?: DataBlobRange;
   /** Set in a bulk batch that has its content: the same entry without it. */
   readonly stub?: Batch;
 }
@@ -193,7 +193,7 @@ export interface Configuration extends Voters {
   /** Where the cluster archives its log; absent if it does not. */
   readonly archive?: ArchiveSetting;
   /**
-   * The packs up to this id are cold: their copies in `archive` were read back and compared while every worker could read it, so
+   * The data blobs up to this id are cold: their copies in `archive` were read back and compared while every worker could read it, so
    * a scribe may lack them. Absent if there are none.
    */
   readonly coldThrough?: number;
@@ -211,7 +211,7 @@ export interface ArchiveSetting {
   readonly keyId?: string;
   /** How far back a restore must be possible, from 1 to 65535 days; absent: nothing is ever removed. */
   readonly retentionDays?: number;
-  /** True if a scribe that is short of space may leave old packs to the archive. Absent: the archive is only a backup. */
+  /** True if a scribe that is short of space may leave old data blobs to the archive. Absent: the archive is only a backup. */
   readonly tiering?: boolean;
 }
 

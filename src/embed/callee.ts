@@ -7,7 +7,7 @@ import { type Call, Calls } from '../node/client/calls.ts';
 import { EncodedCommands } from '../node/client/encoded-commands.ts';
 import type { CallOptions, ProposeOptions } from '../node/client/log-service.ts';
 import type { WorkerNode } from '../node/worker/node.ts';
-import { packError } from './channel/errors.ts';
+import { encodeError } from './channel/errors.ts';
 import {
   EVEN_IF_FULL,
   type Frame,
@@ -100,7 +100,7 @@ export class Callee {
     const queries = queriesIn(Buffer.from(item.bytes));
     const answer = (value: number, bytes: Uint8Array): void => this.#answer({ id, flags, count, value, bytes });
     const refuse = (position: number, error: unknown): void =>
-      this.#post({ kind: 'error', id, position, error: packError(error) });
+      this.#post({ kind: 'error', id, position, error: encodeError(error) });
     this.#withWorker(this.#optionsOf(item), (worker, left) => worker.readFor(queries, left, answer, refuse)).then(
       () => this.#aborts.delete(id),
       (error: unknown) => this.#fail(id, error),
@@ -161,7 +161,7 @@ export class Callee {
   }
 
   #fail(id: number, error: unknown): void {
-    this.#post({ kind: 'error', id, error: packError(error) });
+    this.#post({ kind: 'error', id, error: encodeError(error) });
   }
 
   #post(answer: Answer): void {

@@ -11,7 +11,7 @@ import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import type { CallOptions } from '../node/client/log-service.ts';
 import { Caller } from './channel/caller.ts';
-import { unpackError } from './channel/errors.ts';
+import { decodeError } from './channel/errors.ts';
 import { type Frame, isFrame } from './channel/frames.ts';
 import type { FromThread, ToThread } from './channel/messages.ts';
 import { writeOutput } from './channel/output.ts';
@@ -106,7 +106,7 @@ export class NodeThread {
     else if (message.kind === 'result' || message.kind === 'error') this.caller.receive(message);
     else if (message.kind === 'spare') this.caller.reuse(message.memory);
     else if (message.kind === 'view') this.observer?.viewed(message.view);
-    else if (message.kind === 'failed') this.#fail(unpackError(message.error));
+    else if (message.kind === 'failed') this.#fail(decodeError(message.error));
     else if (message.kind === 'started') {
       this.address = message.address;
       this.#onStarted();

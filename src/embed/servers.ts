@@ -49,7 +49,7 @@ const checkSettings = optionsCheck<NodeSettings>({
   archive: ARCHIVE,
   startEmptyBeside: arrayOf('an array of cluster ids', CLUSTER_ID),
   allowBuffered: BOOLEAN,
-  packing: OBJECT,
+  flushing: OBJECT,
   zone: WORKER_RULES.zone,
   leaderZone: WORKER_RULES.leaderZone,
   electionTimeoutMillis: WORKER_RULES.electionTimeoutMillis,

@@ -68,8 +68,8 @@ export interface NodeSettings
    */
   readonly allowBuffered?: boolean | undefined;
   /**
-   * For tests: when named logs flush their records from memory to packs.
+   * For tests: when named logs flush their records from memory to data blobs.
    * @internal
    */
-  readonly packing?: { readonly packBytes?: number; readonly packMillis?: number } | undefined;
+  readonly flushing?: { readonly flushBytes?: number; readonly flushMillis?: number } | undefined;
 }

@@ -7,7 +7,7 @@ import { MachineHost, type MachineOptions } from '../node/machine/host.ts';
 import { SHARES_PROCESS } from '../node/machine/memory/process-memory.ts';
 import { CodeLibrary } from '../node/machine/programs/library.ts';
 import { Callee } from './callee.ts';
-import { packError } from './channel/errors.ts';
+import { encodeError } from './channel/errors.ts';
 import { type Frame, isFrame } from './channel/frames.ts';
 import type { FromThread, ToThread } from './channel/messages.ts';
 import { redirectOutput } from './channel/output.ts';
@@ -19,7 +19,7 @@ import { watchServers } from './watch-servers.ts';
 const { port, unread, settings, source } = workerData as ThreadData;
 const log = redirectOutput(port, unread);
 const post = (message: FromThread): void => port.postMessage(message);
-const fail = (error: unknown): void => post({ kind: 'failed', error: packError(error) });
+const fail = (error: unknown): void => post({ kind: 'failed', error: encodeError(error) });
 /** Ends this thread alone, after the last answers have left. */
 const end = (): void => void systemClock.soon(() => process.exit());
 

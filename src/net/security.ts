@@ -28,7 +28,7 @@ export interface Access {
   readonly clusterId: string;
   /** Default: links without TLS. */
   readonly security?: Security | undefined;
-  /** The zone of the caller. Objects and packs are read from scribes in it, if they keep up. */
+  /** The zone of the caller. Objects and data blobs are read from scribes in it, if they keep up. */
   readonly zone?: string | undefined;
   /** Told the cluster id of each server that answers. Throws WRONG_CLUSTER to refuse the server. */
   keepTo?(clusterId: string): void;

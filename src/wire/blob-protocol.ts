@@ -22,7 +22,7 @@ import { ARCHIVE_URL } from './configuration.ts';
 import { ENTRY_ID, HASH, UUID } from './fields.ts';
 import { FRAME_HEADER_BYTES } from './frame.ts';
 import { DESCRIPTOR, descriptorOf, idOf, manifestOf, type ObjectId, VERIFICATION, type Verification } from './objects.ts';
-import { MAX_PACK_BYTES, MAX_PACKS, PACK_CATALOG, PACK_IDS } from './pack.ts';
+import { MAX_DATA_BLOB_BYTES, MAX_DATA_BLOBS, DATA_BLOB_CATALOG, DATA_BLOB_IDS } from './data-blob.ts';
 import type { Snapshot } from './snapshot.ts';
 import { MAC, RANGES } from './ticket.ts';
 
@@ -72,17 +72,17 @@ const notInHead = <Value>() =>
  */
 export const PIECE = { piece: notInHead<Uint8Array>(), hasHeadroom: notInHead<true | undefined>() };
 
-const NEW_BLOB = union(choice(['pack', 'snapshot', 'bundle']), {
-  pack: struct({
+const NEW_BLOB = union(choice(['dataBlob', 'snapshot', 'bundle']), {
+  dataBlob: struct({
     id: u64,
-    size: u32.refuse('a pack beyond its limits', (size) => size === 0 || size > MAX_PACK_BYTES),
+    size: u32.refuse('a data blob beyond its limits', (size) => size === 0 || size > MAX_DATA_BLOB_BYTES),
   }),
   snapshot: struct({}),
   bundle: struct({}),
 });
 /** `isWhole`: the scribe knows of no damage and no gap in its copy. `lastIndex`: the last log entry that has added to it, or 0. */
-const LISTED_PACK = struct({ id: u64, size: u32, isWhole: flag, lastIndex: u64 });
-/** What a worker tells the scribes of the archive at `url`: it is whole through log entry `index`, with the packs that these entries need. */
+const LISTED_DATA_BLOB = struct({ id: u64, size: u32, isWhole: flag, lastIndex: u64 });
+/** What a worker tells the scribes of the archive at `url`: it is whole through log entry `index`, with the data blobs that these entries need. */
 const ARCHIVE_REPORT = struct({ url: ARCHIVE_URL, index: u64 });
 const PIECE_BLOCKS = u32.refuse('a piece beyond its limits', (blocks) => blocks === 0 || blocks > MAX_PIECE_BLOCKS);
 
@@ -98,19 +98,19 @@ export const BLOB_CALLS = {
   discardObject: struct({ id: HASH }),
   listObjects: struct({}),
   describeObject: struct({ id: HASH }),
-  /** Answered when the pack is durable that the committed entry `plan` describes. */
-  awaitPack: struct({ pack: u64, plan: ENTRY_ID }),
+  /** Answered when the data blob is durable that the committed entry `plan` describes. */
+  awaitDataBlob: struct({ dataBlob: u64, plan: ENTRY_ID }),
   /** Answered when the bodies up to this committed entry no longer need the log. */
   keepBodies: struct({ through: ENTRY_ID }),
   /** A leader has a body of so many bytes, and asks how much room there is. */
   askSpace: struct({ bytes: u32 }),
-  retainPacks: struct({ catalog: PACK_CATALOG }),
+  retainDataBlobs: struct({ catalog: DATA_BLOB_CATALOG }),
   archived: struct({ report: ARCHIVE_REPORT }),
-  listPacks: struct({}),
-  /** The scribe deletes no pack for a minute, unless this link ends or its disk is full. */
-  holdPacks: struct({}),
-  /** The archive's copies of these cold packs were verified just now. The scribe deletes its own for as long as it needs the space. */
-  releasePacks: struct({ ids: PACK_IDS }),
+  listDataBlobs: struct({}),
+  /** The scribe deletes no data blob for a minute, unless this link ends or its disk is full. */
+  holdDataBlobs: struct({}),
+  /** The archive's copies of these cold data blobs were verified just now. The scribe deletes its own for as long as it needs the space. */
+  releaseDataBlobs: struct({ ids: DATA_BLOB_IDS }),
 };
 
 export const BLOB_ANSWERS = {
@@ -121,13 +121,13 @@ export const BLOB_ANSWERS = {
   objectDescription: struct({ descriptor: DESCRIPTOR }),
   space: struct({ bytes: u64 }),
   /** `catalog` is the newest by which the scribe has deleted. */
-  packList: struct({ catalog: PACK_CATALOG, packs: list(u32, LISTED_PACK, MAX_PACKS) }),
+  dataBlobList: struct({ catalog: DATA_BLOB_CATALOG, dataBlobs: list(u32, LISTED_DATA_BLOB, MAX_DATA_BLOBS) }),
 };
 
 export type BlobCall = UnionOf<typeof BLOB_CALLS>;
 export type BlobAnswer = UnionOf<typeof BLOB_ANSWERS>;
 export type NewBlob = ValueOf<typeof NEW_BLOB>;
-export type ListedPack = ValueOf<typeof LISTED_PACK>;
+export type ListedDataBlob = ValueOf<typeof LISTED_DATA_BLOB>;
 export type ArchiveReport = ValueOf<typeof ARCHIVE_REPORT>;
 
 export const isAboutBlobs = (call: { readonly kind: string }): call is BlobCall => call.kind in BLOB_CALLS;

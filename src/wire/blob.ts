@@ -1,5 +1,5 @@
 /**
- * A blob is a string of blocks that scribes store beside the log: a pack (pack.ts) or an object (objects.ts). A block never
+ * A blob is a string of blocks that scribes store beside the log: a data blob (data-blob.ts) or an object (objects.ts). A block never
  * changes, and the last one is filled up with zeros. Blobs travel in pieces: some blocks, and then the u32 CRC32C of each. The
  * writer's checksums are stored, and checked by the reader, so they cover the whole way.
  */
@@ -10,7 +10,7 @@ import { ByteWriter, putU32 } from './byte-writer.ts';
 import { custom, u64 } from './codec.ts';
 import { HASH } from './fields.ts';
 
-/** Scribes store, check and send packs in blocks of this size: 4 KiB. */
+/** Scribes store, check and send data blobs in blocks of this size: 4 KiB. */
 export const BLOB_BLOCK_BYTES = 4096;
 export const SUM_BYTES = 4;
 /** 3 MiB. */
@@ -18,7 +18,7 @@ export const MAX_PIECE_BLOCKS = 768;
 /** What is written or copied at a time. The log's own messages and writes wait behind each piece. */
 export const STEP_BYTES = 128 * BLOB_BLOCK_BYTES;
 
-/** The number of a pack, or the hash of an object. */
+/** The number of a data blob, or the hash of an object. */
 export type BlobId = number | string;
 export const BLOB_ID = custom<BlobId>(
   (reader) => (reader.flag() ? HASH : u64).read(reader),
@@ -28,7 +28,7 @@ export const BLOB_ID = custom<BlobId>(
     else writer.u64(id);
   },
 );
-export const describeBlob = (id: BlobId): string => `${typeof id === 'string' ? 'object' : 'pack'} ${id}`;
+export const describeBlob = (id: BlobId): string => `${typeof id === 'string' ? 'object' : 'data blob'} ${id}`;
 
 /** Consecutive blocks of a blob. */
 export interface BlockRange {

@@ -6,7 +6,7 @@
  *    version 2, during a membership change:   u8 2; a set; u8 1 = outgoing, 2 = target; second set
  *    version 3, with explicit quorum sizes:   u8 3; a set; u8 commit, u8 vote, both 0 = majorities;
  *               u8 0 = no change, 1 = outgoing, 2 = target; unless 0, second set and its two quorum sizes
- *    version 4, once there has been an archive:  u8 4; as version 3; an archive; unless none, u64 last cold pack, 0 = none
+ *    version 4, once there has been an archive:  u8 4; as version 3; an archive; unless none, u64 last cold data blob, 0 = none
  *
  * The writer uses the lowest version that fits. Readers reject a set that lists a scribe id or disk twice (R26), and
  * quorum sizes that allow two conflicting decisions.

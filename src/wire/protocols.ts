@@ -32,7 +32,7 @@ export const SINCE: {
   /** Of a bundle with settings. An older worker finds its hash wrong, and does not run it. */
   readonly machineSettings: number;
 } = {
-  frames: { time: 19, padding: 19, measureLinks: 19, usage: 19, archived: 19, releasePacks: 19, keepSettings: 19 },
+  frames: { time: 19, padding: 19, measureLinks: 19, usage: 19, archived: 19, releaseDataBlobs: 19, keepSettings: 19 },
   changes: { archive: 19 },
   configurationVersions: { 4: 19 },
   errors: { STORE_FAILED: 19, WRONG_KEY: 19 },

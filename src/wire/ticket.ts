@@ -1,25 +1,25 @@
 /**
- * A ticket lets a client read some ranges of packs straight from a scribe. A worker makes it: the ranges, and for each scribe a
+ * A ticket lets a client read some ranges of data blobs straight from a scribe. A worker makes it: the ranges, and for each scribe a
  * MAC of them under that scribe's key. The reply is one piece (blob.ts) with the blocks that each range touches.
  */
 import { createHmac } from 'node:crypto';
 import { MAX_SCRIBES } from '../core/limits.ts';
-import type { PackRange } from '../core/types.ts';
+import type { DataBlobRange } from '../core/types.ts';
 import { blocksOfAll, MAX_PIECE_BLOCKS } from './blob.ts';
 import { bytes, type Codec, list, struct, u8, u16, type ValueOf } from './codec.ts';
 import { ADDRESS } from './fields.ts';
-import { blocksTouchedBy, MAX_PACK_BYTES, PACK_RANGE } from './pack.ts';
+import { blocksTouchedBy, MAX_DATA_BLOB_BYTES, DATA_BLOB_RANGE } from './data-blob.ts';
 
 const MAC_BYTES = 32;
 
-export const blocksOf = (ranges: readonly PackRange[]): number => blocksOfAll(ranges.map(blocksTouchedBy));
+export const blocksOf = (ranges: readonly DataBlobRange[]): number => blocksOfAll(ranges.map(blocksTouchedBy));
 
-export const fitsTicket = (ranges: readonly PackRange[]): boolean =>
+export const fitsTicket = (ranges: readonly DataBlobRange[]): boolean =>
   ranges.length > 0 &&
-  ranges.every(({ offset, length }) => length > 0 && offset + length <= MAX_PACK_BYTES) &&
+  ranges.every(({ offset, length }) => length > 0 && offset + length <= MAX_DATA_BLOB_BYTES) &&
   blocksOf(ranges) <= MAX_PIECE_BLOCKS;
 
-export const RANGES: Codec<readonly PackRange[]> = list(u16, PACK_RANGE, MAX_PIECE_BLOCKS).refuse(
+export const RANGES: Codec<readonly DataBlobRange[]> = list(u16, DATA_BLOB_RANGE, MAX_PIECE_BLOCKS).refuse(
   'ranges beyond the limits of a ticket',
   (ranges) => !fitsTicket(ranges),
 );

@@ -186,27 +186,27 @@ test('a state machine with TLS, across a change of its code, and with one scribe
   assert.equal((await scriptorium('archive', 'verify', url, '--json')).code, 5);
 });
 
-test('named logs, whose records are in packs, with expiry held', async () => {
+test('named logs, whose records are in data blobs, with expiry held', async () => {
   const options = { ...SMALL, machine: 'scriptorium/logs' };
   const records = Array.from({ length: 300 }, (_, number) => `${number}`.padEnd(64 * 1024, '.'));
   const withLog = <T>(cluster: Cluster, use: (log: NamedLog) => Promise<T>) =>
     withClient(cluster, (client) => use(new NamedLogs(client).log('orders')));
   let index = 0;
-  let firstPack = '';
+  let firstDataBlob = '';
   const url = await archiveOf(options, (cluster, archive) =>
     withLog(cluster, async (log) => {
-      const packs = async (): Promise<number> => (await listingOf(archive)).packs.size;
+      const dataBlobs = async (): Promise<number> => (await listingOf(archive)).dataBlobs.size;
       for (const half of [records.slice(0, 150), records.slice(150)]) {
-        const before = await packs();
+        const before = await dataBlobs();
         for (const record of half) await log.append(Buffer.from(record));
-        await until('a pack in the archive', async () => (await packs()) > before || undefined);
+        await until('a data blob in the archive', async () => (await dataBlobs()) > before || undefined);
         if (before > 0) continue;
         await operate(cluster, 'snapshot', 'take');
         await until('the snapshot in the archive', async () => (await listingOf(archive)).snapshots[0]);
       }
       rmSync(filesOf(archive, 'packs')[0]!);
       assert.match(await operate(cluster, 'archive', 'verify', '--repair'), /the archive is whole/);
-      firstPack = filesOf(archive, 'packs')[0]!;
+      firstDataBlob = filesOf(archive, 'packs')[0]!;
       index = await commitIndexOf(cluster);
       await log.delete();
     }),
@@ -227,14 +227,14 @@ test('named logs, whose records are in packs, with expiry held', async () => {
     }),
   );
 
-  damage(firstPack);
+  damage(firstDataBlob);
   const made = ['--dir', temporaryDirectory(), '--scribe', 'a=127.0.0.1:1', '--segment-mebibytes', '16'];
   const init = ['init', ...made, '--from', url, '--until', `${index}`];
   const refused = await scriptorium(...init);
-  assert.ok(refused.code !== 0 && refused.stderr.includes('--without-lost-packs'), refused.stderr);
-  const { code, stderr } = await scriptorium(...init, '--without-lost-packs');
+  assert.ok(refused.code !== 0 && refused.stderr.includes('--without-lost-data-blobs'), refused.stderr);
+  const { code, stderr } = await scriptorium(...init, '--without-lost-data-blobs');
   assert.equal(code, 0, stderr);
-  assert.match(stderr, /log orders has records in lost packs, between 1 and \d+/);
+  assert.match(stderr, /log orders has records in lost data blobs, between 1 and \d+/);
 });
 
 test('the Redis engine, where a transaction that spans entries is there whole or not at all', NEEDS_REDIS, async () => {

@@ -39,7 +39,7 @@ const IN_PROPORTION = {
   initFlags: ['--segment-mebibytes', '16'],
   workerFlags: [
     ...['--snapshot-log-mib', '16', '--retain-log-mib', '0', '--retain-log-hours', '0'],
-    ...['--packing', JSON.stringify({ packBytes: 2 * MIB, packMillis: 2000 })],
+    ...['--flushing', JSON.stringify({ flushBytes: 2 * MIB, flushMillis: 2000 })],
   ],
 };
 
@@ -84,7 +84,7 @@ async function withLogs(workers: readonly string[], use: (logs: NamedLogs) => Pr
 
 /** The most that any scribe takes on its disk. */
 function scribeBytes(): number {
-  // The six free segments that a journal may keep would hide all packs of a small run.
+  // The six free segments that a journal may keep would hide all data blobs of a small run.
   const command = `du -sk ${budget('--exclude=spare-*', '')} "$0" 2>&-; true`;
   // `du` fails if a file goes while it counts.
   const du = (directory: string): string => execFileSync('sh', ['-c', command, directory]).toString();
@@ -97,12 +97,12 @@ async function trim(logs: NamedLogs): Promise<void> {
   await each(LOGS, 1000, (number) => logs.log(nameOf(number)).truncatePrefix(0.9 * RECORDS));
   const left = LOGS * (RECORDS / 10) * SIZE;
   const bound = 2 * left + LOG_BOUND_BYTES;
-  const packBytes = async (): Promise<number> =>
-    logsStats(await cluster.workerStatus((await cluster.leader()).id))?.storage?.packBytes ?? Number.NaN;
-  const isSettled = async (): Promise<boolean> => (await packBytes()) <= 2 * left && scribeBytes() <= bound;
+  const dataBlobBytes = async (): Promise<number> =>
+    logsStats(await cluster.workerStatus((await cluster.leader()).id))?.storage?.dataBlobBytes ?? Number.NaN;
+  const isSettled = async (): Promise<boolean> => (await dataBlobBytes()) <= 2 * left && scribeBytes() <= bound;
   let hasSettled = false;
   while (!hasSettled && secondsSince(start) < SETTLE_SECONDS) hasSettled = await pause(1000).then(isSettled);
-  const sizes = `${mib(before)} → ${mib(scribeBytes())}, ${mib(await packBytes())} of them packs`;
+  const sizes = `${mib(before)} → ${mib(scribeBytes())}, ${mib(await dataBlobBytes())} of them data blobs`;
   const outcome = `${sizes}, for ${mib(left)} left (bar: ${mib(bound)}), in ${secondsSince(start).toFixed(0)} s`;
   console.log(`a scribe after trimming nine tenths: ${outcome}`);
   assert.ok(hasSettled, outcome);

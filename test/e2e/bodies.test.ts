@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/index.ts';
 import { NAMED_LOGS, type NamedLog, NamedLogs } from '../../src/logs.ts';
-import type { PackStore } from '../../src/net/rpc/packs.ts';
+import type { DataBlobStore } from '../../src/net/rpc/data-blobs.ts';
 import type { BuiltInServiceFactory } from '../../src/node/worker/built-in-service.ts';
 import { planRecovery } from '../../src/ops/operator/offline/unsafe-recovery.ts';
 import type { Cluster, ClusterOptions } from '../../src/tools/cluster/cluster.ts';
@@ -24,14 +24,14 @@ const MIB = 2 ** 20;
 const LONG = { deadlineMillis: 120_000 };
 const DOCUMENTS = { module: new URL('./documents/machine.js', import.meta.url) };
 const SMALL_SEGMENTS = ['--segment-mebibytes', '16', '--allow-buffered'];
-/** Each record of 1 MiB has a pack of its own. */
+/** Each record of 1 MiB has a data blob of its own. */
 const ONE_SCRIBE: ClusterOptions = {
   scribes: 1,
   workers: 1,
   machine: 'scriptorium/logs',
   initFlags: SMALL_SEGMENTS,
   scribeFlags: ['--allow-buffered'],
-  workerFlags: ['--packing', JSON.stringify({ packBytes: MIB / 4, packMillis: 500 })],
+  workerFlags: ['--flushing', JSON.stringify({ flushBytes: MIB / 4, flushMillis: 500 })],
 };
 
 const connect = ({ workers }: Cluster) => Client.connect({ workers: workers.map(({ address }) => address) });
@@ -84,21 +84,21 @@ test('the bodies of commands outlast the log and all servers, and go when they a
     assert.ok(body.equals((await readDocument(client, `${at}`))!));
     await client.propose(encode({ remove: `${at}` }), LONG);
   }
-  await until('the packs to go', () => rig.scribes.every((it) => it.status().packs.held === 0) || undefined);
+  await until('the data blobs to go', () => rig.scribes.every((it) => it.status().dataBlobs.held === 0) || undefined);
 });
 
-test('a catalog that forgets the open pack, or is malformed, is refused', async (context) => {
-  let store!: PackStore;
-  const documents: BuiltInServiceFactory = ({ openPacks, readApplied }) => {
-    store = openPacks();
-    const livePacks = async () => decode(await readApplied(Buffer.alloc(0)));
-    return { bodies: { packBytes: MIB, packMillis: 600_000 }, livePacks, stop: () => store.close() };
+test('a catalog that forgets the open data blob, or is malformed, is refused', async (context) => {
+  let store!: DataBlobStore;
+  const documents: BuiltInServiceFactory = ({ openDataBlobs, readApplied }) => {
+    store = openDataBlobs();
+    const liveDataBlobs = async () => decode(await readApplied(Buffer.alloc(0)));
+    return { bodies: { dataBlobBytes: MIB, dataBlobMillis: 600_000 }, liveDataBlobs, stop: () => store.close() };
   };
   const worker = await (await startRig(context)).startWorker('w', { machine: DOCUMENTS, services: { documents } });
   await worker.propose(encode({ put: 'a' }), { body: Buffer.from('a'), ...LONG });
   const catalog = decode(await worker.read(Buffer.alloc(0)));
   await store.retain(catalog);
-  for (const slip of [{ live: [], open: [] }, { live: [{ pack: 5 }] }, { through: 0 }, { open: undefined }])
+  for (const slip of [{ live: [], open: [] }, { live: [{ dataBlob: 5 }] }, { through: 0 }, { open: undefined }])
     await assert.rejects(store.retain({ ...catalog, ...slip }), { code: 'BAD_OPTION', message: /deletes nothing/ });
 });
 
@@ -110,11 +110,11 @@ test('an unsafe recovery finds the bodies on a scribe that has missed the snapsh
   await worker.takeSnapshot();
   const survivor = await rig.startScribe(2);
   await until(
-    'the snapshot and the pack',
-    () => (survivor.status().packs.held === 1 && survivor.status().snapshot) || undefined,
+    'the snapshot and the data blob',
+    () => (survivor.status().dataBlobs.held === 1 && survivor.status().snapshot) || undefined,
   );
   await rig.stopAll();
-  assert.deepEqual((await planRecovery([rig.pathOf('s2')], true)).packs, { found: 1, lost: 0 });
+  assert.deepEqual((await planRecovery([rig.pathOf('s2')], true)).dataBlobs, { found: 1, lost: 0 });
 });
 
 test('a record of 16 MiB is read back, and a reader whose records are trimmed and gone is told just that', () =>
@@ -132,7 +132,7 @@ test('a record of 16 MiB is read back, and a reader whose records are trimmed an
     await fill([log], 20);
     const trim = async (): Promise<void> => {
       await log.truncatePrefix(19);
-      await until('the packs to go', async () => (await cluster.scribeStatus('a'))?.packs.held === 1 || undefined);
+      await until('the data blobs to go', async () => (await cluster.scribeStatus('a'))?.dataBlobs.held === 1 || undefined);
     };
     await assert.rejects(
       checkRecords(log, (index) => index === 3 && trim()),
@@ -204,7 +204,7 @@ test(
         await assert.rejects(fill([hasty.log('stays'), hasty.log('goes')], 64), { code: /^DEADLINE/ });
         const waiting = logs.log('waits').append(Buffer.alloc(8 * MIB));
         await logs.log('small').append(Buffer.from('passes'));
-        assert.match((await scriptorium('check', '--cluster', cluster.clusterFile)).stdout, /full-of-packs/);
+        assert.match((await scriptorium('check', '--cluster', cluster.clusterFile)).stdout, /full-of-data-blobs/);
         const { lastIndex } = await logs.log('stays').status();
         assert.ok(lastIndex >= 16, `the disk is full after ${2 * lastIndex} MiB`);
         await logs.log('goes').delete();

@@ -34,7 +34,7 @@ const TOTAL = LOGS * RECORDS * RECORD_BYTES;
 /** The defaults are for disks of many GiB: the log between two snapshots alone would be larger than these. */
 const IN_PROPORTION = [
   ...['--snapshot-log-mib', `${Math.floor(DISK_MIB / 16)}`],
-  ...['--packing', JSON.stringify({ packBytes: 2 * MIB, packMillis: 5000 })],
+  ...['--flushing', JSON.stringify({ flushBytes: 2 * MIB, flushMillis: 5000 })],
 ];
 const SCRIBES = budget(['a', 'b'], ['a', 'b', 'c']);
 
@@ -130,14 +130,14 @@ async function fill(site: Site, archive: string): Promise<void> {
   assert.equal((await site.init()).code, 0);
   const cluster = await site.start('--archive', archive, '--archive-tiering', 'on');
   const seconds = await write(cluster, 1, RECORDS);
-  const { packBytes = 0, coldBytes = 0 } = logsStats(await settled(cluster, TOTAL))?.storage ?? {};
-  const where = `${mib(packBytes - coldBytes)} on the scribes, ${mib(coldBytes)} only in the archive`;
+  const { dataBlobBytes = 0, coldBytes = 0 } = logsStats(await settled(cluster, TOTAL))?.storage ?? {};
+  const where = `${mib(dataBlobBytes - coldBytes)} on the scribes, ${mib(coldBytes)} only in the archive`;
   assert.ok(coldBytes > (FILLINGS - 1) * DISK_MIB * MIB, `${mib(TOTAL)} on disks of ${DISK_MIB} MiB: ${where}`);
   console.log(`written at ${mib(TOTAL / seconds)}/s`);
   await readAll(cluster, 0, RECORDS, 'from the leader');
   await cluster.startWorker('w2');
   await readAll(cluster, 1, RECORDS, 'from a fresh worker');
-  // The pack of this body is still open when the cluster dies, so the archive has it only in the log.
+  // The data blob of this body is still open when the cluster dies, so the archive has it only in the log.
   await eachLog(cluster, 0, async (log, number) => void (await log.append(recordOf(number, RECORDS + 1))));
   await settled(cluster, TOTAL);
   await Promise.all([...cluster.processes.values()].map((server) => server.killHard()));

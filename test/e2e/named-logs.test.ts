@@ -140,8 +140,8 @@ test('a link that is full of waiting reads still takes appends', () =>
     assert.ok((await reads).every((page) => Buffer.from(page).includes('woken')));
   }));
 
-test("with a client's certificate, packs are read from the scribes with a ticket, and in no other way", (context) => {
-  const workerFlags = ['--packing', JSON.stringify({ packMillis: 200 })];
+test("with a client's certificate, data blobs are read from the scribes with a ticket, and in no other way", (context) => {
+  const workerFlags = ['--flushing', JSON.stringify({ flushMillis: 200 })];
   return Cluster.with(
     { scribes: 1, workers: 1, tls: true, machine: 'scriptorium/logs', workerFlags },
     async (cluster) => {
@@ -162,7 +162,7 @@ test("with a client's certificate, packs are read from the scribes with a ticket
         for (const call of [
           { kind: 'askTicketKey' },
           { kind: 'readBlob', id: 1, block: 0, blocks: 1 },
-          { kind: 'readRanges', ranges: [{ pack: 1, offset: 0, length: 1 }], mac: new Uint8Array(32) },
+          { kind: 'readRanges', ranges: [{ dataBlob: 1, offset: 0, length: 1 }], mac: new Uint8Array(32) },
           { kind: 'keepBodies', through: { index: 1, term: 1 } },
         ] as const)
           await assert.rejects(scribe.call(call), { code: 'FORBIDDEN' });

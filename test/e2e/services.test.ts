@@ -9,7 +9,7 @@ import { json } from 'node:stream/consumers';
 import { before, describe, type TestContext, test } from 'node:test';
 import type { WorkerNode } from '../../src/index.ts';
 import { Client } from '../../src/index.ts';
-import type { PackStore } from '../../src/net/rpc/packs.ts';
+import type { DataBlobStore } from '../../src/net/rpc/data-blobs.ts';
 import type { BuiltInServiceFactory } from '../../src/node/worker/built-in-service.ts';
 import { upgradeMachine } from '../../src/ops/operator/control/upgrade-code.ts';
 import { writeClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
@@ -109,7 +109,7 @@ test('commands that a service holds back do not get into the log by a failover',
   await held;
 });
 
-test('packs are written and deleted only by the one service that says which are live', async (context) => {
+test('data blobs are written and deleted only by the one service that says which are live', async (context) => {
   const rig = await startRig(context);
   const catalog = { index: 1, through: 1, live: [], open: [] };
   for (const [owners, refusal] of [
@@ -118,11 +118,11 @@ test('packs are written and deleted only by the one service that says which are 
     [['mine', 'other'], /both store/],
     [['other'], /both store/],
   ] as const) {
-    let store: PackStore | undefined;
+    let store: DataBlobStore | undefined;
     const hooksOf = (name: string) =>
-      owners.some((owner) => owner === name) ? { livePacks: async () => catalog } : {};
-    const mine: BuiltInServiceFactory = ({ openPacks }) => {
-      store = openPacks();
+      owners.some((owner) => owner === name) ? { liveDataBlobs: async () => catalog } : {};
+    const mine: BuiltInServiceFactory = ({ openDataBlobs }) => {
+      store = openDataBlobs();
       return { ...hooksOf('mine'), stop: store.close };
     };
     const services = { mine, other: () => hooksOf('other') };

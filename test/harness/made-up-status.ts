@@ -89,7 +89,7 @@ export const madeUpScribe = (given: Partial<ScribeStatus>): ScribeStatus => {
     damaged: [],
     repaired: 0,
     snapshot: null,
-    packs: {
+    dataBlobs: {
       held: 0,
       bytes: 0,
       missing: 0,

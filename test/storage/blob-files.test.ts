@@ -1,4 +1,4 @@
-/** The files of blobs: their bytes, what damage does to them, and packs that lie in kept segments. */
+/** The files of blobs: their bytes, what damage does to them, and data blobs that lie in kept segments. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { constants, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { BlobFiles, blobFileName } from '../../src/storage/blobs/blob-files.ts';
 import { ObjectStore } from '../../src/storage/blobs/object-store.ts';
 import { BLOB_BLOCK_BYTES, blocksIn, encodePieces, pieceIn, piecesOf, toggleSalt } from '../../src/wire/blob.ts';
 import { descriptorOf } from '../../src/wire/objects.ts';
-import { NO_CATALOG, PACK_CATALOG } from '../../src/wire/pack.ts';
+import { NO_CATALOG, DATA_BLOB_CATALOG } from '../../src/wire/data-blob.ts';
 import { ROOT } from '../harness/root.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { bitFlips, prefixes } from '../wire/frames.ts';
@@ -39,13 +39,13 @@ const BODIES = randomBytes(9 * BLOB_BLOCK_BYTES);
 const bodiesFrom = (block: number, blocks: number) =>
   BODIES.subarray(block * BLOB_BLOCK_BYTES, (block + blocks) * BLOB_BLOCK_BYTES);
 
-/** Has three blocks of pack 60 lie in a segment of their own, as the journal would. */
+/** Has three blocks of data blob 60 lie in a segment of their own, as the journal would. */
 async function addRun(files: BlobFiles, segment: number, block: number, position = 1000): Promise<void> {
   const [piece] = encodePieces([bodiesFrom(block, 3)]);
   toggleSalt(pieceIn(piece!).sums, 60, block);
   writeFileSync(files.kept.pathsOf(segment)[0], Buffer.concat([Buffer.alloc(position), piece!]));
   await files.kept.hold(segment);
-  files.addRun({ pack: 60, block, blocks: 3, index: 60 + block, segment, position });
+  files.addRun({ dataBlob: 60, block, blocks: 3, index: 60 + block, segment, position });
 }
 
 test('a blob and each kind of metadata are written and read as committed', async () => {
@@ -92,14 +92,14 @@ test('a catalog outlasts any one wrong bit; one that is cut or foreign counts as
   const good = golden('catalog-v1.hex');
   const catalogIn = (bytes: Uint8Array) => {
     writeFileSync(files.folder.pathOf('CATALOG'), bytes);
-    return files.folder.readMetadata('CATALOG', PACK_CATALOG);
+    return files.folder.readMetadata('CATALOG', DATA_BLOB_CATALOG);
   };
   for (const bytes of prefixes(good)) assert.equal(await catalogIn(bytes), null);
   for (const { bytes } of bitFlips(good)) assert.deepEqual(await catalogIn(bytes), CATALOG);
   assert.equal((await open('ab'.repeat(16))).catalog, NO_CATALOG);
 });
 
-test('a pack is read across segments, wherever the journal has put them, and a gap is no damage', async () => {
+test('a data blob is read across segments, wherever the journal has put them, and a gap is no damage', async () => {
   const { files, open } = await stored();
   await addRun(files, 5, 0);
   await addRun(files, 7, 6);
@@ -116,7 +116,7 @@ test('a pack is read across segments, wherever the journal has put them, and a g
   await assert.rejects(read(again, 60, 0, 1), { code: 'CORRUPT' }, 'sound blocks in the place of others');
 });
 
-test('a segment goes when its packs have files of their own, and such a pack still grows', async () => {
+test('a segment goes when its data blobs have files of their own, and such a data blob still grows', async () => {
   const { files, open } = await stored();
   await addRun(files, 5, 0);
   await addRun(files, 6, 3, 100_000);
@@ -154,7 +154,7 @@ for (const loss of ['damaged', 'gone'])
   });
 
 for (const sectorBytes of [16 * 1024, 2 ** 30])
-  test(`a pack is stored and read where direct I/O wants multiples of ${sectorBytes} bytes`, async (context) => {
+  test(`a data blob is stored and read where direct I/O wants multiples of ${sectorBytes} bytes`, async (context) => {
     const { files, path } = await stored();
     const handle = await openFile(path);
     const prototype = Object.getPrototypeOf(handle);
@@ -206,7 +206,7 @@ test('a segment that only stays because its index was damaged is not compacted',
   assert.deepEqual(files.kept.victims(), []);
 });
 
-test('a directory with the packs of an earlier build is refused, and not taken for one without any', async () => {
+test('a directory with the data blobs of an earlier build is refused, and not taken for one without any', async () => {
   const { files, open } = await stored();
   mkdirSync(join(files.folder.directory, 'packs'));
   await assert.rejects(open(), { code: 'UNSUPPORTED_FORMAT' });

@@ -26,7 +26,7 @@ import {
 import { decodeHandshake, encodeHandshake, type Hello, type Refusal, type Welcome } from '../../src/wire/handshake.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';
 import { type Descriptor, idOfSnapshot } from '../../src/wire/objects.ts';
-import { PackPlan } from '../../src/wire/pack-plan.ts';
+import { DataBlobPlan } from '../../src/wire/data-blob-plan.ts';
 import { encodeResults } from '../../src/wire/results.ts';
 import type { Snapshot } from '../../src/wire/snapshot.ts';
 
@@ -65,13 +65,13 @@ const SYNTHETIC_NAMES = { batch: 'filler', request: 'fill' } as const;
 function bulk(kind: 'body' | 'plan', length: number, content: Uint8Array) {
   const withHeadroom = Buffer.concat([Buffer.alloc(BULK_HEADROOM_BYTES), content]).subarray(BULK_HEADROOM_BYTES);
   if (kind === 'body') toggleSalt(pieceIn(withHeadroom).sums, 42, 0);
-  return encodeBulkInPlace(kind, place(7, 42), { pack: 42, offset: 0, length }, withHeadroom);
+  return encodeBulkInPlace(kind, place(7, 42), { dataBlob: 42, offset: 0, length }, withHeadroom);
 }
 
 const BODY = bulk('body', 4096, [...encodePieces([Buffer.from('a photo')])][0]!);
 const head = new EntryWriter();
 head.append(Buffer.from('PUT a'));
-head.addPlace(0)({ pack: 42, offset: 0, length: 7 });
+head.addPlace(0)({ dataBlob: 42, offset: 0, length: 7 });
 
 export const BATCHES = {
   body: BODY,
@@ -249,7 +249,7 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   },
   relay: { kind: 'relay', request: 0, leader: '10.0.0.11:7120' },
   watchWorkers: { kind: 'watchWorkers', request: 5 },
-  beginBlob: { kind: 'beginBlob', request: 6, upload: 3, blob: { kind: 'pack', id: 41, size: 7 } },
+  beginBlob: { kind: 'beginBlob', request: 6, upload: 3, blob: { kind: 'dataBlob', id: 41, size: 7 } },
   writeBlob: { kind: 'writeBlob', request: 6, upload: 3, block: 1, piece: PIECE },
   completeBlob: { kind: 'completeBlob', request: 7, upload: 3, descriptor: BUNDLE },
   bodyPiece: { kind: 'bodyPiece', request: 1, piece: PIECE },
@@ -269,22 +269,22 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   discardObject: { kind: 'discardObject', request: 7, id: OBJECT_ID },
   listObjects: { kind: 'listObjects', request: 8 },
   describeObject: { kind: 'describeObject', request: 8, id: OBJECT_ID },
-  retainPacks: { kind: 'retainPacks', request: 6, catalog: CATALOG },
+  retainDataBlobs: { kind: 'retainDataBlobs', request: 6, catalog: CATALOG },
   archived: { kind: 'archived', request: 6, report: { url: archive.url, index: 77 } },
-  listPacks: { kind: 'listPacks', request: 6 },
+  listDataBlobs: { kind: 'listDataBlobs', request: 6 },
   askTicketKey: { kind: 'askTicketKey', request: 6 },
   readRanges: {
     kind: 'readRanges',
     request: 6,
     ranges: [
-      { pack: 41, offset: 5, length: 70_000 },
-      { pack: 80, offset: 0, length: 1 },
+      { dataBlob: 41, offset: 5, length: 70_000 },
+      { dataBlob: 80, offset: 0, length: 1 },
     ],
     mac: Buffer.alloc(32, 0xab),
   },
-  awaitPack: { kind: 'awaitPack', request: 6, pack: 42, plan: { index: 43, term: 7 } },
-  releasePacks: { kind: 'releasePacks', request: 6, ids: [7, 41] },
-  holdPacks: { kind: 'holdPacks', request: 6 },
+  awaitDataBlob: { kind: 'awaitDataBlob', request: 6, dataBlob: 42, plan: { index: 43, term: 7 } },
+  releaseDataBlobs: { kind: 'releaseDataBlobs', request: 6, ids: [7, 41] },
+  holdDataBlobs: { kind: 'holdDataBlobs', request: 6 },
   takeSnapshot: { kind: 'takeSnapshot', request: 9 },
   skip: { kind: 'skip', request: 10, index: 77 },
   codeUpgrade: { kind: 'codeUpgrade', request: 11, step: 'try', code: SHOP },
@@ -304,11 +304,11 @@ const CHANGES: Readonly<Record<string, MembershipChange>> = {
 export const REPLIES: { readonly [K in ClientReply['kind']]: Extract<ClientReply, { kind: K }> } = {
   ticketKey: { kind: 'ticketKey', request: 6, key: Buffer.alloc(32, 0xcd) },
   noted: { kind: 'noted', request: 6 },
-  packList: {
-    kind: 'packList',
+  dataBlobList: {
+    kind: 'dataBlobList',
     request: 6,
     catalog: CATALOG,
-    packs: [{ id: 41, size: 7, isWhole: true, lastIndex: 45 }],
+    dataBlobs: [{ id: 41, size: 7, isWhole: true, lastIndex: 45 }],
   },
   proposed: {
     kind: 'proposed',
@@ -406,10 +406,10 @@ export const SAMPLES: readonly Sample[] = [
 ];
 
 function samplePlan(): Uint8Array {
-  const plan = new PackPlan();
+  const plan = new DataBlobPlan();
   plan.literal(Buffer.from('head'));
   plan.fromCommand(90, 30, 4096);
   plan.check(Buffer.alloc(4100, 'head'));
-  plan.fromPack({ pack: 41, offset: 2, length: 5 });
+  plan.fromDataBlob({ dataBlob: 41, offset: 2, length: 5 });
   return plan.written();
 }

@@ -29,7 +29,7 @@ groups:
       - alert: ScriptoriumDiskIsDamaged
         expr: >-
           (increase(scriptorium_scribe_repaired_batches_total[1d]) > 0
-          or increase(scriptorium_scribe_repaired_packs_total[1d]) > 0
+          or increase(scriptorium_scribe_repaired_data_blobs_total[1d]) > 0
           or increase(scriptorium_scribe_repaired_objects_total[1d]) > 0)
           * on(instance, node) group_left(id) scriptorium_info{role="scribe"}
         labels: { severity: warning }

@@ -137,7 +137,7 @@ function respond(exchange: Exchange, producer: Producer | null, answer: Answer):
 
 type Plan = Pick<CreateStream, 'settings' | 'fork' | 'records'>;
 
-const PACKING_MILLIS = 100;
+const FLUSH_WAIT_MILLIS = 100;
 
 export class Creator {
   readonly #store: StreamStore;
@@ -168,9 +168,9 @@ export class Creator {
   #apply(operation: CreateStream, exchange: Exchange): Promise<Answer> {
     if (operation.fork === null) return this.#store.apply(operation, exchange);
     const answer = this.#lastFork.then(async () => {
-      for (; !exchange.isAborted; await pause(PACKING_MILLIS)) {
+      for (; !exchange.isAborted; await pause(FLUSH_WAIT_MILLIS)) {
         const answer = await this.#store.apply(operation, exchange);
-        if (answer.status !== STREAM_STATUS.packingLags) return answer;
+        if (answer.status !== STREAM_STATUS.flushLags) return answer;
       }
       throw busy('the client has left');
     });

@@ -198,7 +198,7 @@ class OneAtATime {
 const FIRE = Uint8Array.of(FIRE_TIMERS);
 /** Entries at one instant, beyond those that its backlog needs, after which timers are taken to set each other for ever. */
 const MAX_CHAIN_ENTRIES = 1000;
-const PACKING_PAUSE_MILLIS = 50;
+const FLUSH_PAUSE_MILLIS = 50;
 
 interface Timers {
   readonly service: LogService;
@@ -272,7 +272,7 @@ async function fireAllDue(timers: Timers): Promise<number | null> {
       throw new ScriptoriumError('COMMAND_FAILED', message, { outcome: 'not-executed' });
     }
     if (nextMillis === null || nextMillis > nowMillis) return nextMillis;
-    if (mustWait) await pause(PACKING_PAUSE_MILLIS);
+    if (mustWait) await pause(FLUSH_PAUSE_MILLIS);
     else left--;
   }
   const message = `timers have set each other without delay for ${MAX_CHAIN_ENTRIES} entries, so time cannot pass; end the chain, or give it a delay`;

@@ -11,7 +11,7 @@ export class Reconfiguration {
   readonly #state: WorkerState;
   readonly #firstOfTerm: Index;
   #waiting: number[] = [];
-  /** Requests that only change a scribe's address, or evict packs. They are answered once the newest configuration is committed. */
+  /** Requests that only change a scribe's address, or evict data blobs. They are answered once the newest configuration is committed. */
   #waitingForMove: number[] = [];
   /** Commit index at the last timer event. A new scribe that has this entry is up to date and may vote. */
   #keepsUpAt = Number.POSITIVE_INFINITY;

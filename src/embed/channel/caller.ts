@@ -12,7 +12,7 @@ import { checkQuery } from '../../node/client/commands.ts';
 import { type CallOptions, checkCallOptions, checkProposeOptions } from '../../node/client/log-service.ts';
 import { Proposer } from '../../node/client/proposer.ts';
 import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
-import { unpackError } from './errors.ts';
+import { decodeError } from './errors.ts';
 import { EVEN_IF_FULL, type Frame, FrameWriter, type Item, MAY_ABORT, READS, readFrame } from './frames.ts';
 import type { Answer, ToThread } from './messages.ts';
 import { SharedReads } from './shared-reads.ts';
@@ -107,8 +107,8 @@ export class Caller {
 
   receive(answer: Answer): void {
     if (answer.kind === 'result') this.#take(answer.id)?.resolve(answer.result);
-    else if (answer.position === undefined) this.#take(answer.id)?.reject(unpackError(answer.error));
-    else this.#answerQuery(answer.id, answer.position, unpackError(answer.error));
+    else if (answer.position === undefined) this.#take(answer.id)?.reject(decodeError(answer.error));
+    else this.#answerQuery(answer.id, answer.position, decodeError(answer.error));
   }
 
   reuse(memory: ArrayBuffer): void {

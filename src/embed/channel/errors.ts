@@ -2,18 +2,18 @@
 import { inspect, types } from 'node:util';
 import { type ErrorCode, ScriptoriumError } from '../../base/errors.ts';
 
-export interface PackedError {
+export interface EncodedError {
   readonly name: string;
   readonly message: string;
   readonly stack: string | undefined;
   readonly fields: Record<string, unknown>;
-  readonly cause: PackedError | undefined;
+  readonly cause: EncodedError | undefined;
 }
 
 /** Causes may form a circle. */
 const MAX_CAUSES = 4;
 
-export function packError(thrown: unknown, causes = MAX_CAUSES): PackedError {
+export function encodeError(thrown: unknown, causes = MAX_CAUSES): EncodedError {
   const error = thrown instanceof Error || types.isNativeError(thrown) ? thrown : new Error(inspect(thrown));
   const { name, message, stack, cause, ...fields } = error;
   const hasCause = cause !== undefined && causes > 0;
@@ -22,12 +22,12 @@ export function packError(thrown: unknown, causes = MAX_CAUSES): PackedError {
     message,
     stack,
     fields: cloneable(fields),
-    cause: hasCause ? packError(cause, causes - 1) : undefined,
+    cause: hasCause ? encodeError(cause, causes - 1) : undefined,
   };
 }
 
-export function unpackError({ name, message, stack, fields, cause }: PackedError): Error {
-  const options = cause && { cause: unpackError(cause) };
+export function decodeError({ name, message, stack, fields, cause }: EncodedError): Error {
+  const options = cause && { cause: decodeError(cause) };
   const { code } = fields;
   const error =
     name === 'ScriptoriumError'

@@ -1,6 +1,6 @@
 /** What the two threads of an embedded node say to each other, beside frames. One port carries it all, so it keeps its order. */
 import type { Logger } from '../../base/log.ts';
-import type { PackedError } from './errors.ts';
+import type { EncodedError } from './errors.ts';
 import type { View } from './view.ts';
 
 export interface Request {
@@ -17,7 +17,7 @@ export type ToThread = Request | { readonly kind: 'abort'; readonly id: number }
 export type Answer =
   | { readonly kind: 'result'; readonly id: number; readonly result: unknown }
   /** With `position`, only that query of the call has failed. */
-  | { readonly kind: 'error'; readonly id: number; readonly position?: number; readonly error: PackedError };
+  | { readonly kind: 'error'; readonly id: number; readonly position?: number; readonly error: EncodedError };
 
 export type Output =
   | { readonly kind: 'log'; readonly level: keyof Logger; readonly fields: object; readonly message: string }
@@ -30,4 +30,4 @@ export type FromThread =
   | { readonly kind: 'spare'; readonly memory: ArrayBuffer }
   | { readonly kind: 'started'; readonly address: string }
   | { readonly kind: 'view'; readonly view: View }
-  | { readonly kind: 'failed'; readonly error: PackedError };
+  | { readonly kind: 'failed'; readonly error: EncodedError };

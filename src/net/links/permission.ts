@@ -23,7 +23,7 @@ const OPERATORS: Roles = ['admin', 'worker'];
 const USERS: Roles = [...OPERATORS, 'client'];
 /** Scribes get from each other what their disks lack. */
 const EVERYBODY: Roles = [...USERS, 'scribe'];
-/** Clients read what is in packs through a worker, or with a worker's ticket. */
+/** Clients read what is in data blobs through a worker, or with a worker's ticket. */
 const KEEPERS: Roles = [...OPERATORS, 'scribe'];
 
 /** The certificates that allow each request. */
@@ -32,7 +32,7 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   listObjects: EVERYBODY,
   describeObject: EVERYBODY,
   readBlob: EVERYBODY,
-  listPacks: KEEPERS,
+  listDataBlobs: KEEPERS,
   askTicketKey: OPERATORS,
   readRanges: USERS,
   passTicket: USERS,
@@ -59,13 +59,13 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   completeBlob: OPERATORS,
   markObjectVerified: OPERATORS,
   discardObject: OPERATORS,
-  awaitPack: OPERATORS,
+  awaitDataBlob: OPERATORS,
   keepBodies: OPERATORS,
   askSpace: OPERATORS,
-  retainPacks: OPERATORS,
+  retainDataBlobs: OPERATORS,
   archived: OPERATORS,
-  holdPacks: OPERATORS,
-  releasePacks: OPERATORS,
+  holdDataBlobs: OPERATORS,
+  releaseDataBlobs: OPERATORS,
 };
 
 /** Who may send each message to whom (N08). */

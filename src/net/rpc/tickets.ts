@@ -5,7 +5,7 @@
 import { idleClock, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { Semaphore } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
-import type { PackRange } from '../../core/types.ts';
+import type { DataBlobRange } from '../../core/types.ts';
 import { checked, MAX_PIECE_BLOCKS, pieceIn } from '../../wire/blob.ts';
 import { blocksOf, fitsTicket, macOf, RANGES, TICKET, type Ticket } from '../../wire/ticket.ts';
 import type { Access } from '../security.ts';
@@ -20,7 +20,7 @@ export class TicketIssuer {
   #renewAt = 0;
 
   /** Null if none of the scribes tells its key. Rejects with TOO_LARGE. */
-  async issue(scribes: readonly Peer[], ranges: readonly PackRange[]): Promise<Uint8Array | null> {
+  async issue(scribes: readonly Peer[], ranges: readonly DataBlobRange[]): Promise<Uint8Array | null> {
     if (!fitsTicket(ranges))
       throw new ScriptoriumError(
         'TOO_LARGE',
@@ -38,7 +38,7 @@ export class TicketIssuer {
     });
   }
 
-  #sign(all: readonly Peer[], ranges: readonly PackRange[]): Uint8Array | null {
+  #sign(all: readonly Peer[], ranges: readonly DataBlobRange[]): Uint8Array | null {
     const encoded = RANGES.encode(ranges);
     const oldest = systemClock.now() - KEY_MILLIS.used;
     const scribes = all.flatMap((scribe) => {
@@ -63,7 +63,7 @@ export async function redeem({ ranges, scribes }: Ticket, scribe: Peer): Promise
 const MAX_READING_BLOCKS = 2 * MAX_PIECE_BLOCKS;
 const MIN_READ_BLOCKS = MAX_READING_BLOCKS / 16;
 
-/** Bounds the reads of packs that one caller has under way. */
+/** Bounds the reads of data blobs that one caller has under way. */
 export class ReadWindow {
   readonly #blocks = new Semaphore(MAX_READING_BLOCKS);
 

@@ -37,23 +37,23 @@ export interface ObjectsStatus {
   readonly lastError: string | null;
 }
 
-/** The packs on a scribe's disk: the bodies of commands, and the older records of named logs. */
-export interface PacksStatus {
+/** The data blobs on a scribe's disk: the bodies of commands, and the older records of named logs. */
+export interface DataBlobsStatus {
   /** How many the scribe has. */
   readonly held: number;
   /** Their total size. */
   readonly bytes: number;
-  /** Bytes of packs that this scribe wants to leave to the archive; 0 without tiering. Absent in older versions. */
+  /** Bytes of data blobs that this scribe wants to leave to the archive; 0 without tiering. Absent in older versions. */
   readonly excessBytes?: number;
-  /** Bytes of cold packs that it would take back. Absent in older versions. */
+  /** Bytes of cold data blobs that it would take back. Absent in older versions. */
   readonly spareBytes?: number;
-  /** Number of packs that this scribe lacks. It gets them from the other scribes. */
+  /** Number of data blobs that this scribe lacks. It gets them from the other scribes. */
   readonly missing: number;
-  /** Number of packs that it cannot read whole. It gets them from the other scribes. */
+  /** Number of data blobs that it cannot read whole. It gets them from the other scribes. */
   readonly damaged: number;
-  /** Number of damaged packs that were replaced since this scribe started. */
+  /** Number of damaged data blobs that were replaced since this scribe started. */
   readonly repaired: number;
-  /** True if the last pack was refused for lack of space, and none was deleted since. */
+  /** True if the last data blob was refused for lack of space, and none was deleted since. */
   readonly isFull: boolean;
   /** The `detail` of the alarm `failing-repair`, for earlier versions; null without one. */
   readonly lastError: string | null;
@@ -139,7 +139,7 @@ export interface ScribeStatus extends SettingsStatus {
   /** Its snapshots and bundles of code. */
   readonly objects: ObjectsStatus;
   /** Its bodies of commands, and older records of named logs. */
-  readonly packs: PacksStatus;
+  readonly dataBlobs: DataBlobsStatus;
   /** The alarms that this server has raised. `scriptorium status` adds those that follow from the statuses of all servers. */
   readonly alarms?: readonly Alarm[];
   /** Its connections. */

@@ -22,7 +22,7 @@ import { EntryWriter } from '../../wire/batch/entries.ts';
 import { checked, pieceIn } from '../../wire/blob.ts';
 import { type ClientRequest, encodeRequest, encodeWithBody, PROPOSAL_HEAD_BYTES } from '../../wire/client-protocol.ts';
 import { ANY_CLUSTER } from '../../wire/handshake.ts';
-import { rangesIn } from '../../wire/pack.ts';
+import { rangesIn } from '../../wire/data-blob.ts';
 import { splitResults } from '../../wire/results.ts';
 import { causeOf } from '../../wire/thrown-error.ts';
 import { blocksOf, TICKET } from '../../wire/ticket.ts';

@@ -16,7 +16,7 @@ export interface MachineBatch {
   readonly wantsResults: boolean;
   /** Indexes of entries that are not to be applied. Their result is an error. */
   readonly skipped?: readonly number[] | undefined;
-  /** Set if this batch opens a pack for bodies, or with 0, if it closes any that is open. */
+  /** Set if this batch opens a data blob for bodies, or with 0, if it closes any that is open. */
   readonly opens?: number | undefined;
   /** Set if this batch ends a restore or a recovery. */
   readonly restored?: RestoreMark | undefined;
@@ -40,7 +40,7 @@ export const machineBatch = (
   section: kind === 'command' ? batchSection(bytes) : null,
   wantsResults,
   skipped,
-  opens: kind === 'noop' ? 0 : kind === 'body' && place?.offset === 0 ? place.pack : undefined,
+  opens: kind === 'noop' ? 0 : kind === 'body' && place?.offset === 0 ? place.dataBlob : undefined,
   restored,
   nodeMajor: note?.kind === 'mark' ? note.nodeMajor : codeUpgrade && nodeMajorIn(codeUpgrade),
   engineHashes: note?.kind === 'engine' ? note.hashes : undefined,

@@ -5,7 +5,7 @@
  * Four parts do the work, and this class carries the news between them:
  * - The links (net/links) bring the messages of workers and of other scribes.
  * - The driver (driver.ts) gives them to the protocol, and writes what that decides to the log's store (log-store.ts).
- * - The blob store (blobs/) keeps the snapshots, code and packs that the entries refer to, and fetches missing ones.
+ * - The blob store (blobs/) keeps the snapshots, code and data blobs that the entries refer to, and fetches missing ones.
  * - Retention (retention/) drops the start of the log once a snapshot covers it.
  *
  * Each of them calls the others. So `open` first reads all that it needs from the disk, and the constructor then makes
@@ -190,7 +190,7 @@ export class ScribeLog implements HostedLog {
 
   spaceMeasured(): void {
     this.#logStart.moveUp();
-    this.#blobs.packs.measured(this.#logStart.headroomForPacks(this.#host.budget.fileSystemBytes));
+    this.#blobs.dataBlobs.measured(this.#logStart.headroomForDataBlobs(this.#host.budget.fileSystemBytes));
   }
 
   halt(): void {
@@ -235,7 +235,7 @@ export class ScribeLog implements HostedLog {
   }
 
   /**
-   * The log is of no use without the code and the packs that it names. So a new scribe fetches them before it tells the
+   * The log is of no use without the code and the data blobs that it names. So a new scribe fetches them before it tells the
    * leader that it has the log: once it is a voter, the scribes that it replaces may go.
    */
   #send(to: PeerKey, message: Message): boolean {
@@ -349,7 +349,7 @@ export class ScribeLog implements HostedLog {
       maxLocalBytes,
       isJoining: () => this.#isJoining(),
       hasSpaceFor: (bytes) => this.#logStart.hasSpaceFor(bytes),
-      headroomBytes: async () => this.#logStart.headroomForPacks(await budget.readFileSystemBytes()),
+      headroomBytes: async () => this.#logStart.headroomForDataBlobs(await budget.readFileSystemBytes()),
       freeBytes: async () => (await budget.readFileSystemBytes()) + budget.reservedBytes,
       damaged: () => metrics.history.note('fault', { detail: 'a blob is damaged on its disk' }),
       changed: (isFull) => this.#snapshotsChanged(isFull),

@@ -37,13 +37,13 @@ export interface ScribeNodeOptions extends ServerOptions {
    */
   readonly maxLeaseMillis?: number;
   /**
-   * Bytes of log, and as many of dead packs, that this scribe keeps while the archive lacks them. Beyond that, or when its disk
+   * Bytes of log, and as many of dead data blobs, that this scribe keeps while the archive lacks them. Beyond that, or when its disk
    * runs short, it drops them: the archive then has a gap, and begins again at a snapshot.
    * @defaultValue 16 GiB
    */
   readonly maxUnarchivedBytes?: number;
   /**
-   * If the archive has tiering: bytes of packs above which this scribe leaves the oldest to it, even if its disk has more room.
+   * If the archive has tiering: bytes of data blobs above which this scribe leaves the oldest to it, even if its disk has more room.
    * @defaultValue half of the space beside the log, which is also the most
    */
   readonly maxLocalBytes?: number | undefined;

@@ -1,7 +1,7 @@
 /**
  * The internal contract between the kernel and the services that come with this package.
  *
- * Named logs keep their records in packs on the scribes, and the archive copies the log, the snapshots and those packs. Both need
+ * Named logs keep their records in data blobs on the scribes, and the archive copies the log, the snapshots and those data blobs. Both need
  * to know much more of a worker than a user's service does. A mistake with these calls can delete data, and they change whenever
  * the storage does, so no entry point exports them. The kernel still imports no application: it declares here what it offers,
  * and src/start-worker.ts hands it the services.
@@ -12,11 +12,11 @@
 
 import type { MembershipChange } from '../../core/membership.ts';
 import type { ArchiveSetting, Batch, Configuration, EntryId, Index, MemoryUse } from '../../core/types.ts';
-import type { PackStore } from '../../net/rpc/packs.ts';
+import type { DataBlobStore } from '../../net/rpc/data-blobs.ts';
 import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
-import type { PackCatalog } from '../../wire/pack.ts';
+import type { DataBlobCatalog } from '../../wire/data-blob.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
-import type { PackLimits } from './proposals/open-pack.ts';
+import type { DataBlobLimits } from './proposals/open-data-blob.ts';
 import type { Service, WorkerContext } from './service.ts';
 
 /** Makes a built-in service. A worker calls it at the same times as a `ServiceFactory`. */
@@ -30,11 +30,11 @@ export interface BuiltInService extends Service {
    * may be a stub, which lacks its content.
    */
   batchCommitted?(batch: Batch): void;
-  /** For the one service that stores packs: those that the state needs, after the entry `index` or a later one. It has 30 s. */
-  livePacks?(index: Index): Promise<LivePacks>;
+  /** For the one service that stores data blobs: those that the state needs, after the entry `index` or a later one. It has 30 s. */
+  liveDataBlobs?(index: Index): Promise<LiveDataBlobs>;
   /**
-   * For the service that has `livePacks`: lets commands have a body. Without it, they are refused with BAD_OPTION. Bodies stay on
-   * the scribes until the service calls `PackStore.retain` with a catalog by which their pack is dead.
+   * For the service that has `liveDataBlobs`: lets commands have a body. Without it, they are refused with BAD_OPTION. Bodies stay on
+   * the scribes until the service calls `DataBlobStore.retain` with a catalog by which their data blob is dead.
    */
   readonly bodies?: BodyPolicy;
   /** For the one service that keeps the archive: what other services get from `worker.coldTier`. */
@@ -84,25 +84,25 @@ export interface BuiltInContext extends WorkerContext {
   /** Has a snapshot taken, verified and stored on the scribes. Rejects with SNAPSHOT_REFUSED, or with what has hindered it. */
   takeSnapshot(): Promise<Snapshot>;
 
-  // Packs, history and the cold tier
+  // Data blobs, history and the cold tier
 
   /** What the scribes store, for a service that copies it. Its links stay open until `signal` is aborted. */
   openHistory(signal: AbortSignal): StoredHistory;
   /**
    * Large immutable files on the scribes. The service closes the store. It writes and deletes only for the one service that has
-   * `livePacks`, and else rejects with BAD_OPTION. Named logs, and so typed machines, have that hook.
+   * `liveDataBlobs`, and else rejects with BAD_OPTION. Named logs, and so typed machines, have that hook.
    */
-  openPacks(): PackStore;
+  openDataBlobs(): DataBlobStore;
   /**
-   * The answer of `BuiltInService.livePacks`; null if no service stores packs. To find that out, it waits only for the entry
+   * The answer of `BuiltInService.liveDataBlobs`; null if no service stores data blobs. To find that out, it waits only for the entry
    * `codeSince` (default: `index`), after which no other code is deployed up to `index`. Rejects with NO_LEADER while a service
-   * that may store packs is down.
+   * that may store data blobs is down.
    */
-  livePacks(index: Index, codeSince?: Index): Promise<LivePacks | null>;
+  liveDataBlobs(index: Index, codeSince?: Index): Promise<LiveDataBlobs | null>;
   /** The archive that the log names now, if any. */
   coldTier(): ColdTier | null;
   /**
-   * For the one service that keeps the archive: writes into the log that `archive` has all live packs up to the id `through`, and
+   * For the one service that keeps the archive: writes into the log that `archive` has all live data blobs up to the id `through`, and
    * that the scribes must have all others. Rejects with CHANGE_REFUSED if the log names another archive or forbids tiering,
    * NOT_LEADER or LEADERSHIP_LOST.
    */
@@ -110,7 +110,7 @@ export interface BuiltInContext extends WorkerContext {
 }
 
 /** How a leader treats the bodies of commands. */
-export interface BodyPolicy extends PackLimits {
+export interface BodyPolicy extends DataBlobLimits {
   /**
    * Sees a command and the consecutive parts of its body before they enter the log, which is the last look that any code has at a
    * body. They are valid only during the call. What it throws is the caller's answer: BAD_OPTION, not executed.
@@ -118,11 +118,11 @@ export interface BodyPolicy extends PackLimits {
   check?(command: Uint8Array, body: readonly Uint8Array[]): void;
 }
 
-/** The packs that a state needs. */
-export interface LivePacks extends PackCatalog {
+/** The data blobs that a state needs. */
+export interface LiveDataBlobs extends DataBlobCatalog {
   /**
-   * The bytes of each live pack, by its id. With them, a service says that it also reads through `worker.coldTier`.
-   * @defaultValue none: its packs never leave the scribes
+   * The bytes of each live data blob, by its id. With them, a service says that it also reads through `worker.coldTier`.
+   * @defaultValue none: its data blobs never leave the scribes
    */
   readonly sizes?: ReadonlyMap<number, number>;
 }
@@ -142,46 +142,46 @@ export interface StoredHistory {
   /** The code with this hash; null if the scribes have none that this worker would run, since a restore vouches for a copy. */
   bundle(hash: string, signal: AbortSignal): Promise<{ readonly meta: Uint8Array; readonly bytes: Uint8Array } | null>;
   /**
-   * The ids of all packs that were stored before this call and are still needed. `isHarmless` tells whether a scribe that has
+   * The ids of all data blobs that were stored before this call and are still needed. `isHarmless` tells whether a scribe that has
    * deleted by a catalog still has those. Rejects with RANGE_GONE if too few do.
    */
-  packIds(isHarmless: (catalog: PackCatalog) => boolean): Promise<readonly number[]>;
+  dataBlobIds(isHarmless: (catalog: DataBlobCatalog) => boolean): Promise<readonly number[]>;
   /**
-   * Lists the scribes' packs once. Resolves with a function that gets the bytes of one that was not open any more by then. Of a dead or
-   * cold pack, only a short copy may be left. With `verifiesEnd`, it rejects unless a scribe of each quorum still has one.
+   * Lists the scribes' data blobs once. Resolves with a function that gets the bytes of one that was not open any more by then. Of a dead or
+   * cold data blob, only a short copy may be left. With `verifiesEnd`, it rejects unless a scribe of each quorum still has one.
    */
-  packReader(): Promise<(id: number, verifiesEnd?: boolean) => Promise<readonly Uint8Array[]>>;
-  /** The members that answer soon, with their packs. */
-  packHolders(): Promise<readonly PackHolder[]>;
+  dataBlobReader(): Promise<(id: number, verifiesEnd?: boolean) => Promise<readonly Uint8Array[]>>;
+  /** The members that answer soon, with their data blobs. */
+  dataBlobHolders(): Promise<readonly DataBlobHolder[]>;
   /** The highest index that any leader has passed to `markArchived`; 0 if none is known. */
   archivedIndex(): Promise<Index>;
   /** Lets the scribes drop what the archive at `url` has. Waits for nobody: a scribe that misses it keeps more until the next call. */
   markArchived(url: string, index: Index): void;
 }
 
-/** A scribe as a place for packs. Its functions reject with the scribe's error, such as NO_SPACE or UNREACHABLE. */
-export interface PackHolder {
+/** A scribe as a place for data blobs. Its functions reject with the scribe's error, such as NO_SPACE or UNREACHABLE. */
+export interface DataBlobHolder {
   /** What the scribe has reported of itself. */
   readonly status: ScribeStatus;
-  /** The ids of the live packs by the catalog on its disk, which may lag. `release` deletes no others. */
+  /** The ids of the live data blobs by the catalog on its disk, which may lag. `release` deletes no others. */
   readonly live: ReadonlySet<number>;
   /** Its copies by id: their bytes, and whether it knows of no damage and no gap in them. */
-  readonly packs: ReadonlyMap<number, { readonly size: number; readonly isWhole: boolean }>;
+  readonly dataBlobs: ReadonlyMap<number, { readonly size: number; readonly isWhole: boolean }>;
   /** Resolves when it has this copy durably, in place of its own. */
   store(id: number, bytes: Uint8Array): Promise<void>;
-  /** Lets it delete these cold packs now, if it needs the space. */
+  /** Lets it delete these cold data blobs now, if it needs the space. */
   release(ids: readonly number[]): Promise<void>;
 }
 
-/** The archive as a place for packs. A pack is cold once the log says that the scribes need not keep it. */
+/** The archive as a place for data blobs. A data blob is cold once the log says that the scribes need not keep it. */
 export interface ColdTier {
   /** For messages. */
   readonly url: string;
-  /** The packs up to this id that are still needed are in the archive, and perhaps nowhere else. 0 if there are none. */
+  /** The data blobs up to this id that are still needed are in the archive, and perhaps nowhere else. 0 if there are none. */
   readonly through: number;
-  /** Checked bytes. Null if the archive has no such pack. */
+  /** Checked bytes. Null if the archive has no such data blob. */
   read(id: number, offset: number, length: number): Promise<Uint8Array | null>;
-  /** Resolves when the archive's copies of these packs were read back and compared. Only a leader that writes there has it. */
+  /** Resolves when the archive's copies of these data blobs were read back and compared. Only a leader that writes there has it. */
   readonly verify?: ((ids: readonly number[]) => Promise<void>) | undefined;
 }
 

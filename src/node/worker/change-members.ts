@@ -1,5 +1,5 @@
 /**
- * A change of the configuration that a client asks for. No scribe or archive is given up while it has packs that are short
+ * A change of the configuration that a client asks for. No scribe or archive is given up while it has data blobs that are short
  * elsewhere, and nothing gets into the log that a server of the cluster could not read.
  */
 
@@ -9,7 +9,7 @@ import { membersOf } from '../../core/quorum.ts';
 import type { ArchiveSetting, ScribeMember } from '../../core/types.ts';
 import type { Links } from '../../net/links/links.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
-import { awaitPassedOn, packsOnlyOn, packsOnNoScribe } from '../../net/rpc/packs.ts';
+import { awaitPassedOn, dataBlobsOnlyOn, dataBlobsOnNoScribe } from '../../net/rpc/data-blobs.ts';
 import { askEach, scribeIn, scribeStatus } from '../../net/rpc/status-queries.ts';
 import type { Access } from '../../net/security.ts';
 import { whoIsBehind } from '../../net/status/protocols.ts';
@@ -18,7 +18,7 @@ import type { ColdTier } from './built-in-service.ts';
 import type { WorkerDriver } from './driver.ts';
 import type { Members } from './members.ts';
 
-/** Rejects with CHANGE_REFUSED or NOT_LEADER. A scribe that replaces another fetches the packs that are not cold, before it votes. */
+/** Rejects with CHANGE_REFUSED or NOT_LEADER. A scribe that replaces another fetches the data blobs that are not cold, before it votes. */
 export async function changeMembers(
   driver: WorkerDriver,
   members: Members,
@@ -47,9 +47,9 @@ export async function changeMembers(
     const current = () => driver.core.configuration.configuration;
     const leaves = (): boolean => !keepsStore(current(), change.archive);
     const { quorum } = storageOf(current());
-    // A release that was long on its way may have reached the scribes just before its packs ceased to be cold.
+    // A release that was long on its way may have reached the scribes just before its data blobs ceased to be cold.
     const absent =
-      leaves() && current().archive?.tiering ? await packsOnNoScribe(access, members.voterAddresses, quorum) : [];
+      leaves() && current().archive?.tiering ? await dataBlobsOnNoScribe(access, members.voterAddresses, quorum) : [];
     // More may have been evicted meanwhile, so nothing is awaited between this check and the change.
     if (leaves() && (absent.length > 0 || current().coldThrough !== undefined)) throw stillNeeded(current().archive);
   }
@@ -64,12 +64,12 @@ async function verifyLastCopies(
   { url, through, verify }: ColdTier,
 ): Promise<void> {
   const others = all.filter((one) => one !== leaving).map(({ address }) => address);
-  const ids = (await packsOnlyOn(access, leaving.address, others)).filter((id) => id <= through);
+  const ids = (await dataBlobsOnlyOn(access, leaving.address, others)).filter((id) => id <= through);
   if (ids.length === 0) return;
   const refusal = (why: string): ScriptoriumError =>
     new ScriptoriumError(
       'CHANGE_REFUSED',
-      `no other scribe has ${ids.length} of the packs on ${leaving.scribeId}, and their copies in the archive ${url} are not verified (${why}); fix that, or give another scribe room for them, then ask again`,
+      `no other scribe has ${ids.length} of the data blobs on ${leaving.scribeId}, and their copies in the archive ${url} are not verified (${why}); fix that, or give another scribe room for them, then ask again`,
     );
   if (verify === undefined) throw refusal('the leader does not write there');
   await verify(ids).catch((error: Error) => Promise.reject(refusal(error.message)));

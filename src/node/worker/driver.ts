@@ -79,7 +79,7 @@ export class WorkerDriver {
   readonly applier: Applier;
   readonly #proposals: Proposals;
   readonly #timer: WakeTimer;
-  readonly #packTimer: WakeTimer;
+  readonly #dataBlobTimer: WakeTimer;
   readonly #observers: DriverObserver[] = [];
   readonly throttle: WriteThrottle;
   readonly #events = new EventQueue<WorkerEvent>((event) => {
@@ -134,7 +134,7 @@ export class WorkerDriver {
     this.throttle = new WriteThrottle(this.#clock, () => this.#flush());
     this.#timer = new WakeTimer(this.#clock, () => this.step({ kind: 'tick' }));
     this.#timer.want(this.#core.wakeAt);
-    this.#packTimer = new WakeTimer(this.#clock, () => this.#closePackIfDue());
+    this.#dataBlobTimer = new WakeTimer(this.#clock, () => this.#closeDataBlobIfDue());
   }
 
   get core(): Omit<WorkerCore, 'step'> {
@@ -174,7 +174,7 @@ export class WorkerDriver {
     return this.#proposals.uncommitted;
   }
 
-  get proposals(): Pick<Proposals, 'pendingBytes' | 'packLimits'> {
+  get proposals(): Pick<Proposals, 'pendingBytes' | 'dataBlobLimits'> {
     return this.#proposals;
   }
 
@@ -222,22 +222,22 @@ export class WorkerDriver {
     return true;
   }
 
-  /** Appends the plan of a pack at once. Resolves with its entry when that is committed. */
-  appendPlan(pack: number, plan: Uint8Array): Promise<EntryId> {
+  /** Appends the plan of a data blob at once. Resolves with its entry when that is committed. */
+  appendPlan(dataBlob: number, plan: Uint8Array): Promise<EntryId> {
     return new Promise((resolve, reject) => {
       if (!this.isServing || !this.#core.canPropose) throw this.notLeader();
       const at = this.nextPlace();
       const settle = (settlement: Settlement): void =>
         settlement.kind === 'failed' ? reject(settlement.error) : resolve({ index: at.firstIndex, term: at.term });
-      this.step({ kind: 'propose', batch: this.#proposals.sealPlan(pack, plan, settle, at, this.#clock.now()) });
+      this.step({ kind: 'propose', batch: this.#proposals.sealPlan(dataBlob, plan, settle, at, this.#clock.now()) });
     });
   }
 
-  #closePackIfDue(): void {
+  #closeDataBlobIfDue(): void {
     const now = this.#clock.now();
-    if (now >= this.#proposals.packClosesAt && this.#mayAppend)
-      this.step({ kind: 'propose', batch: this.#proposals.sealPack(this.nextPlace(), now) });
-    else this.#packTimer.want(Math.max(this.#proposals.packClosesAt, now + this.#options.timing.heartbeatMillis));
+    if (now >= this.#proposals.dataBlobClosesAt && this.#mayAppend)
+      this.step({ kind: 'propose', batch: this.#proposals.sealDataBlob(this.nextPlace(), now) });
+    else this.#dataBlobTimer.want(Math.max(this.#proposals.dataBlobClosesAt, now + this.#options.timing.heartbeatMillis));
   }
 
   #mayWait({ timeoutMillis }: Proposal): boolean {
@@ -281,7 +281,7 @@ export class WorkerDriver {
     this.#stopped = true;
     this.#events.clear();
     this.#timer.stop();
-    this.#packTimer.stop();
+    this.#dataBlobTimer.stop();
     this.throttle.stop();
     this.#cancelWait?.();
     const gone = () => new ScriptoriumError(code, message);
@@ -401,7 +401,7 @@ export class WorkerDriver {
     const { batch, queuedSince } = this.#proposals.seal(term, firstIndex, timestampMillis, now);
     this.#options.metrics.sent(batch, queuedSince, now, this.#clock.now());
     this.throttle.appended(batch.bytes.length);
-    this.#packTimer.want(this.#proposals.packClosesAt);
+    this.#dataBlobTimer.want(this.#proposals.dataBlobClosesAt);
     this.step({ kind: 'propose', batch });
   }
 

@@ -20,7 +20,7 @@ import type { ServiceMetric } from '../../net/status/services.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 import type { Settings } from '../../wire/client-protocol.ts';
 import type { ObjectId } from '../../wire/objects.ts';
-import { rangesIn } from '../../wire/pack.ts';
+import { rangesIn } from '../../wire/data-blob.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { TICKET } from '../../wire/ticket.ts';
 import { Backoff, type Call, Calls, mayPass } from '../client/calls.ts';

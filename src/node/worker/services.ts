@@ -7,19 +7,19 @@ import { checkArgument, integer, rule } from '../../base/options.ts';
 import type { PeriodicTask } from '../../base/periodic-task.ts';
 import type { Batch, Index } from '../../core/types.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
-import { openPackStore, type PackStore } from '../../net/rpc/packs.ts';
+import { openDataBlobStore, type DataBlobStore } from '../../net/rpc/data-blobs.ts';
 import { Peers } from '../../net/rpc/peers.ts';
 import { isFull, memoryFull } from '../../net/status/memory-full.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
 import type { SnapshotsStatus } from '../../net/status/status.ts';
 import { BODY_PIECE_BYTES, type Body } from '../../wire/batch/bulk.ts';
 import { EntryWriter, iterateEntries } from '../../wire/batch/entries.ts';
-import { deadBy, type PackCatalog } from '../../wire/pack.ts';
+import { deadBy, type DataBlobCatalog } from '../../wire/data-blob.ts';
 import { checkChange, checkQuery } from '../client/commands.ts';
 import { textOf } from '../machine/result-writer.ts';
 import type { Reports } from '../machine/tasks.ts';
 import { BARRIER } from './apply/applier.ts';
-import type { BuiltInContext, ColdTier, LivePacks } from './built-in-service.ts';
+import type { BuiltInContext, ColdTier, LiveDataBlobs } from './built-in-service.ts';
 import { Admission } from './proposals/admission.ts';
 import { BodySpace } from './proposals/body-space.ts';
 import type { Proposal } from './proposals/proposals.ts';
@@ -156,12 +156,12 @@ export class Services {
   }
 
   /**
-   * The services that new code must go on requiring. Only the one that stores packs can tell which of them an entry needs, so
-   * without it an archive that lags would get the entries and not their packs.
+   * The services that new code must go on requiring. Only the one that stores data blobs can tell which of them an entry needs, so
+   * without it an archive that lags would get the entries and not their data blobs.
    */
   get indispensable(): readonly string[] {
     const { serviceTable } = this.#worker.options;
-    return this.#packOwners.flatMap(({ name }) => (typeof serviceTable[name] === 'function' ? [] : name));
+    return this.#dataBlobOwners.flatMap(({ name }) => (typeof serviceTable[name] === 'function' ? [] : name));
   }
 
   get canFlush(): boolean {
@@ -187,7 +187,7 @@ export class Services {
   #whyNoBody(proposal: Proposal, { length, pieces }: Body): ScriptoriumError | null {
     const { driver } = this.#worker;
     if (driver.core.role !== 'leader') return driver.notLeader();
-    const owner = this.#packOwners.find((service) => service.mayHave('bodies'));
+    const owner = this.#dataBlobOwners.find((service) => service.mayHave('bodies'));
     if (owner?.hooks === null) return owner.unavailable;
     const policy = owner?.hooks.bodies;
     // A new leader may not have come to the entry yet that deploys such a state machine.
@@ -195,9 +195,9 @@ export class Services {
       return new ScriptoriumError('NO_LEADER', 'the leader is still applying the log; retry');
     try {
       if (policy === undefined) throw new Error('this cluster runs no named logs, and only they take bodies');
-      checkArgument('bodies.packBytes', policy.packBytes, integer(1));
-      checkArgument('bodies.packMillis', policy.packMillis, integer(1, 3_600_000));
-      driver.proposals.packLimits = policy;
+      checkArgument('bodies.dataBlobBytes', policy.dataBlobBytes, integer(1));
+      checkArgument('bodies.dataBlobMillis', policy.dataBlobMillis, integer(1, 3_600_000));
+      driver.proposals.dataBlobLimits = policy;
       const writer = new EntryWriter(proposal.bytes);
       proposal.write(writer);
       const [command] = iterateEntries(writer.take().section);
@@ -233,7 +233,7 @@ export class Services {
         service.tell('batchCommitted', (hooks) => hooks.batchCommitted?.(batch));
   }
 
-  /** Packs stay cold while the service of the archive is down, so a reader must not take them for lost then. */
+  /** Data blobs stay cold while the service of the archive is down, so a reader must not take them for lost then. */
   coldTier(): ColdTier | null {
     let tier: ColdTier | null | undefined;
     this.#running
@@ -247,34 +247,34 @@ export class Services {
     return { url: archive.url, through: coldThrough, read: refuse };
   }
 
-  async #livePacks(index: Index, codeSince: Index): Promise<LivePacks | null> {
+  async #liveDataBlobs(index: Index, codeSince: Index): Promise<LiveDataBlobs | null> {
     const { driver } = this.#worker;
     if (driver.applied < codeSince) await this.#readApplied(BARRIER, codeSince);
-    const [owner] = this.#packOwners;
+    const [owner] = this.#dataBlobOwners;
     if (owner === undefined) return null;
-    this.#checkOwnsPacks(owner.name);
+    this.#checkOwnsDataBlobs(owner.name);
     if (owner.hooks === null) throw owner.unavailable;
-    return (await owner.livePacks(index)) ?? null;
+    return (await owner.liveDataBlobs(index)) ?? null;
   }
 
-  get #packOwners(): readonly SupervisedService[] {
-    return this.#running.filter((service) => service.mayHave('livePacks'));
+  get #dataBlobOwners(): readonly SupervisedService[] {
+    return this.#running.filter((service) => service.mayHave('liveDataBlobs'));
   }
 
-  /** Ids of packs are not kept apart by service, so two would overwrite and delete each other's. Then neither may. */
-  #checkOwnsPacks(name: string): void {
-    const owners = this.#packOwners;
+  /** Ids of data blobs are not kept apart by service, so two would overwrite and delete each other's. Then neither may. */
+  #checkOwnsDataBlobs(name: string): void {
+    const owners = this.#dataBlobOwners;
     const other = owners.find((owner) => owner.name !== name);
     if (other?.hooks === null) throw other.unavailable;
     if (other !== undefined)
-      throw new ScriptoriumError('BAD_OPTION', `the services ${name} and ${other.name} both store packs; remove one`);
+      throw new ScriptoriumError('BAD_OPTION', `the services ${name} and ${other.name} both store data blobs; remove one`);
     if (owners.length === 0)
-      throw new ScriptoriumError('BAD_OPTION', `to store packs, ${name} needs the hook livePacks`);
+      throw new ScriptoriumError('BAD_OPTION', `to store data blobs, ${name} needs the hook liveDataBlobs`);
   }
 
-  #openPacks(name: string): PackStore {
+  #openDataBlobs(name: string): DataBlobStore {
     const { options, driver, members } = this.#worker;
-    const store = openPackStore(
+    const store = openDataBlobStore(
       options.access,
       () => ({
         ...storageOf(driver.core.configuration.configuration),
@@ -287,16 +287,16 @@ export class Services {
     );
     return {
       write: async (id, bytes) => {
-        this.#checkOwnsPacks(name);
+        this.#checkOwnsDataBlobs(name);
         await store.write(id, bytes);
       },
       assemble: async (id, plans) => {
-        this.#checkOwnsPacks(name);
+        this.#checkOwnsDataBlobs(name);
         await store.assemble(id, plans);
       },
       retain: async (catalog) => {
-        this.#checkOwnsPacks(name);
-        checkCatalog(catalog, driver.tally.packsOpenAfter(catalog.index));
+        this.#checkOwnsDataBlobs(name);
+        checkCatalog(catalog, driver.tally.dataBlobsOpenAfter(catalog.index));
         await store.retain(catalog);
       },
       read: (id, offset, length) => store.read(id, offset, length),
@@ -376,8 +376,8 @@ export class Services {
           },
           until,
         ),
-      openPacks: () => this.#openPacks(name),
-      livePacks: (index, codeSince = index) => this.#livePacks(index, codeSince),
+      openDataBlobs: () => this.#openDataBlobs(name),
+      liveDataBlobs: (index, codeSince = index) => this.#liveDataBlobs(index, codeSince),
       coldTier: () => this.coldTier(),
     };
   }
@@ -400,16 +400,16 @@ function syntheticRefusal({ logBytes, failures, lastError }: SnapshotsStatus): S
 }
 
 /** What a catalog deletes is gone for good, so one that cannot be right is refused. */
-function checkCatalog(catalog: PackCatalog, open: readonly number[]): void {
+function checkCatalog(catalog: DataBlobCatalog, open: readonly number[]): void {
   const refusal = (why: string) => new ScriptoriumError('BAD_OPTION', `the catalog deletes nothing: ${why}`);
   if (
     ![catalog.index, catalog.through, catalog.live, catalog.open]
       .flat()
       .every((id) => Number.isSafeInteger(id) && id >= 0)
   )
-    throw refusal('index and through must be whole numbers, and live and open lists of the ids of packs');
+    throw refusal('index and through must be whole numbers, and live and open lists of the ids of data blobs');
   if (catalog.live.some((id) => id > catalog.through))
-    throw refusal('a live pack is above through; raise that in packOpened');
+    throw refusal('a live data blob is above through; raise that in dataBlobOpened');
   const killed = open.find(deadBy(catalog));
-  if (killed !== undefined) throw refusal(`pack ${killed} takes bodies after entry ${catalog.index}; list it in open`);
+  if (killed !== undefined) throw refusal(`data blob ${killed} takes bodies after entry ${catalog.index}; list it in open`);
 }

@@ -1,4 +1,4 @@
-/** Reads the log, snapshots, code and packs from the scribes for a service. Links that are used every second stay open. */
+/** Reads the log, snapshots, code and data blobs from the scribes for a service. Links that are used every second stay open. */
 
 import { ScriptoriumError } from '../../base/errors.ts';
 import { randomHex } from '../../base/random.ts';
@@ -7,16 +7,16 @@ import { type Batch, type Configuration, type EntryId, type Index, lastIndex } f
 import { readBlob, writeBlob } from '../../net/rpc/blobs.ts';
 import { readBatchAt, readClusterLog } from '../../net/rpc/log-reader.ts';
 import { listObjects, readBundles, storageOf } from '../../net/rpc/objects.ts';
-import { findPacks, keepBodies, listPacks, listPacksOfAll, type PackList } from '../../net/rpc/packs.ts';
+import { findDataBlobs, keepBodies, listDataBlobs, listDataBlobsOfAll, type DataBlobList } from '../../net/rpc/data-blobs.ts';
 import { ask, failure, type Peer, Peers } from '../../net/rpc/peers.ts';
 import { readSnapshot } from '../../net/rpc/snapshots.ts';
 import type { Access } from '../../net/security.ts';
 import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 import { encodePieces } from '../../wire/blob.ts';
-import { NO_CATALOG, type PackCatalog } from '../../wire/pack.ts';
+import { NO_CATALOG, type DataBlobCatalog } from '../../wire/data-blob.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../machine/programs/stored-bundle.ts';
-import type { PackHolder, StoredHistory } from './built-in-service.ts';
+import type { DataBlobHolder, StoredHistory } from './built-in-service.ts';
 import { whyDistrusted } from './code/bundles.ts';
 import type { Proposal } from './proposals/proposals.ts';
 
@@ -109,34 +109,34 @@ export class HistoryOnScribes implements StoredHistory {
     return null;
   }
 
-  async packIds(isHarmless: (catalog: PackCatalog) => boolean): Promise<readonly number[]> {
-    const { answers, enough } = await this.#listPacks();
+  async dataBlobIds(isHarmless: (catalog: DataBlobCatalog) => boolean): Promise<readonly number[]> {
+    const { answers, enough } = await this.#listDataBlobs();
     if (answers.filter(({ catalog }) => isHarmless(catalog)).length < enough)
-      throw new ScriptoriumError('RANGE_GONE', 'the scribes have deleted packs that are not archived');
-    return answers.flatMap(({ packs }) => packs.map(({ id }) => id));
+      throw new ScriptoriumError('RANGE_GONE', 'the scribes have deleted data blobs that are not archived');
+    return answers.flatMap(({ dataBlobs }) => dataBlobs.map(({ id }) => id));
   }
 
-  async packReader(): ReturnType<StoredHistory['packReader']> {
-    const { answers, enough } = await this.#listPacks();
-    const found = new Map(findPacks(answers, NO_CATALOG).found.map((pack) => [pack.id, pack]));
+  async dataBlobReader(): ReturnType<StoredHistory['dataBlobReader']> {
+    const { answers, enough } = await this.#listDataBlobs();
+    const found = new Map(findDataBlobs(answers, NO_CATALOG).found.map((dataBlob) => [dataBlob.id, dataBlob]));
     const absence = answers.length < this.#voters.length ? 'UNREACHABLE' : 'RANGE_GONE';
     return async (id, verifiesEnd = false) => {
       const { size = 0, sources = [] } = found.get(id) ?? {};
-      if (size === 0) throw new ScriptoriumError(absence, `no scribe that answers has pack ${id}`);
+      if (size === 0) throw new ScriptoriumError(absence, `no scribe that answers has data blob ${id}`);
       if (verifiesEnd && sources.length < enough)
-        throw new ScriptoriumError(absence, `too few scribes still have pack ${id} to tell where it ends`);
+        throw new ScriptoriumError(absence, `too few scribes still have data blob ${id} to tell where it ends`);
       const parts: Uint8Array[] = [];
       for await (const { data } of readBlob(this.#voters, id, size)) parts.push(data);
       return parts;
     };
   }
 
-  async packHolders(): Promise<readonly PackHolder[]> {
+  async dataBlobHolders(): Promise<readonly DataBlobHolder[]> {
     const configuration = this.#known.configuration();
     const statuses = await this.#peers.scribes(this.#known.members.memberAddresses);
     const links = this.#at(statuses.map(({ address }) => address));
-    // A quorum will not do: a scribe that is always the last would never be relieved of a pack.
-    const answers = await listPacksOfAll(links);
+    // A quorum will not do: a scribe that is always the last would never be relieved of a data blob.
+    const answers = await listDataBlobsOfAll(links);
     return statuses.flatMap(({ address, status }) => {
       const link = links.find((one) => one.address === address);
       const list = answers.find(({ holder }) => holder === link);
@@ -145,26 +145,26 @@ export class HistoryOnScribes implements StoredHistory {
       return {
         status,
         live: new Set(list.catalog.live),
-        packs: new Map(list.packs.map((pack) => [pack.id, pack])),
+        dataBlobs: new Map(list.dataBlobs.map((dataBlob) => [dataBlob.id, dataBlob])),
         store: async (id, bytes) =>
-          void (await writeBlob([link], 1, { kind: 'pack', id, size: bytes.length }, encodePieces([bytes]))),
-        release: async (ids) => void (await ask(link, { kind: 'releasePacks', ids }, 'noted')),
-      } satisfies PackHolder;
+          void (await writeBlob([link], 1, { kind: 'dataBlob', id, size: bytes.length }, encodePieces([bytes]))),
+        release: async (ids) => void (await ask(link, { kind: 'releaseDataBlobs', ids }, 'noted')),
+      } satisfies DataBlobHolder;
     });
   }
 
-  /** `enough` scribes include one of each quorum. So one of them has the end of each pack, once a quorum has seen all bodies. */
-  async #listPacks(): Promise<{ readonly answers: readonly PackList[]; readonly enough: number }> {
+  /** `enough` scribes include one of each quorum. So one of them has the end of each data blob, once a quorum has seen all bodies. */
+  async #listDataBlobs(): Promise<{ readonly answers: readonly DataBlobList[]; readonly enough: number }> {
     const holders = this.#voters;
     const { quorum } = storageOf(this.#known.configuration());
     const lastBody = this.#known.lastBody();
     if (lastBody !== null) await keepBodies(holders, quorum, lastBody);
     const enough = holders.length - quorum + 1;
-    const { answers, failed } = await listPacks(holders, enough);
+    const { answers, failed } = await listDataBlobs(holders, enough);
     if (answers.length >= enough) return { answers, enough };
     throw new ScriptoriumError(
       'UNREACHABLE',
-      failure(`it takes ${enough} scribes to find all packs`, failed, 'not-executed').message,
+      failure(`it takes ${enough} scribes to find all data blobs`, failed, 'not-executed').message,
     );
   }
 

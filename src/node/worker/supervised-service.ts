@@ -14,7 +14,7 @@ import type { Index } from '../../core/types.ts';
 import { METRICS, OWN_STATUS } from '../../net/status/service-checks.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
 import { MAX_RESULTS_BYTES } from '../../wire/client-protocol.ts';
-import type { PackCatalog } from '../../wire/pack.ts';
+import type { DataBlobCatalog } from '../../wire/data-blob.ts';
 import type { BuiltInContext, BuiltInService, BuiltInServiceFactory, LazyService } from './built-in-service.ts';
 import type { Caller } from './service.ts';
 
@@ -22,7 +22,7 @@ const RESTART_MILLIS = 1000;
 const RETRY_MILLIS = 250;
 /** The logged clock follows the scribes' clocks, which may be set forward during a sleep. */
 const MAX_SLEEP_MILLIS = 10_000;
-/** `wake` and `livePacks` count as hanging after so long, and `read` so long after its caller's deadline. */
+/** `wake` and `liveDataBlobs` count as hanging after so long, and `read` so long after its caller's deadline. */
 const HANG_MILLIS = 30_000;
 /** A service that has admitted no command for so long shows in `check`. */
 const HELD_MILLIS = 10_000;
@@ -179,9 +179,9 @@ export class SupervisedService {
     }
   }
 
-  livePacks(index: Index): Promise<PackCatalog | undefined> {
-    return this.#within(HANG_MILLIS, () => this.hooks?.livePacks?.(index)).catch((error: unknown) => {
-      if (isOwnFault(error)) this.#noteFault('livePacks', error);
+  liveDataBlobs(index: Index): Promise<DataBlobCatalog | undefined> {
+    return this.#within(HANG_MILLIS, () => this.hooks?.liveDataBlobs?.(index)).catch((error: unknown) => {
+      if (isOwnFault(error)) this.#noteFault('liveDataBlobs', error);
       throw error;
     });
   }

@@ -1,6 +1,6 @@
 /**
  * One cluster's archive in a store. All bytes and names go through here, and nothing leaves unchecked. A writer must put a
- * segment or a snapshot only after the bundles and packs that it needs, so that whatever is listed can be restored.
+ * segment or a snapshot only after the bundles and data blobs that it needs, so that whatever is listed can be restored.
  */
 
 import { BufferPool } from '../../base/buffer-pool.ts';
@@ -31,7 +31,7 @@ import {
   bundleKey,
   WRITER_LOCK_KEY,
   markKey,
-  packKey,
+  dataBlobKey,
   partKey,
   pointerKeys,
   type SegmentName,
@@ -45,7 +45,7 @@ import { Lister } from './lister.ts';
 import type { Restorable } from './plan/spans.ts';
 import type { ByteRange, Store } from './store/store.ts';
 
-/** Enough for the segment, the packs and the part of a snapshot that a busy leader puts at a time. */
+/** Enough for the segment, the data blobs and the part of a snapshot that a busy leader puts at a time. */
 const MAX_IDLE_BYTES = 48 * 1024 * 1024;
 
 type Kind = keyof typeof MAX_CONTENT_BYTES;
@@ -169,31 +169,31 @@ export class Archive {
     return this.#get('bundle', bundleKey(hash), signal, decodeStoredBundle);
   }
 
-  /** The pack is `parts`, one after the other. */
-  putPack(id: number, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void> {
-    return this.#put('pack', packKey(id), parts, signal);
+  /** The data blob is `parts`, one after the other. */
+  putDataBlob(id: number, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void> {
+    return this.#put('dataBlob', dataBlobKey(id), parts, signal);
   }
 
-  /** For a pack of which this is to be the only copy. Rejects with STORE_FAILED unless the store then gives the same bytes. */
+  /** For a data blob of which this is to be the only copy. Rejects with STORE_FAILED unless the store then gives the same bytes. */
   async putOnlyCopy(id: number, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void> {
-    await this.putPack(id, parts, signal);
-    const stored = await this.getPack(id, signal).catch((error: Error) => error);
+    await this.putDataBlob(id, parts, signal);
+    const stored = await this.getDataBlob(id, signal).catch((error: Error) => error);
     if (stored instanceof Error || !Buffer.concat(parts).equals(stored)) {
       const why = stored instanceof Error ? stored.message : 'it has other bytes';
-      throw new ScriptoriumError('STORE_FAILED', `${this.url} has not kept pack ${id}: ${why}`);
+      throw new ScriptoriumError('STORE_FAILED', `${this.url} has not kept data blob ${id}: ${why}`);
     }
   }
 
-  getPack(id: number, signal?: AbortSignal): Promise<Uint8Array> {
-    return this.#get('pack', packKey(id), signal, (content) => content);
+  getDataBlob(id: number, signal?: AbortSignal): Promise<Uint8Array> {
+    return this.#get('dataBlob', dataBlobKey(id), signal, (content) => content);
   }
 
-  /** One request, for the blocks of 64 KiB that hold the range. Rejects with CORRUPT if the pack ends before. */
-  async readPack(id: number, offset: number, length: number, signal?: AbortSignal): Promise<Uint8Array> {
+  /** One request, for the blocks of 64 KiB that hold the range. Rejects with CORRUPT if the data blob ends before. */
+  async readDataBlob(id: number, offset: number, length: number, signal?: AbortSignal): Promise<Uint8Array> {
     if (length === 0) return new Uint8Array(0);
-    const key = packKey(id);
+    const key = dataBlobKey(id);
     const tooShort = (): Error => damaged(this.#path(key), `it ends before byte ${offset + length}`);
-    if (offset + length > MAX_CONTENT_BYTES.pack) throw tooShort();
+    if (offset + length > MAX_CONTENT_BYTES.dataBlob) throw tooShort();
     const envelope = this.#envelope(key);
     const { firstBlock, ...range } = envelope.locate(offset, length);
     const stored = await this.#read(key, range, signal);
@@ -209,8 +209,8 @@ export class Archive {
   }
 
   /** The size of its content; null if it is not there. One request, which is no listing. */
-  async packSize(id: number, signal?: AbortSignal): Promise<number | null> {
-    const bytes = await this.#store.size(this.#path(packKey(id)), signal);
+  async dataBlobSize(id: number, signal?: AbortSignal): Promise<number | null> {
+    const bytes = await this.#store.size(this.#path(dataBlobKey(id)), signal);
     return bytes === null ? null : contentSize(bytes, this.#key !== null);
   }
 

@@ -10,7 +10,7 @@ import {
   beforePointersUntil,
   FOLDERS,
   parseBundleKey,
-  parsePackKey,
+  parseDataBlobKey,
   parsePointerKey,
   parseSegmentKey,
   parseSnapshotKey,
@@ -58,26 +58,26 @@ export class Lister {
   }
 
   /** From this id on, each with the size of its content. */
-  packs(firstId = 0): AsyncGenerator<{ readonly id: number; readonly bytes: number }, void> {
-    return this.#parsed(FOLDERS.packs, before(FOLDERS.packs, firstId), (key, bytes) => {
-      const id = parsePackKey(key);
+  dataBlobs(firstId = 0): AsyncGenerator<{ readonly id: number; readonly bytes: number }, void> {
+    return this.#parsed(FOLDERS.dataBlobs, before(FOLDERS.dataBlobs, firstId), (key, bytes) => {
+      const id = parseDataBlobKey(key);
       return id === null ? null : { id, bytes: contentSize(bytes, this.#isSealed) };
     });
   }
 
-  /** The sizes of those that are there. It leaps over long runs of other packs. */
-  async packsAmong(ids: readonly number[]): Promise<Map<number, number>> {
+  /** The sizes of those that are there. It leaps over long runs of other data blobs. */
+  async dataBlobsAmong(ids: readonly number[]): Promise<Map<number, number>> {
     const wanted = ids.toSorted((one, other) => one - other);
     const sizes = new Map<number, number>();
-    let packs = this.packs(wanted[0]);
+    let dataBlobs = this.dataBlobs(wanted[0]);
     let passed = 0;
     for (let position = 0; position < wanted.length; ) {
-      const pack = await firstOf(packs);
-      if (pack === undefined) break;
-      for (; position < wanted.length && wanted[position]! <= pack.id; position++, passed = 0)
-        if (wanted[position] === pack.id) sizes.set(pack.id, pack.bytes);
+      const dataBlob = await firstOf(dataBlobs);
+      if (dataBlob === undefined) break;
+      for (; position < wanted.length && wanted[position]! <= dataBlob.id; position++, passed = 0)
+        if (wanted[position] === dataBlob.id) sizes.set(dataBlob.id, dataBlob.bytes);
       if (++passed === PAGE_NAMES) {
-        packs = this.packs(wanted[position]);
+        dataBlobs = this.dataBlobs(wanted[position]);
         passed = 0;
       }
     }

@@ -35,16 +35,16 @@ export async function prune(archive: Archive, { days, nowMillis, signal }: Prune
 
 async function pruneBefore(archive: Archive, name: SnapshotName, nowMillis: number, signal?: AbortSignal) {
   const lister = archive.lister(signal);
-  const { packs, blocks } = await archive.getSnapshot(name, signal);
+  const { dataBlobs, blocks } = await archive.getSnapshot(name, signal);
   const check = async (): Promise<void> => {
     for await (const _ of blocks());
-    const listed = await lister.packsAmong(packs.live);
-    // A pack is read before the log goes that it was made from. Fetching one that is not listed rejects with the error that names it.
+    const listed = await lister.dataBlobsAmong(dataBlobs.live);
+    // A data blob is read before the log goes that it was made from. Fetching one that is not listed rejects with the error that names it.
     const logStart = (await firstOf(lister.segments()))?.firstIndex ?? 0;
-    for (const id of packs.live) if (id >= logStart || !listed.has(id)) await archive.getPack(id, signal);
+    for (const id of dataBlobs.live) if (id >= logStart || !listed.has(id)) await archive.getDataBlob(id, signal);
   };
   let deleted = 0;
-  for await (const keys of replacedBy(lister.objects, { name, packs }, nowMillis)) {
+  for await (const keys of replacedBy(lister.objects, { name, dataBlobs }, nowMillis)) {
     if (deleted === 0) await check();
     await archive.delete(keys, signal);
     deleted += keys.length;

@@ -1,5 +1,5 @@
 /**
- * The blobs on one disk. A blob has a file of its own: its blocks, their salted checksums, and a trailer. Or it is a pack of
+ * The blobs on one disk. A blob has a file of its own: its blocks, their salted checksums, and a trailer. Or it is a data blob of
  * bodies, whose blocks lie in kept segments, from where its own file ends. Such a copy grows with the log, and lacks what this
  * scribe's log has skipped. No byte leaves here unchecked.
  */
@@ -23,10 +23,10 @@ import {
   SUM_BYTES,
   toggleSalt,
 } from '../../wire/blob.ts';
-import type { ListedPack } from '../../wire/blob-protocol.ts';
+import type { ListedDataBlob } from '../../wire/blob-protocol.ts';
 import { checkedPieces } from '../../wire/checked-blocks.ts';
 import type { Totals } from '../../wire/objects.ts';
-import { deadBy, MAX_PACK_BYTES, NO_CATALOG, PACK_CATALOG, type PackCatalog } from '../../wire/pack.ts';
+import { deadBy, MAX_DATA_BLOB_BYTES, NO_CATALOG, DATA_BLOB_CATALOG, type DataBlobCatalog } from '../../wire/data-blob.ts';
 import { cannotRead, codeOf, unlessAbsent } from '../file-errors.ts';
 import { BlobFolder, FRAMING_BYTES } from './folder.ts';
 import { KeptSegments, type Run } from './kept-segments.ts';
@@ -74,7 +74,7 @@ export type Finish = (id: BlobId) => Promise<void>;
 
 /**
  * What exists once on a disk that has blobs. Above all there must be only one `KeptSegments`: it deletes each kept segment
- * in which it knows of no pack, so a second one would delete the data of the first. Making this touches no file.
+ * in which it knows of no data blob, so a second one would delete the data of the first. Making this touches no file.
  */
 export class BlobDisk {
   readonly folder: BlobFolder;
@@ -91,7 +91,7 @@ export class BlobDisk {
 export class BlobFiles {
   readonly folder: BlobFolder;
   readonly kept: KeptSegments;
-  /** The newest catalog by which packs were deleted here. */
+  /** The newest catalog by which data blobs were deleted here. */
   catalog = NO_CATALOG;
   /** Called when a copy is first found damaged. */
   onDamage: (id: BlobId, why: string) => void = () => {};
@@ -123,7 +123,7 @@ export class BlobFiles {
     return [...this.#copies.keys()];
   }
 
-  get packs(): readonly ListedPack[] {
+  get dataBlobs(): readonly ListedDataBlob[] {
     return [...this.#copies].flatMap(([id, { blocks, isWhole, runs }]) =>
       typeof id === 'number'
         ? { id, size: blocks * BLOB_BLOCK_BYTES, isWhole, lastIndex: runs.at(-1)?.index ?? 0 }
@@ -137,7 +137,7 @@ export class BlobFiles {
 
   /** Its segment must be held if the journal is written. The log knows better than an index, which may be from before a repair. */
   addRun(run: Run): void {
-    const copy = this.#copies.get(run.pack);
+    const copy = this.#copies.get(run.dataBlob);
     const known = copy?.runAt(run.block);
     if (known?.index === run.index && (known.segment !== run.segment || known.position !== run.position)) {
       copy!.runs[copy!.runs.indexOf(known)] = run;
@@ -236,16 +236,16 @@ export class BlobFiles {
     else await this.#notingDamage(id, () => readAll(checkedPieces(totals, this.pieces(id))));
   }
 
-  /** Notes the catalog, and deletes the packs that are dead by it. On a full disk it deletes first. */
-  async retain(catalog: PackCatalog): Promise<void> {
-    const note = (): Promise<void> => this.folder.writeMetadata(CATALOG_FILE, PACK_CATALOG, catalog);
+  /** Notes the catalog, and deletes the data blobs that are dead by it. On a full disk it deletes first. */
+  async retain(catalog: DataBlobCatalog): Promise<void> {
+    const note = (): Promise<void> => this.folder.writeMetadata(CATALOG_FILE, DATA_BLOB_CATALOG, catalog);
     const hasFailed = catalog !== this.catalog && (await note().catch(() => true));
     this.catalog = catalog;
-    await this.removePacks(deadBy(catalog));
+    await this.removeDataBlobs(deadBy(catalog));
     if (hasFailed === true) await note();
   }
 
-  async removePacks(goes: (id: number) => boolean): Promise<void> {
+  async removeDataBlobs(goes: (id: number) => boolean): Promise<void> {
     for (const id of this.ids) if (typeof id === 'number' && goes(id)) await this.remove(id);
   }
 
@@ -263,30 +263,31 @@ export class BlobFiles {
 
   async #load(): Promise<void> {
     const names = await this.folder.names();
-    this.catalog = (await this.folder.readMetadata(CATALOG_FILE, PACK_CATALOG)) ?? NO_CATALOG;
+    this.catalog = (await this.folder.readMetadata(CATALOG_FILE, DATA_BLOB_CATALOG)) ?? NO_CATALOG;
     for (const id of names.flatMap((name) => idOfFile(name) ?? [])) {
       const bytes = await this.folder.sizeOf(blobFileName(id));
       if (bytes === null) continue;
       const blocks = (bytes - FRAMING_BYTES) / pieceBytesOf(1);
       const isSound =
-        Number.isInteger(blocks) && (typeof id === 'string' || (blocks > 0 && blocks <= blocksIn(MAX_PACK_BYTES)));
+        Number.isInteger(blocks) && (typeof id === 'string' || (blocks > 0 && blocks <= blocksIn(MAX_DATA_BLOB_BYTES)));
       this.#copies.set(id, Object.assign(new Copy(isSound ? blocks : 0), { isDamaged: !isSound }));
     }
     const beside = (await unlessAbsent(readdir(this.folder.directory))) ?? [];
+    // Earlier builds kept data blobs in a folder of this name.
     if (beside.includes('packs'))
       throw new ScriptoriumError(
         'UNSUPPORTED_FORMAT',
         `an earlier build has written ${this.folder.directory}/packs; start that build on it`,
       );
     const isDead = deadBy(this.catalog);
-    await this.kept.load([...names, ...beside], (run) => !isDead(run.pack) && this.#takes(run));
+    await this.kept.load([...names, ...beside], (run) => !isDead(run.dataBlob) && this.#takes(run));
   }
 
   #takes(run: Run): boolean {
-    const copy = this.#copies.get(run.pack) ?? new Copy(0);
+    const copy = this.#copies.get(run.dataBlob) ?? new Copy(0);
     if (run.block + run.blocks <= copy.ownBlocks || copy.runAt(run.block) !== undefined) return false;
     copy.runs.splice(copy.runs.findLastIndex(({ block }) => block < run.block) + 1, 0, run);
-    this.#copies.set(run.pack, copy);
+    this.#copies.set(run.dataBlob, copy);
     return true;
   }
 

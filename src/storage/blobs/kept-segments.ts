@@ -1,5 +1,5 @@
 /**
- * The blocks of packs that lie in the journal's segments, because they came as bodies in the log. An empty file `kept-N.log` asks
+ * The blocks of data blobs that lie in the journal's segments, because they came as bodies in the log. An empty file `kept-N.log` asks
  * the journal to put segment N in its place instead of reusing it. A file `N.index` says what lies where in it; until that is
  * saved, only the log can tell. Calls that return a promise must not overlap.
  */
@@ -12,12 +12,12 @@ import type { BlobFolder } from './folder.ts';
 import { syncFolder } from './new-file.ts';
 import type { OpenFiles } from './open-files.ts';
 
-/** Consecutive blocks of a pack, from the log entry `index`. They lie at `position` of a segment, and their checksums follow. */
-const RUN = struct({ pack: u64, block: u32, blocks: u32, index: u64, segment: u32, position: u32 });
+/** Consecutive blocks of a data blob, from the log entry `index`. They lie at `position` of a segment, and their checksums follow. */
+const RUN = struct({ dataBlob: u64, block: u32, blocks: u32, index: u64, segment: u32, position: u32 });
 export type Run = ValueOf<typeof RUN>;
 const INDEX = list(u32, RUN);
 
-/** Kept segments may take this multiple of the packs in them. */
+/** Kept segments may take this multiple of the data blobs in them. */
 const MAX_SPACE_FACTOR = 1.2;
 /** Each takes about 100 bytes of memory. */
 const MAX_RUNS = 2 ** 20;
@@ -118,7 +118,7 @@ export class KeptSegments {
     }
   }
 
-  /** A segment without an index stays until this is called, which says that no pack is missing. */
+  /** A segment without an index stays until this is called, which says that no data blob is missing. */
   forgetUnknown(): void {
     this.#hasStrays ||= this.#unknown.size > 0;
     this.#unknown.clear();
@@ -146,13 +146,13 @@ export class KeptSegments {
     return (await unlessAbsent(stat(this.pathsOf(segment)[1])))?.size ?? 0;
   }
 
-  /** Compaction policy: for each segment that should go, as of the last `sweep`, the packs in it. The most wasteful comes first. */
+  /** Compaction policy: for each segment that should go, as of the last `sweep`, the data blobs in it. The most wasteful comes first. */
   victims(): number[][] {
     const kept = [...this.#segments.values()].filter(({ keptBytes, runs }) => keptBytes > 0 && runs.length > 0);
     const isCrowded = kept.reduce((sum, { runs }) => sum + runs.length, 0) > MAX_RUNS;
     const costs = kept.map((segment) => ({ ...segment, cost: isCrowded ? segment.runs.length : excessOf(segment) }));
     if (costs.reduce((sum, { cost }) => sum + cost, 0) <= 0) return [];
     const worst = costs.filter(({ cost }) => cost > 0).sort((one, other) => other.cost - one.cost);
-    return worst.map(({ runs }) => [...new Set(runs.map(({ pack }) => pack))]);
+    return worst.map(({ runs }) => [...new Set(runs.map(({ dataBlob }) => dataBlob))]);
   }
 }

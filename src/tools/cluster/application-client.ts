@@ -5,7 +5,7 @@ import { buffer } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { deserialize, serialize } from 'node:v8';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
-import { type PackedError, unpackError } from '../../embed/channel/errors.ts';
+import { type EncodedError, decodeError } from '../../embed/channel/errors.ts';
 import { type CallOptions, DEFAULT_DEADLINE_MILLIS, type LogService } from '../../node/client/log-service.ts';
 
 export type Method = 'propose' | 'proposeBatch' | 'proposeEncoded' | 'read' | 'readRanges';
@@ -13,8 +13,8 @@ export type Method = 'propose' | 'proposeBatch' | 'proposeEncoded' | 'read' | 'r
 export interface Outcome {
   readonly value?: object;
   /** Those of a batch, whose errors would lose their codes in `value`. */
-  readonly results?: readonly (Uint8Array | PackedError)[];
-  readonly error?: PackedError;
+  readonly results?: readonly (Uint8Array | EncodedError)[];
+  readonly error?: EncodedError;
 }
 
 /** After the deadline, so that a node that runs says itself how a call has ended. */
@@ -41,10 +41,10 @@ export function applicationClient(addresses: readonly string[], answered: () => 
           outcome: isHarmless ? 'not-executed' : 'unknown',
         });
       });
-    if (error !== undefined) throw unpackError(error);
+    if (error !== undefined) throw decodeError(error);
     answered();
     return results
-      ? { ...value, results: results.map((it) => (it instanceof Uint8Array ? it : unpackError(it))) }
+      ? { ...value, results: results.map((it) => (it instanceof Uint8Array ? it : decodeError(it))) }
       : value;
   }
 

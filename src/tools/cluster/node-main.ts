@@ -3,7 +3,7 @@ import { readFileSync, writeSync } from 'node:fs';
 import { createServer, type IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import { deserialize, serialize } from 'node:v8';
-import { packError } from '../../embed/channel/errors.ts';
+import { encodeError } from '../../embed/channel/errors.ts';
 import { type CallOptions, startNode } from '../../index.ts';
 import { listen } from '../../net/listen.ts';
 import type { Method, Outcome } from './application-client.ts';
@@ -27,7 +27,7 @@ async function call(method: Method, request: IncomingMessage, limits: CallOption
   const [input, options] = deserialize(await buffer(request));
   const value = await node[method](input, { ...options, ...limits });
   if (!('results' in value)) return { value };
-  return { value, results: value.results.map((it) => (it instanceof Error ? packError(it) : it)) };
+  return { value, results: value.results.map((it) => (it instanceof Error ? encodeError(it) : it)) };
 }
 
 async function answer(request: IncomingMessage, signal: AbortSignal): Promise<string | Buffer> {
@@ -35,7 +35,7 @@ async function answer(request: IncomingMessage, signal: AbortSignal): Promise<st
   if (what === 'scribe' || what === 'worker') return JSON.stringify((await node.status())[what]);
   if (what === 'block') return Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Number(detail));
   const outcome = call(what as Method, request, { deadlineMillis: Number(detail), signal });
-  return serialize(await outcome.catch((error) => ({ error: packError(error) })));
+  return serialize(await outcome.catch((error) => ({ error: encodeError(error) })));
 }
 
 const streams = node.streams({ read: () => true, write: () => true });

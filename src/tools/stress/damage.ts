@@ -7,7 +7,7 @@ import { until } from '../cluster/until.ts';
 import type { Random } from './random.ts';
 
 const SAMPLE_BYTES = 4096;
-const ROTTING_PACKS = 3;
+const ROTTING_DATA_BLOBS = 3;
 
 function blobsIn(directory: string, pattern: RegExp): string[] {
   const folder = join(directory, BLOBS_FOLDER);
@@ -27,10 +27,10 @@ export function flipBit(directory: string, random: Random): void {
   while (!flipBitIn(random.pick(paths), random));
 }
 
-/** Changes a bit in a few packs of named logs, if there are any. Returns in how many. */
-export function flipBitsInPacks(directory: string, random: Random): number {
+/** Changes a bit in a few data blobs of named logs, if there are any. Returns in how many. */
+export function flipBitsInDataBlobs(directory: string, random: Random): number {
   const paths = blobsIn(directory, /^\d{16}\.blob$/);
-  const chosen = new Set(paths.slice(0, ROTTING_PACKS).map(() => random.pick(paths)));
+  const chosen = new Set(paths.slice(0, ROTTING_DATA_BLOBS).map(() => random.pick(paths)));
   return [...chosen].filter((path) => flipBitIn(path, random)).length;
 }
 

@@ -9,7 +9,7 @@ import type { UserMachine } from '../machine/calls.ts';
 import { runCopy } from './archive/copy.ts';
 import type { Harm, HarmedStore } from './archive/harmed-store.ts';
 import type { Clocks } from './clocks.ts';
-import { flipBit, flipBitsInPacks, flipMarked, restartOrReplace } from './damage.ts';
+import { flipBit, flipBitsInDataBlobs, flipMarked, restartOrReplace } from './damage.ts';
 import { Random } from './random.ts';
 import { restartInTurn, rollOut, SNAPSHOT_MARK, writeMachine } from './releases.ts';
 
@@ -217,8 +217,8 @@ export const FAULTS = {
     const { id, directory } = random.pick(cluster.scribes);
     await cluster.process(id).killHard(); // a running scribe may delete the file meanwhile
     flipBit(directory, random);
-    const packs = flipBitsInPacks(directory, random);
-    return `one bit changed in a file${packs === 0 ? '' : ` and in ${packs} packs`} of scribe ${id}, which was ${await restartOrReplace(cluster, id)}`;
+    const dataBlobs = flipBitsInDataBlobs(directory, random);
+    return `one bit changed in a file${dataBlobs === 0 ? '' : ` and in ${dataBlobs} data blobs`} of scribe ${id}, which was ${await restartOrReplace(cluster, id)}`;
   },
   'archive-loss': harmArchive('lost'),
   'archive-rot': harmArchive('damaged'),

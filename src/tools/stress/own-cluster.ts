@@ -41,8 +41,8 @@ export interface OwnClusterOptions {
   readonly program?: string;
 }
 
-/** Several packs a second, so that each fault falls into the writing, merging or deleting of one. */
-const SMALL_PACKS = { packBytes: 256 * 1024, packMillis: 500 };
+/** Several data blobs a second, so that each fault falls into the writing, merging or deleting of one. */
+const SMALL_DATA_BLOBS = { flushBytes: 256 * 1024, flushMillis: 500 };
 
 const SNAPSHOT_LOG_MIB = 16;
 /** Nearly all records are soon cold, and snapshots are frequent. */
@@ -60,7 +60,7 @@ function serverOptions({ directory, program, hasLogs = false, machine }: OwnClus
     scribeFlags: ['--allow-buffered'],
     nodeFlags,
     hasLogs,
-    workerFlags: [...(hasLogs ? ['--packing', JSON.stringify(SMALL_PACKS)] : []), ...settingsFlags(machine?.settings)],
+    workerFlags: [...(hasLogs ? ['--flushing', JSON.stringify(SMALL_DATA_BLOBS)] : []), ...settingsFlags(machine?.settings)],
     logDirectory,
     ...(program === undefined ? {} : { program }),
   };
@@ -82,7 +82,7 @@ async function startCluster(options: OwnClusterOptions, clocks: Clocks, archive:
   };
   if (options.isEmbedded === true) {
     const archived = archive !== null && { archive: { url: archive }, snapshotLogBytes: SNAPSHOT_LOG_MIB * 2 ** 20 };
-    const settings = { allowBuffered: true, ...archived, ...(hasLogs && { packing: SMALL_PACKS }) };
+    const settings = { allowBuffered: true, ...archived, ...(hasLogs && { flushing: SMALL_DATA_BLOBS }) };
     return await NodeCluster.startNodes({ ...common, machineSettings: machine?.settings, settings });
   }
   return await Cluster.start({

@@ -21,7 +21,7 @@ import {
   isBulk,
   isLoad,
   lastIndex,
-  type PackRange,
+  type DataBlobRange,
   type ReplayNote,
   type RestoreMark,
   type CodeUpgrade,
@@ -117,7 +117,7 @@ export function encodeBatchInPlace(writer: EntryWriter, place: Omit<BatchHeader,
 }
 
 /** Makes a bulk batch of `content` without copying it. */
-export function encodeBulkInPlace(kind: BulkKind, at: BatchPlace, place: PackRange, content: Uint8Array): Batch {
+export function encodeBulkInPlace(kind: BulkKind, at: BatchPlace, place: DataBlobRange, content: Uint8Array): Batch {
   const bytes = Buffer.from(
     content.buffer as ArrayBuffer,
     content.byteOffset - STUB_BYTES,
@@ -128,7 +128,7 @@ export function encodeBulkInPlace(kind: BulkKind, at: BatchPlace, place: PackRan
   return batch;
 }
 
-function finishBulk(batch: Batch, place: PackRange): Batch {
+function finishBulk(batch: Batch, place: DataBlobRange): Batch {
   putBulkHead(batchSection(batch.bytes), place);
   finishBatch(batch.bytes, batch);
   return Object.assign(batch, { place });

@@ -1,12 +1,12 @@
 /**
  * Entry section: the log entries of a request or batch, each as a u32 length (little-endian) and its bytes. If the
  * highest bit of the length is set, the bytes begin with a session header, which numbers the call that the entry begins.
- * If the next bit is set, the place of the command's body follows: u64 pack, u32 offset, u32 length. Only a leader sets that.
+ * If the next bit is set, the place of the command's body follows: u64 data blob, u32 offset, u32 length. Only a leader sets that.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
-import type { PackRange } from '../../core/types.ts';
+import type { DataBlobRange } from '../../core/types.ts';
 import { u32At } from '../byte-reader.ts';
 import { putU32, putU64 } from '../byte-writer.ts';
 import {
@@ -84,7 +84,7 @@ export class EntryWriter {
   }
 
   /** Makes room for the place of a body in the last entry, which begins at `offset`. Returns a function that fills it in. */
-  addPlace(offset: number): (place: PackRange) => void {
+  addPlace(offset: number): (place: DataBlobRange) => void {
     const end = this.#reserve(PLACE_BYTES);
     const entry = this.#headroomBytes + offset;
     const start = commandStart(this.#bytes, entry);
@@ -118,18 +118,18 @@ export class EntryWriter {
   }
 }
 
-export function putPlace(bytes: Uint8Array, at: number, { pack, offset, length }: PackRange): void {
-  putU64(bytes, at, pack);
+export function putPlace(bytes: Uint8Array, at: number, { dataBlob, offset, length }: DataBlobRange): void {
+  putU64(bytes, at, dataBlob);
   putU32(bytes, at + 8, offset);
   putU32(bytes, at + 12, length);
 }
 
 /** Where the body of the entry at `offset` lies; undefined if it has none. */
-export function bodyAt(section: Uint8Array, offset: number): PackRange | undefined {
+export function bodyAt(section: Uint8Array, offset: number): DataBlobRange | undefined {
   if (!hasBody(section, offset)) return undefined;
   const at = commandStart(section, offset) - PLACE_BYTES;
-  const pack = u32At(section, at) + u32At(section, at + 4) * 2 ** 32;
-  return { pack, offset: u32At(section, at + 8), length: u32At(section, at + 12) };
+  const dataBlob = u32At(section, at) + u32At(section, at + 4) * 2 ** 32;
+  return { dataBlob, offset: u32At(section, at + 8), length: u32At(section, at + 12) };
 }
 
 export function encodeEntry(entry: Uint8Array): Uint8Array {

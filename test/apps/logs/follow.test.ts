@@ -6,7 +6,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
 import type { NamedRecord } from '../../../src/apps/logs/client/prefix-follower.ts';
 import { encodeOperation, OPERATION } from '../../../src/apps/logs/format/operations.ts';
-import { PART_BYTES } from '../../../src/apps/logs/format/packed-page.ts';
+import { PART_BYTES } from '../../../src/apps/logs/format/flushed-page.ts';
 import { decodePage, encodeRead } from '../../../src/apps/logs/format/queries.ts';
 import { EXPIRY, encodeStreamOperation, STREAM_OPERATION } from '../../../src/apps/logs/format/streams.ts';
 import { KEEP_ALL } from '../../../src/apps/logs/format/tiers.ts';

@@ -6,7 +6,7 @@ import { GROUP_QUERY } from '../../../src/apps/logs/format/groups.ts';
 import { QUERY } from '../../../src/apps/logs/format/queries.ts';
 import type { LogHost } from '../../../src/apps/logs/server/host.ts';
 import { LogServer } from '../../../src/apps/logs/server/server.ts';
-import { packingOf } from '../../../src/apps/logs/server/tiers/packing.ts';
+import { flushThresholdsOf } from '../../../src/apps/logs/server/tiers/flush-thresholds.ts';
 import createNamedLogs from '../../../src/apps/logs/state/machine.ts';
 import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { systemClock } from '../../../src/base/clock.ts';
@@ -16,7 +16,7 @@ import type { LogService } from '../../../src/node/client/log-service.ts';
 import type { BuiltInStateMachine } from '../../../src/node/machine/built-in-contract.ts';
 import type { StateMachineFactory } from '../../../src/node/machine/contract.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
-import { MemoryPacks } from './memory-packs.ts';
+import { MemoryDataBlobs } from './memory-data-blobs.ts';
 
 export class LocalLogs {
   readonly #create: StateMachineFactory;
@@ -28,7 +28,7 @@ export class LocalLogs {
   isFull = false;
   /** Number of queries that the state machine has answered, but for those of the summary. */
   asked = 0;
-  readonly packs = new MemoryPacks();
+  readonly dataBlobs = new MemoryDataBlobs();
   readonly logs: NamedLogs;
   readonly service: LogService;
   server: LogServer;
@@ -66,8 +66,8 @@ export class LocalLogs {
       readHint: this.#read,
       barrier: () => Promise.resolve(),
       sender: new Sender(this.service, {}),
-      packs: this.packs,
-      packing: packingOf(undefined),
+      dataBlobs: this.dataBlobs,
+      flushing: flushThresholdsOf(undefined),
       isLeader: () => false,
       loggedMillis: () => this.now,
       setLoggedTimer: systemClock.setTimer,
@@ -79,7 +79,7 @@ export class LocalLogs {
 
   apply(command: Uint8Array, body?: Uint8Array): Uint8Array {
     if (body !== undefined) this.server.bodies.check?.(command, [body.subarray(0, 5), body.subarray(5)]);
-    const place = body && this.packs.place(this.#machine, ++this.index, body);
+    const place = body && this.dataBlobs.place(this.#machine, ++this.index, body);
     const context = new Entry(++this.index, 1, this.now, place);
     try {
       return this.#machine.apply(command, context) as Uint8Array;

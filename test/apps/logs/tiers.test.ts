@@ -1,23 +1,23 @@
-/** Records move to packs and between them, and readers never notice. */
+/** Records move to data blobs and between them, and readers never notice. */
 import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import fc from 'fast-check';
 import type { NamedLog, ReadOptions } from '../../../src/apps/logs/client/named-log.ts';
-import { decodePackedPage } from '../../../src/apps/logs/format/packed-page.ts';
+import { decodeFlushedPage } from '../../../src/apps/logs/format/flushed-page.ts';
 import { decodePage, encodeRead } from '../../../src/apps/logs/format/queries.ts';
 import { DEFAULT_SETTINGS, STREAM_OPERATION } from '../../../src/apps/logs/format/streams.ts';
 import { type Move, TIER_OPERATION, TIER_STATUS } from '../../../src/apps/logs/format/tiers.ts';
-import { Victims } from '../../../src/apps/logs/server/tiers/packer.ts';
-import { TieredPacks } from '../../../src/apps/logs/server/tiers/tiered-packs.ts';
+import { Victims } from '../../../src/apps/logs/server/tiers/flusher.ts';
+import { TieredDataBlobs } from '../../../src/apps/logs/server/tiers/tiered-data-blobs.ts';
 import { Records } from '../../../src/apps/logs/state/records.ts';
 import { Ledger } from '../../../src/apps/logs/state/tiers/ledger.ts';
 import { pause, systemClock } from '../../../src/base/clock.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import type { ColdTier } from '../../../src/node/worker/built-in-service.ts';
-import { MAX_LATER_PACKS } from '../../../src/wire/pack.ts';
-import { MemoryPacks } from './memory-packs.ts';
-import { PackedLogs } from './packed-logs.ts';
+import { MAX_LATER_DATA_BLOBS } from '../../../src/wire/data-blob.ts';
+import { MemoryDataBlobs } from './memory-data-blobs.ts';
+import { FlushedLogs } from './flushed-logs.ts';
 
 interface Written {
   readonly index: number;
@@ -59,15 +59,15 @@ test('whatever fails, logs read as they were written, and in the end only their 
       inOwnWorld(context, 2048, async (world) => {
         const model = new Map(NAMES.map((name) => [name, { next: 1, records: [] as Written[] }]));
         const reads: Promise<void>[] = [];
-        world.packs.disturb = () => {
-          const fault = faults[world.packs.calls % faults.length];
+        world.dataBlobs.disturb = () => {
+          const fault = faults[world.dataBlobs.calls % faults.length];
           if (fault === 'error') throw new ScriptoriumError('UNREACHABLE', 'a fault');
           return fault === 0 ? undefined : pause(Number(fault));
         };
         for (const step of steps) {
           if (step.kind === 'pass') await world.pass(step.millis);
           if (step.kind === 'failOver') world.failOver();
-          if (step.kind === 'dropLog') world.packs.log.clear();
+          if (step.kind === 'dropLog') world.dataBlobs.log.clear();
           if (!('name' in step)) continue;
           const log = world.logs.log(step.name);
           const expected = model.get(step.name)!;
@@ -98,7 +98,7 @@ test('whatever fails, logs read as they were written, and in the end only their 
             reads.push(read);
           }
         }
-        world.packs.disturb = () => {};
+        world.dataBlobs.disturb = () => {};
         await world.pass(20_000);
         await Promise.all(reads);
         for (const [name, { records }] of model) {
@@ -112,9 +112,9 @@ test('whatever fails, logs read as they were written, and in the end only their 
             );
         }
         const { tailBytes, storedBytes, live } = world.catalog;
-        assert.deepEqual([tailBytes, world.packer.error, world.isAsleep], [0, null, true]);
-        assert.deepEqual(new Set(world.packs.stored.keys()), new Set(live));
-        assert.ok(world.packs.bytes <= 1.5 * storedBytes, `${world.packs.bytes} bytes hold ${storedBytes}`);
+        assert.deepEqual([tailBytes, world.flusher.error, world.isAsleep], [0, null, true]);
+        assert.deepEqual(new Set(world.dataBlobs.stored.keys()), new Set(live));
+        assert.ok(world.dataBlobs.bytes <= 1.5 * storedBytes, `${world.dataBlobs.bytes} bytes hold ${storedBytes}`);
       }),
     ),
     { numRuns: 40 },
@@ -122,7 +122,7 @@ test('whatever fails, logs read as they were written, and in the end only their 
 });
 
 /** Returns the name of the fork. */
-async function fork(world: PackedLogs, source: string, lastIndex: number): Promise<string> {
+async function fork(world: FlushedLogs, source: string, lastIndex: number): Promise<string> {
   const log = `${source}-${world.index}`;
   const { id } = decodePage(
     await world.ask(encodeRead({ log: source, from: 2 ** 40, sinceMillis: 0, limit: 1, waitMillis: 0 })),
@@ -135,39 +135,39 @@ async function fork(world: PackedLogs, source: string, lastIndex: number): Promi
 }
 
 /** Gives the clock back before the next world takes it. */
-async function inOwnWorld(context: TestContext, packBytes: number, run: (world: PackedLogs) => Promise<void>) {
+async function inOwnWorld(context: TestContext, flushBytes: number, run: (world: FlushedLogs) => Promise<void>) {
   let restore = (): void => {};
-  const world = new PackedLogs({ ...context, after: (hook: () => void) => (restore = hook) } as TestContext, packBytes);
+  const world = new FlushedLogs({ ...context, after: (hook: () => void) => (restore = hook) } as TestContext, flushBytes);
   await run(world).finally(restore);
 }
 
-test('logs that are written in turn keep few extents, in few packs', async (context) => {
-  const world = new PackedLogs(context, 64 * 1024);
+test('logs that are written in turn keep few extents, in few data blobs', async (context) => {
+  const world = new FlushedLogs(context, 64 * 1024);
   for (let round = 0; round < 200; round++) {
     await Promise.all(NAMES.map((name) => world.logs.log(name).append(Buffer.from(`${round}`))));
     await world.pass(1300);
   }
   const query = encodeRead({ log: 'a', from: 1, sinceMillis: 0, limit: 1000, waitMillis: 0 });
-  assert.ok(decodePackedPage(await world.ask(query))!.extents.length <= 16);
-  assert.ok(world.packs.stored.size <= 33);
+  assert.ok(decodeFlushedPage(await world.ask(query))!.extents.length <= 16);
+  assert.ok(world.dataBlobs.stored.size <= 33);
   assert.equal((await readAll(world.logs.log('a'))).length, 200);
 });
 
 describe('appends of a few KiB', () => {
   const recordOf = (log: number, round: number) => Buffer.alloc(12_000, `${log}:${round};`);
-  const appendTo = async ({ logs }: PackedLogs, length: number, rounds: number): Promise<void> => {
+  const appendTo = async ({ logs }: FlushedLogs, length: number, rounds: number): Promise<void> => {
     for (let round = 0; round < rounds; round++)
       await Promise.all(Array.from({ length }, (_, log) => logs.log(`${log}`).append(recordOf(log, round))));
   };
 
   test('pass the tails by while a busy client scatters them, and are merged on the scribes', async (context) => {
-    const world = new PackedLogs(context, 8 * 2 ** 20);
+    const world = new FlushedLogs(context, 8 * 2 ** 20);
     await appendTo(world, 750, 9);
     assert.ok(world.catalog.tailBytes < world.catalog.storedBytes / 8);
     await world.pass(5000);
     const query = encodeRead({ log: '7', from: 1, sinceMillis: 0, limit: 1000, waitMillis: 0 });
-    assert.ok(decodePackedPage(await world.ask(query))!.extents.length <= 2);
-    assert.ok(world.packs.sentBytes < world.catalog.storedBytes / 20);
+    assert.ok(decodeFlushedPage(await world.ask(query))!.extents.length <= 2);
+    assert.ok(world.dataBlobs.sentBytes < world.catalog.storedBytes / 20);
     assert.deepEqual(
       (await readAll(world.logs.log('7'))).map(({ text }) => text),
       Array.from({ length: 9 }, (_, round) => recordOf(7, round).toString()),
@@ -177,29 +177,29 @@ describe('appends of a few KiB', () => {
   });
 
   test('to fewer logs stay in memory for their followers', async (context) => {
-    const world = new PackedLogs(context, 8 * 2 ** 20);
+    const world = new FlushedLogs(context, 8 * 2 ** 20);
     await appendTo(world, 100, 10);
     assert.equal(world.catalog.tailBytes, world.catalog.storedBytes);
   });
 
-  test('wait while merging is far behind, but only for a few packs', async (context) => {
-    const world = new PackedLogs(context, 2 ** 20);
+  test('wait while merging is far behind, but only for a few data blobs', async (context) => {
+    const world = new FlushedLogs(context, 2 ** 20);
     await appendTo(world, 750, 1);
     await world.pass(5000);
     await appendTo(world, 750, 5);
-    world.packs.disturb = (call) => (call === 'write' ? pause(500) : undefined);
+    world.dataBlobs.disturb = (call) => (call === 'write' ? pause(500) : undefined);
     await world.pass(300);
-    assert.equal(world.packer.admit(1), null);
-    world.packer.expectSmall(2 ** 40);
-    assert.match(world.packer.admit(1)!, /wait to be merged/);
+    assert.equal(world.flusher.admit(1), null);
+    world.flusher.expectSmall(2 ** 40);
+    assert.match(world.flusher.admit(1)!, /wait to be merged/);
     await world.pass(4000);
-    assert.equal(world.packer.admit(1), null);
+    assert.equal(world.flusher.admit(1), null);
     assert.notDeepEqual(world.catalog.writing, [], 'merging goes on');
   });
 });
 
 test('a log with very many extents is restored, and has them moved', async (context) => {
-  const world = new PackedLogs(context, 8 * 2 ** 20);
+  const world = new FlushedLogs(context, 8 * 2 ** 20);
   const texts = Array.from({ length: 500 }, (_, at) => `${at}`.padEnd(at % 2 === 0 ? 9 : 17_000));
   await Promise.all(texts.map((text) => world.logs.log('a').append(Buffer.from(text))));
   world.failOver();
@@ -211,8 +211,8 @@ test('a log with very many extents is restored, and has them moved', async (cont
   );
 });
 
-test('a quiet log does not keep the packs of a busy one', async (context) => {
-  const world = new PackedLogs(context, 16 * 1024);
+test('a quiet log does not keep the data blobs of a busy one', async (context) => {
+  const world = new FlushedLogs(context, 16 * 1024);
   const quiet = world.logs.log('quiet');
   const busy = world.logs.log('busy');
   for (let round = 0; round < 6; round++) {
@@ -221,12 +221,12 @@ test('a quiet log does not keep the packs of a busy one', async (context) => {
   }
   await busy.delete();
   await world.pass(2000);
-  assert.equal(world.packs.bytes, 6 * 612);
+  assert.equal(world.dataBlobs.bytes, 6 * 612);
   assert.equal((await readAll(quiet)).length, 6);
 });
 
-test('retention by size and by age drops exactly what is too much, packed or not', async (context) => {
-  const world = new PackedLogs(context, 16 * 1024);
+test('retention by size and by age drops exactly what is too much, flushed or not', async (context) => {
+  const world = new FlushedLogs(context, 16 * 1024);
   const log = world.logs.log('a');
   const range = async (): Promise<number[]> => log.status().then(({ firstIndex, bytes }) => [firstIndex, bytes]);
   const start = world.now;
@@ -250,11 +250,11 @@ test('retention by size and by age drops exactly what is too much, packed or not
   assert.deepEqual(await range(), [102, 20]);
   await log.setRetention({ maxAgeMillis: 5000 });
   await world.pass(6000);
-  assert.deepEqual([await range(), world.packs.bytes, world.isAsleep], [[103, 0], 0, true]);
+  assert.deepEqual([await range(), world.dataBlobs.bytes, world.isAsleep], [[103, 0], 0, true]);
 });
 
 test("a leap of the leader's clock, which the log's clock ignores, drops nothing", async (context) => {
-  const world = new PackedLogs(context, 16 * 1024);
+  const world = new FlushedLogs(context, 16 * 1024);
   const log = world.logs.log('a');
   await log.append(Buffer.alloc(88));
   systemClock.wallMillis = () => world.now + 86_400_000;
@@ -265,23 +265,23 @@ test("a leap of the leader's clock, which the log's clock ignores, drops nothing
   assert.equal((await log.status()).firstIndex, 2);
 });
 
-test('a retention that is lifted while the leader reads a pack drops nothing', async (context) => {
-  const world = new PackedLogs(context, 16 * 1024);
+test('a retention that is lifted while the leader reads a data blob drops nothing', async (context) => {
+  const world = new FlushedLogs(context, 16 * 1024);
   const log = world.logs.log('a');
   await log.appendBatch(Array(9).fill(Buffer.alloc(88)));
   await world.pass(2000);
-  world.packs.disturb = () => log.setRetention({});
+  world.dataBlobs.disturb = () => log.setRetention({});
   await log.setRetention({ maxBytes: 100 });
   await world.pass(2000);
   assert.equal((await log.status()).firstIndex, 1);
 });
 
-test('a move that does not agree with the log, or comes in an outdated pack, drops no bytes', async (context) => {
-  const world = new PackedLogs(context, 16 * 1024);
+test('a move that does not agree with the log, or comes in an outdated data blob, drops no bytes', async (context) => {
+  const world = new FlushedLogs(context, 16 * 1024);
   await world.logs.log('a').appendBatch(Array(3).fill(Buffer.alloc(8)));
-  const open = async (): Promise<number> => await world.sender.ask({ kind: TIER_OPERATION.openPack });
-  const commit = (pack: number, move: Move) =>
-    world.sender.send({ kind: TIER_OPERATION.commitPack, pack, moves: [move] });
+  const open = async (): Promise<number> => await world.sender.ask({ kind: TIER_OPERATION.openDataBlob });
+  const commit = (dataBlob: number, move: Move) =>
+    world.sender.send({ kind: TIER_OPERATION.commitDataBlob, dataBlob, moves: [move] });
   const right = { log: 'a', id: 2, firstIndex: 1, count: 2, bytes: 40, oldestMillis: world.now };
   const mistakes = [
     { id: 3 },
@@ -295,7 +295,7 @@ test('a move that does not agree with the log, or comes in an outdated pack, dro
     assert.equal((await commit(await open(), { ...right, ...wrong })).value, 0, JSON.stringify(wrong));
   const outdated = await open();
   const newest = await open();
-  for (let later = 1; later < MAX_LATER_PACKS; later++) await open();
+  for (let later = 1; later < MAX_LATER_DATA_BLOBS; later++) await open();
   assert.equal((await commit(outdated, right)).status, TIER_STATUS.stale);
   assert.deepEqual([world.catalog.tailBytes, world.catalog.live], [60, []]);
   assert.equal((await commit(newest, right)).value, 1);
@@ -308,11 +308,11 @@ test('a fork shares extents, ends where it was made, and outlives its origin', (
   for (let count = 0; count < 6; count++) origin.append(Buffer.alloc(8), 5);
   const place = (records: Records, count: number): number => {
     ledger.index++;
-    const extent = { pack: ledger.open()!, offset: 0, firstIndex: 1, count, bytes: 20 * count, oldestMillis: 5 };
-    ledger.commit(extent.pack, extent.bytes, () => assert.ok(records.place(extent)));
-    return extent.pack;
+    const extent = { dataBlob: ledger.open()!, offset: 0, firstIndex: 1, count, bytes: 20 * count, oldestMillis: 5 };
+    ledger.commit(extent.dataBlob, extent.bytes, () => assert.ok(records.place(extent)));
+    return extent.dataBlob;
   };
-  const live = (): number[] => ledger.catalog.packs.map(({ id }) => id);
+  const live = (): number[] => ledger.catalog.dataBlobs.map(({ id }) => id);
   const shared = place(origin, 4);
   const inExtent = origin.fork(3);
   const inTail = origin.fork(6);
@@ -324,40 +324,40 @@ test('a fork shares extents, ends where it was made, and outlives its origin', (
   assert.deepEqual([inExtent.byteLength, live()], [40, [own]]);
 });
 
-test('a packer whose worker stops warns of nothing', async (context) => {
+test('a flusher whose worker stops warns of nothing', async (context) => {
   const warn = context.mock.method(silentLogger, 'warn');
-  const world = new PackedLogs(context, 1024);
-  world.packs.disturb = () => {
+  const world = new FlushedLogs(context, 1024);
+  world.dataBlobs.disturb = () => {
     throw new ScriptoriumError('CLOSED', 'the worker was stopped');
   };
   await world.logs.log('a').append(Buffer.alloc(4000));
   await world.pass(500);
-  assert.match(String(world.packer.error), /^packing: the worker was stopped/);
+  assert.match(String(world.flusher.error), /^flushing: the worker was stopped/);
   assert.equal(warn.mock.callCount(), 0);
 });
 
-test('a packer that fails says why, a lost pack is no gap, and both recover', async (context) => {
-  const world = new PackedLogs(context, 1024);
+test('a flusher that fails says why, a lost data blob is no gap, and both recover', async (context) => {
+  const world = new FlushedLogs(context, 1024);
   const log = world.logs.log('a');
-  world.packs.disturb = (call) => assert.notEqual(call, 'write', 'the disks are full');
+  world.dataBlobs.disturb = (call) => assert.notEqual(call, 'write', 'the disks are full');
   await log.append(Buffer.alloc(4000));
   await world.pass(500);
-  assert.match(String(world.packer.error), /^packing: the disks are full/);
-  assert.match(String(world.packer.admit(1)), /the disks are full/);
-  world.packs.disturb = () => {};
+  assert.match(String(world.flusher.error), /^flushing: the disks are full/);
+  assert.match(String(world.flusher.admit(1)), /the disks are full/);
+  world.dataBlobs.disturb = () => {};
   await world.pass(500);
-  assert.deepEqual([world.packer.error, world.packer.admit(1)], [null, null]);
-  const [id, pack] = [...world.packs.stored][0]!;
-  world.packs.stored.clear();
+  assert.deepEqual([world.flusher.error, world.flusher.admit(1)], [null, null]);
+  const [id, dataBlob] = [...world.dataBlobs.stored][0]!;
+  world.dataBlobs.stored.clear();
   await assert.rejects(readAll(log), { code: 'CORRUPT' });
-  world.packs.stored.set(id, pack);
+  world.dataBlobs.stored.set(id, dataBlob);
   assert.equal((await readAll(log)).length, 1);
 });
 
-// Packs that are only in the archive: what readers and the packer do without them.
+// Data blobs that are only in the archive: what readers and the flusher do without them.
 
-const PACK_BYTES = 4096;
-const packing = { packBytes: PACK_BYTES, packMillis: 1000 };
+const FLUSH_BYTES = 4096;
+const flushing = { flushBytes: FLUSH_BYTES, flushMillis: 1000 };
 
 class MemoryArchive implements ColdTier {
   readonly url = 's3://bucket';
@@ -375,10 +375,10 @@ class MemoryArchive implements ColdTier {
 const away = (): never => assert.fail('the store is away');
 const forEver = (): Promise<void> => new Promise(() => {});
 
-/** A log in so many packs. */
-async function filled(context: TestContext, packs: number): Promise<PackedLogs> {
-  const it = new PackedLogs(context, PACK_BYTES);
-  while (it.catalog.packs.length < packs) {
+/** A log in so many data blobs. */
+async function filled(context: TestContext, dataBlobs: number): Promise<FlushedLogs> {
+  const it = new FlushedLogs(context, FLUSH_BYTES);
+  while (it.catalog.dataBlobs.length < dataBlobs) {
     await it.logs.log('old').appendBatch(Array(32).fill(Buffer.alloc(116)));
     await it.pass(200);
   }
@@ -386,23 +386,23 @@ async function filled(context: TestContext, packs: number): Promise<PackedLogs> 
 }
 
 describe('eviction', () => {
-  test('a cold pack is emptied only when little of it is used', () => {
-    const packs = [0.5, 0.2, 0.5].map((share, at) => ({
+  test('a cold data blob is emptied only when little of it is used', () => {
+    const dataBlobs = [0.5, 0.2, 0.5].map((share, at) => ({
       id: at + 1,
       bytes: 4000,
       usedBytes: 4000 * share,
       hasBodies: false,
     }));
-    assert.deepEqual(new Victims(packing).choose(packs, 0), [1, 2, 3]);
-    assert.deepEqual(new Victims(packing).choose(packs, 2), [3]);
-    assert.deepEqual(new Victims(packing).choose([{ id: 1, bytes: 4000, usedBytes: 100, hasBodies: false }], 2), [1]);
+    assert.deepEqual(new Victims(flushing).choose(dataBlobs, 0), [1, 2, 3]);
+    assert.deepEqual(new Victims(flushing).choose(dataBlobs, 2), [3]);
+    assert.deepEqual(new Victims(flushing).choose([{ id: 1, bytes: 4000, usedBytes: 100, hasBodies: false }], 2), [1]);
   });
 
-  test('tails are packed while a trim waits for the archive', async (context) => {
+  test('tails are flushed while a trim waits for the archive', async (context) => {
     const it = await filled(context, 2);
     it.cold = Object.assign(new MemoryArchive(), { through: it.catalog.through });
     let reads = 0;
-    it.packs.disturb = (call) => (call === 'read' && ++reads > 0 ? forEver() : undefined);
+    it.dataBlobs.disturb = (call) => (call === 'read' && ++reads > 0 ? forEver() : undefined);
     await it.logs.log('old').truncatePrefix(1);
     await it.pass(2000);
     assert.equal(reads, 1);
@@ -414,40 +414,40 @@ describe('eviction', () => {
   });
 });
 
-describe('a read of a pack', () => {
+describe('a read of a data blob', () => {
   const setUp = () => {
-    const scribes = new MemoryPacks();
+    const scribes = new MemoryDataBlobs();
     const archive = new MemoryArchive();
     archive.stored.set(1, Buffer.from('cold')).set(2, Buffer.from('newly cold'));
     archive.through = 1;
-    return { scribes, archive, packs: new TieredPacks(scribes, () => archive) };
+    return { scribes, archive, dataBlobs: new TieredDataBlobs(scribes, () => archive) };
   };
 
   test('finds it in the archive, also before this worker knows that it has left the scribes', async () => {
-    const { scribes, packs } = setUp();
-    assert.equal(String(await packs.read(1, 1, 3)), 'old');
+    const { scribes, dataBlobs } = setUp();
+    assert.equal(String(await dataBlobs.read(1, 1, 3)), 'old');
     assert.equal(scribes.calls, 0);
-    assert.equal(String(await packs.read(2, 0, 3)), 'new');
-    await assert.rejects(packs.read(3, 0, 1), { code: 'RANGE_GONE' });
+    assert.equal(String(await dataBlobs.read(2, 0, 3)), 'new');
+    await assert.rejects(dataBlobs.read(3, 0, 1), { code: 'RANGE_GONE' });
   });
 
   test('may be retried if the store is away or looks empty', async () => {
-    const { archive, packs } = setUp();
+    const { archive, dataBlobs } = setUp();
     const retryable = { code: 'UNREACHABLE', outcome: 'not-executed', message: /s3:\/\/bucket/ };
     archive.stored.clear();
-    await assert.rejects(packs.read(1, 0, 1), retryable);
+    await assert.rejects(dataBlobs.read(1, 0, 1), retryable);
     archive.disturb = away;
-    for (const id of [1, 2]) await assert.rejects(packs.read(id, 0, 1), retryable);
+    for (const id of [1, 2]) await assert.rejects(dataBlobs.read(id, 0, 1), retryable);
     archive.disturb = forEver;
-    void packs.read(1, 0, 1);
-    await assert.rejects(packs.read(1, 0, 1), retryable, 'only one reader waits for a store that has failed');
+    void dataBlobs.read(1, 0, 1);
+    await assert.rejects(dataBlobs.read(1, 0, 1), retryable, 'only one reader waits for a store that has failed');
   });
 });
 
 describe('a reader with tickets', () => {
-  /** 65 records of 20 kB, of which the last five are not packed. */
+  /** 65 records of 20 kB, of which the last five are not flushed. */
   async function written(context: TestContext, recordBytes = 20_000) {
-    const world = new PackedLogs(context, 512 * 1024);
+    const world = new FlushedLogs(context, 512 * 1024);
     const log = world.logs.log('a');
     const records: Written[] = [];
     for (let index = 1; index <= 65; index++) {
@@ -471,46 +471,46 @@ describe('a reader with tickets', () => {
       const forked = world.logs.log(await fork(world, 'a', 10));
       await forked.append(Buffer.from('own'));
       await log.truncatePrefix(2);
-      const before = world.packs.ticketsRead;
+      const before = world.dataBlobs.ticketsRead;
       assert.deepEqual(await readAll(forked), [
         ...records.slice(0, 10),
         { index: 11, timestampMillis: world.now, text: 'own' },
       ]);
       assert.deepEqual(await readAll(log), records.slice(2));
-      assert.ok(world.packs.ticketsRead >= before + 2);
+      assert.ok(world.dataBlobs.ticketsRead >= before + 2);
     });
 
   test('gets no larger a first page than a worker would send', async (context) => {
     const { world, log } = await written(context);
-    const read = context.mock.method(world.packs, 'read');
+    const read = context.mock.method(world.dataBlobs, 'read');
     await log.read().next();
     const bytes = read.mock.calls.reduce((sum, call) => sum + call.arguments[2], 0);
-    assert.ok(world.packs.ticketsRead > 0 && bytes <= 2 ** 20, `${bytes} bytes`);
+    assert.ok(world.dataBlobs.ticketsRead > 0 && bytes <= 2 ** 20, `${bytes} bytes`);
   });
 
   test('is not sent to the scribes for a part of an extent', async (context) => {
     const { world, log } = await written(context, 15_000);
     for (const from of [1, 2, 3, 4]) await readAll(log, { from, limit: 1 });
-    assert.equal(world.packs.ticketsRead, 0);
+    assert.equal(world.dataBlobs.ticketsRead, 0);
   });
 
   test('asks the worker when the scribes fail, and the scribes again after a while', async (context) => {
     const { world, log, records } = await written(context);
-    world.packs.disturb = () => {
-      world.packs.disturb = () => {};
+    world.dataBlobs.disturb = () => {
+      world.dataBlobs.disturb = () => {};
       throw new ScriptoriumError('FORBIDDEN', 'a fault');
     };
     assert.deepEqual(await readAll(log), records);
-    const tried = world.packs.ticketsRead;
-    assert.deepEqual([await readAll(log), world.packs.ticketsRead], [records, tried]);
+    const tried = world.dataBlobs.ticketsRead;
+    assert.deepEqual([await readAll(log), world.dataBlobs.ticketsRead], [records, tried]);
     await world.pass(2000);
     assert.deepEqual(await readAll(log), records);
-    assert.ok(world.packs.ticketsRead > tried);
+    assert.ok(world.dataBlobs.ticketsRead > tried);
   });
 
-  test('is told of a trim that has deleted the packs of its ticket', async (context) => {
+  test('is told of a trim that has deleted the data blobs of its ticket', async (context) => {
     const { world, log } = await written(context);
-    world.packs.disturb = (call) => (call === 'read' ? pause(5000) : undefined);
+    world.dataBlobs.disturb = (call) => (call === 'read' ? pause(5000) : undefined);
     const refused = assert.rejects(readAll(log, { from: 1 }), { code: 'RANGE_GONE', message: /the first one is 61/ });
     await world.pass(1);
     await log.truncatePrefix(60);
@@ -519,39 +519,39 @@ describe('a reader with tickets', () => {
   });
 });
 
-describe('what the scribes are sent for a pack', () => {
+describe('what the scribes are sent for a data blob', () => {
   const RECORD = Buffer.alloc(4096, 'record');
 
-  test('is no record, whether it is packed, merged or moved after a trim', async (context) => {
-    const world = new PackedLogs(context, 512 * 1024);
+  test('is no record, whether it is flushed, merged or moved after a trim', async (context) => {
+    const world = new FlushedLogs(context, 512 * 1024);
     for (let round = 0; round < 40; round++) {
       await Promise.all(NAMES.map((name) => world.logs.log(name).append(RECORD)));
       await world.pass(1300);
     }
     for (const name of NAMES.slice(1)) await world.logs.log(name).truncatePrefix(39);
     await world.pass(3000);
-    assert.ok(world.packs.bytes <= 1.5 * world.catalog.storedBytes);
-    assert.ok(world.packs.sentBytes < 160 * 100, `${world.packs.sentBytes} bytes for 160 records`);
+    assert.ok(world.dataBlobs.bytes <= 1.5 * world.catalog.storedBytes);
+    assert.ok(world.dataBlobs.sentBytes < 160 * 100, `${world.dataBlobs.sentBytes} bytes for 160 records`);
     assert.equal((await readAll(world.logs.log('a'))).length, 40);
   });
 
   for (const [loss, lose] of Object.entries({
-    'they have dropped the log': (world: PackedLogs) => world.packs.log.clear(),
-    'one is full, and the others have dropped the log': (world: PackedLogs) => {
-      world.packs.assemble = () => Promise.reject(new ScriptoriumError('NO_SPACE', 'a: full; b: gone; c: gone'));
+    'they have dropped the log': (world: FlushedLogs) => world.dataBlobs.log.clear(),
+    'one is full, and the others have dropped the log': (world: FlushedLogs) => {
+      world.dataBlobs.assemble = () => Promise.reject(new ScriptoriumError('NO_SPACE', 'a: full; b: gone; c: gone'));
     },
-    'the leader has them from a snapshot': (world: PackedLogs) => world.failOver(),
+    'the leader has them from a snapshot': (world: FlushedLogs) => world.failOver(),
   }))
     test(`is the records if ${loss}, and that is no error`, async (context) => {
-      const world = new PackedLogs(context, 512 * 1024);
+      const world = new FlushedLogs(context, 512 * 1024);
       await world.logs.log('a').append(RECORD);
       lose(world);
       await world.logs.log('a').append(RECORD);
       for (let step = 0; step < 60; step++) {
         await world.pass(50);
-        assert.equal(world.packer.error, null);
+        assert.equal(world.flusher.error, null);
       }
-      assert.deepEqual([world.catalog.tailBytes, world.packs.bytes], [0, 2 * (12 + RECORD.length)]);
+      assert.deepEqual([world.catalog.tailBytes, world.dataBlobs.bytes], [0, 2 * (12 + RECORD.length)]);
       assert.deepEqual(
         (await readAll(world.logs.log('a'))).map(({ text }) => text),
         [`${RECORD}`, `${RECORD}`],
@@ -560,11 +560,11 @@ describe('what the scribes are sent for a pack', () => {
 
   for (const name of ['a', 'z'])
     test(`fits a frame with a large record in log ${name}, and 9 MB of tiny ones in log m`, async (context) => {
-      const world = new PackedLogs(context, 16 * 2 ** 20);
+      const world = new FlushedLogs(context, 16 * 2 ** 20);
       await world.logs.log(name).append(RECORD);
       for (let count = 0; count < 10; count++)
         await world.logs.log('m').appendBatch(Array(4500).fill(RECORD.subarray(0, 200)));
       await world.pass(3000);
-      assert.deepEqual([world.catalog.tailBytes, world.packer.error], [0, null]);
+      assert.deepEqual([world.catalog.tailBytes, world.flusher.error], [0, null]);
     });
 });

@@ -88,7 +88,7 @@ test('no change is based on a record that was lost', async (context) => {
 
 test('a hold stops a cut that a leader has planned before it came to the restore', async (context) => {
   const { local, log, kept } = await restored(context, true);
-  const place = { firstIndex: 3, pack: 0, offset: 0, skip: 0, oldestMillis: 0 };
+  const place = { firstIndex: 3, dataBlob: 0, offset: 0, skip: 0, oldestMillis: 0 };
   const cut = encodeOperation({ kind: TIER_OPERATION.cut, log: 's', id: kept.logId, retention: {}, ...place });
   local.apply(cut);
   assert.equal((await log.status()).firstIndex, 1);

@@ -6,7 +6,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { DurableStream, IdempotentProducer } from '@durable-streams/client';
 import fc from 'fast-check';
 import { isJson, joinMessages, splitMessages } from '../../../src/apps/logs/format/json.ts';
-import { PART_BYTES } from '../../../src/apps/logs/format/packed-page.ts';
+import { PART_BYTES } from '../../../src/apps/logs/format/flushed-page.ts';
 import { QUERY } from '../../../src/apps/logs/format/queries.ts';
 import { STREAM_STATUS } from '../../../src/apps/logs/format/streams.ts';
 import { Producers } from '../../../src/apps/logs/state/producers.ts';
@@ -291,16 +291,16 @@ for (const [way, hasTickets, waitMillis] of [
   ['live', true, 1000],
 ] as const)
   test(`however many read a long record ${way}, only two fetch it at a time`, async () => {
-    const { logs, service, packs } = new LocalLogs();
+    const { logs, service, dataBlobs } = new LocalLogs();
     const record = randomBytes(PART_BYTES + 1);
     await logs.log('s').append(record);
     let release = (): void => {};
     const released = new Promise<void>((resolve) => (release = resolve));
-    packs.disturb = () => released;
+    dataBlobs.disturb = () => released;
     let parts = 0;
     const store = new StreamStore({
       ...service,
-      ...(hasTickets && { readRanges: packs.readRanges }),
+      ...(hasTickets && { readRanges: dataBlobs.readRanges }),
       read(query, options) {
         if (query[0] === QUERY.part) parts++;
         return service.read(query, options);
@@ -309,7 +309,7 @@ for (const [way, hasTickets, waitMillis] of [
     const pages = Array.from({ length: 5 }, () => store.page('s', 1, 1, waitMillis, { isAborted: false }));
     await turn();
     // The worker is asked for one part after the other, and the scribes for both at once.
-    assert.deepEqual([parts, packs.ticketsRead], way === 'from the scribes' ? [0, 4] : [2, 0]);
+    assert.deepEqual([parts, dataBlobs.ticketsRead], way === 'from the scribes' ? [0, 4] : [2, 0]);
     release();
     for (const { records } of await Promise.all(pages)) assert.ok(record.equals(records[0]!.bytes));
   });

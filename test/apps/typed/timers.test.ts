@@ -213,12 +213,12 @@ test('timers fire when memory is full, but wait, and say why, when it is nearly 
   assert.deepEqual(await pass(150), [3, 2]);
 });
 
-test('the leader writes nothing while timers wait for the packer, and says why they are late', async () => {
+test('the leader writes nothing while timers wait for the flusher, and says why they are late', async () => {
   const { set, pass, job } = leader();
   set(1);
   job.applied({ pending: 1, nextMillis: 2, failed: 0, lastFailure: null, mustWait: true });
   assert.deepEqual(await pass(100), [0, 0]);
-  assert.match(Object(job.status()?.stats).firingError, /wait to be packed/);
+  assert.match(Object(job.status()?.stats).firingError, /wait to be flushed/);
   set(5000);
   assert.deepEqual(await pass(1), [1, 1]);
 });

@@ -1,20 +1,20 @@
 /** Keeps documents by name. Their bytes come as bodies and stay on the scribes, so the state has only their places. */
 
-import type { PackRange } from '../../../src/core/types.ts';
+import type { DataBlobRange } from '../../../src/core/types.ts';
 import type { BuiltInStateMachine } from '../../../src/node/machine/built-in-contract.ts';
-import type { PackCatalog } from '../../../src/wire/pack.ts';
+import type { DataBlobCatalog } from '../../../src/wire/data-blob.ts';
 
 export const encode = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));
 export const decode = (bytes: Uint8Array) => JSON.parse(Buffer.from(bytes).toString());
 
 export default function documents(): BuiltInStateMachine {
-  let stored = new Map<string, PackRange>();
-  /** The entry of the last change, the newest pack, and the one that may still get bodies, or 0. */
-  let packs = { index: 0, through: 0, open: 0 };
-  const catalog = (): PackCatalog => ({
-    ...packs,
-    live: [...new Set(Array.from(stored.values(), ({ pack }) => pack))],
-    open: packs.open === 0 ? [] : [packs.open],
+  let stored = new Map<string, DataBlobRange>();
+  /** The entry of the last change, the newest data blob, and the one that may still get bodies, or 0. */
+  let dataBlobs = { index: 0, through: 0, open: 0 };
+  const catalog = (): DataBlobCatalog => ({
+    ...dataBlobs,
+    live: [...new Set(Array.from(stored.values(), ({ dataBlob }) => dataBlob))],
+    open: dataBlobs.open === 0 ? [] : [dataBlobs.open],
   });
   return {
     requiredServices: ['documents'],
@@ -24,19 +24,19 @@ export default function documents(): BuiltInStateMachine {
       if (put === undefined) stored.delete(remove);
       else if (body === undefined) throw new Error('a document needs a body');
       else stored.set(put, body);
-      packs.index = index;
+      dataBlobs.index = index;
       return undefined;
     },
-    packOpened(open, { index }) {
-      packs = { index, through: Math.max(packs.through, open), open };
+    dataBlobOpened(open, { index }) {
+      dataBlobs = { index, through: Math.max(dataBlobs.through, open), open };
     },
-    /** The place of a document; for an empty query, which packs are needed. */
+    /** The place of a document; for an empty query, which data blobs are needed. */
     read: (query) => encode(query.length === 0 ? catalog() : (stored.get(decode(query)) ?? null)),
-    report: () => ({ documents: packs.index }),
-    snapshot: () => [packs, ...stored].map(encode),
+    report: () => ({ documents: dataBlobs.index }),
+    snapshot: () => [dataBlobs, ...stored].map(encode),
     restore(pieces) {
       const [first, ...rest] = Array.from(pieces, decode);
-      packs = first;
+      dataBlobs = first;
       stored = new Map(rest);
     },
   };

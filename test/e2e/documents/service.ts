@@ -1,6 +1,6 @@
 /** Takes the bodies of documents, tells clients where to read them, and lets the scribes delete what is not needed. */
 
-import type { PackRange } from '../../../src/core/types.ts';
+import type { DataBlobRange } from '../../../src/core/types.ts';
 import { type Client, ScriptoriumError } from '../../../src/index.ts';
 import type { BuiltInServiceFactory } from '../../../src/node/worker/built-in-service.ts';
 import { decode, encode } from './machine.ts';
@@ -11,26 +11,26 @@ const MAX_DOCUMENT_BYTES = 10 * 2 ** 20;
 const NOTHING = new Uint8Array(0);
 
 export const documentService: BuiltInServiceFactory = (worker) => {
-  const store = worker.openPacks();
-  const livePacks = async (index?: number) => decode(await worker.readApplied(NOTHING, index));
+  const store = worker.openDataBlobs();
+  const liveDataBlobs = async (index?: number) => decode(await worker.readApplied(NOTHING, index));
   return {
     bodies: {
-      packBytes: 2 ** 23,
-      packMillis: 2000,
+      dataBlobBytes: 2 ** 23,
+      dataBlobMillis: 2000,
       check(_command, parts) {
         if (parts.reduce((sum, { length }) => sum + length, 0) > MAX_DOCUMENT_BYTES) throw new Error('it is too large');
       },
     },
-    livePacks,
+    liveDataBlobs,
     applied: () => worker.wakeAt(1000 * Math.ceil(worker.loggedMillis() / 1000)), // at most once a second
-    wake: async () => await store.retain(await livePacks()),
+    wake: async () => await store.retain(await liveDataBlobs()),
     async read(query, { timeoutMillis }) {
-      const place: PackRange | null = query.length === 0 ? null : decode(await worker.read(query, timeoutMillis));
+      const place: DataBlobRange | null = query.length === 0 ? null : decode(await worker.read(query, timeoutMillis));
       if (place === null) return encode([]);
       const tickets: string[] = [];
       for (let done = 0; done < place.length; done += TICKET_BYTES) {
         const length = Math.min(TICKET_BYTES, place.length - done);
-        const ticket = await store.ticketFor([{ pack: place.pack, offset: place.offset + done, length }]);
+        const ticket = await store.ticketFor([{ dataBlob: place.dataBlob, offset: place.offset + done, length }]);
         if (ticket === null) throw new ScriptoriumError('UNREACHABLE', 'no scribe takes tickets now');
         tickets.push(Buffer.from(ticket).toString('base64'));
       }

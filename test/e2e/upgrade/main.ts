@@ -30,7 +30,7 @@ interface Stage {
   readonly current: Version;
   /** A client of the current version. */
   readonly operator: Caller['client'];
-  readonly hasPacks: boolean;
+  readonly hasDataBlobs: boolean;
 }
 
 class Rolling {
@@ -62,13 +62,13 @@ class Rolling {
     await (cluster.scribes.some((scribe) => scribe.id === id) ? cluster.startScribe(id) : cluster.startWorker(id));
   }
 
-  /** Has this worker lead, write a snapshot that takes the place of the log, and write a pack if there are named logs. */
+  /** Has this worker lead, write a snapshot that takes the place of the log, and write a data blob if there are named logs. */
   async lead(id: string, version: Version, other: { readonly id: string; readonly version: Version }): Promise<void> {
-    const { cluster, hasPacks } = this.#stage;
+    const { cluster, hasDataBlobs } = this.#stage;
     while ((await cluster.leader()).id !== id) await this.restart(other.id, other.version);
-    const packed = async () => logsStats(await cluster.workerStatus(id))?.storage?.packBytes ?? 0;
-    const before = await packed();
-    if (hasPacks) await until('another pack', async () => (await packed()) > before || undefined);
+    const flushed = async () => logsStats(await cluster.workerStatus(id))?.storage?.dataBlobBytes ?? 0;
+    const before = await flushed();
+    if (hasDataBlobs) await until('another data blob', async () => (await flushed()) > before || undefined);
     const { code, stderr } = await this.run(version, 'snapshot', 'take', '--compact');
     assert.equal(code, 0, stderr);
   }
@@ -107,11 +107,11 @@ const HOLDING_BACK = [
   ['configuration.js', /return readWithArchive\(reader\);/, ';'],
 ] as const;
 
-const SMALL_PACKS = JSON.stringify({ packBytes: 64 * 1024, packMillis: 1000 });
+const SMALL_DATA_BLOBS = JSON.stringify({ flushBytes: 64 * 1024, flushMillis: 1000 });
 const MACHINES: Readonly<Record<string, { options: ClusterOptions; workload(): Workload }>> = {
   kv: { options: {}, workload: counter },
   logs: {
-    options: { machine: 'scriptorium/logs', workerFlags: ['--packing', SMALL_PACKS] },
+    options: { machine: 'scriptorium/logs', workerFlags: ['--flushing', SMALL_DATA_BLOBS] },
     workload: namedLogs,
   },
 };
@@ -172,7 +172,7 @@ async function rehearse(machine: string, previous: Build, current: Build): Promi
     ];
     const workload = make();
     const load = new Load(workload, callers);
-    const rolling = new Rolling({ cluster, load, previous, current, operator, hasPacks: machine === 'logs' });
+    const rolling = new Rolling({ cluster, load, previous, current, operator, hasDataBlobs: machine === 'logs' });
     const say = (what: string): void =>
       console.log(`${machine}, ${Math.round(performance.now() / 1000)} s, ${load.answers} writes: ${what}`);
     const change = async (version: Build, ...ids: string[]): Promise<void> => {

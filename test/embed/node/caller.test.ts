@@ -8,7 +8,7 @@ import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { Callee } from '../../../src/embed/callee.ts';
 import { Caller } from '../../../src/embed/channel/caller.ts';
-import { packError, unpackError } from '../../../src/embed/channel/errors.ts';
+import { encodeError, decodeError } from '../../../src/embed/channel/errors.ts';
 import { type Frame, type Item, readFrame } from '../../../src/embed/channel/frames.ts';
 import { Calls } from '../../../src/node/client/calls.ts';
 import type { EncodedCommands } from '../../../src/node/client/encoded-commands.ts';
@@ -67,7 +67,7 @@ test('a thread that hangs gets a bounded number of bytes, and each call ends wit
   assert.equal(items.length, 32);
   assert.deepEqual([await outcomes[31], await outcomes[33]], ['unknown', 'not-executed']);
   await sent();
-  caller.receive({ kind: 'error', id: items[0]!.id, error: packError('late') });
+  caller.receive({ kind: 'error', id: items[0]!.id, error: encodeError('late') });
   assert.deepEqual(
     (await sent()).flatMap(itemsIn).map(({ bytes }) => bytes.at(-1)),
     [32],
@@ -135,7 +135,7 @@ test('an error keeps its class, fields and causes, whatever is in them', () => {
   const cause = Object.assign(new Error('inner'), { code: 7, call() {} });
   const error = new ScriptoriumError('INDEX_TAKEN', 'outer', { outcome: 'unknown', nextIndex: 5, cause });
   cause.cause = error;
-  const copy = unpackError(structuredClone(packError(error)));
+  const copy = decodeError(structuredClone(encodeError(error)));
   assert.ok(copy instanceof ScriptoriumError);
   assert.deepEqual([{ ...copy }, copy.message, (copy.cause as typeof cause).code], [{ ...error }, 'outer', 7]);
 });

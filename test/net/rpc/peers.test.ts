@@ -84,7 +84,7 @@ test('what a server said before it fell silent is not told again', async (contex
 test('a poll has another link than a call, whose outcome is unknown if the pool closes', async () => {
   await using worker = await ScriptedWorker.welcoming();
   const peers = new Peers(ANYBODY, undefined, manualClock());
-  const call = peers.at([worker.address])[0]!.call({ kind: 'holdPacks' });
+  const call = peers.at([worker.address])[0]!.call({ kind: 'holdDataBlobs' });
   await worker.request();
   const asked = peers.workers([worker.address]);
   await worker.answerStatus({ term: 1 });

@@ -115,7 +115,7 @@ function logsCommand(random: Random, index: number): Uint8Array {
     { kind: OPERATION.delete, log, fence },
     { kind: OPERATION.acquire, log: index > 2 * STEPS - 20 ? log : 'lock' },
     { kind: TIER_OPERATION.setRetention, log, fence, retention: { maxBytes: random.pick([0, 100]) } },
-    { kind: TIER_OPERATION.openPack },
+    { kind: TIER_OPERATION.openDataBlob },
   ];
   return encodeOperation(random.pick(operations));
 }

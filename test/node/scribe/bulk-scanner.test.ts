@@ -1,4 +1,4 @@
-/** Which bodies of a real journal become parts of packs, and when they no longer need the log. */
+/** Which bodies of a real journal become parts of data blobs, and when they no longer need the log. */
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,13 +11,13 @@ import { BLOB_BLOCK_BYTES, encodePieces, pieceIn, toggleSalt } from '../../../sr
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { freshJournal, IDENTITY, TestJournal } from '../../storage/temporary.ts';
 
-/** Each body has a pack of its own, whose id is its index. */
+/** Each body has a data blob of its own, whose id is its index. */
 function bodyAt(index: number): Uint8Array {
   const pieces = encodePieces([Buffer.alloc(BLOB_BLOCK_BYTES, index)]);
   const content = Buffer.concat([Buffer.alloc(BULK_HEADROOM_BYTES), ...pieces]).subarray(BULK_HEADROOM_BYTES);
   toggleSalt(pieceIn(content).sums, index, 0);
   const at = { term: 1, firstIndex: index, timestampMillis: 1 };
-  return encodeBulkInPlace('body', at, { pack: index, offset: 0, length: BLOB_BLOCK_BYTES }, content).bytes;
+  return encodeBulkInPlace('body', at, { dataBlob: index, offset: 0, length: BLOB_BLOCK_BYTES }, content).bytes;
 }
 
 async function threeBodies(context: TestContext) {
@@ -38,7 +38,7 @@ async function threeBodies(context: TestContext) {
     wants: () => true,
     planned() {},
   });
-  /** The packs that a restart finds without the log. */
+  /** The data blobs that a restart finds without the log. */
   const saved = async () => (await open()).ids.toSorted();
   return { directory, opened, journal, files, scanner, saved };
 }

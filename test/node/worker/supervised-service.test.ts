@@ -102,13 +102,13 @@ test('data that a read finds damaged shows, and so does due work that the cluste
   const { read, pass, fault } = supervise(({ wakeAt }) => {
     wakeAt(0);
     return {
-      read: () => Promise.reject(new ScriptoriumError('CORRUPT', 'pack 7')),
+      read: () => Promise.reject(new ScriptoriumError('CORRUPT', 'data blob 7')),
       wake: async () => isFull && Promise.reject(new ScriptoriumError('NO_SPACE', 'full')),
     };
   });
   await assert.rejects(read(), { code: 'CORRUPT' });
   await pass(1);
-  assert.deepEqual([fault('failed-read'), fault('failing-job'), fault()], ['pack 7', 'full', '']);
+  assert.deepEqual([fault('failed-read'), fault('failing-job'), fault()], ['data blob 7', 'full', '']);
   isFull = false;
   await pass(250);
   assert.equal(fault('failing-job'), '');
@@ -154,11 +154,11 @@ test('a status or metrics that would break their readers are left out', () => {
     }
 });
 
-test('whoever asks for the live packs gets an error if the hook fails or hangs, and it shows', async () => {
+test('whoever asks for the live data blobs gets an error if the hook fails or hangs, and it shows', async () => {
   for (const fails of [throws, rejects, hangs]) {
-    const { service, pass, fault } = supervise(() => ({ livePacks: fails }));
-    await Promise.all([assert.rejects(service.livePacks(1)), pass(30_000)]);
-    assert.match(fault(), /^livePacks: /);
+    const { service, pass, fault } = supervise(() => ({ liveDataBlobs: fails }));
+    await Promise.all([assert.rejects(service.liveDataBlobs(1)), pass(30_000)]);
+    assert.match(fault(), /^liveDataBlobs: /);
   }
 });
 

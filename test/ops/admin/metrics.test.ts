@@ -78,7 +78,7 @@ describe('the metrics', () => {
       bad.map(({ labels, value }) => [labels.code, value]),
       [['no-quorum', 1]],
     );
-    assert.equal(samples.find(({ labels }) => labels.code === 'failing-packing')?.value, 0);
+    assert.equal(samples.find(({ labels }) => labels.code === 'failing-flush')?.value, 0);
   });
 
   test('are documented with their type and meaning, and no others are', () => {

@@ -8,7 +8,7 @@ import { crc32c } from '../../../src/base/addon/addon.ts';
 import { Archive, clustersIn } from '../../../src/ops/archive/archive.ts';
 import { BLOCK_BYTES, contentSize, Envelope, HEAD_BYTES } from '../../../src/ops/archive/format/envelope.ts';
 import { ArchiveKey } from '../../../src/ops/archive/format/key.ts';
-import { packKey, segmentKey } from '../../../src/ops/archive/format/names.ts';
+import { dataBlobKey, segmentKey } from '../../../src/ops/archive/format/names.ts';
 import { createKeyFile, readKeyFile } from '../../../src/ops/archive/key-file.ts';
 import { openStore } from '../../../src/ops/archive/store/open.ts';
 import { ROOT } from '../../harness/root.ts';
@@ -19,32 +19,32 @@ import { listingOf } from './listing.ts';
 
 const HASH = 'ffeeddccbbaa99887766554433221100';
 const BUNDLE = { meta: Buffer.from(HASH, 'hex'), bytes: Buffer.from('{"text":""}') };
-const PACKS = { through: 8, live: [7] };
-const SEGMENT = { batches: batchesOf(1, 2), packs: [7] };
+const DATA_BLOBS = { through: 8, live: [7] };
+const SEGMENT = { batches: batchesOf(1, 2), dataBlobs: [7] };
 const CORRUPT = { code: 'CORRUPT' };
 
 async function putSamples(archive: Archive): Promise<void> {
   const { snapshot, blocks } = sourceOf();
   await archive.putBundle(HASH, BUNDLE);
-  await archive.putPack(7, [Buffer.from('rec'), Buffer.from('ords')]);
+  await archive.putDataBlob(7, [Buffer.from('rec'), Buffer.from('ords')]);
   await archive.putSegment(SEGMENT);
-  await archive.putSnapshot({ snapshot, packs: PACKS }, blocks());
+  await archive.putSnapshot({ snapshot, dataBlobs: DATA_BLOBS }, blocks());
 }
 
 async function checkSamples(archive: Archive): Promise<void> {
-  const { segments, snapshots, bundles, packs } = await listingOf(archive);
-  assert.deepEqual([[...bundles], [...packs]], [[HASH], [[7, 7]]]);
+  const { segments, snapshots, bundles, dataBlobs } = await listingOf(archive);
+  assert.deepEqual([[...bundles], [...dataBlobs]], [[HASH], [[7, 7]]]);
   assert.deepEqual(segments, [{ firstIndex: 1, lastIndex: 2, firstMillis: 1000, lastMillis: 2000 }]);
-  const { batches, packs: listed } = await archive.getSegment(segments[0]!);
+  const { batches, dataBlobs: listed } = await archive.getSegment(segments[0]!);
   assert.deepEqual(
     Buffer.concat(batches.map(({ bytes }) => bytes)),
     Buffer.concat(SEGMENT.batches.map(({ bytes }) => bytes)),
   );
   const read = await archive.getSnapshot(snapshots[0]!);
-  assert.deepEqual([listed, read.snapshot, read.packs], [[7], sourceOf().snapshot, PACKS]);
+  assert.deepEqual([listed, read.snapshot, read.dataBlobs], [[7], sourceOf().snapshot, DATA_BLOBS]);
   assert.deepEqual(await allOf(read), Buffer.concat(BLOCKS));
   assert.deepEqual(await archive.getBundle(HASH), BUNDLE);
-  assert.deepEqual(await archive.getPack(7), Buffer.from('records'));
+  assert.deepEqual(await archive.getDataBlob(7), Buffer.from('records'));
 }
 
 for (const [kind, key] of [['plain', null] as const, ['sealed', KEY] as const]) {
@@ -111,21 +111,21 @@ for (const [kind, key] of [['plain', null] as const, ['sealed', KEY] as const]) 
       );
   });
 
-  test(`${kind}: any range of a pack is read, and damage fails only the ranges that it touches`, async () => {
+  test(`${kind}: any range of a data blob is read, and damage fails only the ranges that it touches`, async () => {
     const made = temporaryArchive(key);
     const { archive } = made;
-    const pack = randomBytes(3 * BLOCK_BYTES);
-    await archive.putPack(1, [pack]);
-    const edges = [0, 1, BLOCK_BYTES - 1, BLOCK_BYTES, BLOCK_BYTES + 1, pack.length];
+    const dataBlob = randomBytes(3 * BLOCK_BYTES);
+    await archive.putDataBlob(1, [dataBlob]);
+    const edges = [0, 1, BLOCK_BYTES - 1, BLOCK_BYTES, BLOCK_BYTES + 1, dataBlob.length];
     for (const start of edges)
       for (const end of edges.filter((one) => one >= start))
-        assert.ok(pack.subarray(start, end).equals(await archive.readPack(1, start, end - start)));
-    for (const offset of [pack.length, 9 * BLOCK_BYTES, 2 ** 40])
-      await assert.rejects(archive.readPack(1, offset, 1), { ...CORRUPT, message: /ends before/ });
-    await assert.rejects(archive.readPack(2, 0, 1), { code: 'RANGE_GONE', message: /packs\/0+2 is missing/ });
-    truncateSync(made.pathOf(packKey(1)), 2 * BLOCK_BYTES + 1000);
-    await assert.rejects(archive.readPack(1, 2 * BLOCK_BYTES, 1), { ...CORRUPT, message: /packs\/0+1 .* block 2/ });
-    assert.deepEqual(await archive.readPack(1, BLOCK_BYTES, 9), pack.subarray(BLOCK_BYTES, BLOCK_BYTES + 9));
+        assert.ok(dataBlob.subarray(start, end).equals(await archive.readDataBlob(1, start, end - start)));
+    for (const offset of [dataBlob.length, 9 * BLOCK_BYTES, 2 ** 40])
+      await assert.rejects(archive.readDataBlob(1, offset, 1), { ...CORRUPT, message: /ends before/ });
+    await assert.rejects(archive.readDataBlob(2, 0, 1), { code: 'RANGE_GONE', message: /packs\/0+2 is missing/ });
+    truncateSync(made.pathOf(dataBlobKey(1)), 2 * BLOCK_BYTES + 1000);
+    await assert.rejects(archive.readDataBlob(1, 2 * BLOCK_BYTES, 1), { ...CORRUPT, message: /packs\/0+1 .* block 2/ });
+    assert.deepEqual(await archive.readDataBlob(1, BLOCK_BYTES, 9), dataBlob.subarray(BLOCK_BYTES, BLOCK_BYTES + 9));
   });
 }
 
@@ -141,7 +141,7 @@ test('a wrong key, a missing key and a needless key are named as such by every r
     const archive = new Archive(openStore(made.folder), CLUSTER, given);
     const listing = await listingOf(archive);
     await made.archive.checkKey(listing);
-    const reads = [archive.checkKey(listing), archive.getSegment(listing.segments[0]!), archive.readPack(7, 0, 1)];
+    const reads = [archive.checkKey(listing), archive.getSegment(listing.segments[0]!), archive.readDataBlob(7, 0, 1)];
     await Promise.all(reads.map((read) => assert.rejects(read, { code: 'WRONG_KEY', message: new RegExp(message) })));
   }
 });
@@ -159,7 +159,7 @@ test('blocks of two sealed writes cannot be mixed, and a later format is not tak
 test('a segment is refused if it has a gap, or is not what its name says', async () => {
   const made = temporaryArchive();
   const { archive } = made;
-  await assert.rejects(archive.putSegment({ batches: [...batchesOf(1, 1), ...batchesOf(3, 3)], packs: [] }));
+  await assert.rejects(archive.putSegment({ batches: [...batchesOf(1, 1), ...batchesOf(3, 3)], dataBlobs: [] }));
   const name = await archive.putSegment(SEGMENT);
   const other = { ...name, lastIndex: 3 };
   copyFileSync(made.pathOf(segmentKey(name)), made.pathOf(segmentKey(other)));
@@ -179,7 +179,7 @@ test('a snapshot goes in parts, and is listed only while it has them all', async
   const { archive } = made;
   const blocks = Array.from({ length: 65 }, () => randomBytes(100));
   const source = sourceOf({}, blocks);
-  const head = { snapshot: source.snapshot, packs: PACKS };
+  const head = { snapshot: source.snapshot, dataBlobs: DATA_BLOBS };
   for (const wrong of [
     blocks.slice(1),
     [...blocks.slice(0, -1), blocks[0]!],

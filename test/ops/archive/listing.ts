@@ -21,6 +21,6 @@ export async function listingOf(archive: Archive) {
     uploads: new Set((await all(lister.objects(FOLDERS.parts))).flatMap(({ key }) => parsePartKey(key)?.upload ?? [])),
     segments: await all(lister.segments()),
     bundles: new Set(await all(lister.bundles())),
-    packs: new Map((await all(lister.packs())).map(({ id, bytes }) => [id, bytes])),
+    dataBlobs: new Map((await all(lister.dataBlobs())).map(({ id, bytes }) => [id, bytes])),
   };
 }

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import type { Archive } from '../../../src/ops/archive/archive.ts';
 import {
-  packKey,
+  dataBlobKey,
   partKey,
   pointerKeys,
   segmentKey,
@@ -135,13 +135,13 @@ test('a generation restores what the whole listing does, whichever pointers are 
 });
 
 test('retention keeps all that its time needs, and whatever is listed can be restored wherever it is stopped', async () => {
-  // Pack n is committed by entry n, and is needed until the entry before `ends[n - 1]`.
-  const somePacks = fc.array(fc.integer({ min: 1, max: END }), { minLength: END, maxLength: END });
+  // Data blob n is committed by entry n, and is needed until the entry before `ends[n - 1]`.
+  const someDataBlobs = fc.array(fc.integer({ min: 1, max: END }), { minLength: END, maxLength: END });
   const someOrder = fc.array(fc.nat(), { minLength: 80, maxLength: 80 });
   const property = fc.asyncProperty(
     aListing,
     anIndex,
-    somePacks,
+    someDataBlobs,
     someOrder,
     async (whole, sinceMillis, lengths, order) => {
       const liveAt = (index: number): number[] => from(1, index).filter((id) => index < id + lengths[id - 1]!);
@@ -150,7 +150,7 @@ test('retention keeps all that its time needs, and whatever is listed can be res
         ...whole.segments.map(segmentKey),
         ...whole.snapshots.map(snapshotKey),
         ...whole.snapshots.map(partOf),
-        ...from(1, END).map(packKey),
+        ...from(1, END).map(dataBlobKey),
       ].sort();
       async function* list(folder: string) {
         for (const key of keys) if (key.startsWith(folder)) yield { key, bytes: 1, writtenMillis: 0 };
@@ -159,7 +159,7 @@ test('retention keeps all that its time needs, and whatever is listed can be res
         .filter(({ millis }) => millis <= sinceMillis)
         .sort((one, other) => other.index - one.index);
       if (name === undefined) return;
-      const base = { name, packs: { through: name.index, live: liveAt(name.index) } };
+      const base = { name, dataBlobs: { through: name.index, live: liveAt(name.index) } };
       const gone = new Set<string>();
       const left = (): Restorable => ({
         segments: whole.segments.filter((one) => !gone.has(segmentKey(one))),
@@ -168,7 +168,7 @@ test('retention keeps all that its time needs, and whatever is listed can be res
       for await (const step of replacedBy(list, base, 2 ** 40))
         for (const key of step.toSorted((one, other) => order[step.indexOf(one)]! - order[step.indexOf(other)]!)) {
           gone.add(key);
-          const needed = [...left().snapshots.map(partOf), ...restorable(left()).flatMap(liveAt).map(packKey)];
+          const needed = [...left().snapshots.map(partOf), ...restorable(left()).flatMap(liveAt).map(dataBlobKey)];
           assert.deepEqual(
             needed.filter((one) => gone.has(one)),
             [],
@@ -189,11 +189,11 @@ test('retention keeps all that its time needs, and whatever is listed can be res
 const nowMillis = Date.now();
 const millisOfDay = (day: number): number => nowMillis - (40 - day) * DAY_MILLIS;
 
-/** Forty days, with a snapshot on days 10, 20 and 30. Pack 1 lives on; packs 2, 3 and 4 are each live at one of them. */
+/** Forty days, with a snapshot on days 10, 20 and 30. Data blob 1 lives on; data blobs 2, 3 and 4 are each live at one of them. */
 async function fill(archive: Archive) {
-  for (const id of [1, 2, 3, 4]) await archive.putPack(id, [Buffer.from('records')]);
+  for (const id of [1, 2, 3, 4]) await archive.putDataBlob(id, [Buffer.from('records')]);
   for (let day = 1; day < 40; day += 5)
-    await archive.putSegment({ batches: batchesOf(day, day + 4, millisOfDay), packs: [] });
+    await archive.putSegment({ batches: batchesOf(day, day + 4, millisOfDay), dataBlobs: [] });
   const put = (index: number) => {
     const configuration = { ...SNAPSHOT.configuration, id: { index: 1, term: 1 } };
     const { snapshot, blocks } = sourceOf({
@@ -201,7 +201,7 @@ async function fill(archive: Archive) {
       timestampMillis: millisOfDay(index),
       configuration,
     });
-    return archive.putSnapshot({ snapshot, packs: { through: 1 + index / 10, live: [1, 1 + index / 10] } }, blocks());
+    return archive.putSnapshot({ snapshot, dataBlobs: { through: 1 + index / 10, live: [1, 1 + index / 10] } }, blocks());
   };
   return [await put(10), await put(20), await put(30)] as const;
 }
@@ -210,7 +210,7 @@ async function summaryOf(archive: Archive) {
   const listing = await listingOf(archive);
   assert.deepEqual(holesOf(listing), []);
   const spans = spansOf(listing).map(({ first, last }) => [first.index, last.index]);
-  return { spans, packs: [...listing.packs.keys()], uploads: listing.uploads.size };
+  return { spans, dataBlobs: [...listing.dataBlobs.keys()], uploads: listing.uploads.size };
 }
 
 test('only what the newest snapshot before the time replaces is deleted', async () => {
@@ -219,9 +219,9 @@ test('only what the newest snapshot before the time replaces is deleted', async 
   await fill(archive);
   assert.deepEqual(await prune(archive, { days: 31, nowMillis }), { deletedObjects: 0, damage: [] });
   assert.deepEqual(await prune(archive, { days: 11, nowMillis }), { deletedObjects: 10, damage: [] });
-  assert.deepEqual(await summaryOf(archive), { spans: [[20, 40]], packs: [1, 3, 4], uploads: 2 });
+  assert.deepEqual(await summaryOf(archive), { spans: [[20, 40]], dataBlobs: [1, 3, 4], uploads: 2 });
   await prune(archive, { days: 1, nowMillis: nowMillis + 1000 * DAY_MILLIS });
-  assert.deepEqual(await summaryOf(archive), { spans: [[30, 40]], packs: [1, 4], uploads: 1 });
+  assert.deepEqual(await summaryOf(archive), { spans: [[30, 40]], dataBlobs: [1, 4], uploads: 1 });
 });
 
 test('the loss of the oldest objects is found, and retention looks like none wherever it is stopped', async () => {
@@ -234,7 +234,7 @@ test('the loss of the oldest objects is found, and retention looks like none whe
   await archive.delete([names().find((key) => key.startsWith('log/'))!, snapshotKey(first)]);
   assert.deepEqual(await losses(), ['snapshot of entry 10', 'beginning of the log']);
   await fill(archive);
-  const base = { name: second, packs: (await archive.getSnapshot(second)).packs };
+  const base = { name: second, dataBlobs: (await archive.getSnapshot(second)).dataBlobs };
   for await (const keys of replacedBy(archive.lister().objects, base, nowMillis))
     for (const key of keys) {
       await archive.delete([key]);
@@ -259,23 +259,23 @@ test('readers go from generation to generation, as far as a hole', async () => {
   assert.deepEqual(await read(historyOfOneCode(archive, undefined)), from(21, 40));
 });
 
-test('a snapshot that is damaged, or has lost a pack, replaces nothing', async () => {
+test('a snapshot that is damaged, or has lost a data blob, replaces nothing', async () => {
   const made = temporaryArchive();
   const { archive } = made;
   const [, second] = await fill(archive);
-  rmSync(made.pathOf(packKey(4)));
+  rmSync(made.pathOf(dataBlobKey(4)));
   truncateSync(made.pathOf(partKey(uploadOf(second), 0)), 40);
   const { damage } = await prune(archive, { days: 1, nowMillis });
   assert.match(damage.join('\n'), /packs\/0+4 is missing.*\n.*parts\/0+20-.* is damaged/);
-  assert.deepEqual(await summaryOf(archive), { spans: [[10, 40]], packs: [1, 2, 3], uploads: 3 });
+  assert.deepEqual(await summaryOf(archive), { spans: [[10, 40]], dataBlobs: [1, 2, 3], uploads: 3 });
 });
 
 test('what an upload has left goes with the history around it, and what is not ours stays', async () => {
   const made = temporaryArchive();
   await fill(made.archive);
   const [slow, dead] = [25, 6].map((index) => uploadOf({ index, tag: 'a'.repeat(16) })) as [string, string];
-  const old = [partKey(slow, 0), partKey(dead, 0), `${packKey(1)}.00.unfinished`, 'packs/notes.txt'];
-  const recent = [partKey(slow, 1), `${packKey(2)}.00.unfinished`];
+  const old = [partKey(slow, 0), partKey(dead, 0), `${dataBlobKey(1)}.00.unfinished`, 'packs/notes.txt'];
+  const recent = [partKey(slow, 1), `${dataBlobKey(2)}.00.unfinished`];
   for (const name of [...old, ...recent]) writeFileSync(made.pathOf(name), 'bytes');
   for (const name of old) utimesSync(made.pathOf(name), new Date(millisOfDay(38)), new Date(millisOfDay(38)));
   await prune(made.archive, { days: 11, nowMillis });

@@ -1,9 +1,9 @@
-/** What the archiver keeps in memory, and which packs it names. The whole of it runs in sim/system. */
+/** What the archiver keeps in memory, and which data blobs it names. The whole of it runs in sim/system. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Batch } from '../../../src/core/types.ts';
-import { WaitingCatalogs } from '../../../src/node/scribe/blobs/pack-keeper.ts';
-import { PackTable } from '../../../src/ops/archive/service/prerequisites.ts';
+import { WaitingCatalogs } from '../../../src/node/scribe/blobs/data-blob-keeper.ts';
+import { DataBlobTable } from '../../../src/ops/archive/service/prerequisites.ts';
 import { Tail } from '../../../src/ops/archive/service/tail.ts';
 import { encodeBatch } from '../../../src/wire/batch/batch.ts';
 import { encodeEntry } from '../../../src/wire/batch/entries.ts';
@@ -47,8 +47,8 @@ test('a full tail forgets', () => {
   assert.equal(tail.first?.firstIndex, 91);
 });
 
-test('a pack is named wherever it may have been committed or needed, also if no catalog ever showed it', () => {
-  const table = new PackTable();
+test('a data blob is named wherever it may have been committed or needed, also if no catalog ever showed it', () => {
+  const table = new DataBlobTable();
   table.learn({ index: 30, through: 20, live: [20], open: [] }, [10, 20, 28]);
   assert.deepEqual(
     [table.committedIn(1, 9), table.committedIn(11, 19), table.committedIn(25, 30)],
@@ -60,8 +60,8 @@ test('a pack is named wherever it may have been committed or needed, also if no 
   assert.deepEqual(table.forgetBefore(40), [10]);
 });
 
-test('a pack is named only once it is closed, and not by entries that are too late to commit it', () => {
-  const table = new PackTable();
+test('a data blob is named only once it is closed, and not by entries that are too late to commit it', () => {
+  const table = new DataBlobTable();
   const ids = Array.from({ length: 40 }, (_, at) => 10 + at);
   table.learn({ index: 60, through: 49, live: ids, open: [48] }, ids);
   assert.deepEqual([table.committedIn(45, 45)[0], table.committedIn(1, 60).includes(48)], [13, false]);

@@ -129,8 +129,8 @@ const following = (durableOnB: number, delayOfB = 1000): WorkerStatus['scribes']
     isFenced: false,
     delaysMicros: [0, 1, 2].map(() => (scribeId === 'b' ? delayOfB : 1000)),
   }));
-const packs = (changes: object) => ({
-  packs: {
+const dataBlobs = (changes: object) => ({
+  dataBlobs: {
     held: 3,
     bytes: 9,
     missing: 0,
@@ -179,7 +179,7 @@ const withLogs = (logs: LogsStatus) => raising((alarms) => updateLogsAlarms(alar
 const withTimers = (timers: TimersStatus) => raising((alarms) => updateTimersAlarms(alarms, timers, true));
 const ARCHIVE = { setting: { url: '/a' }, wanted: { url: '/a' }, key: 'none' } as const;
 const PROGRESS = { index: 9, lagMillis: 0, snapshotIndex: 0, gaps: [], lastError: null };
-const SCRUB = { passed: 0, repaired: 0, damaged: 0, missing: 0, lostPacks: 0, fault: 'quoted' };
+const SCRUB = { passed: 0, repaired: 0, damaged: 0, missing: 0, lostDataBlobs: 0, fault: 'quoted' };
 const LOGS = { count: 1, bytes: 1, largest: [], busiest: [] };
 const TIMERS = { pending: 1, nextMillis: 1, failed: 0, lastFailure: null, lateMillis: 0, firingError: null };
 const archiving = (more: Partial<ArchiveProgress>): Planted => ({
@@ -400,11 +400,11 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
   ],
   ['a worker that did not come back', alone('worker', 5000), 'last-worker', 'the cluster', /x has been gone for 5/],
   [
-    'packs that fail',
-    { w1: withLogs({ ...LOGS, packingError: 'packing: no space' }) },
-    'failing-packing',
+    'data blobs that fail',
+    { w1: withLogs({ ...LOGS, flushError: 'flushing: no space' }) },
+    'failing-flush',
     'the cluster',
-    /packing named logs fails/,
+    /flushing named logs fails/,
   ],
   ['a hold', { w1: withLogs({ ...LOGS, isHeld: true }) }, 'held-expiry', 'the cluster', /held since a restore/],
   [
@@ -424,7 +424,7 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     'the cluster',
     /2 damaged/,
   ],
-  ['a lost pack', archiving({ scrub: { ...SCRUB, lostPacks: 1 } }), 'lost-pack', 'the cluster', /1 pack/],
+  ['a lost data blob', archiving({ scrub: { ...SCRUB, lostDataBlobs: 1 } }), 'lost-data-blob', 'the cluster', /1 data blob/],
   ['a missing key', { w2: withArchive({ ...ARCHIVE, key: 'missing' }) }, 'no-archive-key', 'worker w2', /key/],
   [
     'another archive',
@@ -461,7 +461,7 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     'scribe b',
     /bundle ababab/,
   ],
-  ['a damaged pack', { b: packs({ damaged: 1 }) }, 'damaged-pack', 'scribe b', /all of 1 pack$/],
+  ['a damaged data blob', { b: dataBlobs({ damaged: 1 }) }, 'damaged-data-blob', 'scribe b', /all of 1 data blob$/],
   ...REPORTED.map(
     (kind) =>
       [
@@ -498,7 +498,7 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     'w2 → scribe b',
     /withdrawn/,
   ],
-  ['missing packs', { b: packs({ missing: 2 }) }, 'missing-pack', 'scribe b', /lacks 2 packs/],
+  ['missing data blobs', { b: dataBlobs({ missing: 2 }) }, 'missing-data-blob', 'scribe b', /lacks 2 data blobs/],
   ['two of three in a zone', zoned('xxy'), 'zone-holds-entries', 'the cluster', /zone x \(a, b\)/],
   [
     'a zone that quorums need',
@@ -527,7 +527,7 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     /a, b, c/,
   ],
   ['a replacement', { w1: { spares: { ...SPARES, waiting: 'why' } } }, 'pending-replacement', 'the cluster', /why/],
-  ['no room for packs', { b: packs({ isFull: true }) }, 'full-of-packs', 'scribe b', /no room/],
+  ['no room for data blobs', { b: dataBlobs({ isFull: true }) }, 'full-of-data-blobs', 'scribe b', /no room/],
   [
     'a refused deploy',
     { w1: { deploy: { wanted: 'abcdef12', refusal: 'quoted' } } },
@@ -558,9 +558,9 @@ const PROBLEMS = new Map([
     version: '0.0.1',
   }),
   ...each('LinksStatus', (it) => ({ w1: { links: { ...linksTo(SOUND), ...it } } }), { peers: [] }),
-  ...each('LogsStatus', (it) => ({ w1: withLogs({ ...LOGS, ...it }) }), { isHeld: true, packingError: 'x' }),
+  ...each('LogsStatus', (it) => ({ w1: withLogs({ ...LOGS, ...it }) }), { isHeld: true, flushError: 'x' }),
   ...each('ObjectsStatus', (it) => ({ b: objects(it) }), { damaged: [SNAPSHOT], missing: [SNAPSHOT] }),
-  ...each('PacksStatus', (it) => ({ b: packs(it) }), { damaged: 1, isFull: true, missing: 1 }),
+  ...each('DataBlobsStatus', (it) => ({ b: dataBlobs(it) }), { damaged: 1, isFull: true, missing: 1 }),
   ...each('ScribeStatus', (b) => ({ b }), {
     damaged: [{ from: 1, to: 1 }],
     durabilityWarning: 'x',
@@ -570,7 +570,7 @@ const PROBLEMS = new Map([
     state: 'failed',
     alarms: [FAILING],
   }),
-  ...each('ScrubStats', (scrub) => archiving({ scrub } as never), { damaged: 1, lostPacks: 1, missing: 1 }),
+  ...each('ScrubStats', (scrub) => archiving({ scrub } as never), { damaged: 1, lostDataBlobs: 1, missing: 1 }),
   ...each('SnapshotsStatus', (it) => ({ w1: { snapshots: { ...LEADER.snapshots, ...it } } }), { lastError: 'x' }),
   ...each('SparesStatus', (it) => ({ w1: { spares: { ...SPARES, ...it } } }), { spares: [SILENT_SPARE], waiting: 'x' }),
   ...each('TcpStatus', (it) => ({ w1: { links: linksTo({ ...SOUND, ...it }) } }), { lostPackets: 900 }),

@@ -16,9 +16,9 @@ const STATS: Readonly<Record<string, string>> = {
   LogsStatus: 'busiest bytes count groups largest storage',
   NodeStatus: 'scribe worker',
   ObjectsStatus: 'bytes held repaired',
-  PacksStatus: 'bytes excessBytes held repaired spareBytes',
+  DataBlobsStatus: 'bytes excessBytes held repaired spareBytes',
   ScribeStatus: `address archivedIndex commitIndex configuration directIo disk durableIndex electionTimeoutMillis history host
-    isShortOfSpace leader links logBytes logBytesSinceSnapshot logStart maxLeaseMillis objects packs repaired scribeId snapshot
+    isShortOfSpace leader links logBytes logBytesSinceSnapshot logStart maxLeaseMillis objects dataBlobs repaired scribeId snapshot
     storageUuid tail term workers writeMode written zone`,
   ScrubStats: 'passed repaired',
   SettingsStatus: 'kept override settings',
@@ -37,13 +37,13 @@ export const DETAILS: Readonly<Record<string, string>> = {
   'ArchiveProgress.lastError': 'failing-archive',
   'ArchiveStatus.isReachable': 'unreachable-archive',
   'ArchiveStatus.refusal': 'other-archive',
-  'ArchiveStatus.suspects': 'lost-pack',
+  'ArchiveStatus.suspects': 'lost-data-blob',
   'LinksStatus.olderWorkers': 'mixed-protocols',
   'LinksStatus.violations': 'faulty-peer',
   'LinksStatus.wanted': 'cut-link',
   'NodeStatus.notReady': 'silent-server',
   'ObjectsStatus.lastError': 'failing-repair',
-  'PacksStatus.lastError': 'failing-repair',
+  'DataBlobsStatus.lastError': 'failing-repair',
   'ScribeStatus.notReady': 'lagging-scribe',
   'ScrubStats.fault': 'damaged-archive',
   'SnapshotsStatus.failures': 'failing-snapshots',

@@ -244,7 +244,7 @@ async function archiveOf({ file }: Lost, ...segments: (readonly Uint8Array[])[])
   const url = temporaryDirectory();
   const archive = openOwnArchive(url, file.clusterId, null);
   for (const batches of segments)
-    await archive.putSegment({ batches: batches.map((it) => decodeBatch(it)), packs: [] });
+    await archive.putSegment({ batches: batches.map((it) => decodeBatch(it)), dataBlobs: [] });
   return url;
 }
 

@@ -88,15 +88,15 @@ async function demandMarks(scene: Scene): Promise<void> {
   demand(areThere, 'archive-stalls', () => 'a worker that follows has left no mark');
 }
 
-/** The batches after an entry, each with the packs that its segment names. */
+/** The batches after an entry, each with the data blobs that its segment names. */
 async function* batchesAfter(archive: Archive, index: number): AsyncGenerator<[Batch, readonly number[]], void> {
   let last = index;
   for (const name of coverAfter((await listingOf(archive)).segments, index)) {
-    const { batches, packs } = await archive.getSegment(name);
+    const { batches, dataBlobs } = await archive.getSegment(name);
     for (const batch of batches) {
       if (batch.firstIndex <= last) continue;
       last = lastIndex(batch);
-      yield [batch, packs];
+      yield [batch, dataBlobs];
     }
   }
 }
@@ -250,11 +250,11 @@ export async function archiveRetention(world: World): Promise<void> {
   await demandCommands(scene, workload, index);
 }
 
-/** Packs are merged and trimmed away while the store cannot take them. A restore to any entry still finds all that it needs. */
-export async function archivedPacks(world: World): Promise<void> {
+/** Data blobs are merged and trimmed away while the store cannot take them. A restore to any entry still finds all that it needs. */
+export async function archivedDataBlobs(world: World): Promise<void> {
   const scene = await start(world, (cluster) => {
-    const packing = { packBytes: 64 * 1024, packMillis: 500 };
-    cluster.workerOptions = { archive: ARCHIVE, machine: cluster.operator.load('logs.js').NAMED_LOGS, packing };
+    const flushing = { flushBytes: 64 * 1024, flushMillis: 500 };
+    cluster.workerOptions = { archive: ARCHIVE, machine: cluster.operator.load('logs.js').NAMED_LOGS, flushing };
   });
   const { cluster } = scene;
   const workload = new LogWorkload(cluster);
@@ -270,15 +270,15 @@ export async function archivedPacks(world: World): Promise<void> {
   await workload.rest();
   await world.sleep(3000);
   await demandLevel(scene);
-  const live = await demandPacks(archiveOf(scene));
-  const held = () => cluster.scribes.map(({ node }) => node?.status().packs.held ?? 0);
-  const isTidy = await world.until(30_000, () => held().every((count) => count <= live));
-  demand(isTidy, 'packs-unbounded', () => `${held()} packs are held, ${live} are live`);
+  const live = await demandDataBlobs(archiveOf(scene));
+  const held = () => cluster.scribes.map(({ node }) => node?.status().dataBlobs.held ?? 0);
+  const isBounded = await world.until(30_000, () => held().every((count) => count <= live));
+  demand(isBounded, 'data-blobs-unbounded', () => `${held()} data blobs are held, ${live} are live`);
 }
 
-/** Replays the archive, and asks the state which packs it needs after each batch. Resolves with their number at the end. */
-async function demandPacks(archive: Archive): Promise<number> {
-  const { snapshots, packs: stored } = await listingOf(archive);
+/** Replays the archive, and asks the state which data blobs it needs after each batch. Resolves with their number at the end. */
+async function demandDataBlobs(archive: Archive): Promise<number> {
+  const { snapshots, dataBlobs: stored } = await listingOf(archive);
   const machine = createNamedLogs();
   const runner = new Runner(machine, new CrashLocation());
   let run = 0;
@@ -290,14 +290,14 @@ async function demandPacks(archive: Archive): Promise<number> {
     const { live } = decodeCatalog(machine.read(encodeCatalogQuery()));
     const demandAmong = (ids: readonly number[], listed: readonly number[]): void => {
       const lacking = [...ids.filter((id) => !listed.includes(id)), ...listed.filter((id) => !stored.has(id))];
-      demand(lacking.length === 0, 'not-archived', () => `packs ${lacking} at entry ${lastIndex(batch)}`);
+      demand(lacking.length === 0, 'not-archived', () => `data blobs ${lacking} at entry ${lastIndex(batch)}`);
     };
     const added = live.filter((id) => !before.includes(id));
     demandAmong(added, named);
     for (const name of snapshots.filter(({ index }) => index === lastIndex(batch)))
-      demandAmong(live, (await archive.getSnapshot(name)).packs.live);
+      demandAmong(live, (await archive.getSnapshot(name)).dataBlobs.live);
     before = live;
   }
-  demand(stored.size > before.length, 'not-archived', () => 'no pack has died, so this run shows nothing');
+  demand(stored.size > before.length, 'not-archived', () => 'no data blob has died, so this run shows nothing');
   return before.length;
 }

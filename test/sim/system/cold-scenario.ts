@@ -19,20 +19,20 @@ const codeOf = (call: Promise<unknown>): Promise<string | null> =>
     ({ code }: ScriptoriumError) => code,
   );
 
-/** No pack is ever deleted on a scribe as cold unless the store has it. */
+/** No data blob is ever deleted on a scribe as cold unless the store has it. */
 function demandArchived({ world, cluster }: Scene): void {
   const stored = new Set([...world.bucket.objects.keys()].map((key) => Number(/\/packs\/(\d+)/.exec(key)?.[1])));
   const through = leaderOf(cluster)?.configuration.coldThrough ?? 0;
-  demand(through === 0 || stored.has(through), 'record-lost', () => `pack ${through} is cold, and not in the store`);
+  demand(through === 0 || stored.has(through), 'record-lost', () => `data blob ${through} is cold, and not in the store`);
 }
 
-export async function coldPacks(world: World): Promise<void> {
+export async function coldDataBlobs(world: World): Promise<void> {
   const scene = await start(world, (cluster) => {
-    const packing = { packBytes: 128 * KIBIBYTE, packMillis: 500 };
+    const flushing = { flushBytes: 128 * KIBIBYTE, flushMillis: 500 };
     cluster.workerOptions = {
       archive: { ...ARCHIVE, tiering: true },
       machine: cluster.operator.load('logs.js').NAMED_LOGS,
-      packing,
+      flushing,
     };
   });
   const { cluster, random } = scene;
@@ -55,7 +55,7 @@ export async function coldPacks(world: World): Promise<void> {
       demand(
         world.schedule.now < end,
         PROGRESS,
-        () => `${code} at ${count}: ${logsStats(leaderOf(cluster))?.packingError}`,
+        () => `${code} at ${count}: ${logsStats(leaderOf(cluster))?.flushError}`,
       );
       await world.sleep(code === null ? 20 : 250);
     }
@@ -102,9 +102,9 @@ export async function coldPacks(world: World): Promise<void> {
   await workload.rest();
   await world.sleep(15_000);
   for (const change of [turnOff, move])
-    demand((await change()) === 'CHANGE_REFUSED', 'record-lost', () => 'the only copy of cold packs was given up');
+    demand((await change()) === 'CHANGE_REFUSED', 'record-lost', () => 'the only copy of cold data blobs was given up');
   const alarms = await cluster.alarms();
-  demand(!alarms.some((code) => code.includes('pack')), 'cold-packs-missed', () => `${alarms}`);
+  demand(!alarms.some((code) => code.includes('data-blob')), 'cold-data-blobs-missed', () => `${alarms}`);
   await workload.check();
   await read(count);
 
@@ -114,7 +114,7 @@ export async function coldPacks(world: World): Promise<void> {
     cluster.scribes.flatMap((it) =>
       [...cluster.diskOf(it).blobs.files.keys()].filter((name) => typeof idOfFile(name) === 'number'),
     );
-  demand(await world.until(60_000, () => held().length === 0), 'packs-never-deleted', () => `${held()}`);
+  demand(await world.until(60_000, () => held().length === 0), 'data-blobs-never-deleted', () => `${held()}`);
   demand(
     await world.until(10_000, async () => (await turnOff()) === null),
     'no-way-out',
@@ -128,11 +128,11 @@ export async function unsharedFolder(world: World): Promise<void> {
   const { cluster } = await start(
     world,
     (cluster) => {
-      const packing = { packBytes: 128 * KIBIBYTE, packMillis: 500 };
+      const flushing = { flushBytes: 128 * KIBIBYTE, flushMillis: 500 };
       cluster.workerOptions = {
         archive: { ...ARCHIVE, tiering: true },
         machine: cluster.operator.load('logs.js').NAMED_LOGS,
-        packing,
+        flushing,
       };
     },
     2,
@@ -140,16 +140,16 @@ export async function unsharedFolder(world: World): Promise<void> {
   for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = DISK_BYTES;
   const bulk = (await new LogWorkload(cluster).connect('bulk')).log('bulk');
   const isRefused = () =>
-    /no pack leaves.*another folder/.test(archiveStats(leaderOf(cluster))?.progress?.lastError ?? '');
+    /no data blob leaves.*another folder/.test(archiveStats(leaderOf(cluster))?.progress?.lastError ?? '');
   for (let count = 1; !isRefused(); count++) {
     await codeOf(bulk.append(recordOf(count)));
     await world.sleep(100);
     demand(
       leaderOf(cluster)?.configuration.coldThrough === undefined,
       'record-lost',
-      () => 'packs are on one disk only',
+      () => 'data blobs are on one disk only',
     );
-    demand(count < 1000, PROGRESS, () => 'no pack is due to leave');
+    demand(count < 1000, PROGRESS, () => 'no data blob is due to leave');
   }
   const isTold = await world.until(20_000, async () => (await cluster.alarms()).includes('failing-archive'));
   demand(isTold, 'healthy-while-archive-fails', () => 'no alarm');

@@ -17,7 +17,7 @@ import type { World } from './world.ts';
 
 const LONG_DEADLINE = { deadlineMillis: 60_000 };
 const DAY_MILLIS = 86_400_000;
-const PACKING = { packBytes: 128 * 1024, packMillis: 500 };
+const FLUSHING = { flushBytes: 128 * 1024, flushMillis: 500 };
 
 /** Resolves with the head of the response, and hangs up. */
 const request = (handler: Handler, method: string, target: string, headers: ResponseHeaders = {}, body = '') =>
@@ -197,7 +197,7 @@ export async function epochs(world: World): Promise<void> {
     cluster.workerOptions = {
       archive: ARCHIVE,
       machine: cluster.operator.load('logs.js').NAMED_LOGS,
-      packing: PACKING,
+      flushing: FLUSHING,
     };
   });
   const { cluster, random } = scene;
@@ -246,7 +246,7 @@ export async function epochs(world: World): Promise<void> {
 /** Records, a stream and a timer are long overdue when they are restored. They stay through all faults, until the release. */
 export async function heldRestore(world: World): Promise<void> {
   const scene = await start(world, (cluster) => {
-    cluster.workerOptions = { archive: ARCHIVE, machine: ALARMS, packing: PACKING };
+    cluster.workerOptions = { archive: ARCHIVE, machine: ALARMS, flushing: FLUSHING };
   });
   const { cluster, random } = scene;
   let user = await startUser(scene);

@@ -11,8 +11,8 @@ export async function healthy(world: World): Promise<void> {
   const { cluster, random } = await start(
     world,
     (it) => {
-      const packing = { packBytes: 64 * KIBIBYTE, packMillis: 500 };
-      it.workerOptions = { archive: ARCHIVE, machine: it.operator.load('logs.js').NAMED_LOGS, packing };
+      const flushing = { flushBytes: 64 * KIBIBYTE, flushMillis: 500 };
+      it.workerOptions = { archive: ARCHIVE, machine: it.operator.load('logs.js').NAMED_LOGS, flushing };
     },
     2,
   );

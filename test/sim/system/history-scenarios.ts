@@ -135,7 +135,7 @@ export async function rivalWriters(world: World): Promise<void> {
   const archive = archiveOf(scene);
   const last = (await archive.getSegment((await archive.lister().generationAt()).segments.at(-1)!)).batches.at(-1)!;
   const other = encodeNoopBatch({ ...last, firstIndex: lastIndex(last), timestampMillis: last.timestampMillis + 1 });
-  const name = await archive.putSegment({ batches: [other], packs: [] });
+  const name = await archive.putSegment({ batches: [other], dataBlobs: [] });
   await demandAlarm(cluster, 'other-history');
   demand(!(await verified(scene)).isWhole, ONE_HISTORY, () => 'verify finds nothing');
   await archive.delete([keyOf(name)]);

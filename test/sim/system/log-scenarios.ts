@@ -1,4 +1,4 @@
-/** Named logs in a simulated cluster: their records are packed, merged and trimmed while servers fail. */
+/** Named logs in a simulated cluster: their records are flushed, merged and trimmed while servers fail. */
 import { type Catalog, decodeCatalog, encodeCatalogQuery } from '../../../src/apps/logs/format/queries.ts';
 import { blobFileName, idOfFile } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
@@ -15,15 +15,15 @@ const NO_LEDGER = { version: 1, hasDigest: false, ballastBytes: 0, flaw: 'none',
 interface LogStage extends Scene {
   readonly workload: LogWorkload;
   catalog(): Promise<Catalog>;
-  /** Early packs with records that nobody trims. They can go only if those are merged into another. */
+  /** Early data blobs with records that nobody trims. They can go only if those are merged into another. */
   readonly early: readonly number[];
 }
 
 async function begin(world: World, hasBodies = false): Promise<LogStage> {
   const random = world.random.fork();
-  const packing = { packBytes: random.pick([64, 256]) * KIBIBYTE, packMillis: random.pick([500, 2000]) };
+  const flushing = { flushBytes: random.pick([64, 256]) * KIBIBYTE, flushMillis: random.pick([500, 2000]) };
   const cluster = new Cluster(world, NO_LEDGER, random.integer(1, 4));
-  cluster.workerOptions = { machine: cluster.operator.load('logs.js').NAMED_LOGS, packing };
+  cluster.workerOptions = { machine: cluster.operator.load('logs.js').NAMED_LOGS, flushing };
   await cluster.format();
   cluster.startAll();
   const workload = new LogWorkload(cluster, hasBodies);
@@ -38,44 +38,44 @@ async function begin(world: World, hasBodies = false): Promise<LogStage> {
   return { world, random, cluster, workload, catalog, early };
 }
 
-const packsOn = (cluster: Cluster, scribe: Scribe) =>
+const dataBlobsOn = (cluster: Cluster, scribe: Scribe) =>
   [...cluster.diskOf(scribe).blobs.files].filter(([name]) => typeof idOfFile(name) === 'number');
 
-/** Packs take seconds to become durable, on some disks longer than on others, and then the power fails. */
-async function cutPowerWhilePacking({ world, random, cluster }: Scene): Promise<void> {
+/** Data blobs take seconds to become durable, on some disks longer than on others, and then the power fails. */
+async function cutPowerWhileFlushing({ world, random, cluster }: Scene): Promise<void> {
   const folders = cluster.scribes.map((scribe) => cluster.diskOf(scribe).blobs);
   for (const folder of folders) folder.syncMillis = random.pick([300, 1500, 3000]);
   await world.sleep(random.integer(1000, 4000));
-  world.note('fault: power, while packs are slow');
+  world.note('fault: power, while data blobs are slow');
   for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
   for (const folder of folders) folder.syncMillis = 0;
   cluster.startAll();
 }
 
-/** Each pack rots on all scribes but one. Returns a function that tells which corrupt copies are still there. */
-function rotPacks({ world, random, cluster }: Scene): () => string[] {
+/** Each data blob rots on all scribes but one. Returns a function that tells which corrupt copies are still there. */
+function rotDataBlobs({ world, random, cluster }: Scene): () => string[] {
   const copies = cluster.scribes.flatMap((scribe) =>
-    packsOn(cluster, scribe).map(([name, file]) => ({ scribe, name, file })),
+    dataBlobsOn(cluster, scribe).map(([name, file]) => ({ scribe, name, file })),
   );
   const keepers = new Map(copies.map(({ name }) => [name, random.pick(copies.filter((it) => it.name === name))]));
   const corrupt = copies.filter((copy) => copy !== keepers.get(copy.name));
   for (const { file } of corrupt) file.bytes[random.integer(0, file.bytes.length)]! ^= 1;
-  world.note(`fault: rot in ${corrupt.length} copies of ${keepers.size} packs`);
+  world.note(`fault: rot in ${corrupt.length} copies of ${keepers.size} data blobs`);
   return () =>
     corrupt
       .filter(({ scribe, name, file }) => cluster.diskOf(scribe).blobs.files.get(name) === file)
       .map(({ scribe, name }) => `${scribe.name}/${name}`);
 }
 
-/** The promise; and that the records were packed and merged, and their space comes back when the logs are deleted. */
+/** The promise; and that the records were flushed and merged, and their space comes back when the logs are deleted. */
 async function check({ world, cluster, workload, catalog, early }: LogStage): Promise<void> {
   await workload.check();
   await workload.demandRetention();
-  const isPacked = await world.until(10_000, async () => (await catalog()).tailBytes === 0);
-  demand(isPacked, 'never-packed', () => 'records are still in memory');
-  const { packs } = await catalog();
-  const isMerged = early.some((id) => !packs.some((pack) => pack.id === id));
-  demand(isMerged, 'never-merged', () => `all of the packs ${early} are still in use`);
+  const isFlushed = await world.until(10_000, async () => (await catalog()).tailBytes === 0);
+  demand(isFlushed, 'never-flushed', () => 'records are still in memory');
+  const { dataBlobs } = await catalog();
+  const isMerged = early.some((id) => !dataBlobs.some((dataBlob) => dataBlob.id === id));
+  demand(isMerged, 'never-merged', () => `all of the data blobs ${early} are still in use`);
   await demandSpaceBack(world, cluster, workload);
 }
 
@@ -83,25 +83,25 @@ async function demandSpaceBack(world: World, cluster: Cluster, workload: LogWork
   await workload.deleteAll();
   const left = () =>
     cluster.scribes.flatMap((scribe) =>
-      [...packsOn(cluster, scribe), ...cluster.diskOf(scribe).kept.files].map(([name]) => name),
+      [...dataBlobsOn(cluster, scribe), ...cluster.diskOf(scribe).kept.files].map(([name]) => name),
     );
-  demand(await world.until(60_000, () => left().length === 0), 'packs-never-deleted', () => `${left()}`);
+  demand(await world.until(60_000, () => left().length === 0), 'data-blobs-never-deleted', () => `${left()}`);
 }
 
-/** Crashes, pauses, cut links and power failures, also while packs are written. */
+/** Crashes, pauses, cut links and power failures, also while data blobs are written. */
 export async function namedLogs(world: World): Promise<void> {
   const stage = await begin(world);
   const { random, workload } = stage;
   for (let round = 0; round < 4; round++) {
     if (random.chance(0.4)) void snapshot(stage);
-    await (round % 2 === 0 ? disturb(stage) : cutPowerWhilePacking(stage));
+    await (round % 2 === 0 ? disturb(stage) : cutPowerWhileFlushing(stage));
     await workload.demandWrites(random.integer(30, 150) * KIBIBYTE, PROGRESS);
   }
   await check(stage);
 }
 
-/** Every scribe is replaced and gone at once. Then the packs rot, and one good copy of each remains. */
-export async function lostPacks(world: World): Promise<void> {
+/** Every scribe is replaced and gone at once. Then the data blobs rot, and one good copy of each remains. */
+export async function lostDataBlobs(world: World): Promise<void> {
   const stage = await begin(world);
   const { cluster, random, workload } = stage;
   await replaceScribe(stage, random.integer(0, cluster.scribes.length), async (old) => {
@@ -110,13 +110,13 @@ export async function lostPacks(world: World): Promise<void> {
   });
   await disturb(stage);
   await workload.demandWrites(100 * KIBIBYTE, PROGRESS);
-  // Merging would soon write all records anew, and hide it if new scribes did not get the old packs.
+  // Merging would soon write all records anew, and hide it if new scribes did not get the old data blobs.
   await workload.rest();
   await workload.demandRetention();
   for (const position of cluster.scribes.keys()) await replaceScribe(stage, position, () => world.sleep(1000));
-  // A scribe reads all its packs when it starts.
+  // A scribe reads all its data blobs when it starts.
   for (const scribe of cluster.scribes) cluster.kill(scribe);
-  const stillCorrupt = rotPacks(stage);
+  const stillCorrupt = rotDataBlobs(stage);
   await workload.check();
   const isRepaired = await world.until(60_000, () => stillCorrupt().length === 0);
   demand(isRepaired, 'rot-never-repaired', () => `${stillCorrupt()} after a minute`);
@@ -132,7 +132,7 @@ export async function bodies(world: World): Promise<void> {
   const { cluster, random, workload } = stage;
   for (let round = 0; round < 4; round++) {
     if (random.chance(0.5)) void snapshot(stage);
-    await (round % 2 === 0 ? disturb(stage) : cutPowerWhilePacking(stage));
+    await (round % 2 === 0 ? disturb(stage) : cutPowerWhileFlushing(stage));
     await workload.demandWrites(random.integer(100, 600) * KIBIBYTE, PROGRESS);
   }
   await replaceScribe(stage, random.integer(0, cluster.scribes.length), async (old) => cluster.kill(old));
@@ -144,17 +144,17 @@ export async function bodies(world: World): Promise<void> {
 const KEPT = { records: 16, recordBytes: 200 * KIBIBYTE };
 
 /**
- * Bodies stay in their segments when the log is dropped. One scribe misses some, the power fails, half of the packs die and
+ * Bodies stay in their segments when the log is dropped. One scribe misses some, the power fails, half of the data blobs die and
  * the segments are compacted, and another scribe's copies rot. In the end each scribe alone has all that is left.
  */
 export async function keptSegments(world: World): Promise<void> {
   const random = world.random.fork();
   const cluster = new Cluster(world, NO_LEDGER, random.integer(1, 3));
-  const packing = { packBytes: 32 * KIBIBYTE, packMillis: 500 }; // a pack for each record, so the leader merges none
+  const flushing = { flushBytes: 32 * KIBIBYTE, flushMillis: 500 }; // a data blob for each record, so the leader merges none
   cluster.workerOptions = {
     retainLogBytes: 0,
     machine: cluster.operator.load('logs.js').NAMED_LOGS,
-    packing,
+    flushing,
   };
   await cluster.format();
   cluster.startAll();
@@ -176,31 +176,31 @@ export async function keptSegments(world: World): Promise<void> {
     for (const log of ['stays', 'goes']) await logs.log(log).append(recordAt(index));
   }
   await snapshot(scene);
-  await cutPowerWhilePacking(scene);
+  await cutPowerWhileFlushing(scene);
   await demandRecords('after the log was dropped');
-  const rewritten = packsOn(cluster, unlucky).length;
+  const rewritten = dataBlobsOn(cluster, unlucky).length;
   demand(
     rewritten === 0 && keptOn(cluster, unlucky).length > 0,
     'bodies-written-again',
-    () => `${rewritten} packs have files`,
+    () => `${rewritten} data blobs have files`,
   );
 
   for (const file of keptOn(cluster, unlucky).slice(0, 2))
     for (const share of [0.1, 0.3]) rotAt(file, Math.floor(share * SEGMENT_BYTES));
   await logs.log('goes').delete();
-  await cutPowerWhilePacking(scene);
+  await cutPowerWhileFlushing(scene);
   const bound = 1.25 * KEPT.records * KEPT.recordBytes + SEGMENT_BYTES / 2;
   const used = () => cluster.scribes.map((scribe) => cluster.diskOf(scribe).fileBytes);
   demand(await world.until(60_000, () => Math.max(...used()) <= bound), 'never-compacted', () => `${used()} bytes`);
   const survivor = random.pick([absent, unlucky]);
   // Its status knows nothing of rot that it has not read yet. If it never gets whole, the read below tells what is lost.
   await world.until(20_000, () => {
-    const packs = survivor.node?.status().packs;
-    const hasAll = packs !== undefined && packs.held >= KEPT.records && packs.missing + packs.damaged === 0;
+    const dataBlobs = survivor.node?.status().dataBlobs;
+    const hasAll = dataBlobs !== undefined && dataBlobs.held >= KEPT.records && dataBlobs.missing + dataBlobs.damaged === 0;
     return hasAll && !keptOn(cluster, survivor).some(({ isCorrupt }) => isCorrupt);
   });
   for (const scribe of cluster.scribes.filter((it) => it !== survivor))
-    for (const file of [...keptOn(cluster, scribe), ...packsOn(cluster, scribe).map(([, it]) => it)])
+    for (const file of [...keptOn(cluster, scribe), ...dataBlobsOn(cluster, scribe).map(([, it]) => it)])
       file.bytes.fill(0);
   await demandRecords(`on ${survivor.name} alone`);
   await logs.log('stays').delete();
@@ -213,10 +213,10 @@ const bulkRecord = (log: string, index: number): Buffer => Buffer.alloc(BULK.rec
 /** A worker sends each large record once to each scribe, and to no reader. Neither rot nor a firewall changes what is read. */
 export async function bulkLogs(world: World): Promise<void> {
   const random = world.random.fork();
-  const packing = { packBytes: 1024 * KIBIBYTE, packMillis: 500 };
+  const flushing = { flushBytes: 1024 * KIBIBYTE, flushMillis: 500 };
   const cluster = new Cluster(world, NO_LEDGER, 1);
   const machine = cluster.operator.load('logs.js').NAMED_LOGS;
-  cluster.workerOptions = { machine, packing, snapshotLogBytes: 0 };
+  cluster.workerOptions = { machine, flushing, snapshotLogBytes: 0 };
   await cluster.format();
   cluster.startAll();
   const workload = new LogWorkload(cluster);
@@ -243,7 +243,7 @@ export async function bulkLogs(world: World): Promise<void> {
   await readAs('reader');
   demandSentTo('reader', 0.05);
   for (const { name } of cluster.scribes) demandSentTo(name, 1.1);
-  rotPacks({ world, random, cluster });
+  rotDataBlobs({ world, random, cluster });
   await readAs('unlucky');
   for (const { name } of cluster.scribes) world.network.part(name, 'outsider');
   await readAs('outsider');
@@ -266,7 +266,7 @@ export async function scatteredBodies(world: World): Promise<void> {
   const hasBodies = () => cluster.scribes.some((scribe) => cluster.diskOf(scribe).kept.files.size > 0);
   demand(await world.until(5000, hasBodies), 'no-bodies', () => 'no scribe has marked a segment');
   await snapshot(scene);
-  await cutPowerWhilePacking(scene);
+  await cutPowerWhileFlushing(scene);
   await disturb(scene);
   for (const log of names.filter(() => scene.random.chance(0.2))) {
     let count = 0;

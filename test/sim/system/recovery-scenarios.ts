@@ -22,8 +22,8 @@ interface Site extends Scene {
 
 async function begin(world: World): Promise<Site> {
   const scene = await start(world, (cluster) => {
-    const packing = { packBytes: 128 * KIBIBYTE, packMillis: 500 };
-    cluster.workerOptions = { archive: TIERED, machine: cluster.operator.load('logs.js').NAMED_LOGS, packing };
+    const flushing = { flushBytes: 128 * KIBIBYTE, flushMillis: 500 };
+    cluster.workerOptions = { archive: TIERED, machine: cluster.operator.load('logs.js').NAMED_LOGS, flushing };
   });
   const connect = async () => (await new LogWorkload(scene.cluster).connect('client')).log('orders');
   let log = await connect();
@@ -74,7 +74,7 @@ async function outgrowDisks({ world, cluster, write }: Site): Promise<void> {
   for (const disk of disks) disk.capacityBytes = SMALL_DISK_BYTES;
   await write(200);
   const through = () => leaderOf(cluster)?.configuration.coldThrough ?? 0;
-  demand(await world.until(30_000, () => through() > 0), PROGRESS, () => 'no pack has left the scribes');
+  demand(await world.until(30_000, () => through() > 0), PROGRESS, () => 'no data blob has left the scribes');
 }
 
 /** Only this scribe's disk is left. */
@@ -82,7 +82,7 @@ async function recoverFrom({ world, cluster }: Scene, survivor: Scribe, capacity
   const { planRecovery, recover } = cluster.operator.load('ops/operator/offline/unsafe-recovery.js');
   await world.sleep(5000); // puts of the dead leader may still arrive
   const plan = await planRecovery([cluster.directoryOf(survivor)], false);
-  world.note(`recovery: ${JSON.stringify([plan.chosen.tail, plan.through, plan.archive, plan.packs])}`);
+  world.note(`recovery: ${JSON.stringify([plan.chosen.tail, plan.through, plan.archive, plan.dataBlobs])}`);
   world.newDiskBytes = capacityBytes ?? world.newDiskBytes;
   cluster.file = await recover(plan, '/simulated/recovered', false, {
     own: capacityBytes === undefined ? undefined : TIERED,
@@ -109,10 +109,10 @@ export async function survivorAhead(world: World): Promise<void> {
     await world.sleep(random.integer(200, 1500));
     killAll(site);
   });
-  const { archive, packs } = await recoverFrom(site, survivor, random.pick([undefined, 1.5 * SMALL_DISK_BYTES]));
+  const { archive, dataBlobs } = await recoverFrom(site, survivor, random.pick([undefined, 1.5 * SMALL_DISK_BYTES]));
   await site.check();
-  demand(packs.lost === 0, 'record-lost', () => `the plan calls ${packs.lost} packs lost`);
-  demand((archive?.packs ?? 0) > 0, PROGRESS, () => 'the survivor had all packs');
+  demand(dataBlobs.lost === 0, 'record-lost', () => `the plan calls ${dataBlobs.lost} data blobs lost`);
+  demand((archive?.dataBlobs ?? 0) > 0, PROGRESS, () => 'the survivor had all data blobs');
 }
 
 /** The survivor has been down for a while, and the archive has what it has missed. */
@@ -130,9 +130,9 @@ export async function survivorBehind(world: World): Promise<void> {
   await site.write(random.integer(0, 10));
   await untilArchived(site);
   killAll(site);
-  const { packs } = await recoverFrom(site, survivor);
+  const { dataBlobs } = await recoverFrom(site, survivor);
   await site.check();
-  demand(packs.lost === 0, 'record-lost', () => `the plan calls ${packs.lost} packs lost`);
+  demand(dataBlobs.lost === 0, 'record-lost', () => `the plan calls ${dataBlobs.lost} data blobs lost`);
 }
 
 /** Old records are only in the archive when a snapshot is exported. Then all but the export is lost. */

@@ -43,8 +43,8 @@ const sourceOf = (version: number, keepMillis: number): string => `
 
 function install(cluster: Cluster, version: number, keepMillis = 3_600_000): void {
   cluster.world.files.write(PATH, sourceOf(version, keepMillis));
-  const packing = { packBytes: 128 * 1024, packMillis: 3000 };
-  cluster.workerOptions = { machine: { module: pathToFileURL(PATH) }, packing };
+  const flushing = { flushBytes: 128 * 1024, flushMillis: 3000 };
+  cluster.workerOptions = { machine: { module: pathToFileURL(PATH) }, flushing };
 }
 
 export async function rollback(world: World): Promise<void> {

@@ -3,16 +3,16 @@
 import { hashOf } from '../../../src/node/machine/code.ts';
 import { blobFileName } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
-import { archive, archivedPacks, archiveGaps, archiveLosses, archiveRetention } from './archive-scenarios.ts';
+import { archive, archivedDataBlobs, archiveGaps, archiveLosses, archiveRetention } from './archive-scenarios.ts';
 import { agedSnapshot, clocks, foundersClock, loneClock, restorersClock } from './clock-scenarios.ts';
 import { SNAPSHOT_LOG_BYTES } from './cluster.ts';
-import { coldPacks, unsharedFolder } from './cold-scenario.ts';
+import { coldDataBlobs, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
 import { epochs, heldRestore } from './epoch-scenarios.ts';
 import { healthy } from './healthy-scenario.ts';
 import { copiedCluster, oldArchive, rivalWriters, slowLog } from './history-scenarios.ts';
 import { POISON, sourceOf } from './ledger.ts';
-import { bodies, bulkLogs, keptSegments, lostPacks, namedLogs, scatteredBodies } from './log-scenarios.ts';
+import { bodies, bulkLogs, keptSegments, lostDataBlobs, namedLogs, scatteredBodies } from './log-scenarios.ts';
 import { grownNode, mislistedNode, wipedNode } from './node-scenarios.ts';
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
 import {
@@ -26,11 +26,11 @@ import {
 import { lateSkip, missedCodeUpgrade, reusedAddress, sharedPorts } from './restart-scenarios.ts';
 import { rollback } from './rollback-scenario.ts';
 import {
-  foreignPacks,
+  foreignDataBlobs,
   lastHolder,
   lostSegments,
   repairedHistory,
-  repairedPacks,
+  repairedDataBlobs,
   partialRestore,
   tiering,
   unmountedShare,
@@ -59,17 +59,17 @@ import { commandOf } from './workload.ts';
 import type { World } from './world.ts';
 import { nearReads, spares, zoneLoss } from './zone-scenarios.ts';
 
-// Packs by themselves, on a cluster whose state machine has none: power cuts at any moment, then disks that they fill.
+// Data blobs by themselves, on a cluster whose state machine has none: power cuts at any moment, then disks that they fill.
 
 const MEBIBYTE = 1024 * 1024;
 const QUORUM = 2;
-const contentOf = (id: number): Buffer => Buffer.alloc(1 + ((id * 377_717) % MEBIBYTE), `pack ${id} `);
+const contentOf = (id: number): Buffer => Buffer.alloc(1 + ((id * 377_717) % MEBIBYTE), `data blob ${id} `);
 
-/** The power fails at any moment while packs are written, and then they fill the disks. */
-async function packs(world: World): Promise<void> {
+/** The power fails at any moment while data blobs are written, and then they fill the disks. */
+async function dataBlobs(world: World): Promise<void> {
   const { cluster, workload, random } = await begin(world, { ballastBytes: 0 });
   const { contacts, scribes } = cluster;
-  const store = cluster.operator.load('net/rpc/packs.js').openPackStore(
+  const store = cluster.operator.load('net/rpc/data-blobs.js').openDataBlobStore(
     contacts,
     () => ({ ...contacts, quorum: QUORUM }),
     () => Promise.reject(new Error('only a leader has a plan logged')),
@@ -86,7 +86,7 @@ async function packs(world: World): Promise<void> {
       ({ code }) => code,
     );
   const allAre = (holds: (held: number) => boolean): Promise<boolean> =>
-    world.until(60_000, () => scribes.every(({ node }) => node !== null && holds(node.status().packs.held)));
+    world.until(60_000, () => scribes.every(({ node }) => node !== null && holds(node.status().dataBlobs.held)));
 
   for (let cut = 0; cut < 6; cut++) {
     await allAre(() => true);
@@ -97,7 +97,7 @@ async function packs(world: World): Promise<void> {
     for (const id of stored) {
       const copies = scribes.map((scribe) => cluster.diskOf(scribe).blobs.files.get(blobFileName(id))?.bytes);
       const whole = copies.filter((bytes) => bytes?.subarray(0, contentOf(id).length).equals(contentOf(id)));
-      demand(whole.length >= QUORUM, 'lost-pack', () => `pack ${id} is on ${whole.length} disks`);
+      demand(whole.length >= QUORUM, 'lost-data-blob', () => `data blob ${id} is on ${whole.length} disks`);
     }
     cluster.startAll();
   }
@@ -105,8 +105,8 @@ async function packs(world: World): Promise<void> {
   for (const id of stored)
     demand(
       contentOf(id).equals(await store.read(id, 0, contentOf(id).length)),
-      'lost-pack',
-      () => `pack ${id} differs`,
+      'lost-data-blob',
+      () => `data blob ${id} differs`,
     );
 
   for (const disk of scribes.map((scribe) => cluster.diskOf(scribe)))
@@ -119,9 +119,9 @@ async function packs(world: World): Promise<void> {
   const capacities = scribes.map((scribe) => cluster.diskOf(scribe).capacityBytes);
   for (const scribe of scribes) cluster.diskOf(scribe).capacityBytes = 0;
   await store.retain({ index: Number.MAX_SAFE_INTEGER, through: last, live: [], open: [] });
-  demand(await allAre((held) => held === 0), 'no-way-out', () => 'a full disk deletes no packs');
+  demand(await allAre((held) => held === 0), 'no-way-out', () => 'a full disk deletes no data blobs');
   for (const [position, scribe] of scribes.entries()) cluster.diskOf(scribe).capacityBytes = capacities[position]!;
-  demand((await write()) === null, 'no-way-out', () => 'no pack is taken after all were deleted');
+  demand((await write()) === null, 'no-way-out', () => 'no data blob is taken after all were deleted');
   store.close();
   await workload.demandWrites(5, PROGRESS);
   await workload.check();
@@ -521,10 +521,10 @@ export const SCENARIOS = {
   zoneLoss,
   spares,
   nearReads,
-  packs,
+  dataBlobs,
   mixed,
   namedLogs,
-  lostPacks,
+  lostDataBlobs,
   bulkLogs,
   bodies,
   keptSegments,
@@ -538,15 +538,15 @@ export const SCENARIOS = {
   slowLog,
   oldArchive,
   archiveRetention,
-  archivedPacks,
+  archivedDataBlobs,
   repairedHistory,
-  repairedPacks,
+  repairedDataBlobs,
   lastHolder,
   partialRestore,
   tiering,
   unmountedShare,
-  foreignPacks,
-  coldPacks,
+  foreignDataBlobs,
+  coldDataBlobs,
   unsharedFolder,
   coldExport,
   survivorAhead,

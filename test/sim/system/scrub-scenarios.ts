@@ -47,16 +47,16 @@ function toolsOf({ world, cluster }: Scene) {
   };
 }
 
-/** A cluster with one log in a few packs, and an archive without tiering. */
-async function startWithPacks(world: World, minWorkers: number) {
+/** A cluster with one log in a few data blobs, and an archive without tiering. */
+async function startWithDataBlobs(world: World, minWorkers: number) {
   const scene = await start(
     world,
     (cluster) => {
-      const packing = { packBytes: 64 * KIBIBYTE, packMillis: 500 };
+      const flushing = { flushBytes: 64 * KIBIBYTE, flushMillis: 500 };
       cluster.workerOptions = {
         archive: ARCHIVE,
         machine: cluster.operator.load('logs.js').NAMED_LOGS,
-        packing,
+        flushing,
       };
     },
     minWorkers,
@@ -90,14 +90,14 @@ async function startWithPacks(world: World, minWorkers: number) {
   };
 }
 
-/** Disks fill and empty. A scribe gives a pack up only if it may, must, and the store's copy is good just then. */
+/** Disks fill and empty. A scribe gives a data blob up only if it may, must, and the store's copy is good just then. */
 export async function tiering(world: World): Promise<void> {
-  const stage = await startWithPacks(world, 2);
+  const stage = await startWithDataBlobs(world, 2);
   const { cluster, random, archive, soon, told, held, keysIn, progress, squeeze } = stage;
   const { bucket } = world;
   const stays = async (counts: readonly number[], why: string): Promise<void> => {
     const hasChanged = await world.until(7000, () => `${held()}` !== `${counts}`);
-    demand(!hasChanged, 'copy-given-up', () => `${why}, yet the scribes have ${held()} packs`);
+    demand(!hasChanged, 'copy-given-up', () => `${why}, yet the scribes have ${held()} data blobs`);
   };
   await stage.write();
   const admin = await cluster.connect('admin');
@@ -111,67 +111,67 @@ export async function tiering(world: World): Promise<void> {
   await admin.changeMembers({ kind: 'archive', archive: { ...ARCHIVE, tiering: true } });
   await stays([all, all, all], 'a worker cannot read the store');
 
-  await archive.putPack(first, [Buffer.alloc((await archive.getPack(first)).length)]);
+  await archive.putDataBlob(first, [Buffer.alloc((await archive.getDataBlob(first)).length)]);
   bucket.forbidden = null;
   await stays([all, all, all], 'the store has other bytes');
   bucket.harm(firstKey, random.pick(HARMS));
-  await soon('no-way-out', 'only the full scribe has given its packs up', () => `${held()}` === `${[all, all, 0]}`);
+  await soon('no-way-out', 'only the full scribe has given its data blobs up', () => `${held()}` === `${[all, all, 0]}`);
 
-  // The log calls these packs cold by now, and that must not be taken for a verification.
+  // The log calls these data blobs cold by now, and that must not be taken for a verification.
   bucket.stored = (key) => key.includes('/packs/') && bucket.harm(key, random.pick(HARMS));
   for (const key of keysIn('packs')) bucket.stored(key);
   squeeze(...cluster.scribes);
-  await stays([all, all, 0], 'the store spoils all packs');
+  await stays([all, all, 0], 'the store spoils all data blobs');
   await told('damaged-archive');
   bucket.stored = () => {};
-  await soon('no-way-out', 'all have given their packs up', () => Math.max(...held()) === 0);
+  await soon('no-way-out', 'all have given their data blobs up', () => Math.max(...held()) === 0);
 
   const copy = bucket.objects.get(firstKey)!;
   bucket.harm(firstKey, random.pick(HARMS));
-  demand(!(await succeeds(stage.read())), 'record-changed', () => 'a lost pack was read');
-  await told('lost-pack');
+  demand(!(await succeeds(stage.read())), 'record-changed', () => 'a lost data blob was read');
+  await told('lost-data-blob');
   for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = 2 ** 40;
   const snapshots = keysIn('snapshots').length;
   await stage.log.setRetention({});
   await soon(PROGRESS, 'a snapshot is taken', () => snapshot(stage));
   await world.sleep(4000);
-  demand(keysIn('snapshots').length === snapshots, 'not-archived', () => 'a snapshot is archived without its pack');
+  demand(keysIn('snapshots').length === snapshots, 'not-archived', () => 'a snapshot is archived without its data blob');
   const turnOff = () => succeeds(admin.changeMembers({ kind: 'archive', archive: null }));
-  demand(!(await turnOff()), 'copy-given-up', () => 'the archive is off before all packs are back');
+  demand(!(await turnOff()), 'copy-given-up', () => 'the archive is off before all data blobs are back');
 
   const ending = random.pick(['with tiering', 'without tiering', 'as a copy']);
-  world.note(`the last pack comes back ${ending}`);
+  world.note(`the last data blob comes back ${ending}`);
   if (ending === 'without tiering') await admin.changeMembers({ kind: 'archive', archive: ARCHIVE });
   bucket.objects.set(firstKey, copy);
   if (ending === 'as a copy') {
     cluster.workerOptions = { ...cluster.workerOptions, archive: { readOnly: true } };
     stage.restartWorkers();
   } else {
-    const isArchived = () => keysIn('snapshots').length > snapshots && progress()?.scrub?.lostPacks === 0;
+    const isArchived = () => keysIn('snapshots').length > snapshots && progress()?.scrub?.lostDataBlobs === 0;
     await soon('archive-stalls', 'the snapshot is archived', isArchived);
   }
   await soon('no-way-out', 'the archive is off', turnOff);
   await soon('no-way-out', 'the status shows no cold bytes', () => !logsStats(leaderOf(cluster))?.storage?.coldBytes);
-  demand(Math.min(...held()) === all, 'copy-given-up', () => `without an archive the scribes have ${held()} packs`);
+  demand(Math.min(...held()) === all, 'copy-given-up', () => `without an archive the scribes have ${held()} data blobs`);
   bucket.objects.clear();
   await stage.read();
 }
 
-/** The share with the cold packs is not mounted for a while. The empty folder below it must get no only copy. */
+/** The share with the cold data blobs is not mounted for a while. The empty folder below it must get no only copy. */
 export async function unmountedShare(world: World): Promise<void> {
-  const stage = await startWithPacks(world, 1);
+  const stage = await startWithDataBlobs(world, 1);
   const { cluster, soon, told, held, squeeze } = stage;
   const { objects } = world.bucket;
   await stage.write();
   await soon(PROGRESS, 'a snapshot is taken', () => snapshot(stage));
   await (await cluster.connect('admin')).changeMembers({ kind: 'archive', archive: { ...ARCHIVE, tiering: true } });
   squeeze(...cluster.scribes.slice(1));
-  await soon('no-way-out', 'one scribe has packs', () => held().filter(Boolean).length === 1);
+  await soon('no-way-out', 'one scribe has data blobs', () => held().filter(Boolean).length === 1);
   world.bucket.failing = 1;
-  demand(!(await succeeds(exportSnapshot(stage))), 'record-lost', () => 'packs that may lack their ends are exported');
+  demand(!(await succeeds(exportSnapshot(stage))), 'record-lost', () => 'data blobs that may lack their ends are exported');
   world.bucket.failing = 0;
   squeeze(...cluster.scribes);
-  await soon('no-way-out', 'all have given their packs up', () => Math.max(...held()) === 0);
+  await soon('no-way-out', 'all have given their data blobs up', () => Math.max(...held()) === 0);
 
   const share = new Map(objects);
   objects.clear();
@@ -182,11 +182,11 @@ export async function unmountedShare(world: World): Promise<void> {
     for (let index = 1; index <= 8; index++) await log.append(recordOf(index));
     await world.sleep(2000);
   }
-  // While the archive lags, only a dead pack on a full disk makes a scribe heed a newer catalog.
+  // While the archive lags, only a dead data blob on a full disk makes a scribe heed a newer catalog.
   await scratch.delete();
   squeeze(...cluster.scribes);
   const hasLeft = await world.until(10_000, () => Math.min(...held()) === 0);
-  demand(!hasLeft, 'copy-given-up', () => 'packs were left to the folder below the share');
+  demand(!hasLeft, 'copy-given-up', () => 'data blobs were left to the folder below the share');
   await told('failing-archive');
 
   // A leader that only reads depends on the store as much.
@@ -194,7 +194,7 @@ export async function unmountedShare(world: World): Promise<void> {
   cluster.workerOptions = { ...workerOptions, archive: { readOnly: true } };
   stage.restartWorkers();
   await world.sleep(3000);
-  await told('lost-pack');
+  await told('lost-data-blob');
   world.bucket.failing = 1;
   await told('failing-archive');
   world.bucket.failing = 0;
@@ -203,20 +203,20 @@ export async function unmountedShare(world: World): Promise<void> {
   for (const [key, bytes] of share) objects.set(key, bytes);
   cluster.workerOptions = workerOptions;
   stage.restartWorkers();
-  await soon('no-way-out', 'the packs have gone to the share', () => Math.max(...held()) === 0);
+  await soon('no-way-out', 'the data blobs have gone to the share', () => Math.max(...held()) === 0);
 }
 
-/** The packs of a copy of a cluster rot, and the original's archive has others under the same ids. They must not stand in. */
-export async function foreignPacks(world: World): Promise<void> {
-  const stage = await startWithPacks(world, 1);
+/** The data blobs of a copy of a cluster rot, and the original's archive has others under the same ids. They must not stand in. */
+export async function foreignDataBlobs(world: World): Promise<void> {
+  const stage = await startWithDataBlobs(world, 1);
   const { cluster, archive } = stage;
   await stage.write();
   await stage.soon(PROGRESS, 'a snapshot is taken', () => snapshot(stage));
   cluster.workerOptions = { ...cluster.workerOptions, archive: { readOnly: true } };
   stage.restartWorkers();
-  for await (const { id } of archive.lister().packs()) {
-    const text = Buffer.from(await archive.getPack(id)).toString('latin1');
-    await archive.putPack(id, [Buffer.from(text.replaceAll('1;1;1;', '0;0;0;'), 'latin1')]);
+  for await (const { id } of archive.lister().dataBlobs()) {
+    const text = Buffer.from(await archive.getDataBlob(id)).toString('latin1');
+    await archive.putDataBlob(id, [Buffer.from(text.replaceAll('1;1;1;', '0;0;0;'), 'latin1')]);
   }
   for (const [, file] of cluster.scribes.flatMap(stage.filesOn)) rotAt(file, 100);
   await stage.told('read-only-archive');
@@ -228,12 +228,12 @@ export async function foreignPacks(world: World): Promise<void> {
   demand(!(await succeeds(exportSnapshot(stage))), 'record-changed', () => "another's records are exported");
 }
 
-/** Without tiering, the archive and the scribes repair each other's packs, and a full disk sends none away. */
-export async function repairedPacks(world: World): Promise<void> {
-  const stage = await startWithPacks(world, 1);
+/** Without tiering, the archive and the scribes repair each other's data blobs, and a full disk sends none away. */
+export async function repairedDataBlobs(world: World): Promise<void> {
+  const stage = await startWithDataBlobs(world, 1);
   const { cluster, random, archive, soon, held, keysIn } = stage;
   const { bucket } = world;
-  // The power fails while a store that writes in place has half a pack.
+  // The power fails while a store that writes in place has half a data blob.
   bucket.stored = (cut) => {
     if (!cut.includes('/packs/')) return;
     bucket.harm(cut, 'cut');
@@ -241,12 +241,12 @@ export async function repairedPacks(world: World): Promise<void> {
     const id = Number(cut.slice(-16));
     bucket.stored = () =>
       world.spawn(async () => {
-        if (!isFault(await orFault(archive.getPack(id)))) return;
+        if (!isFault(await orFault(archive.getDataBlob(id)))) return;
         for await (const name of archive.lister().segments())
           demand(
-            !(await archive.getSegment(name)).packs.includes(id),
+            !(await archive.getSegment(name)).dataBlobs.includes(id),
             'not-archived',
-            () => `half of pack ${id} counts`,
+            () => `half of data blob ${id} counts`,
           );
       });
   };
@@ -260,7 +260,7 @@ export async function repairedPacks(world: World): Promise<void> {
   for (const key of keysIn('packs')) if (ids.includes(Number(key.slice(-16)))) bucket.harm(key, random.pick(HARMS));
   await world.sleep(3000);
   await soon('never-repaired', 'the archive is whole', stage.isWhole);
-  demand(`${held()}` === before, 'copy-given-up', () => `without tiering the scribes have ${held()} packs`);
+  demand(`${held()}` === before, 'copy-given-up', () => `without tiering the scribes have ${held()} data blobs`);
   disk.capacityBytes = 2 ** 40;
 
   for (const [, file] of cluster.scribes.flatMap(stage.filesOn)) rotAt(file, 100);
@@ -269,11 +269,11 @@ export async function repairedPacks(world: World): Promise<void> {
     cluster.scribes.flatMap(stage.filesOn).every(([, file]) => !file.isCorrupt),
   );
 
-  // The newest pass gets 200 more packs to read. It may read two objects a second, and has saved up for 30 s at most.
+  // The newest pass gets 200 more data blobs to read. It may read two objects a second, and has saved up for 30 s at most.
   const extra = Array.from({ length: 200 }, (_, at) => 1_000_000 + at);
-  for (const id of extra) await archive.putPack(id, [recordOf(id)]);
+  for (const id of extra) await archive.putDataBlob(id, [recordOf(id)]);
   const { segments } = await archive.lister().generationAt();
-  await archive.putSegment({ ...(await archive.getSegment(segments.at(-1)!)), packs: extra });
+  await archive.putSegment({ ...(await archive.getSegment(segments.at(-1)!)), dataBlobs: extra });
   let reads = 0;
   bucket.read = (key) => {
     if (key.includes('/packs/') && extra.includes(Number(key.slice(-16)))) reads++;
@@ -283,9 +283,9 @@ export async function repairedPacks(world: World): Promise<void> {
   demand(reads >= 18 && reads <= 2 * (30 + 10) + 1, 'scrub-unbounded', () => `${reads} objects are read within 10 s`);
 }
 
-/** One scribe alone still has the cold packs. It may leave only when the store's copies are good. */
+/** One scribe alone still has the cold data blobs. It may leave only when the store's copies are good. */
 export async function lastHolder(world: World): Promise<void> {
-  const stage = await startWithPacks(world, 1);
+  const stage = await startWithDataBlobs(world, 1);
   const { cluster, random, soon, held, keysIn } = stage;
   const { bucket } = world;
   await stage.write();
@@ -293,7 +293,7 @@ export async function lastHolder(world: World): Promise<void> {
   await admin.changeMembers({ kind: 'archive', archive: { ...ARCHIVE, tiering: true } });
   const [leaver, ...others] = cluster.scribes as [Scribe, ...Scribe[]];
   stage.squeeze(...others);
-  await soon('no-way-out', 'one scribe has packs', () => held().filter(Boolean).length === 1);
+  await soon('no-way-out', 'one scribe has data blobs', () => held().filter(Boolean).length === 1);
 
   bucket.stored = (key) => key.includes('/packs/') && bucket.harm(key, random.pick(HARMS));
   for (const key of keysIn('packs')) bucket.stored(key);
@@ -308,12 +308,12 @@ export async function lastHolder(world: World): Promise<void> {
   await stage.read();
 }
 
-/** A cluster is restored without a pack. It serves all else, tells of the loss, and is well once the log is trimmed past it. */
+/** A cluster is restored without a data blob. It serves all else, tells of the loss, and is well once the log is trimmed past it. */
 export async function partialRestore(world: World): Promise<void> {
-  const stage = await startWithPacks(world, 1);
+  const stage = await startWithDataBlobs(world, 1);
   const { cluster, random, soon } = stage;
   await stage.write();
-  // Without a snapshot, the new scribes would make the pack again from the log.
+  // Without a snapshot, the new scribes would make the data blob again from the log.
   await soon(PROGRESS, 'a snapshot is taken', () => snapshot(stage));
   await soon('archive-stalls', 'it is archived', () => stage.keysIn('snapshots').length > 0);
   const ids = stage.filesOn(cluster.scribes[0]!).map(([name]) => idOfFile(name));
@@ -327,7 +327,7 @@ export async function partialRestore(world: World): Promise<void> {
   cluster.file = cluster.newFile();
   const homes = cluster.scribes.map((scribe) => ({ scribeId: scribe.name, directory: cluster.directoryOf(scribe) }));
   const restored = await withArchive(ARCHIVE, (it) =>
-    restoreFromArchive(it, cluster.file, homes, { withoutLostPacks: true }),
+    restoreFromArchive(it, cluster.file, homes, { withoutLostDataBlobs: true }),
   );
   cluster.file = restored.cluster;
   cluster.startAll();
@@ -335,7 +335,7 @@ export async function partialRestore(world: World): Promise<void> {
   const { isWhole, level, told } = toolsOf(stage);
   const log = (await new LogWorkload(cluster).connect('heir')).log('orders');
   await log.append(recordOf(RECORDS + 1), { at: RECORDS + 1 });
-  await told('missing-pack');
+  await told('missing-data-blob');
   const unreadableFrom = async (first: number): Promise<number[]> => {
     const indexes: number[] = [];
     for (let from = first; from <= RECORDS + 1; from++) {
@@ -348,14 +348,14 @@ export async function partialRestore(world: World): Promise<void> {
           ({ code, message }) => `${code}: ${message}`,
         );
       if (found === null) continue;
-      demand(/^CORRUPT.*pack/.test(found), 'record-changed', () => `record ${from}: ${found}`);
+      demand(/^CORRUPT.*data blob/.test(found), 'record-changed', () => `record ${from}: ${found}`);
       indexes.push(from);
     }
     return indexes;
   };
   const lost = await unreadableFrom(1);
   const next = lost.at(-1)! + 1;
-  demand(lost[0]! > 1 && next - lost[0]! <= 16, 'record-lost', () => `one pack has cost the records ${lost}`);
+  demand(lost[0]! > 1 && next - lost[0]! <= 16, 'record-lost', () => `one data blob has cost the records ${lost}`);
 
   await log.truncatePrefix(next - 1);
   await level();
@@ -423,9 +423,9 @@ export async function repairedHistory(world: World): Promise<void> {
   await soon('never-repaired', 'the snapshot counts again', () => progress()!.snapshotIndex > 0);
 }
 
-/** The store loses every other new segment, while packs die as fast as they come. */
+/** The store loses every other new segment, while data blobs die as fast as they come. */
 export async function lostSegments(world: World): Promise<void> {
-  const { log, progress, soon, isWhole, keysIn, write } = await startWithPacks(world, 1);
+  const { log, progress, soon, isWhole, keysIn, write } = await startWithDataBlobs(world, 1);
   await write();
   const seen = new Set<string>();
   world.bucket.stored = (key) => {

@@ -1,5 +1,5 @@
 /**
- * Gets the pages of one reader. Packed records come straight from the scribes if they can. Whatever goes wrong on that way, the
+ * Gets the pages of one reader. Flushed records come straight from the scribes if they can. Whatever goes wrong on that way, the
  * worker is asked for the same page: it knows whether the records have moved, are in the archive, or are lost.
  */
 
@@ -17,7 +17,7 @@ import {
   PART_BYTES,
   recordsOf,
   type TicketedPage,
-} from '../format/packed-page.ts';
+} from '../format/flushed-page.ts';
 import {
   decodePage,
   decodePageHead,
@@ -111,7 +111,7 @@ export async function readPage(ask: Ask, query: ReadQuery): Promise<Page> {
   };
 }
 
-/** `ranges`: the bytes of the extents that are in packs; a long one has several. Throws CORRUPT if they are not. */
+/** `ranges`: the bytes of the extents that are in data blobs; a long one has several. Throws CORRUPT if they are not. */
 function assemble({ extents, head, tail }: TicketedPage, ranges: Uint8Array[], limit: number): Page {
   const { start, ...log } = decodePageHead(head);
   const runs = extents.map((extent) =>

@@ -92,7 +92,7 @@ export async function retry<T>(call: () => Promise<T>, givesUp: () => boolean): 
   return null;
 }
 
-/** A damaged pack is repaired or put back, and `check` shows it meanwhile. */
+/** A damaged data blob is repaired or put back, and `check` shows it meanwhile. */
 const isPassing = (error: unknown): boolean =>
   isScriptoriumError(error) &&
   !['CLOSED', 'FULL', 'BAD_FRAME'].includes(error.code) &&

@@ -1,5 +1,5 @@
 /**
- * The leader asks the state machine what there is to pack, a few logs at a time in order of their names. These queries
+ * The leader asks the state machine what there is to data blob, a few logs at a time in order of their names. These queries
  * never leave the worker.
  */
 
@@ -21,7 +21,7 @@ export const MAX_PLANNED = 1000;
 export const PLAN_QUERY = tagged(
   QUERY.plan,
   struct({
-    /** True: plans flushes. False: plans repacks and trims. */
+    /** True: plans flushes. False: plans compactions and trims. */
     isFlush: flag,
     /** Whether the scribes may be told to take records from their own disks. */
     isLocal: flag,
@@ -30,19 +30,19 @@ export const PLAN_QUERY = tagged(
     enoughBytes: u32,
     extentBytes: u32,
     nowMillis: u64,
-    /** Packs that are to be emptied. */
+    /** Data blobs that are to be emptied. */
     victims: list(u32, u64),
   }),
 );
 export type PlanQuery = codec.ValueOf<typeof PLAN_QUERY>;
 
-/** Records of a tail. `content` is a `PackPlan` for them, or the records themselves. */
+/** Records of a tail. `content` is a `DataBlobPlan` for them, or the records themselves. */
 const FLUSH = struct({ move: MOVE, isPlan: flag, content: bytes(u32) });
 export type Flush = codec.ValueOf<typeof FLUSH>;
 
 /** Consecutive extents that are to become one. With `hasForeignEnd`, only a reader can tell how many of their bytes. */
-const REPACK = struct({ ...LOG_IDENTITY, extents: EXTENTS, hasForeignEnd: flag });
-export type Repack = codec.ValueOf<typeof REPACK>;
+const COMPACTION = struct({ ...LOG_IDENTITY, extents: EXTENTS, hasForeignEnd: flag });
+export type Compaction = codec.ValueOf<typeof COMPACTION>;
 
 /** What a log is to drop: all before `firstIndex`, and of `extent` also what the other fields say. */
 const TRIM = struct({
@@ -62,7 +62,7 @@ export type Trim = codec.ValueOf<typeof TRIM>;
 
 export const PLAN = struct({
   flushes: list(u32, FLUSH),
-  repacks: list(u32, REPACK),
+  compactions: list(u32, COMPACTION),
   trims: list(u32, TRIM),
   /** When the next record of these logs gets too old; MAX_SAFE_INTEGER if none will. */
   dueMillis: u64,
@@ -73,7 +73,7 @@ export type Plan = codec.ValueOf<typeof PLAN>;
 
 export const emptyPlan = () => ({
   flushes: [] as Flush[],
-  repacks: [] as Repack[],
+  compactions: [] as Compaction[],
   trims: [] as Trim[],
   dueMillis: Number.MAX_SAFE_INTEGER,
   next: null as SweepPosition | null,

@@ -5,13 +5,13 @@
  *   read: name, u64 first index that is wanted (0: the oldest), u64 first time that is wanted, u32 most records,
  *     u32 milliseconds to wait, and from a reader that takes tickets, u32 bytes that it wants them for. Answer: u64 id of the log,
  *     u8 closed, u64 its first and next index, its EPOCHS, u64 index of the first record in the answer, and the records as
- *     records.ts keeps them; or tickets, as in packed-page.ts. Of a long record the answer has only the header: see PART_QUERY.
+ *     records.ts keeps them; or tickets, as in flushed-page.ts. Of a long record the answer has only the header: see PART_QUERY.
  */
 
 import { ByteReader, u32At } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import * as codec from '../../../wire/codec.ts';
-import type { PackCatalog } from '../../../wire/pack.ts';
+import type { DataBlobCatalog } from '../../../wire/data-blob.ts';
 import { EPOCHS, type Lineage, logIdAt, type RecordPlace } from './epochs.ts';
 import { NAME_FIELD, NAME_OR_NOTHING_FIELD, NAMES } from './names.ts';
 import { NAME } from './operations.ts';
@@ -27,7 +27,7 @@ export const QUERY = {
   list: 4,
   catalog: 16,
   plan: 17,
-  packed: 18,
+  flushed: 18,
   changes: 64,
   sizes: 80,
 } as const;
@@ -165,34 +165,34 @@ export const LOG_STATUS: codec.Codec<LogStatus> = struct({
 /** Asks for the names that begin with `prefix` and come after `after`. The answer is NAMES. */
 export const LIST_QUERY = tagged(QUERY.list, struct({ prefix: NAME_OR_NOTHING_FIELD, after: NAME_OR_NOTHING_FIELD }));
 
-/** `usedBytes`: those of the extents that lie in the pack. What forks share counts for each of them. */
-const PACK_USAGE = struct({ id: u64, bytes: u32, usedBytes: u64, hasBodies: flag });
-export type PackUsage = codec.ValueOf<typeof PACK_USAGE>;
+/** `usedBytes`: those of the extents that lie in the data blob. What forks share counts for each of them. */
+const DATA_BLOB_USAGE = struct({ id: u64, bytes: u32, usedBytes: u64, hasBodies: flag });
+export type DataBlobUsage = codec.ValueOf<typeof DATA_BLOB_USAGE>;
 
-/** Which packs the named logs need. */
+/** Which data blobs the named logs need. */
 export const CATALOG = struct({
   /** Index of the entry with the last operation. */
   index: u64,
-  /** No pack up to this id will ever be added, but for those that are open. */
+  /** No data blob up to this id will ever be added, but for those that are open. */
   through: u64,
-  /** The packs that a leader may be writing, and the one that bodies go to, or 0. */
+  /** The data blobs that a leader may be writing, and the one that bodies go to, or 0. */
   writing: list(u32, u64),
-  bodyPack: u64,
+  bodyDataBlob: u64,
   /** Bytes of the records of all logs, and of those among them that are in memory. */
   storedBytes: u64,
   tailBytes: u64,
   /** In order of their ids. */
-  packs: list(u32, PACK_USAGE),
+  dataBlobs: list(u32, DATA_BLOB_USAGE),
 });
 export type Catalog = codec.ValueOf<typeof CATALOG>;
 
 export const encodeCatalogQuery = (): Uint8Array => Uint8Array.of(QUERY.catalog);
 
-/** `live` has the ids of `packs`. */
-export function decodeCatalog(answer: Uint8Array): Catalog & PackCatalog {
+/** `live` has the ids of `dataBlobs`. */
+export function decodeCatalog(answer: Uint8Array): Catalog & DataBlobCatalog {
   const catalog = CATALOG.decode(answer);
-  const open = [...catalog.writing, catalog.bodyPack].filter((id) => id !== 0);
-  return { ...catalog, open, live: catalog.packs.map(({ id }) => id) };
+  const open = [...catalog.writing, catalog.bodyDataBlob].filter((id) => id !== 0);
+  return { ...catalog, open, live: catalog.dataBlobs.map(({ id }) => id) };
 }
 
 /**
@@ -201,15 +201,15 @@ export function decodeCatalog(answer: Uint8Array): Catalog & PackCatalog {
  */
 export type LogsReport = string | null | { readonly isHeld: true; readonly changed: string | null };
 
-/** Asks which of the next SLICE_LOGS logs after the name `after` have records in these packs. */
-export const PACKED_QUERY = tagged(QUERY.packed, struct({ after: NAME_OR_NOTHING_FIELD, packs: list(u32, u64) }));
-export type PackedQuery = codec.ValueOf<typeof PACKED_QUERY>;
+/** Asks which of the next SLICE_LOGS logs after the name `after` have records in these data blobs. */
+export const FLUSHED_QUERY = tagged(QUERY.flushed, struct({ after: NAME_OR_NOTHING_FIELD, dataBlobs: list(u32, u64) }));
+export type FlushedQuery = codec.ValueOf<typeof FLUSHED_QUERY>;
 
 /** The first and the last such record of a log. */
-const PACKED_RANGE = struct({ log: NAME_FIELD, firstIndex: u64, lastIndex: u64 });
-export type PackedRange = codec.ValueOf<typeof PACKED_RANGE>;
+const FLUSHED_RANGE = struct({ log: NAME_FIELD, firstIndex: u64, lastIndex: u64 });
+export type FlushedRange = codec.ValueOf<typeof FLUSHED_RANGE>;
 /** `last`: the last name of the slice; empty if the slice is not full. */
-export const PACKED_RANGES = struct({ last: NAME_OR_NOTHING_FIELD, ranges: repeated(PACKED_RANGE) });
+export const FLUSHED_RANGES = struct({ last: NAME_OR_NOTHING_FIELD, ranges: repeated(FLUSHED_RANGE) });
 
 /** How far somebody has heard of changes. Only the worker that gave it out knows it, and only until it restarts. */
 const MARK = struct({ notifier: u64, sequence: u64 });

@@ -48,7 +48,7 @@ export const STREAM_STATUS = {
   /** `create`: the source is not the log that the caller has seen, or was trimmed since. */
   sourceChanged: 61,
   /** `create`: a fork must wait until more records have left memory. */
-  packingLags: 63,
+  flushLags: 63,
 } as const;
 
 export const EXPIRY = { never: 0, ttl: 1, at: 2 } as const;

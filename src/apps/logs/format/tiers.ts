@@ -6,7 +6,7 @@ import { NAME_FIELD, readFields } from './names.ts';
 
 const { custom, list, struct, u32, u64, u8, union, unlessZero } = codec;
 
-export const TIER_OPERATION = { setRetention: 16, openPack: 17, commitPack: 18, cut: 19 } as const;
+export const TIER_OPERATION = { setRetention: 16, openDataBlob: 17, commitDataBlob: 18, cut: 19 } as const;
 /** `stale`: a leader has planned the operation for a state that is no more. */
 export const TIER_STATUS = { stale: 16 } as const;
 
@@ -40,16 +40,16 @@ export type LogIdentity = codec.StructOf<typeof LOG_IDENTITY>;
 const RUN = { firstIndex: u64, count: u32, bytes: u32, oldestMillis: u64 };
 
 /** A run, and where it lies. */
-const EXTENT = struct({ pack: u64, offset: u32, ...RUN });
-/** In place of a pack: the records were in the tail when a body came, and wait in memory to be packed. */
+const EXTENT = struct({ dataBlob: u64, offset: u32, ...RUN });
+/** In place of a data blob: the records were in the tail when a body came, and wait in memory to be flushed. */
 export const IN_MEMORY = 0;
 export type Extent = codec.ValueOf<typeof EXTENT> & { readonly records?: Uint8Array };
 
 /** The state keeps very many extents, and an object that a literal has made takes less memory. */
 function readExtent(reader: ByteReader): Extent {
-  const { pack, offset, firstIndex, count, bytes, oldestMillis } = EXTENT.read(reader);
-  const extent = { pack, offset, firstIndex, count, bytes, oldestMillis };
-  return pack === IN_MEMORY ? { records: reader.raw(bytes), ...extent } : extent;
+  const { dataBlob, offset, firstIndex, count, bytes, oldestMillis } = EXTENT.read(reader);
+  const extent = { dataBlob, offset, firstIndex, count, bytes, oldestMillis };
+  return dataBlob === IN_MEMORY ? { records: reader.raw(bytes), ...extent } : extent;
 }
 
 export const EXTENTS = list(
@@ -60,27 +60,27 @@ export const EXTENTS = list(
   }),
 );
 
-/** A run that has been copied into a new pack. */
+/** A run that has been copied into a new data blob. */
 export const MOVE = struct({ ...LOG_IDENTITY, ...RUN });
 export type Move = codec.ValueOf<typeof MOVE>;
-/** Bytes of a move in `commitPack`, besides the name of its log. */
+/** Bytes of a move in `commitDataBlob`, besides the name of its log. */
 export const MOVE_BYTES = 33;
 
 const OPERATIONS = {
   [TIER_OPERATION.setRetention]: struct({ log: NAME_FIELD, fence: u64, retention: RETENTION }),
-  /** Its answer is the id of the pack. */
-  [TIER_OPERATION.openPack]: struct({}),
-  /** The moves lie in the pack one after the other. Its answer is how many were taken. */
-  [TIER_OPERATION.commitPack]: struct({ pack: u64, moves: list(u32, MOVE) }),
+  /** Its answer is the id of the data blob. */
+  [TIER_OPERATION.openDataBlob]: struct({}),
+  /** The moves lie in the data blob one after the other. Its answer is how many were taken. */
+  [TIER_OPERATION.commitDataBlob]: struct({ dataBlob: u64, moves: list(u32, MOVE) }),
   /**
-   * Drops the records before `firstIndex` if the log still has that retention. If an extent lies at `pack` and `offset`,
-   * that record begins `skip` bytes into it and has the time `oldestMillis`, which only a reader of the pack can know.
+   * Drops the records before `firstIndex` if the log still has that retention. If an extent lies at `dataBlob` and `offset`,
+   * that record begins `skip` bytes into it and has the time `oldestMillis`, which only a reader of the data blob can know.
    */
   [TIER_OPERATION.cut]: struct({
     ...LOG_IDENTITY,
     retention: RETENTION,
     firstIndex: u64,
-    pack: u64,
+    dataBlob: u64,
     offset: u32,
     skip: u32,
     oldestMillis: u64,
@@ -89,7 +89,7 @@ const OPERATIONS = {
 
 export type TierOperation = codec.UnionOf<typeof OPERATIONS>;
 export type SetRetention = Extract<TierOperation, { kind: typeof TIER_OPERATION.setRetention }>;
-export type CommitPack = Extract<TierOperation, { kind: typeof TIER_OPERATION.commitPack }>;
+export type CommitDataBlob = Extract<TierOperation, { kind: typeof TIER_OPERATION.commitDataBlob }>;
 export type Cut = Extract<TierOperation, { kind: typeof TIER_OPERATION.cut }>;
 
 export const isTierKind = (kind: number): boolean => kind >= TIER_OPERATION.setRetention && kind <= TIER_OPERATION.cut;

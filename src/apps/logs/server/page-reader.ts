@@ -2,40 +2,40 @@
 
 import { Semaphore } from '../../../base/concurrency.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import type { PackStore } from '../../../net/rpc/packs.ts';
+import type { DataBlobStore } from '../../../net/rpc/data-blobs.ts';
 import { BLOB_BLOCK_BYTES } from '../../../wire/blob.ts';
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import {
-  decodePackedPage,
+  decodeFlushedPage,
   isLong,
   namesExtents,
   PAGE_BYTES,
   PART_BYTES,
-  type PackedPage,
+  type FlushedPage,
   recordsOf,
-} from '../format/packed-page.ts';
+} from '../format/flushed-page.ts';
 import { decodePageHead, encodeRead, type PartQuery, type ReadQuery } from '../format/queries.ts';
 import { RECORD_HEADER_BYTES, recordAfter, recordTime } from '../format/records.ts';
 import type { Extent } from '../format/tiers.ts';
 import type { Ask, LogHost } from './host.ts';
 import { ticketedPage } from './ticketed-page.ts';
 
-/** Pages that are being put together from packs. Further readers wait, and hold nothing meanwhile. */
-const MAX_PACKED_READS = 16;
+/** Pages that are being put together from data blobs. Further readers wait, and hold nothing meanwhile. */
+const MAX_FLUSHED_READS = 16;
 const BARRIER_MILLIS = 5000;
 const INDEX_BYTES = 8;
 const NOTHING = new Uint8Array(0);
 
 export class PageReader {
-  readonly #packs: PackStore;
-  readonly #cache: PackCache;
+  readonly #dataBlobs: DataBlobStore;
+  readonly #cache: DataBlobCache;
   readonly #barrier: LogHost['barrier'];
-  readonly #reading = new Semaphore(MAX_PACKED_READS);
+  readonly #reading = new Semaphore(MAX_FLUSHED_READS);
 
-  constructor(packs: PackStore, barrier: LogHost['barrier']) {
-    this.#packs = packs;
-    this.#cache = new PackCache(packs);
+  constructor(dataBlobs: DataBlobStore, barrier: LogHost['barrier']) {
+    this.#dataBlobs = dataBlobs;
+    this.#cache = new DataBlobCache(dataBlobs);
     this.#barrier = barrier;
   }
 
@@ -44,23 +44,23 @@ export class PageReader {
     let answer: Uint8Array | null = await ask(encodeRead(query));
     if (!namesExtents(answer)) return answer;
     const ticketed =
-      query.ticketBytes === undefined ? null : await ticketedPage(this.#packs, decodePackedPage(answer)!, query);
+      query.ticketBytes === undefined ? null : await ticketedPage(this.#dataBlobs, decodeFlushedPage(answer)!, query);
     if (ticketed !== null) return ticketed;
     if (!this.#reading.isFree) answer = null;
     return await this.#reading.run(1, async () =>
-      this.#resolve(answer ?? (await ask(encodeRead(query))), query, ask, (packed) => this.#assemble(packed, query)),
+      this.#resolve(answer ?? (await ask(encodeRead(query))), query, ask, (flushed) => this.#assemble(flushed, query)),
     );
   }
 
   /** Resolves with the answer to a PART_QUERY. */
   part({ log, id, index, offset }: PartQuery, ask: Ask): Promise<Uint8Array> {
     const query = { log, from: index, sinceMillis: 0, limit: 1, waitMillis: 0 };
-    const read = async ({ extents: [extent], head }: PackedPage): Promise<Uint8Array | Failure> => {
+    const read = async ({ extents: [extent], head }: FlushedPage): Promise<Uint8Array | Failure> => {
       const start = RECORD_HEADER_BYTES + offset;
       if (decodePageHead(head).id !== id || extent?.firstIndex !== index || !isLong(extent) || start >= extent.bytes)
         return NOTHING;
-      const reading = this.#packs.read(extent.pack, extent.offset + start, Math.min(PART_BYTES, extent.bytes - start));
-      return await reading.catch((error: unknown) => ({ pack: extent.pack, error }));
+      const reading = this.#dataBlobs.read(extent.dataBlob, extent.offset + start, Math.min(PART_BYTES, extent.bytes - start));
+      return await reading.catch((error: unknown) => ({ dataBlob: extent.dataBlob, error }));
     };
     const askForExtents: Ask = (question) => ask(question).then((answer) => (namesExtents(answer) ? answer : NOTHING));
     return this.#reading.run(1, async () =>
@@ -68,40 +68,40 @@ export class PageReader {
     );
   }
 
-  /** A pack may be emptied and deleted while it is read. It is only missing if the newest state still names it. */
+  /** A data blob may be emptied and deleted while it is read. It is only missing if the newest state still names it. */
   async #resolve(
     first: Uint8Array,
     query: ReadQuery,
     ask: Ask,
-    read: (packed: PackedPage) => Promise<Uint8Array | Failure>,
+    read: (flushed: FlushedPage) => Promise<Uint8Array | Failure>,
   ): Promise<Uint8Array> {
     let failure: Failure | null = null;
     for (let answer = first; ; answer = await ask(encodeRead(query))) {
-      const packed = decodePackedPage(answer);
-      if (packed === null) return answer;
-      const pack = failure?.pack;
-      if (failure !== null && packed.extents.some((extent) => extent.pack === pack)) throw unreadable(query, failure);
-      const outcome = await read(packed);
+      const flushed = decodeFlushedPage(answer);
+      if (flushed === null) return answer;
+      const dataBlob = failure?.dataBlob;
+      if (failure !== null && flushed.extents.some((extent) => extent.dataBlob === dataBlob)) throw unreadable(query, failure);
+      const outcome = await read(flushed);
       if (outcome instanceof Uint8Array) return outcome;
       failure = outcome;
       await this.#barrier(BARRIER_MILLIS);
     }
   }
 
-  async #assemble({ extents, head, tail }: PackedPage, query: ReadQuery): Promise<Uint8Array | Failure> {
+  async #assemble({ extents, head, tail }: FlushedPage, query: ReadQuery): Promise<Uint8Array | Failure> {
     const page = new PageBuilder(head, query);
     const wanted = extents.filter(({ firstIndex }) => firstIndex - page.start < query.limit);
     for (const extent of wanted) if (extent.records === undefined && !isLong(extent)) this.#cache.readAhead(extent);
     let end = 0;
     for (const extent of extents) {
-      // Ending where an extent ends lets each page of a sequential reader be one read of a pack.
+      // Ending where an extent ends lets each page of a sequential reader be one read of a data blob.
       if (page.isFull || (page.bytes > 0 && page.bytes + extent.bytes > PAGE_BYTES)) return page.encode();
       if (isLong(extent) && extent.oldestMillis >= query.sinceMillis) return page.announce(extent);
       try {
         if (isLong(extent)) page.start = extent.firstIndex + 1;
         else page.add(extent.firstIndex, recordsOf(extent, extent.records ?? (await this.#cache.read(extent))));
       } catch (error) {
-        return { pack: extent.pack, error };
+        return { dataBlob: extent.dataBlob, error };
       }
       end = extent.firstIndex + extent.count;
     }
@@ -110,14 +110,14 @@ export class PageReader {
   }
 }
 
-interface Failure extends Pick<Extent, 'pack'> {
+interface Failure extends Pick<Extent, 'dataBlob'> {
   readonly error: unknown;
 }
 
 /** To a reader, RANGE_GONE would mean that the records were dropped on purpose. */
-function unreadable({ log }: ReadQuery, { pack, error }: Failure): unknown {
+function unreadable({ log }: ReadQuery, { dataBlob, error }: Failure): unknown {
   if (!isScriptoriumError(error) || error.code !== 'RANGE_GONE') return error;
-  return new ScriptoriumError('CORRUPT', `no scribe has pack ${pack}, which holds records of ${log}`, { cause: error });
+  return new ScriptoriumError('CORRUPT', `no scribe has data blob ${dataBlob}, which holds records of ${log}`, { cause: error });
 }
 
 /** Takes consecutive records, and keeps those that a query wants. */
@@ -182,16 +182,16 @@ interface Part {
   readonly bytes: Promise<Uint8Array>;
 }
 
-/** A read cache: the parts of packs that were read last. Packs never change, so nothing here is ever out of date. */
-class PackCache {
-  readonly #packs: PackStore;
-  /** By pack and offset, the most recently used last. */
+/** A read cache: the parts of data blobs that were read last. Data blobs never change, so nothing here is ever out of date. */
+class DataBlobCache {
+  readonly #dataBlobs: DataBlobStore;
+  /** By data blob and offset, the most recently used last. */
   readonly #parts = new Map<string, Part>();
   #cachedBytes = 0;
   #loadingBytes = 0;
 
-  constructor(packs: PackStore) {
-    this.#packs = packs;
+  constructor(dataBlobs: DataBlobStore) {
+    this.#dataBlobs = dataBlobs;
   }
 
   async read(extent: Extent): Promise<Uint8Array> {
@@ -202,10 +202,10 @@ class PackCache {
     if (this.#loadingBytes < MAX_LOADING_BYTES) this.#partOf(extent);
   }
 
-  #partOf({ pack, offset, bytes }: Extent): Part {
-    const key = `${pack} ${offset}`;
+  #partOf({ dataBlob, offset, bytes }: Extent): Part {
+    const key = `${dataBlob} ${offset}`;
     const found = this.#evict(key);
-    const part = found?.length === bytes ? found : this.#load(key, pack, offset, bytes);
+    const part = found?.length === bytes ? found : this.#load(key, dataBlob, offset, bytes);
     this.#parts.set(key, part);
     this.#cachedBytes += weightOf(part);
     for (const oldest of this.#parts.keys()) {
@@ -215,8 +215,8 @@ class PackCache {
     return part;
   }
 
-  #load(key: string, pack: number, start: number, length: number): Part {
-    const part = { length, bytes: this.#packs.read(pack, start, length) };
+  #load(key: string, dataBlob: number, start: number, length: number): Part {
+    const part = { length, bytes: this.#dataBlobs.read(dataBlob, start, length) };
     this.#loadingBytes += length;
     void part.bytes
       .catch(() => this.#parts.get(key) === part && this.#evict(key))

@@ -6,13 +6,13 @@ import type {
   BodyPolicy,
   BuiltInService,
   BuiltInServiceFactory,
-  LivePacks,
+  LiveDataBlobs,
 } from '../../../node/worker/built-in-service.ts';
 import type { Caller } from '../../../node/worker/service.ts';
 import { checkBody, MIN_BODY_BYTES } from '../format/body.ts';
 import { GROUP_QUERY, OFFER_QUERY } from '../format/groups.ts';
 import { bodyRecordsOf, decodeCommand } from '../format/operations.ts';
-import { namesExtents } from '../format/packed-page.ts';
+import { namesExtents } from '../format/flushed-page.ts';
 import {
   CHANGES_QUERY,
   decodeCatalog,
@@ -31,23 +31,23 @@ import { type LogHost, logHost } from './host.ts';
 import { PageReader } from './page-reader.ts';
 import { type LogsStatus, logsMetrics, logsStatus, updateLogsAlarms } from './status.ts';
 import { groupSummary, LogSummary, storageStats } from './summary.ts';
-import { Packer } from './tiers/packer.ts';
-import { bodyPackBytesOf } from './tiers/packing.ts';
+import { Flusher } from './tiers/flusher.ts';
+import { bodyDataBlobBytesOf } from './tiers/flush-thresholds.ts';
 import { Waiters } from './waiters.ts';
 import { WaitingConsumers } from './waiting-consumers.ts';
 
 const SWEEP_MILLIS = 1000;
 
 export const logsServiceWith =
-  (packing?: Partial<LogHost['packing']>): BuiltInServiceFactory =>
+  (flushing?: Partial<LogHost['flushing']>): BuiltInServiceFactory =>
   (worker) =>
-    new LogServer(logHost(worker, packing));
+    new LogServer(logHost(worker, flushing));
 
 export class LogServer implements BuiltInService {
   readonly bodies: BodyPolicy;
   readonly #host: LogHost;
   readonly #pages: PageReader;
-  readonly #packer: Packer;
+  readonly #flusher: Flusher;
   readonly #waiters = new Waiters();
   readonly #reads: WaitingPages;
   readonly #consumers: WaitingConsumers;
@@ -59,17 +59,17 @@ export class LogServer implements BuiltInService {
   constructor(host: LogHost) {
     this.#host = host;
     this.bodies = {
-      packBytes: bodyPackBytesOf(host.packing),
-      packMillis: host.packing.packMillis,
+      dataBlobBytes: bodyDataBlobBytesOf(host.flushing),
+      dataBlobMillis: host.flushing.flushMillis,
       check: (command, body) => {
         const appends = decodeCommand(command, Number.POSITIVE_INFINITY).flatMap((it) => bodyRecordsOf(it) ?? []);
         checkBody(appends, body);
         for (const { runs } of appends)
-          for (const { bytes } of runs) if (bytes < MIN_BODY_BYTES) this.#packer.expectSmall(1);
+          for (const { bytes } of runs) if (bytes < MIN_BODY_BYTES) this.#flusher.expectSmall(1);
       },
     };
-    this.#pages = new PageReader(host.packs, host.barrier);
-    this.#packer = new Packer(host);
+    this.#pages = new PageReader(host.dataBlobs, host.barrier);
+    this.#flusher = new Flusher(host);
     this.#consumers = new WaitingConsumers(host, this.#waiters);
     this.#summary = new LogSummary(
       host.readApplied,
@@ -89,22 +89,22 @@ export class LogServer implements BuiltInService {
   }
 
   get #stats(): LogsStatus {
-    const packingError = this.#packer.error;
-    const own = { ...(this.#isHeld && { isHeld: true }), ...(packingError !== null && { packingError }) };
+    const flushError = this.#flusher.error;
+    const own = { ...(this.#isHeld && { isHeld: true }), ...(flushError !== null && { flushError }) };
     return { ...this.#summary.status, ...own };
   }
 
   metrics(): readonly ServiceMetric[] {
-    return logsMetrics(this.#summary.status, this.#packer.sentPacks);
+    return logsMetrics(this.#summary.status, this.#flusher.sentDataBlobs);
   }
 
   admit(bytes: number): string | null {
-    return this.#packer.admit(bytes);
+    return this.#flusher.admit(bytes);
   }
 
-  async livePacks(index: number): Promise<LivePacks> {
+  async liveDataBlobs(index: number): Promise<LiveDataBlobs> {
     const catalog = decodeCatalog(await this.#host.readApplied(encodeCatalogQuery(), index));
-    return { ...catalog, sizes: new Map(catalog.packs.map(({ id, bytes }) => [id, bytes])) };
+    return { ...catalog, sizes: new Map(catalog.dataBlobs.map(({ id, bytes }) => [id, bytes])) };
   }
 
   read(query: Uint8Array, caller: Caller): Promise<Uint8Array> | null {
@@ -117,10 +117,10 @@ export class LogServer implements BuiltInService {
         return this.#consumers.offer(OFFER_QUERY.decode(query), caller);
       case QUERY.changes:
         return this.#notifier.read(CHANGES_QUERY.decode(query), caller);
-      case QUERY.packed:
+      case QUERY.flushed:
       case QUERY.plan:
         return Promise.reject(
-          new ScriptoriumError('BAD_OPTION', 'only a worker itself asks for a plan, or what is in packs'),
+          new ScriptoriumError('BAD_OPTION', 'only a worker itself asks for a plan, or what is in data blobs'),
         );
       default:
         return null;
@@ -133,7 +133,7 @@ export class LogServer implements BuiltInService {
     const names = isHeld ? report.changed : report;
     this.#isHeld = isHeld;
     if (typeof names !== 'string') return;
-    this.#packer.applied();
+    this.#flusher.applied();
     this.#summary.applied(names);
     this.#planSweep();
     if (this.#waiters.size === 0 && this.#reads.isIdle && this.#consumers.isIdle && this.#notifier.isIdle) return;
@@ -146,8 +146,8 @@ export class LogServer implements BuiltInService {
   }
 
   changed(): void {
-    this.#packer.roleChanged();
-    // The configuration says which packs are cold, and it changes while no log does.
+    this.#flusher.roleChanged();
+    // The configuration says which data blobs are cold, and it changes while no log does.
     this.#summary.applied('');
     this.#planSweep();
   }
@@ -172,8 +172,8 @@ export class LogServer implements BuiltInService {
   }
 
   stop(): void {
-    this.#packer.stop();
-    this.#host.packs.close();
+    this.#flusher.stop();
+    this.#host.dataBlobs.close();
     this.#summary.stop();
     this.#waiters.stop();
   }

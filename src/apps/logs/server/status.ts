@@ -41,16 +41,16 @@ export interface LogsStatus {
   readonly count: number;
   /** Of the records of all logs, in memory or on disks. */
   readonly bytes: number;
-  /** Where the records are: bytes in the memory of each worker, and the packs. */
+  /** Where the records are: bytes in the memory of each worker, and the data blobs. */
   readonly storage?: {
     readonly tailBytes: number;
-    readonly packs: number;
-    readonly packBytes: number;
-    /** The part of `packBytes` that scribes have left to the archive, if any. Each scribe keeps the rest. */
+    readonly dataBlobs: number;
+    readonly dataBlobBytes: number;
+    /** The part of `dataBlobBytes` that scribes have left to the archive, if any. Each scribe keeps the rest. */
     readonly coldBytes?: number;
   };
-  /** Only at a leader that fails to pack records or to free their space: why. If that lasts, appends are refused. */
-  readonly packingError?: string;
+  /** Only at a leader that fails to data blob records or to free their space: why. If that lasts, appends are refused. */
+  readonly flushError?: string;
   /** Set while a restore holds expiry and timers. It is never out of date. */
   readonly isHeld?: boolean;
   /** Up to ten logs, the largest first. */
@@ -88,8 +88,8 @@ const HELD_EXPIRY: AlarmKind = {
   remedy: 'save or change what is to stay, and run `scriptorium release`',
 };
 
-const FAILING_PACKING: AlarmKind = {
-  code: 'failing-packing',
+const FAILING_FLUSH: AlarmKind = {
+  code: 'failing-flush',
   severity: 'bad',
   scope: 'cluster',
   costs: 'appends to named logs may be refused, and dropped records keep their space',
@@ -98,10 +98,10 @@ const FAILING_PACKING: AlarmKind = {
 
 /** All workers have the same state, so only the one that `leads` raises the alarms that follow from it. */
 export function updateLogsAlarms(alarms: Alarms, logs: LogsStatus, leads: boolean): void {
-  const { isHeld, packingError } = logs;
+  const { isHeld, flushError } = logs;
   alarms.update(HELD_EXPIRY, leads && isHeld === true ? 'expiry and timers are held since a restore' : null);
-  alarms.update(FAILING_PACKING, packingError === undefined ? null : 'packing named logs fails', {
-    cause: packingError,
+  alarms.update(FAILING_FLUSH, flushError === undefined ? null : 'flushing named logs fails', {
+    cause: flushError,
   });
   const groups = leads ? (logs.groups?.lagging ?? []) : [];
   const stopped = groups.filter(({ trimmed }) => trimmed > 0);
@@ -124,21 +124,21 @@ export const logsStatus = (logs: LogsStatus): ServiceStatus => ({
   tables: logTables(logs),
 });
 
-function describePacks({ packs, packBytes, tailBytes, coldBytes }: NonNullable<LogsStatus['storage']>): string {
-  const all = `${formatBytes(tailBytes)} in memory, ${formatBytes(packBytes)} in ${formatCounted(packs, 'pack')}`;
+function describeDataBlobs({ dataBlobs, dataBlobBytes, tailBytes, coldBytes }: NonNullable<LogsStatus['storage']>): string {
+  const all = `${formatBytes(tailBytes)} in memory, ${formatBytes(dataBlobBytes)} in ${formatCounted(dataBlobs, 'data blob')}`;
   if (coldBytes === undefined) return all;
-  return `${all} (${formatBytes(packBytes - coldBytes)} on all scribes, ${formatBytes(coldBytes)} left to the archive)`;
+  return `${all} (${formatBytes(dataBlobBytes - coldBytes)} on all scribes, ${formatBytes(coldBytes)} left to the archive)`;
 }
 
 function describeLogs(logs: LogsStatus): string {
-  const { count, bytes, storage, packingError } = logs;
+  const { count, bytes, storage, flushError } = logs;
   const [largest] = logs.largest;
   const [busiest] = logs.busiest;
   const parts = [`${formatCounted(count, 'named log')}, ${formatBytes(bytes)}`];
   if (largest !== undefined) parts.push(`largest ${largest.name} (${formatBytes(largest.bytes)})`);
   if (busiest !== undefined) parts.push(`busiest ${busiest.name} (${formatCount(busiest.recordsPerSecond)}/s)`);
-  if (storage !== undefined && storage.packs > 0) parts.push(describePacks(storage));
-  if (packingError !== undefined) parts.push(`PACKING FAILS: ${packingError}`);
+  if (storage !== undefined && storage.dataBlobs > 0) parts.push(describeDataBlobs(storage));
+  if (flushError !== undefined) parts.push(`FLUSHING FAILS: ${flushError}`);
   return parts.join('; ');
 }
 
@@ -156,11 +156,11 @@ export function describeGroups({ groups }: Pick<LogsStatus, 'groups'>): readonly
   return [...groups.lagging.map(describeGroup), ...(others > 0 ? [`and ${formatCounted(others, 'other group')}`] : [])];
 }
 
-function logsTile({ count, bytes, storage, packingError }: LogsStatus): StatusTile {
+function logsTile({ count, bytes, storage, flushError }: LogsStatus): StatusTile {
   const tile = { label: 'Named logs', value: formatCount(count) };
-  if (packingError !== undefined) return { ...tile, note: `packing fails: ${packingError}`, health: 'warning' };
+  if (flushError !== undefined) return { ...tile, note: `flushing fails: ${flushError}`, health: 'warning' };
   const note =
-    storage === undefined || storage.packs === 0 ? `${formatBytes(bytes)} in memory` : describePacks(storage);
+    storage === undefined || storage.dataBlobs === 0 ? `${formatBytes(bytes)} in memory` : describeDataBlobs(storage);
   return { ...tile, note, health: 'good' };
 }
 
@@ -200,15 +200,15 @@ const logTables = (logs: LogsStatus): readonly StatusTable[] => [
   ...(logs.groups === undefined ? [] : [groupTable(logs.groups.lagging)]),
 ];
 
-export function logsMetrics(logs: LogsStatus, sentPacks: number): readonly ServiceMetric[] {
+export function logsMetrics(logs: LogsStatus, sentDataBlobs: number): readonly ServiceMetric[] {
   const of = (field: 'lag' | 'pending' | 'trimmed' | 'refused' | 'deadLetters'): readonly MetricSample[] =>
     logs.groups?.lagging.map((group) => ({ labels: { log: group.log, group: group.name }, value: group[field] })) ??
     [];
   return [
     counter(
-      'scriptorium_worker_sent_packs_total',
-      'Packs that were sent to the scribes, because too few could assemble them.',
-      sentPacks,
+      'scriptorium_worker_sent_data_blobs_total',
+      'Data blobs that were sent to the scribes, because too few could assemble them.',
+      sentDataBlobs,
     ),
     gauge('scriptorium_worker_groups', 'Consumer groups that exist.', logs.groups?.count ?? 0),
     gauge('scriptorium_worker_group_lag_records', 'Records that a consumer group is not done with.', of('lag')),
@@ -232,7 +232,7 @@ export function logsMetrics(logs: LogsStatus, sentPacks: number): readonly Servi
     gauge('scriptorium_worker_logs_bytes', 'Size of the records of all named logs.', logs.bytes),
     gauge(
       'scriptorium_worker_logs_cold_bytes',
-      'Size of the packs that some or all scribes have left to the archive.',
+      'Size of the data blobs that some or all scribes have left to the archive.',
       logs.storage?.coldBytes ?? 0,
     ),
     gauge(

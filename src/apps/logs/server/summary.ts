@@ -152,10 +152,10 @@ export const groupSummary =
 
 /** Where the records are, for `status`. */
 export async function storageStats(host: Pick<LogHost, 'readApplied' | 'coldTier'>): Promise<Partial<LogsStatus>> {
-  const { tailBytes, packs } = decodeCatalog(await host.readApplied(encodeCatalogQuery()));
+  const { tailBytes, dataBlobs } = decodeCatalog(await host.readApplied(encodeCatalogQuery()));
   const bytesThrough = (last: number): number =>
-    packs.reduce((sum, { id, bytes }) => sum + (id <= last ? bytes : 0), 0);
-  const storage = { tailBytes, packs: packs.length, packBytes: bytesThrough(Number.POSITIVE_INFINITY) };
+    dataBlobs.reduce((sum, { id, bytes }) => sum + (id <= last ? bytes : 0), 0);
+  const storage = { tailBytes, dataBlobs: dataBlobs.length, dataBlobBytes: bytesThrough(Number.POSITIVE_INFINITY) };
   const coldBytes = bytesThrough(host.coldTier()?.through ?? 0);
   return { storage: coldBytes === 0 ? storage : { ...storage, coldBytes } };
 }

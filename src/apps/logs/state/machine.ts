@@ -6,16 +6,16 @@ import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { EPOCHS, logIdAt } from '../format/epochs.ts';
 import { isGroupKind } from '../format/groups.ts';
 import { decodeCommand, encodeAnswers, NAME } from '../format/operations.ts';
-import { encodePackedPage, PAGE_BYTES } from '../format/packed-page.ts';
+import { encodeFlushedPage, PAGE_BYTES } from '../format/flushed-page.ts';
 import { encodePlan, PLAN_QUERY } from '../format/plans.ts';
 import {
   CATALOG,
   LIST_QUERY,
   LOG_STATUS,
-  PACKED_QUERY,
-  PACKED_RANGES,
-  type PackedQuery,
-  type PackedRange,
+  FLUSHED_QUERY,
+  FLUSHED_RANGES,
+  type FlushedQuery,
+  type FlushedRange,
   QUERY,
   SIZES,
   SIZES_QUERY,
@@ -47,7 +47,7 @@ export function namedLogsOf(table: LogTable): BuiltInStateMachine {
       return encodeAnswers(answers);
     },
     read: (query) => (isGroupKind(query[0] ?? 0) ? table.groups.answer(query) : answer(table, query)),
-    packOpened: (pack, context) => table.packOpened(pack, context),
+    dataBlobOpened: (dataBlob, context) => table.dataBlobOpened(dataBlob, context),
     clusterRestored: (mark, context) => table.clusterRestored(mark, context),
     requiredServices: ['logs'],
     report: () => ({ logs: table.reportOf(table.takeChanged()) }),
@@ -74,8 +74,8 @@ function answer(table: LogTable, query: Uint8Array): Uint8Array {
       return DUE.encode(table.streams.due(DUE_QUERY.decode(query)));
     case QUERY.catalog:
       return CATALOG.encode(table.ledger.catalog);
-    case QUERY.packed:
-      return packedIn(table, PACKED_QUERY.decode(query));
+    case QUERY.flushed:
+      return flushedIn(table, FLUSHED_QUERY.decode(query));
     case QUERY.plan:
       return encodePlan(plan(table, PLAN_QUERY.decode(query)));
     default:
@@ -114,24 +114,24 @@ function list(table: LogTable, { prefix, after }: { prefix: string; after: strin
   return writer.written();
 }
 
-function packedIn(table: LogTable, { after, packs }: PackedQuery): Uint8Array {
-  const wanted = new Set(packs);
-  const ranges: PackedRange[] = [];
+function flushedIn(table: LogTable, { after, dataBlobs }: FlushedQuery): Uint8Array {
+  const wanted = new Set(dataBlobs);
+  const ranges: FlushedRange[] = [];
   let left = SLICE_LOGS;
   for (const log of table.namesFrom(`${after}\0`)) {
     const { records } = table.at(log);
     let firstIndex = 0;
     let lastIndex = 0;
     for (let position = 0; position < records.extents.length; position++) {
-      if (!wanted.has(records.extents.packAt(position))) continue;
+      if (!wanted.has(records.extents.dataBlobAt(position))) continue;
       const extent = records.ownPartOf(position);
       firstIndex ||= Math.max(extent.firstIndex, records.firstIndex);
       lastIndex = extent.firstIndex + extent.count - 1;
     }
     if (firstIndex > 0) ranges.push({ log, firstIndex, lastIndex });
-    if (--left === 0) return PACKED_RANGES.encode({ last: log, ranges });
+    if (--left === 0) return FLUSHED_RANGES.encode({ last: log, ranges });
   }
-  return PACKED_RANGES.encode({ last: '', ranges });
+  return FLUSHED_RANGES.encode({ last: '', ranges });
 }
 
 /** So much is named for this page and to read ahead. */
@@ -159,5 +159,5 @@ function pageOf(records: Records, head: Uint8Array, from: number, limit: number)
     bytesInMemory += extent.records?.length ?? 0;
   }
   const reachesTail = position === records.extents.length && (bytes < PAGE_BYTES || extents.length === 1);
-  return encodePackedPage(extents, head, reachesTail ? tail.read(tail.firstIndex, limit, PAGE_BYTES) : []);
+  return encodeFlushedPage(extents, head, reachesTail ? tail.read(tail.firstIndex, limit, PAGE_BYTES) : []);
 }

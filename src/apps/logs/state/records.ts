@@ -1,7 +1,7 @@
 /**
  * The records of one log: extents, and then a tail in memory. The state machine cannot look into an extent. So
  * the first one may begin with records that were dropped, and one that a fork has inherited may end with records of the
- * other log, until the leader has tidied it. An extent counts up to where the next one, or the tail, begins.
+ * other log, until the leader has compacted it. An extent counts up to where the next one, or the tail, begins.
  */
 import type { ByteReader } from '../../../wire/byte-reader.ts';
 import type { ByteWriter } from '../../../wire/byte-writer.ts';
@@ -38,7 +38,7 @@ export class Records {
     return this.tail.nextIndex;
   }
 
-  /** Bytes of all records with their headers. An extent that the leader has yet to tidy counts in full. */
+  /** Bytes of all records with their headers. An extent that the leader has yet to compact counts in full. */
   get byteLength(): number {
     return this.extents.byteLength + this.tail.byteLength;
   }
@@ -55,7 +55,7 @@ export class Records {
 
   /** Appends records that lie in the body of the command that is being applied. */
   appendBody({ offset, runs }: BodyRecords, oldestMillis: number): void {
-    const { pack, offset: start } = this.#ledger.source!.body!;
+    const { dataBlob, offset: start } = this.#ledger.source!.body!;
     const { extents, tail } = this;
     let firstIndex = tail.nextIndex;
     let at = start + offset;
@@ -63,10 +63,10 @@ export class Records {
     for (const { count, bytes } of runs) {
       const { last, length } = extents;
       const goesOn =
-        last?.pack === pack && last.offset + last.bytes === at && last.firstIndex + last.count === firstIndex;
+        last?.dataBlob === dataBlob && last.offset + last.bytes === at && last.firstIndex + last.count === firstIndex;
       if (goesOn && last.oldestMillis === oldestMillis && last.bytes + bytes <= MAX_RUN_BYTES)
         extents.replace(length - 1, length, [{ ...last, count: last.count + count, bytes: last.bytes + bytes }]);
-      else extents.push({ pack, offset: at, firstIndex, count, bytes, oldestMillis });
+      else extents.push({ dataBlob, offset: at, firstIndex, count, bytes, oldestMillis });
       firstIndex += count;
       at += bytes;
     }
@@ -79,14 +79,14 @@ export class Records {
     for (let { firstIndex } = tail; firstIndex < tail.nextIndex; ) {
       const records = joined([...tail.read(firstIndex, ALL, MAX_RUN_BYTES / 4)]);
       const run = { firstIndex, count: countOf(records), bytes: records.length, oldestMillis: recordTime(records, 0) };
-      extents.replace(extents.length, extents.length, [{ pack: IN_MEMORY, offset: 0, ...run, records }]);
+      extents.replace(extents.length, extents.length, [{ dataBlob: IN_MEMORY, offset: 0, ...run, records }]);
       firstIndex += run.count;
     }
     this.#ledger.tailBytes -= tail.byteLength;
     tail.truncatePrefix(tail.nextIndex);
   }
 
-  /** Drops the records up to and including `index`. A log that is deleted must drop all, to give up its packs. */
+  /** Drops the records up to and including `index`. A log that is deleted must drop all, to give up its data blobs. */
   truncatePrefix(index: number): void {
     const first = Math.min(index + 1, this.nextIndex);
     if (first <= this.#firstIndex) return;
@@ -185,7 +185,7 @@ export class Records {
   }
 
   /** Drops the records before `firstIndex`, and their bytes too if the first extent is the one that was read. */
-  cut({ firstIndex, pack, offset, skip, oldestMillis }: Cut): void {
+  cut({ firstIndex, dataBlob, offset, skip, oldestMillis }: Cut): void {
     this.truncatePrefix(firstIndex - 1);
     if (this.extents.length === 0) return;
     const old = this.extents.at(0);
@@ -193,15 +193,15 @@ export class Records {
     const count = old.count - dropped;
     const bytes = old.bytes - skip;
     if (
-      pack === IN_MEMORY ||
-      old.pack !== pack ||
+      dataBlob === IN_MEMORY ||
+      old.dataBlob !== dataBlob ||
       old.offset !== offset ||
       dropped <= 0 ||
       oldestMillis < old.oldestMillis
     )
       return;
     if (skip < dropped * RECORD_HEADER_BYTES || bytes < count * RECORD_HEADER_BYTES) return;
-    this.extents.replace(0, 1, [{ pack, offset: offset + skip, firstIndex, count, bytes, oldestMillis }]);
+    this.extents.replace(0, 1, [{ dataBlob, offset: offset + skip, firstIndex, count, bytes, oldestMillis }]);
   }
 
   /** Writes all but the records of the tail, which `snapshot` yields. */

@@ -185,7 +185,7 @@ export class Streams {
     if (fork !== null && !this.#canFork(fork, timeMillis)) return STREAM_STATUS.sourceChanged;
     if (!this.#logs.admits()) return STATUS.full;
     if (fork !== null) {
-      if (!this.#logs.admitsCopies()) return STREAM_STATUS.packingLags;
+      if (!this.#logs.admitsCopies()) return STREAM_STATUS.flushLags;
       this.#logs.fork(name, fork.source, fork.lastIndex);
       this.#open(fork.source, fork.sourceId).forks++;
     }

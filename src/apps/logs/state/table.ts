@@ -26,7 +26,7 @@ import { countWhile } from './count-while.ts';
 import { Groups } from './groups.ts';
 import { Records } from './records.ts';
 import { Streams } from './streams.ts';
-import { applyPacking } from './tiers/apply.ts';
+import { applyFlusherOperation } from './tiers/apply.ts';
 import { Ledger } from './tiers/ledger.ts';
 
 export interface NamedRecords extends Lineage {
@@ -130,9 +130,9 @@ export class LogTable {
     return this.#names.from(name);
   }
 
-  /** See `BuiltInStateMachine.packOpened`. */
-  packOpened(pack: number, { index }: EntryContext): void {
-    if (this.ledger.openForBodies(pack, index)) this.#changed ??= new Set();
+  /** See `BuiltInStateMachine.dataBlobOpened`. */
+  dataBlobOpened(dataBlob: number, { index }: EntryContext): void {
+    if (this.ledger.openForBodies(dataBlob, index)) this.#changed ??= new Set();
   }
 
   /** See `StateMachine.clusterRestored`. Only a release ends a hold, so a held cluster can be restored or recovered in turn. */
@@ -215,10 +215,10 @@ export class LogTable {
         return this.#releaseHold();
       case TIER_OPERATION.setRetention:
         return this.#setRetention(operation);
-      case TIER_OPERATION.openPack:
-      case TIER_OPERATION.commitPack:
+      case TIER_OPERATION.openDataBlob:
+      case TIER_OPERATION.commitDataBlob:
       case TIER_OPERATION.cut:
-        return applyPacking(this, operation);
+        return applyFlusherOperation(this, operation);
     }
     return DONE;
   }
@@ -333,7 +333,7 @@ export class LogTable {
     log.cursors.set(name, position);
   }
 
-  /** Yields the counters and the packs, and then for each log its description and its records. */
+  /** Yields the counters and the data blobs, and then for each log its description and its records. */
   *snapshot(): Generator<Uint8Array, void> {
     const head = new ByteWriter(32);
     head.u8(SNAPSHOT_VERSION);

@@ -153,7 +153,7 @@ export class Commands {
         }
         // A timer never gets here at the bound: it waits in its queue.
         if (events.mustWait)
-          throw new Ended(overloaded('records of named logs wait to be packed; slow down and retry'));
+          throw new Ended(overloaded('records of named logs wait to be flushed; slow down and retry'));
         // Nobody gets a timer's result, so it must not fail for it: `(state) => state.free.add(seat)` returns the whole Set.
         return returned(isTimer && !(result instanceof Promise) ? undefined : result, MAX_OUTCOME_BYTES);
       };

@@ -90,8 +90,8 @@ export class TypedMachine implements BuiltInStateMachine {
     });
   }
 
-  packOpened(pack: number, entry: EntryContext): void {
-    this.#parts.logs.packOpened(pack, entry);
+  dataBlobOpened(dataBlob: number, entry: EntryContext): void {
+    this.#parts.logs.dataBlobOpened(dataBlob, entry);
   }
 
   /** The named logs keep the hold, also for the timers, so that one release ends it for both. */

@@ -64,14 +64,14 @@ export function timersService(worker: BuiltInContext): Service {
     if (timers === undefined) return undefined;
     const { mustWait, ...stats } = timers;
     const { nextMillis } = stats;
-    const why = mustWait === true ? 'records of named logs wait to be packed' : failure;
+    const why = mustWait === true ? 'records of named logs wait to be flushed' : failure;
     const lateMillis = nextMillis !== null && worker.isLeader() ? Math.max(0, worker.loggedMillis() - nextMillis) : 0;
     return { ...stats, lateMillis, firingError: lateMillis > 0 ? why : null };
   };
   return {
     applied(report: TimersReport | undefined) {
       timers = report;
-      // The entry that commits a pack brings the next report.
+      // The entry that commits a data blob brings the next report.
       worker.wakeAt(timers?.mustWait === true ? null : (timers?.nextMillis ?? null));
     },
     wake: () =>

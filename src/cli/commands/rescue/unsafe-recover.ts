@@ -43,11 +43,11 @@ function printArchive({ archive, through }: RecoveryPlan): void {
   for (const fault of archive.faults) print(fault);
   if (archive.lastIndex > through.index)
     print(`its entries after ${through.index} cannot be reached, and would be lost`);
-  if (archive.packs > 0) print(`${archive.packs} packs that no disk has would be taken from it`);
+  if (archive.dataBlobs > 0) print(`${archive.dataBlobs} data blobs that no disk has would be taken from it`);
 }
 
 function printPlan(plan: RecoveryPlan): void {
-  const { survivors, chosen, missing, snapshot, through, isBeyondChosen, committed, lost, packs, confirmation } = plan;
+  const { survivors, chosen, missing, snapshot, through, isBeyondChosen, committed, lost, dataBlobs, confirmation } = plan;
   print(
     formatTable([
       ['scribe', 'directory', 'term', 'tail', 'committed', 'damaged'],
@@ -79,8 +79,8 @@ function printPlan(plan: RecoveryPlan): void {
     );
   if (through.index > committed)
     print(`entries ${committed + 1} to ${through.index} are kept; whether they were committed is not known here`);
-  if (packs.found > 0) print(`${packs.found} packs would be copied; a block that nobody can read stays unreadable`);
-  if (packs.lost > 0) print(`${packs.lost} packs have no copy left: reads of their records would fail`);
+  if (dataBlobs.found > 0) print(`${dataBlobs.found} data blobs would be copied; a block that nobody can read stays unreadable`);
+  if (dataBlobs.lost > 0) print(`${dataBlobs.lost} data blobs have no copy left: reads of their records would fail`);
   print('whatever was acknowledged after that and is on lost scribes alone would be lost for ever');
   print('to do it: --into DIR, and as confirmations');
   print(`  --confirm-cluster ${identity.clusterId} --confirm-plan ${confirmation}`);

@@ -52,8 +52,8 @@ const options = {
     description: 'Begin with the history in this archive or export: s3://BUCKET/PREFIX or a folder.',
   }),
   until,
-  withoutLostPacks: toggle({
-    description: 'With --from: go on without damaged or missing packs, and name the logs that lose records.',
+  withoutLostDataBlobs: toggle({
+    description: 'With --from: go on without damaged or missing data blobs, and name the logs that lose records.',
   }),
   hold,
   archiveKey,
@@ -119,7 +119,7 @@ async function fromArchive(
 ): Promise<Made> {
   const restored = await withArchive({ url, clusterId, keyFile: settings.archiveKey }, async (archive) => {
     const made = await restore(archive, {
-      withoutLostPacks: settings.withoutLostPacks,
+      withoutLostDataBlobs: settings.withoutLostDataBlobs,
       until: settings.until,
       hold: settings.hold,
       format: formatOptions(settings),
@@ -189,7 +189,7 @@ function checkTogether(settings: Settings<typeof options>): void {
   if (settings.tls !== undefined && only === undefined)
     throw badOption('--tls goes with --only; --certificates makes new ones');
   if (settings.certificates && settings.insecure) throw badOption('--certificates and --insecure exclude each other');
-  if (from === undefined && settings.withoutLostPacks) throw badOption('--without-lost-packs goes with --from');
+  if (from === undefined && settings.withoutLostDataBlobs) throw badOption('--without-lost-data-blobs goes with --from');
   if (from === undefined && (settings.until ?? settings.archiveKey) !== undefined)
     throw badOption('--until and --archive-key go with --from');
   if (settings.hold && (from === undefined || only !== undefined))

@@ -78,14 +78,14 @@ export const storageOptions = {
   allowBuffered,
   ...writeOptions,
   maxUnarchivedMib: integer({
-    description: 'Log that is kept while the archive lacks it, and as much of dead packs; less if the disk runs short.',
+    description: 'Log that is kept while the archive lacks it, and as much of dead data blobs; less if the disk runs short.',
     defaultValue: 16 * 1024,
     minimum: 0,
     maximum: 1024 ** 3,
     unit: 'MiB',
   }),
   maxLocalMib: integer({
-    description: 'With tiering: packs above which the oldest are left to the archive; at most half of the disk.',
+    description: 'With tiering: data blobs above which the oldest are left to the archive; at most half of the disk.',
     minimum: 1,
     maximum: 1024 ** 3,
     unit: 'MiB',

@@ -68,8 +68,8 @@ export const workerOptions = {
   admin,
   machine: machineOption,
   machineSettings,
-  packing: jsonText({
-    description: 'For tests: when named logs flush their records, as {"packBytes":4096,"packMillis":200}.',
+  flushing: jsonText({
+    description: 'For tests: when named logs flush their records, as {"flushBytes":4096,"flushMillis":200}.',
   }),
   ...httpOptions,
   ...engineOptions,
@@ -296,7 +296,7 @@ class WorkerStarter {
       retainLogBytes: settings.retainLogMib === undefined ? undefined : settings.retainLogMib * 1024 * 1024,
       retainLogMillis: settings.retainLogHours * 60 * 60 * 1000,
       archive: { ...archiveIn(settings), ...(settings.archiveReadOnly && { readOnly: true }) },
-      packing: settings.packing === undefined ? undefined : JSON.parse(settings.packing),
+      flushing: settings.flushing === undefined ? undefined : JSON.parse(settings.flushing),
       maxBatchBytes: settings.maxBatchBytes,
       maxBatchesInFlight: settings.maxBatchesInFlight,
       electionTimeoutMillis: settings.electionTimeoutMillis,

@@ -3,7 +3,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { compareLogs } from '../../../ops/operator/control/compare-logs.ts';
 import { newestConfiguration } from '../../../ops/operator/control/members.ts';
 import { contactsOf } from '../../../ops/operator/files/cluster-file.ts';
-import { verifyBlobs } from '../../../ops/operator/offline/offline-packs.ts';
+import { verifyBlobs } from '../../../ops/operator/offline/offline-data-blobs.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, directoryPath, filePath } from '../../options/options.ts';
 import { accessOptions, type ClusterAccess, isClusterGiven, json, readCluster } from '../../options/shared.ts';

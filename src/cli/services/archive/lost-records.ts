@@ -1,6 +1,6 @@
-/** Says which named logs had records in the packs that a restore did without. */
+/** Says which named logs had records in the data blobs that a restore did without. */
 
-import { PACKED_QUERY, PACKED_RANGES, type PackedRange } from '../../../apps/logs/format/queries.ts';
+import { FLUSHED_QUERY, FLUSHED_RANGES, type FlushedRange } from '../../../apps/logs/format/queries.ts';
 import { NAMED_LOGS } from '../../../apps/logs/module.ts';
 import type { Archive } from '../../../ops/archive/archive.ts';
 import type { Restored } from '../../../ops/operator/archive/restore.ts';
@@ -9,28 +9,28 @@ import { note } from '../../output.ts';
 
 /** Resolves with warnings. It never rejects, since the restore is complete. */
 export async function describeLostRecords(archive: Archive, restored: Restored): Promise<readonly string[]> {
-  const packs = restored.lostPacks;
-  if (packs.length === 0) return [];
-  note('applying the restored log, to find the records that were in the lost packs');
-  const found: PackedRange[] = [];
+  const dataBlobs = restored.lostDataBlobs;
+  if (dataBlobs.length === 0) return [];
+  note('applying the restored log, to find the records that were in the lost data blobs');
+  const found: FlushedRange[] = [];
   try {
     await withRestoredState(archive, restored, NAMED_LOGS, async (read) => {
       for (let after: string | null = ''; after !== null; ) {
-        const { ranges, last } = PACKED_RANGES.decode(await read(PACKED_QUERY.encode({ packs, after })));
+        const { ranges, last } = FLUSHED_RANGES.decode(await read(FLUSHED_QUERY.encode({ dataBlobs, after })));
         found.push(...ranges);
         after = last === '' ? null : last;
       }
     });
   } catch (error) {
     return [
-      `the logs that have records in the lost packs cannot be named (${(error as Error).message}); reading them will fail`,
+      `the logs that have records in the lost data blobs cannot be named (${(error as Error).message}); reading them will fail`,
     ];
   }
-  if (found.length === 0) return ['no log has records in the lost packs any more'];
+  if (found.length === 0) return ['no log has records in the lost data blobs any more'];
   return [
     ...found.map(
       ({ log, firstIndex, lastIndex }) =>
-        `log ${log} has records in lost packs, between ${firstIndex} and ${lastIndex}`,
+        `log ${log} has records in lost data blobs, between ${firstIndex} and ${lastIndex}`,
     ),
     'where reads of these fail, trim the log past them: until then the new cluster cannot be archived or exported',
   ];

@@ -1,5 +1,5 @@
 /**
- * Follows the committed log on this disk for its bulk batches. A body becomes a part of its pack where it lies, and a plan is
+ * Follows the committed log on this disk for its bulk batches. A body becomes a part of its data blob where it lies, and a plan is
  * handed on. It reads only their stubs, and must never take an entry that may still be replaced.
  */
 import { systemClock } from '../../../base/clock.ts';
@@ -16,7 +16,7 @@ import type { JournalStore } from '../log-store.ts';
 
 /** How long a request waits for a log that lags. */
 const LAG_MILLIS = 2000;
-/** After this time a damaged batch counts as a gap in its pack. If it is lost everywhere, only a snapshot gets past it. */
+/** After this time a damaged batch counts as a gap in its data blob. If it is lost everywhere, only a snapshot gets past it. */
 const REPAIR_MILLIS = 30_000;
 
 export interface ScannerOptions {
@@ -26,8 +26,8 @@ export interface ScannerOptions {
   reached(): Index;
   /** Whether this entry is durable in the log, or lies before its start. */
   has(entry: EntryId): boolean;
-  wants(pack: number): boolean;
-  planned(pack: number, index: Index): void;
+  wants(dataBlob: number): boolean;
+  planned(dataBlob: number, index: Index): void;
 }
 
 export class BulkScanner {
@@ -40,16 +40,16 @@ export class BulkScanner {
   readonly #damaged = new Map<Index, number>();
   #isSaveDue = false;
   #keptThrough: Index = 0;
-  #lastPack = 0;
+  #lastDataBlob = 0;
   #isFollowing = false;
 
   constructor(options: ScannerOptions) {
     this.#options = options;
   }
 
-  /** Whether the log may have bodies of this pack that were not seen yet, committed or not. */
-  mayBring(pack: number): boolean {
-    return pack >= this.#lastPack && this.#next(this.scanned, MAX_INTEGER) !== undefined;
+  /** Whether the log may have bodies of this data blob that were not seen yet, committed or not. */
+  mayBring(dataBlob: number): boolean {
+    return dataBlob >= this.#lastDataBlob && this.#next(this.scanned, MAX_INTEGER) !== undefined;
   }
 
   /** Whether dropping the log up to this entry would lose bodies. */
@@ -153,13 +153,13 @@ export class BulkScanner {
     else if (!this.#damaged.has(index)) this.#damaged.set(index, systemClock.now());
     if (typeof bulk === 'string') return;
     const { kind, run } = bulk;
-    if (kind === 'plan') return planned(run.pack, index);
-    this.#lastPack = Math.max(this.#lastPack, run.pack === 0 ? index : run.pack);
-    if (run.blocks === 0 || !wants(run.pack)) return;
+    if (kind === 'plan') return planned(run.dataBlob, index);
+    this.#lastDataBlob = Math.max(this.#lastDataBlob, run.dataBlob === 0 ? index : run.dataBlob);
+    if (run.blocks === 0 || !wants(run.dataBlob)) return;
     await files.kept.hold(run.segment);
     // The journal may have moved the batch, and given its segment up before it was held.
     if (this.#next(index - 1, index)?.segment !== run.segment) await this.#take(index);
-    else if (wants(run.pack)) files.addRun(run);
+    else if (wants(run.dataBlob)) files.addRun(run);
   }
 }
 
@@ -171,10 +171,10 @@ export async function bulkAt(
   const find = () => entries.findBulk(index, index);
   try {
     const stub = decodeBatch(await entries.readStubs(index, 1));
-    const { pack, offset, length } = stub.place!;
+    const { dataBlob, offset, length } = stub.place!;
     const { segment, position } = find()!;
     return {
-      run: { pack, block: blocksIn(offset), blocks: blocksIn(length), index, segment, position: position + STUB_BYTES },
+      run: { dataBlob, block: blocksIn(offset), blocks: blocksIn(length), index, segment, position: position + STUB_BYTES },
       ...stub,
     };
   } catch (error) {

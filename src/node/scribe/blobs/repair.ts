@@ -10,7 +10,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import { type BlobHolder, type BlobSource, isCorrupt, ownDisk, readBlob } from '../../../net/rpc/blobs.ts';
 import { describeObject, listObjects, piecesOfObject } from '../../../net/rpc/objects.ts';
-import { type FoundPack, findPacks, listPacks, newestCatalog, type PackList } from '../../../net/rpc/packs.ts';
+import { type FoundDataBlob, findDataBlobs, listDataBlobs, newestCatalog, type DataBlobList } from '../../../net/rpc/data-blobs.ts';
 import { withPeers } from '../../../net/rpc/peers.ts';
 import type { Access } from '../../../net/security.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
@@ -20,10 +20,10 @@ import { BLOB_BLOCK_BYTES, type BlobId } from '../../../wire/blob.ts';
 import type { ListedObject } from '../../../wire/blob-protocol.ts';
 import { WrongHash } from '../../../wire/checked-blocks.ts';
 import type { ObjectId, Verification } from '../../../wire/objects.ts';
-import type { PackAssembler } from './assembler.ts';
+import type { DataBlobAssembler } from './assembler.ts';
 import type { BulkScanner } from './bulk-scanner.ts';
 import type { ObjectKeeper, ObjectKeeperOptions } from './object-keeper.ts';
-import type { PackKeeper } from './pack-keeper.ts';
+import type { DataBlobKeeper } from './data-blob-keeper.ts';
 import { RepairRounds } from './repair-rounds.ts';
 
 const SCRUB_BYTES_PER_MILLI = (8 * 1024 * 1024) / 1000;
@@ -32,7 +32,7 @@ const MIN_SCRUB_PAUSE_MILLIS = 2000;
 const MAX_SCRUB_PAUSE_MILLIS = 6 * 3600_000;
 /** A read adds at most this to the time of a pass, besides that for its bytes: a stall must not put the next pass off for minutes. */
 const MAX_SCRUB_STEP_MILLIS = 50;
-/** A round ends after so long, lest a snapshot that the log waits for stand behind all packs. */
+/** A round ends after so long, lest a snapshot that the log waits for stand behind all data blobs. */
 const ROUND_MILLIS = 5000;
 
 const indexOf = ({ verified }: ListedObject): number => verified?.snapshot.id.index ?? 0;
@@ -60,8 +60,8 @@ interface RepairParts {
   readonly files: BlobFiles;
   readonly labels: ObjectStore;
   readonly objects: ObjectKeeper;
-  readonly packs: PackKeeper;
-  readonly assembler: PackAssembler;
+  readonly dataBlobs: DataBlobKeeper;
+  readonly assembler: DataBlobAssembler;
   readonly scanner: BulkScanner;
 }
 
@@ -69,9 +69,9 @@ export class BlobRepair {
   readonly rounds: RepairRounds;
   /** As of the last round. */
   missingObjects: readonly ListedObject[] = [];
-  missingPacks: readonly Pick<FoundPack, 'id' | 'size'>[] = [];
-  readonly repaired = { objects: 0, packs: 0 };
-  /** True if the last round has left this scribe with the code and the packs of its peers, and they cannot have got much more. */
+  missingDataBlobs: readonly Pick<FoundDataBlob, 'id' | 'size'>[] = [];
+  readonly repaired = { objects: 0, dataBlobs: 0 };
+  /** True if the last round has left this scribe with the code and the data blobs of its peers, and they cannot have got much more. */
   hasCaughtUp = false;
   readonly #store: RepairParts;
   #cancelScrub = (): void => {};
@@ -93,11 +93,11 @@ export class BlobRepair {
     this.#cancelScrub();
   }
 
-  /** Whether this disk should have more of a pack than it has, damaged or not. */
-  isShortOf({ id, size }: Pick<FoundPack, 'id' | 'size'>): boolean {
-    const { files, packs, assembler } = this.#store;
+  /** Whether this disk should have more of a data blob than it has, damaged or not. */
+  isShortOf({ id, size }: Pick<FoundDataBlob, 'id' | 'size'>): boolean {
+    const { files, dataBlobs, assembler } = this.#store;
     const copy = files.find(id);
-    if (!packs.wants(id) || assembler.isPlanned(id)) return false;
+    if (!dataBlobs.wants(id) || assembler.isPlanned(id)) return false;
     return copy === undefined || (!copy.isDamaged && (!copy.isWhole || copy.blocks * BLOB_BLOCK_BYTES < size));
   }
 
@@ -107,7 +107,7 @@ export class BlobRepair {
     const errors: unknown[] = [];
     const attempt = (work: Promise<void>) => work.catch((error: unknown) => void errors.push(error));
     const enough = options.enough();
-    const [described, { answers }] = await Promise.all([listObjects(links, enough), listPacks(links, enough)]);
+    const [described, { answers }] = await Promise.all([listObjects(links, enough), listDataBlobs(links, enough)]);
     const listed = described.answers
       .flatMap((list) => list.objects)
       .filter(({ verified }) => verified === null || options.takes(verified.snapshot));
@@ -119,12 +119,12 @@ export class BlobRepair {
       if (!labels.isWhole(object)) await attempt(this.#fetchObject(links, object.id, object.verification, 0));
     for (const object of wanted)
       await attempt(this.#fetchObject(links, object.id, object.verified?.verification ?? null, indexOf(object)));
-    const hasPacks = await this.#repairPacks(answers, Math.max(0, ...listed.map(indexOf)), errors);
+    const hasDataBlobs = await this.#repairDataBlobs(answers, Math.max(0, ...listed.map(indexOf)), errors);
     // What its holders no longer have was deleted meanwhile.
     const failures = errors.filter((error) => codeOf(error) !== 'RANGE_GONE');
     const heard = Math.min(answers.length, described.answers.length);
-    this.hasCaughtUp = 2 * heard >= links.length && hasPacks && failures.every(isLost);
-    if (heard > 0 && heard === links.length && hasPacks && errors.length === 0 && !this.#isStartMissing) {
+    this.hasCaughtUp = 2 * heard >= links.length && hasDataBlobs && failures.every(isLost);
+    if (heard > 0 && heard === links.length && hasDataBlobs && errors.length === 0 && !this.#isStartMissing) {
       for (const id of labels.unknown) labels.drop(id);
       files.kept.forgetUnknown();
     }
@@ -170,47 +170,47 @@ export class BlobRepair {
   }
 
   /** Resolves with whether there was little to do, and all of it was tried. `covered`: the last entry of the peers' snapshots. */
-  async #repairPacks(lists: readonly PackList[], covered: number, errors: unknown[]): Promise<boolean> {
-    const { files, packs, scanner, options } = this.#store;
+  async #repairDataBlobs(lists: readonly DataBlobList[], covered: number, errors: unknown[]): Promise<boolean> {
+    const { files, dataBlobs, scanner, options } = this.#store;
     await scanner.scan();
-    packs.hear(newestCatalog(lists));
-    const { found } = findPacks(
-      // Of a cold pack, only a whole copy is worth fetching: the leader brings one from the archive.
-      lists.map((list) => ({ ...list, packs: list.packs.filter(({ id, isWhole }) => isWhole || !packs.isCold(id)) })),
-      packs.catalog,
+    dataBlobs.hear(newestCatalog(lists));
+    const { found } = findDataBlobs(
+      // Of a cold data blob, only a whole copy is worth fetching: the leader brings one from the archive.
+      lists.map((list) => ({ ...list, dataBlobs: list.dataBlobs.filter(({ id, isWhole }) => isWhole || !dataBlobs.isCold(id)) })),
+      dataBlobs.catalog,
     );
     // What this scribe's own log is going to bring is not fetched. A new scribe may never get the log before a snapshot.
     const due = found.filter(
       ({ id, lastIndex }) => lastIndex <= scanner.scanned || (options.isJoining() && id <= covered),
     );
     const elsewhere = new Set(found.map(({ id }) => id));
-    // A lost pack holds up the archive, so a catalog that names it may never take effect.
-    const { live, open } = packs.heard;
-    const nowhere = [...live.filter((id) => !open.includes(id)).map((id) => ({ id, size: 0 })), ...files.packs].filter(
-      ({ id }) => !elsewhere.has(id) && !packs.isCold(id),
+    // A lost data blob holds up the archive, so a catalog that names it may never take effect.
+    const { live, open } = dataBlobs.heard;
+    const nowhere = [...live.filter((id) => !open.includes(id)).map((id) => ({ id, size: 0 })), ...files.dataBlobs].filter(
+      ({ id }) => !elsewhere.has(id) && !dataBlobs.isCold(id),
     );
-    const isWanted = (pack: Pick<FoundPack, 'id' | 'size'>): boolean =>
-      !packs.isArriving(pack.id) &&
-      (this.isShortOf(pack) || (packs.wants(pack.id) && files.find(pack.id)?.isDamaged === true));
-    this.missingPacks = [...due, ...nowhere].filter(isWanted);
+    const isWanted = (dataBlob: Pick<FoundDataBlob, 'id' | 'size'>): boolean =>
+      !dataBlobs.isArriving(dataBlob.id) &&
+      (this.isShortOf(dataBlob) || (dataBlobs.wants(dataBlob.id) && files.find(dataBlob.id)?.isDamaged === true));
+    this.missingDataBlobs = [...due, ...nowhere].filter(isWanted);
     const gone = nowhere.find(isWanted);
     if (gone !== undefined)
-      errors.push(new ScriptoriumError('CORRUPT', `no other scribe that answers has pack ${gone.id}`));
-    const isLittle = due.filter((pack) => isWanted(pack) && files.find(pack.id) === undefined).length <= 1;
+      errors.push(new ScriptoriumError('CORRUPT', `no other scribe that answers has data blob ${gone.id}`));
+    const isLittle = due.filter((dataBlob) => isWanted(dataBlob) && files.find(dataBlob.id) === undefined).length <= 1;
     this.hasCaughtUp &&= isLittle;
     let spentMillis = 0;
-    let { spareBytes } = packs;
-    for (const pack of [...due.filter(isWanted), ...due.filter(({ id }) => !packs.wants(id)).reverse()]) {
+    let { spareBytes } = dataBlobs;
+    for (const dataBlob of [...due.filter(isWanted), ...due.filter(({ id }) => !dataBlobs.wants(id)).reverse()]) {
       this.rounds.signal.throwIfAborted();
-      const comesBack = packs.isCold(pack.id) && !packs.wants(pack.id) && !packs.isArriving(pack.id);
-      if (comesBack ? pack.size > spareBytes : !isWanted(pack)) continue;
-      spareBytes -= pack.size;
+      const comesBack = dataBlobs.isCold(dataBlob.id) && !dataBlobs.wants(dataBlob.id) && !dataBlobs.isArriving(dataBlob.id);
+      if (comesBack ? dataBlob.size > spareBytes : !isWanted(dataBlob)) continue;
+      spareBytes -= dataBlob.size;
       if (spentMillis > ROUND_MILLIS) {
         this.rounds.soon();
         return false;
       }
       const since = systemClock.now();
-      await this.#fetchPack(pack).then(
+      await this.#fetchDataBlob(dataBlob).then(
         () => (spentMillis += systemClock.now() - since),
         (error: unknown) => errors.push(error),
       );
@@ -219,19 +219,19 @@ export class BlobRepair {
   }
 
   /** A first copy is worth having even with blocks that are lost everywhere. A damaged one is replaced only by a whole one. */
-  async #fetchPack({ id, size, sources }: FoundPack): Promise<void> {
-    const { files, packs, options } = this.#store;
+  async #fetchDataBlob({ id, size, sources }: FoundDataBlob): Promise<void> {
+    const { files, dataBlobs, options } = this.#store;
     const { blocks = 0, isDamaged = false } = files.find(id) ?? {};
     const bytes = Math.max(size, blocks * BLOB_BLOCK_BYTES);
-    if (bytes === 0) throw new ScriptoriumError('CORRUPT', `every copy of pack ${id} is cut short`);
+    if (bytes === 0) throw new ScriptoriumError('CORRUPT', `every copy of data blob ${id} is cut short`);
     let isWhole = true;
     const onLost = isDamaged ? undefined : () => (isWhole = false);
     const pieces = readBlob(this.#withOwn(id, sources), id, bytes, { onLost });
-    await packs.store(id, bytes, this.rounds.throttled(pieces, options.isJoining));
+    await dataBlobs.store(id, bytes, this.rounds.throttled(pieces, options.isJoining));
     if (!isWhole) await files.verify(id); // notes the damage
     if (!isDamaged) return;
-    this.repaired.packs++;
-    options.log.info({ id }, 'a damaged pack was repaired from the other scribes');
+    this.repaired.dataBlobs++;
+    options.log.info({ id }, 'a damaged data blob was repaired from the other scribes');
   }
 
   #withOwn(id: BlobId, peers: readonly BlobSource[]): readonly BlobSource[] {
@@ -239,13 +239,13 @@ export class BlobRepair {
     return files.find(id) === undefined ? peers : [ownDisk('this disk', files), ...peers];
   }
 
-  /** Begins with the objects, and then at another pack each time, so that a scribe which is often restarted still reads them all. */
+  /** Begins with the objects, and then at another data blob each time, so that a scribe which is often restarted still reads them all. */
   async #scrub(): Promise<void> {
     const { files, labels, options } = this.#store;
     const logStart = options.logStart();
     // The journal scrubs the bodies that are still in the log.
-    const packs = files.packs.filter(({ lastIndex }) => lastIndex <= logStart);
-    const first = systemClock.wallMillis() % Math.max(1, packs.length);
+    const dataBlobs = files.dataBlobs.filter(({ lastIndex }) => lastIndex <= logStart);
+    const first = systemClock.wallMillis() % Math.max(1, dataBlobs.length);
     const since = systemClock.now();
     let maxMillis = MAX_SCRUB_STEP_MILLIS;
     const throttle = (bytes: number) => {
@@ -260,7 +260,7 @@ export class BlobRepair {
       hasFailed = true;
       options.alarms.raise(FAILING_JOB, key, { key, cause });
     };
-    for (const { id } of [...labels.all, ...packs.slice(first), ...packs.slice(0, first)]) {
+    for (const { id } of [...labels.all, ...dataBlobs.slice(first), ...dataBlobs.slice(0, first)]) {
       await files.verify(id, throttle, labels.find(String(id))?.descriptor).catch(failed);
       if (this.rounds.signal.aborted) return;
     }

@@ -4,13 +4,13 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { type BlobId, blocksIn, checked, type Piece, pieceIn } from '../../../wire/blob.ts';
 import type { BlobAnswer, BlobCall, ListedObject, NewBlob } from '../../../wire/blob-protocol.ts';
 import { codeHashOf, type Descriptor, MAX_BLOCKS, type ObjectId, type Verification } from '../../../wire/objects.ts';
-import { blocksTouchedBy } from '../../../wire/pack.ts';
+import { blocksTouchedBy } from '../../../wire/data-blob.ts';
 import { SNAPSHOT_BLOCK_BYTES } from '../../../wire/snapshot.ts';
 import type { RangeReceiver } from './range-reads.ts';
 import type { BlobStore } from './store.ts';
 
 /** A writer that sends nothing for this long has given up, even if its link stays. A state machine may take long for a block. */
-const ABANDONED_MILLIS = { pack: 10_000, bundle: 60_000, snapshot: 300_000 };
+const ABANDONED_MILLIS = { dataBlob: 10_000, bundle: 60_000, snapshot: 300_000 };
 const MAX_UPLOADS = 16;
 
 /** The pieces of one blob on their way from a link to the disk. */
@@ -25,11 +25,11 @@ class Upload {
   #wake = (): void => {};
   #isAbandoned = false;
 
-  constructor({ packs, objects }: BlobStore, blob: NewBlob) {
+  constructor({ dataBlobs, objects }: BlobStore, blob: NewBlob) {
     this.#blob = blob;
     this.stored =
-      blob.kind === 'pack'
-        ? packs.store(blob.id, blob.size, this.#pieces())
+      blob.kind === 'dataBlob'
+        ? dataBlobs.store(blob.id, blob.size, this.#pieces())
         : objects.store(blob.kind, this.#pieces(), () => ({ descriptor: this.#descriptor!, verification: null }));
   }
 
@@ -38,7 +38,7 @@ class Upload {
     const end = block + blocksIn(piece.data.length);
     this.#expect(
       block === this.#blocks &&
-        end <= blocksIn(this.#blob.kind === 'pack' ? this.#blob.size : MAX_BLOCKS * SNAPSHOT_BLOCK_BYTES),
+        end <= blocksIn(this.#blob.kind === 'dataBlob' ? this.#blob.size : MAX_BLOCKS * SNAPSHOT_BLOCK_BYTES),
     );
     this.#blocks = end;
     const written = new Promise<void>((resolve) => this.#queue.push({ piece, written: resolve }));
@@ -48,7 +48,7 @@ class Upload {
 
   complete(descriptor: Descriptor | null): Promise<void> {
     const blob = this.#blob;
-    this.#expect(blob.kind === 'pack' ? this.#blocks === blocksIn(blob.size) : descriptor?.kind === blob.kind);
+    this.#expect(blob.kind === 'dataBlob' ? this.#blocks === blocksIn(blob.size) : descriptor?.kind === blob.kind);
     this.#descriptor = descriptor;
     this.#queue.push(null);
     this.#wake();
@@ -93,7 +93,7 @@ export class BlobService {
 
   /** Resolves with null if `receiver` was sent the answer. Does not use the bytes of `call` after it has returned. */
   async call(call: BlobCall, receiver: RangeReceiver): Promise<BlobAnswer | null> {
-    const { files, labels, packs, scanner, assembler, reads, keys } = this.#store;
+    const { files, labels, dataBlobs, scanner, assembler, reads, keys } = this.#store;
     switch (call.kind) {
       case 'readBlob':
         this.#hold(call.id);
@@ -111,16 +111,16 @@ export class BlobService {
         this.#hold(call.id);
         return { kind: 'objectDescription', descriptor: object.descriptor };
       }
-      case 'listPacks': {
+      case 'listDataBlobs': {
         await scanner.scan();
-        const listed = files.packs.map((pack) => ({
-          ...pack,
-          lastIndex: assembler.plannedAt(pack.id) ?? pack.lastIndex,
+        const listed = files.dataBlobs.map((dataBlob) => ({
+          ...dataBlob,
+          lastIndex: assembler.plannedAt(dataBlob.id) ?? dataBlob.lastIndex,
         }));
-        return { kind: 'packList', catalog: files.catalog, packs: listed };
+        return { kind: 'dataBlobList', catalog: files.catalog, dataBlobs: listed };
       }
       case 'askSpace':
-        return { kind: 'space', bytes: await packs.spaceForBodies(call.bytes) };
+        return { kind: 'space', bytes: await dataBlobs.spaceForBodies(call.bytes) };
       default:
         await this.#change(call);
         return { kind: 'noted' };
@@ -129,12 +129,12 @@ export class BlobService {
 
   close(): void {
     for (const upload of this.#uploads.values()) upload.abandon();
-    this.#store.packs.release(this);
+    this.#store.dataBlobs.release(this);
     this.#store.options.holds.left(this);
   }
 
   async #change(call: BlobCall): Promise<void> {
-    const { files, labels, packs, scanner, assembler, options, missed } = this.#store;
+    const { files, labels, dataBlobs, scanner, assembler, options, missed } = this.#store;
     switch (call.kind) {
       case 'beginBlob':
         return this.#begin(call.upload, call.blob);
@@ -146,23 +146,23 @@ export class BlobService {
         return await this.#markVerified(call.id, call.verification);
       case 'discardObject':
         return labels.unverified.some(({ id }) => id === call.id) ? labels.drop(call.id) : undefined;
-      case 'awaitPack':
-        return await scanner.reach(call.plan).then(() => assembler.assembled(call.pack));
+      case 'awaitDataBlob':
+        return await scanner.reach(call.plan).then(() => assembler.assembled(call.dataBlob));
       case 'keepBodies':
         return await scanner.reach(call.through).then(() => scanner.keep());
-      case 'retainPacks': {
-        if (!packs.hear(call.catalog)) return;
+      case 'retainDataBlobs': {
+        if (!dataBlobs.hear(call.catalog)) return;
         const isAbsent = (id: number): boolean =>
-          id <= scanner.scanned && packs.wants(id) && files.find(id) === undefined;
+          id <= scanner.scanned && dataBlobs.wants(id) && files.find(id) === undefined;
         return call.catalog.live.some((id) => isAbsent(id) && !assembler.isPlanned(id)) ? missed() : undefined;
       }
       case 'archived':
         return options.archive.hear(call.report);
-      case 'holdPacks':
-        return packs.hold(this);
-      case 'releasePacks':
+      case 'holdDataBlobs':
+        return dataBlobs.hold(this);
+      case 'releaseDataBlobs':
         await scanner.until(() => call.ids.every((id) => id <= options.loggedColdThrough()));
-        return await packs.evict(call.ids);
+        return await dataBlobs.evict(call.ids);
     }
   }
 

@@ -12,10 +12,10 @@ import type { ArchiveReport } from '../../../wire/blob-protocol.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Holds } from '../retention/holds.ts';
 import type { Unarchived } from '../retention/plan.ts';
-import { PackAssembler } from './assembler.ts';
+import { DataBlobAssembler } from './assembler.ts';
 import { BulkScanner, type ScannerOptions } from './bulk-scanner.ts';
 import { ObjectKeeper, type ObjectKeeperOptions } from './object-keeper.ts';
-import { type KeeperOptions, PackKeeper } from './pack-keeper.ts';
+import { type KeeperOptions, DataBlobKeeper } from './data-blob-keeper.ts';
 import { RangeReads } from './range-reads.ts';
 import { BlobRepair, type RepairOptions } from './repair.ts';
 import { TicketKeys } from './ticket-keys.ts';
@@ -40,8 +40,8 @@ export class BlobStore {
   readonly files: BlobFiles;
   readonly labels: ObjectStore;
   readonly objects: ObjectKeeper;
-  readonly packs: PackKeeper;
-  readonly assembler: PackAssembler;
+  readonly dataBlobs: DataBlobKeeper;
+  readonly assembler: DataBlobAssembler;
   readonly scanner: BulkScanner;
   readonly reads: RangeReads;
   readonly keys = new TicketKeys(systemClock);
@@ -61,23 +61,23 @@ export class BlobStore {
     this.files = files;
     this.labels = labels;
     this.objects = new ObjectKeeper({ ...options, checkMember });
-    // The packs that a waiting plan reads are not deleted yet.
+    // The data blobs that a waiting plan reads are not deleted yet.
     const reached = (): number => Math.min(options.reached(), this.assembler.oldestPlan - 1);
-    this.packs = new PackKeeper({ ...options, files, checkMember, reached });
-    this.assembler = new PackAssembler(this.packs, (...wanted) => entries.readBytes(...wanted), this.missed);
+    this.dataBlobs = new DataBlobKeeper({ ...options, files, checkMember, reached });
+    this.assembler = new DataBlobAssembler(this.dataBlobs, (...wanted) => entries.readBytes(...wanted), this.missed);
     this.scanner = new BulkScanner({
       ...options,
       files,
-      wants: (id) => this.packs.wants(id),
+      wants: (id) => this.dataBlobs.wants(id),
       planned: (id, index) => this.assembler.add(id, index),
     });
     this.reads = new RangeReads(files, this.scanner);
     this.repair = new BlobRepair(this);
     this.#compaction = periodicJob(
       alarms,
-      'it cannot tidy its segments',
+      'it cannot compact its segments',
       COMPACTION_MILLIS,
-      () => (this.#compacting = this.#tidy()),
+      () => (this.#compacting = this.#keepAndCompact()),
     );
     labels.onLeftOver = (cause) => {
       const key = 'the files of an old snapshot or bundle stay until its next start';
@@ -99,9 +99,9 @@ export class BlobStore {
     this.scanner.heardLog();
   }
 
-  status(): Pick<ScribeStatus, 'objects' | 'packs'> {
+  status(): Pick<ScribeStatus, 'objects' | 'dataBlobs'> {
     const { files, labels, repair } = this;
-    const { packs } = files;
+    const { dataBlobs } = files;
     const lastError = this.options.alarms.list(FAILING_REPAIR)[0]?.detail ?? null;
     const damaged = labels.all
       .filter((object) => !labels.isWhole(object))
@@ -117,15 +117,15 @@ export class BlobStore {
         repaired: repair.repaired.objects,
         lastError,
       },
-      packs: {
-        held: packs.length,
-        bytes: packs.reduce((sum, { size }) => sum + size, 0),
-        excessBytes: this.packs.excessBytes,
-        spareBytes: this.packs.spareBytes,
-        missing: repair.missingPacks.filter((pack) => repair.isShortOf(pack)).length,
-        damaged: packs.filter(({ id }) => files.find(id)!.isDamaged).length,
-        repaired: repair.repaired.packs,
-        isFull: this.packs.isFull,
+      dataBlobs: {
+        held: dataBlobs.length,
+        bytes: dataBlobs.reduce((sum, { size }) => sum + size, 0),
+        excessBytes: this.dataBlobs.excessBytes,
+        spareBytes: this.dataBlobs.spareBytes,
+        missing: repair.missingDataBlobs.filter((dataBlob) => repair.isShortOf(dataBlob)).length,
+        damaged: dataBlobs.filter(({ id }) => files.find(id)!.isDamaged).length,
+        repaired: repair.repaired.dataBlobs,
+        isFull: this.dataBlobs.isFull,
         lastError,
       },
     };
@@ -140,29 +140,29 @@ export class BlobStore {
   /** Resolves when nothing writes to the disk any more. The links must have been closed. */
   async stop(): Promise<void> {
     this.halt();
-    await Promise.allSettled([this.packs.stop(), this.#compacting, this.scanner.settled(), ...this.objects.arriving]);
+    await Promise.allSettled([this.dataBlobs.stop(), this.#compacting, this.scanner.settled(), ...this.objects.arriving]);
     await this.labels.settled();
     await this.files.close();
   }
 
   /** Each step is tried even if the other fails, for which it may make room. */
-  async #tidy(): Promise<void> {
+  async #keepAndCompact(): Promise<void> {
     const { alarms } = this.options;
     const steps = { keep: () => this.scanner.keepIfDue(), compact: () => this.#compact() };
     for (const [verb, step] of Object.entries(steps))
       await alarms.attempt(FAILING_COMPACTION, `it cannot ${verb} the segments that have bodies`, step).catch(() => {});
   }
 
-  /** Gives the packs in mostly dead segments files of their own. Those with gaps or damage get theirs by repair. */
+  /** Gives the data blobs in mostly dead segments files of their own. Those with gaps or damage get theirs by repair. */
   async #compact(): Promise<void> {
     const { files, repair } = this;
     for (;;) {
       await this.scanner.sweep();
-      const victims = files.kept.victims().find((packs) => packs.every((id) => files.find(id)?.isWhole));
+      const victims = files.kept.victims().find((dataBlobs) => dataBlobs.every((id) => files.find(id)?.isWhole));
       if (victims === undefined || repair.rounds.signal.aborted) return;
       for (const id of victims) {
-        const pieces = () => repair.rounds.throttled(files.pieces(id), () => this.packs.isFull);
-        if (!(await this.packs.rewrite(id, pieces))) return;
+        const pieces = () => repair.rounds.throttled(files.pieces(id), () => this.dataBlobs.isFull);
+        if (!(await this.dataBlobs.rewrite(id, pieces))) return;
       }
     }
   }

@@ -6,7 +6,7 @@ import { timingSafeEqual } from 'node:crypto';
 import type { Clock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
-import type { PackRange } from '../../../core/types.ts';
+import type { DataBlobRange } from '../../../core/types.ts';
 import { macOf, RANGES } from '../../../wire/ticket.ts';
 
 /** A key is given out for so long, and accepted for twice as long. */
@@ -32,7 +32,7 @@ export class TicketKeys {
   }
 
   /** Throws FORBIDDEN unless a worker has lately made this MAC for just these ranges. */
-  check(ranges: readonly PackRange[], mac: Uint8Array): void {
+  check(ranges: readonly DataBlobRange[], mac: Uint8Array): void {
     const now = this.#clock.now();
     const encoded = RANGES.encode(ranges);
     if (this.#keys.some(({ key, since }) => now - since < 2 * KEY_MILLIS && timingSafeEqual(macOf(key, encoded), mac)))

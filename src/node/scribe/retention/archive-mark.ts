@@ -1,5 +1,5 @@
 /**
- * How far the archive has come. A scribe keeps the entries and packs that the archive still lacks, but only the leader
+ * How far the archive has come. A scribe keeps the entries and data blobs that the archive still lacks, but only the leader
  * talks to the archive, so the scribe goes by the leader's reports. The mark is not stored. After a restart nothing
  * counts as archived until the next report, which errs on the side of keeping data.
  */

@@ -51,21 +51,21 @@ interface DiskFacts extends DiskSpace {
   /** Size of the newest snapshot, and of the log after it. */
   readonly snapshotBytes: number;
   readonly logBytes: number;
-  /** What the next packs need, if named logs store any. */
-  readonly packBytes?: number;
+  /** What the next data blobs need, if named logs store any. */
+  readonly dataBlobBytes?: number;
 }
 
 /** True if a snapshot may not fit, should the state have grown by all of the log. History is then given up. */
 export const isShortOfSpace = ({ freeBytes, segmentBytes, isFull, snapshotBytes, logBytes }: DiskFacts): boolean =>
   isFull || freeBytes < snapshotBytes + logBytes + segmentBytes;
 
-/** True if the next packs may be refused. Appends would stop then, and the log would never grow until it is short of space. */
-const crowdsOutPacks = (disk: DiskFacts): boolean =>
-  (disk.packBytes ?? 0) > 0 && disk.freeBytes < reserveOf(disk) + (disk.packBytes ?? 0);
+/** True if the next data blobs may be refused. Appends would stop then, and the log would never grow until it is short of space. */
+const crowdsOutDataBlobs = (disk: DiskFacts): boolean =>
+  (disk.dataBlobBytes ?? 0) > 0 && disk.freeBytes < reserveOf(disk) + (disk.dataBlobBytes ?? 0);
 
 /** True if a snapshot should be taken before the log has reached its bound. */
 export const wantsSnapshot = (disk: DiskFacts): boolean =>
-  (isShortOfSpace(disk) || crowdsOutPacks(disk)) &&
+  (isShortOfSpace(disk) || crowdsOutDataBlobs(disk)) &&
   disk.logBytes >= Math.max(MIN_LOG_SEGMENTS * disk.segmentBytes, disk.isFull ? 0 : disk.snapshotBytes / 2);
 
 /** The space to set aside for the next snapshot. While there is plenty, it only guards against others who fill the disk. */
@@ -76,7 +76,7 @@ export function snapshotReserveOf({ freeBytes, segmentBytes, snapshotBytes, logB
   return freeBytes > 2 * expectedBytes + 16 * segmentBytes ? Math.min(expectedBytes, segmentBytes) : expectedBytes;
 }
 
-/** What packs must leave free: so much that the log can go on, and is not short of space. */
+/** What data blobs must leave free: so much that the log can go on, and is not short of space. */
 const reserveOf = ({ segmentBytes, snapshotBytes, logBytes }: DiskFacts): number =>
   snapshotBytes + logBytes + 2 * segmentBytes;
 
@@ -118,8 +118,8 @@ export class LogStart {
     return bytes <= this.#disk().freeBytes;
   }
 
-  /** How many bytes packs may take if the file system has `freeBytes`. Negative if the log needs more than there is. */
-  headroomForPacks(freeBytes: number): number {
+  /** How many bytes data blobs may take if the file system has `freeBytes`. Negative if the log needs more than there is. */
+  headroomForDataBlobs(freeBytes: number): number {
     const disk = this.#disk(freeBytes);
     return disk.freeBytes - reserveOf(disk);
   }
@@ -198,7 +198,7 @@ export class LogStart {
     const bytes = store.unverified.length > 0 ? minBytes : snapshotReserveOf(disk);
     const waits = this.#isReserveShort && bytes > Math.max(minBytes, budget.reservedBytes);
     log.headroomBytes = waits ? 2 * disk.segmentBytes : minBytes;
-    if (budget.fileSystemBytes < bytes - budget.reservedBytes + (disk.packBytes ?? 0)) budget.giveUpFreeSegments();
+    if (budget.fileSystemBytes < bytes - budget.reservedBytes + (disk.dataBlobBytes ?? 0)) budget.giveUpFreeSegments();
     if (this.#isReserving || bytes === budget.reservedBytes || blobs().objects.arriving.size > 0) return;
     this.#isReserving = true;
     void budget.reserve(bytes).then((isDone) => {
@@ -225,7 +225,7 @@ export class LogStart {
       ...budget.space(fileSystemBytes),
       snapshotBytes: newest?.bytes ?? 0,
       logBytes: log.sizes.after(newest?.id.index ?? 0),
-      packBytes: this.#parts.blobs().packs.wantedBytes,
+      dataBlobBytes: this.#parts.blobs().dataBlobs.wantedBytes,
     };
   }
 
@@ -260,7 +260,7 @@ export class LogStart {
       unarchivedBytes: log.sizes.after(archived),
       firstDamaged,
       isShortOfSpace: isShortOfSpace(disk),
-      crowdsOutPacks: crowdsOutPacks(disk),
+      crowdsOutDataBlobs: crowdsOutDataBlobs(disk),
     };
   }
 }

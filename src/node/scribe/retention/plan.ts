@@ -30,7 +30,7 @@ export interface KeptSnapshot {
 export interface Unarchived {
   /** The archive needs nothing up to this entry. Infinite if there is no archive. */
   readonly archived: Index;
-  /** So much log is kept for it at most, and so much of dead packs. */
+  /** So much log is kept for it at most, and so much of dead data blobs. */
   readonly maxUnarchivedBytes: number;
 }
 
@@ -46,7 +46,7 @@ export interface RetentionFacts<Kept extends KeptSnapshot> extends Unarchived {
   readonly firstDamaged: Index;
   readonly isShortOfSpace: boolean;
   /** History for readers is then given up, but not what the archive lacks. */
-  readonly crowdsOutPacks?: boolean;
+  readonly crowdsOutDataBlobs?: boolean;
 }
 
 /** The snapshot at which the log is to start from now on; null if it stays where it is. */
@@ -57,7 +57,7 @@ export function nextStart<Kept extends KeptSnapshot>(facts: RetentionFacts<Kept>
   const isDue = ({ index, bytes, retention, ageMillis, logBytes, isReached }: Kept): boolean => {
     if (isShortOfSpace || !isReached) return true;
     if (index > awaited) return false;
-    if (facts.crowdsOutPacks === true || (retention.bytes === 0 && retention.millis === 0)) return true;
+    if (facts.crowdsOutDataBlobs === true || (retention.bytes === 0 && retention.millis === 0)) return true;
     const isHeld = holds.some((hold) => logStart <= hold && hold < index);
     if (isHeld) return logBytes >= Math.max(HOLD_FACTOR * retention.bytes, HOLD_SHARE * bytes);
     return logBytes >= retention.bytes || ageMillis >= retention.millis;

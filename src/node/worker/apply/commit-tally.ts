@@ -1,8 +1,8 @@
 /** Counts what was committed since a driver started. Synthetic load makes the log longer, but tells nothing about the state. */
 import { type Batch, type EntryId, type Index, lastIndex } from '../../../core/types.ts';
 
-/** A catalog is not that many packs behind the log. */
-const REMEMBERED_PACKS = 64;
+/** A catalog is not that many data blobs behind the log. */
+const REMEMBERED_DATA_BLOBS = 64;
 
 export class CommitTally {
   bytes = 0;
@@ -15,18 +15,18 @@ export class CommitTally {
   lastBody: EntryId | null = null;
   /** Sees each batch in the middle of the driver's step. It must copy the bytes that it keeps. */
   watch: (batch: Batch) => void = () => {};
-  /** For the newest packs of bodies, the last entry with one. */
-  readonly #packEnds = new Map<number, Index>();
-  #openPack = 0;
+  /** For the newest data blobs of bodies, the last entry with one. */
+  readonly #dataBlobEnds = new Map<number, Index>();
+  #openDataBlob = 0;
 
   /** `start`: the last entry that the state had at the start. */
   constructor(start: Index) {
     this.lastChange = start;
   }
 
-  /** The packs that have got a body after this entry, or may still get one. */
-  packsOpenAfter(index: Index): number[] {
-    return [...this.#packEnds].flatMap(([pack, last]) => (last > index || pack === this.#openPack ? pack : []));
+  /** The data blobs that have got a body after this entry, or may still get one. */
+  dataBlobsOpenAfter(index: Index): number[] {
+    return [...this.#dataBlobEnds].flatMap(([dataBlob, last]) => (last > index || dataBlob === this.#openDataBlob ? dataBlob : []));
   }
 
   count(batch: Batch): void {
@@ -34,14 +34,14 @@ export class CommitTally {
     this.bytes += bytes.length;
     if (batch.place === undefined) this.replayBytes += bytes.length;
     if (kind === 'command') this.commandBytes += bytes.length;
-    // A no-op closes the open pack, if there is one.
+    // A no-op closes the open data blob, if there is one.
     if ((kind !== 'synthetic' && kind !== 'configuration') || batch.note?.kind === 'mark')
       this.lastChange = lastIndex(batch);
-    if (kind === 'body' || kind === 'noop') this.#openPack = batch.place?.pack ?? 0;
-    if (kind === 'body' && this.#openPack !== 0) {
+    if (kind === 'body' || kind === 'noop') this.#openDataBlob = batch.place?.dataBlob ?? 0;
+    if (kind === 'body' && this.#openDataBlob !== 0) {
       this.lastBody = { index: batch.firstIndex, term: batch.term };
-      this.#packEnds.set(this.#openPack, batch.firstIndex);
-      if (this.#packEnds.size > REMEMBERED_PACKS) this.#packEnds.delete(this.#packEnds.keys().next().value!);
+      this.#dataBlobEnds.set(this.#openDataBlob, batch.firstIndex);
+      if (this.#dataBlobEnds.size > REMEMBERED_DATA_BLOBS) this.#dataBlobEnds.delete(this.#dataBlobEnds.keys().next().value!);
     }
     this.watch(batch);
   }

@@ -151,7 +151,7 @@ export async function dryRunQueryOf({ library }: MachineHost, code: MachineCode)
 function checkRequires({ host }: Shadow, services: readonly string[]): void {
   const dropped = services.find((name) => !host.requiredServices.includes(name));
   if (dropped !== undefined)
-    throw failed(`it does not require the service ${dropped}, whose packs would then be neither archived nor deleted`);
+    throw failed(`it does not require the service ${dropped}, whose data blobs would then be neither archived nor deleted`);
 }
 
 async function checkFit(host: MachineHost, to: MachineCode): Promise<void> {

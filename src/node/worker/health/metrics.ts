@@ -128,7 +128,7 @@ export class ScribeDelays {
     const oldest = Math.max(0, this.#count - KEPT_BATCHES);
     let at = this.#count - 1;
     while (at > oldest && this.#lasts[at % KEPT_BATCHES]! > durable) at -= 1;
-    // State hashes, packs and the like are not timed, and the batch before one may be of any age.
+    // State hashes, data blobs and the like are not timed, and the batch before one may be of any age.
     if (at < 0 || this.#lasts[at % KEPT_BATCHES]! < firstNew) return;
     scribe.delays.record((now - this.#times[at % KEPT_BATCHES]!) * 1000);
   }

@@ -23,10 +23,10 @@ const POLLS_FOR_ZONES = 10;
 
 type Answers = readonly PeerAnswer<ScribeStatus>[];
 
-const isIntact = ({ state, noSpace, damaged, objects, packs }: ScribeStatus): boolean =>
+const isIntact = ({ state, noSpace, damaged, objects, dataBlobs }: ScribeStatus): boolean =>
   state === 'ok' &&
   !noSpace &&
-  damaged.length + objects.damaged.length + objects.missing.length + packs.damaged + packs.missing === 0;
+  damaged.length + objects.damaged.length + objects.missing.length + dataBlobs.damaged + dataBlobs.missing === 0;
 
 export class ScribeWatch {
   readonly #worker: RunningWorker;

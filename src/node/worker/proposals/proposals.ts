@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../../base/clock.ts';
 import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
-import { type Batch, type BulkKind, type Index, lastIndex, type PackRange } from '../../../core/types.ts';
+import { type Batch, type BulkKind, type Index, lastIndex, type DataBlobRange } from '../../../core/types.ts';
 import {
   BATCH_HEADROOM_BYTES,
   type BatchPlace,
@@ -18,7 +18,7 @@ import { blocksIn, pieceIn, sizeOf, toggleSalt } from '../../../wire/blob.ts';
 import { emptyResults, splitResults } from '../../../wire/results.ts';
 import type { BatchBuffer, BatchMemory } from './batch-memory.ts';
 import { BatchSize, type BatchSizes } from './batch-size.ts';
-import { OpenPack, type PackLimits } from './open-pack.ts';
+import { OpenDataBlob, type DataBlobLimits } from './open-data-blob.ts';
 
 /** With so many batches on their way, the next one leaves only when it has the usual size, or when one of them is committed. */
 const MAX_SMALL_BATCHES = 8;
@@ -80,7 +80,7 @@ interface Bulk {
   readonly content: Uint8Array;
   readonly buffer: BatchBuffer | undefined;
   /** Set for the first piece of a body: is told where that begins. */
-  placed?(place: PackRange): void;
+  placed?(place: DataBlobRange): void;
 }
 
 interface Forming {
@@ -106,8 +106,8 @@ interface InFlight {
 
 export class Proposals {
   /** Those of the service that takes the bodies. */
-  packLimits: PackLimits = { packBytes: 0, packMillis: 0 };
-  readonly #pack = new OpenPack();
+  dataBlobLimits: DataBlobLimits = { dataBlobBytes: 0, dataBlobMillis: 0 };
+  readonly #dataBlob = new OpenDataBlob();
   readonly #limits: ProposalLimits;
   readonly #outcomes: Outcomes;
   readonly #size: BatchSize;
@@ -141,9 +141,9 @@ export class Proposals {
     return this.#queuedBytes + bytesOf(this.#uncommitted);
   }
 
-  /** When the open pack is due to be closed; infinite while it cannot be. */
-  get packClosesAt(): number {
-    return this.#forming[0]?.isBegun === true ? Number.POSITIVE_INFINITY : this.#pack.closesAt;
+  /** When the open data blob is due to be closed; infinite while it cannot be. */
+  get dataBlobClosesAt(): number {
+    return this.#forming[0]?.isBegun === true ? Number.POSITIVE_INFINITY : this.#dataBlob.closesAt;
   }
 
   /** True if a command could leave at once, were it not for synthetic load. */
@@ -208,7 +208,7 @@ export class Proposals {
     this.#lastBytes = bytes;
   }
 
-  #addBody(forming: Forming, { length, pieces }: Body, fillIn: (place: PackRange) => void): void {
+  #addBody(forming: Forming, { length, pieces }: Body, fillIn: (place: DataBlobRange) => void): void {
     const copies = pieces.map((piece) => this.#copy(piece));
     copies[0]!.placed = (place) => fillIn({ ...place, length });
     forming.pieces.push(...copies);
@@ -224,24 +224,24 @@ export class Proposals {
     return { content, buffer };
   }
 
-  /** The batch that closes the open pack. The caller must append it, as it must that of `sealPlan`. */
-  sealPack(at: BatchPlace, now: number): Batch {
-    this.#pack.close();
-    return this.#sealBulk('body', at, { pack: 0, offset: 0, length: 0 }, this.#copy(new Uint8Array(0)), now);
+  /** The batch that closes the open data blob. The caller must append it, as it must that of `sealPlan`. */
+  sealDataBlob(at: BatchPlace, now: number): Batch {
+    this.#dataBlob.close();
+    return this.#sealBulk('body', at, { dataBlob: 0, offset: 0, length: 0 }, this.#copy(new Uint8Array(0)), now);
   }
 
-  sealPlan(pack: number, plan: Uint8Array, settle: Proposal['settle'], at: BatchPlace, now: number): Batch {
+  sealPlan(dataBlob: number, plan: Uint8Array, settle: Proposal['settle'], at: BatchPlace, now: number): Batch {
     const proposal = { count: 1, bytes: 0, evenIfFull: true, timeoutMillis: 0, write() {}, settle };
-    return this.#sealBulk('plan', at, { pack, offset: 0, length: plan.length }, this.#copy(plan), now, [proposal]);
+    return this.#sealBulk('plan', at, { dataBlob, offset: 0, length: plan.length }, this.#copy(plan), now, [proposal]);
   }
 
   #sealPiece(forming: Forming, at: BatchPlace, now: number): Batch {
-    if (!forming.isBegun) this.#pack.begin(at.firstIndex, now, this.packLimits);
+    if (!forming.isBegun) this.#dataBlob.begin(at.firstIndex, now, this.dataBlobLimits);
     forming.isBegun = true;
     const bulk = forming.pieces.shift()!;
     const { data, sums } = pieceIn(bulk.content);
-    const place = this.#pack.take(data.length);
-    toggleSalt(sums, place.pack, blocksIn(place.offset));
+    const place = this.#dataBlob.take(data.length);
+    toggleSalt(sums, place.dataBlob, blocksIn(place.offset));
     bulk.placed?.(place);
     this.#queuedBytes -= bulk.content.length;
     return this.#sealBulk('body', at, place, bulk, now);
@@ -250,7 +250,7 @@ export class Proposals {
   #sealBulk(
     kind: BulkKind,
     at: BatchPlace,
-    place: PackRange,
+    place: DataBlobRange,
     { content, buffer }: Bulk,
     now: number,
     proposals: readonly Proposal[] = [],
@@ -260,9 +260,9 @@ export class Proposals {
     return batch;
   }
 
-  /** This worker has ceased to lead. The next leader's first entry closes the pack, so no later command may name it. */
+  /** This worker has ceased to lead. The next leader's first entry closes the data blob, so no later command may name it. */
   resign(error: () => ScriptoriumError): void {
-    this.#pack.close();
+    this.#dataBlob.close();
     if (this.#forming[0]?.isBegun === true) this.refuseForming(error);
   }
 

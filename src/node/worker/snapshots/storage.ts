@@ -1,7 +1,7 @@
 /** Snapshot storage: the requests to the scribes during one attempt at a snapshot. What was stored and not verified is discarded. */
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { storageOf } from '../../../net/rpc/objects.ts';
-import { keepBodies } from '../../../net/rpc/packs.ts';
+import { keepBodies } from '../../../net/rpc/data-blobs.ts';
 import { withPeers } from '../../../net/rpc/peers.ts';
 import { type Described, discardSnapshot, markVerified, storeSnapshot } from '../../../net/rpc/snapshots.ts';
 import type { Blocks } from '../../../wire/checked-blocks.ts';

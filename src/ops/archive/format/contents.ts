@@ -1,4 +1,4 @@
-/** What is inside the envelope of each kind of object; a pack is there as it is. Decoders throw BAD_FRAME or BAD_BATCH. */
+/** What is inside the envelope of each kind of object; a data blob is there as it is. Decoders throw BAD_FRAME or BAD_BATCH. */
 
 import { MAX_BATCH_BYTES } from '../../../core/limits.ts';
 import { type Batch, lastIndex } from '../../../core/types.ts';
@@ -7,22 +7,22 @@ import { checkAdjacent, decodeBatches } from '../../../wire/batch/batch.ts';
 import { badFrame } from '../../../wire/byte-reader.ts';
 import { bytes, custom, repeated, rest, struct, u32, u64 } from '../../../wire/codec.ts';
 import { idOfSnapshot, MAX_META_BYTES } from '../../../wire/objects.ts';
-import { MAX_PACK_BYTES, MAX_PACKS, PACK_IDS, type PackCatalog } from '../../../wire/pack.ts';
+import { MAX_DATA_BLOB_BYTES, MAX_DATA_BLOBS, DATA_BLOB_IDS, type DataBlobCatalog } from '../../../wire/data-blob.ts';
 import { MANIFEST, SNAPSHOT_BLOCK_BYTES, type Snapshot } from '../../../wire/snapshot.ts';
 import type { SegmentName, SnapshotName } from './names.ts';
 
 /** The batches of one segment have at most so many bytes together. */
 const MAX_SEGMENT_BYTES = 16 * MAX_BATCH_BYTES;
 export const PART_BLOCKS = 32;
-const MAX_PACK_LIST_BYTES = 4 + 8 * MAX_PACKS;
+const MAX_DATA_BLOB_LIST_BYTES = 4 + 8 * MAX_DATA_BLOBS;
 
 /** No more is written as one object, or read. */
 export const MAX_CONTENT_BYTES = {
-  segment: MAX_PACK_LIST_BYTES + MAX_SEGMENT_BYTES,
-  snapshot: 4 + MAX_META_BYTES + 8 + MAX_PACK_LIST_BYTES,
+  segment: MAX_DATA_BLOB_LIST_BYTES + MAX_SEGMENT_BYTES,
+  snapshot: 4 + MAX_META_BYTES + 8 + MAX_DATA_BLOB_LIST_BYTES,
   part: PART_BLOCKS * (4 + SNAPSHOT_BLOCK_BYTES),
   bundle: 4 + MAX_META_BYTES + MAX_BUNDLE_BYTES,
-  pack: MAX_PACK_BYTES,
+  dataBlob: MAX_DATA_BLOB_BYTES,
   pointer: 0,
   writerLock: 64,
 } as const;
@@ -31,18 +31,18 @@ export interface Segment {
   /** At least one, consecutive. */
   readonly batches: readonly Batch[];
   /**
-   * Every pack that these entries commit, even if an earlier segment lists it: a reader may have taken another writer's in
+   * Every data blob that these entries commit, even if an earlier segment lists it: a reader may have taken another writer's in
    * place of that one. It may list more.
    */
-  readonly packs: readonly number[];
+  readonly dataBlobs: readonly number[];
 }
 
-/** `live` has every pack that the state needs. No later entry needs a pack up to `through` that is not in `live`. */
-export type SnapshotPacks = Pick<PackCatalog, 'through' | 'live'>;
+/** `live` has every data blob that the state needs. No later entry needs a data blob up to `through` that is not in `live`. */
+export type SnapshotDataBlobs = Pick<DataBlobCatalog, 'through' | 'live'>;
 
 export interface SnapshotHead {
   readonly snapshot: Snapshot;
-  readonly packs: SnapshotPacks;
+  readonly dataBlobs: SnapshotDataBlobs;
 }
 
 /** The first entry of a cluster has no time, and counts as made with the next. */
@@ -68,27 +68,27 @@ export const nameOfSnapshot = (snapshot: Snapshot): SnapshotName => ({
 
 const META = bytes(u32, MAX_META_BYTES);
 /** The writer checks the bound too: an object that cannot be read must not count as archived. */
-const PACKS = custom(PACK_IDS.read, (writer, ids) => {
-  if (ids.length > MAX_PACKS) throw badFrame('too many packs');
-  PACK_IDS.write(writer, ids);
+const DATA_BLOBS = custom(DATA_BLOB_IDS.read, (writer, ids) => {
+  if (ids.length > MAX_DATA_BLOBS) throw badFrame('too many data blobs');
+  DATA_BLOB_IDS.write(writer, ids);
 });
-const SEGMENT = struct({ packs: PACKS, batches: rest });
+const SEGMENT = struct({ dataBlobs: DATA_BLOBS, batches: rest });
 const SNAPSHOT_HEAD = struct({
   snapshot: META.convert(MANIFEST.decode, MANIFEST.encode),
-  packs: struct({ through: u64, live: PACKS }),
+  dataBlobs: struct({ through: u64, live: DATA_BLOBS }),
 });
 const PART = repeated(bytes(u32, SNAPSHOT_BLOCK_BYTES), PART_BLOCKS);
 const BUNDLE = struct({ meta: META, bytes: rest });
 
 /** Contents are encoded as a list of pieces, so that the large ones are not copied. */
-export const encodeSegment = ({ batches, packs }: Segment): Uint8Array[] => [
-  PACKS.encode(packs),
+export const encodeSegment = ({ batches, dataBlobs }: Segment): Uint8Array[] => [
+  DATA_BLOBS.encode(dataBlobs),
   ...batches.map((batch) => batch.bytes),
 ];
 
 export function decodeSegment(content: Uint8Array): Segment {
-  const { packs, batches } = SEGMENT.decode(content);
-  return { packs, batches: decodeBatches(batches) };
+  const { dataBlobs, batches } = SEGMENT.decode(content);
+  return { dataBlobs, batches: decodeBatches(batches) };
 }
 
 export const encodeSnapshotHead = (head: SnapshotHead): Uint8Array[] => [SNAPSHOT_HEAD.encode(head)];

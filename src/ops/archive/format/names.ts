@@ -8,7 +8,8 @@ export const FOLDERS = {
   snapshots: 'snapshots/',
   parts: 'parts/',
   bundles: 'bundles/',
-  packs: 'packs/',
+  /** The folder's name is part of the archive's format, which calls data blobs "packs". */
+  dataBlobs: 'packs/',
   byIndex: 'by-index/',
   byTime: 'by-time/',
 } as const;
@@ -77,7 +78,7 @@ export const bundleKey = (hash: string): string => FOLDERS.bundles + hash;
 export const WRITER_LOCK_KEY = 'workers/claim';
 export const markKey = (incarnation: string): string => `workers/${incarnation}`;
 
-export const packKey = (id: number): string => FOLDERS.packs + digits(id);
+export const dataBlobKey = (id: number): string => FOLDERS.dataBlobs + digits(id);
 
 // Each parser returns null for a key that this version would not have made.
 
@@ -112,7 +113,7 @@ export function parsePartKey(key: string): { upload: string; index: number; part
 
 export const parseBundleKey = (key: string): string | null => /^bundles\/([0-9a-f]{32})$/.exec(key)?.[1] ?? null;
 
-export function parsePackKey(key: string): number | null {
+export function parseDataBlobKey(key: string): number | null {
   const id = Number(/^packs\/(\d{16})$/.exec(key)?.[1]);
   return Number.isSafeInteger(id) ? id : null;
 }

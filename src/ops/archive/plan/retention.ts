@@ -2,12 +2,12 @@
  * What retention deletes. Everything hangs on one snapshot, the base: the newest that is at least as old as the time that
  * must stay restorable. Only what the base replaces goes. Bundles never go, since a later deploy may return to any of them.
  */
-import { deadBy } from '../../../wire/pack.ts';
-import type { SnapshotPacks } from '../format/contents.ts';
+import { deadBy } from '../../../wire/data-blob.ts';
+import type { SnapshotDataBlobs } from '../format/contents.ts';
 import {
   beforePointersUntil,
   FOLDERS,
-  parsePackKey,
+  parseDataBlobKey,
   parsePartKey,
   parsePointerKey,
   parseSegmentKey,
@@ -23,7 +23,7 @@ const ABANDONED_MILLIS = DAY_MILLIS;
 
 export interface Base {
   readonly name: SnapshotName;
-  readonly packs: SnapshotPacks;
+  readonly dataBlobs: SnapshotDataBlobs;
 }
 
 /** So many keys are held in memory, and deleted together. */
@@ -35,7 +35,7 @@ const STEP_KEYS = 1000;
  */
 export async function* replacedBy(
   list: List,
-  { name, packs }: Base,
+  { name, dataBlobs }: Base,
   nowMillis: number,
 ): AsyncGenerator<string[], void> {
   const { index, millis } = name;
@@ -68,13 +68,13 @@ export async function* replacedBy(
     return ++beyond < STEP_KEYS ? 'keep' : 'end';
   });
   yield* steps(list(FOLDERS.parts), (key) => byIndex(parsePartKey(key)?.index, 'end'));
-  // A segment from entry 1 that reaches beyond the base stays, so a restore may begin with it and need any pack.
+  // A segment from entry 1 that reaches beyond the base stays, so a restore may begin with it and need any data blob.
   if (keepsOpening) return;
-  const isDead = deadBy(packs);
-  yield* steps(list(FOLDERS.packs), (key) => {
-    const id = parsePackKey(key);
+  const isDead = deadBy(dataBlobs);
+  yield* steps(list(FOLDERS.dataBlobs), (key) => {
+    const id = parseDataBlobKey(key);
     if (id === null) return null;
-    return id > packs.through ? 'end' : isDead(id) ? 'delete' : 'keep';
+    return id > dataBlobs.through ? 'end' : isDead(id) ? 'delete' : 'keep';
   });
 }
 

@@ -4,9 +4,9 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { type EntryId, type Index, lastIndex, ORIGIN } from '../../../core/types.ts';
 import type { StoredHistory } from '../../../node/worker/built-in-service.ts';
 import { sizeOf } from '../../../wire/blob.ts';
-import { MAX_LATER_PACKS } from '../../../wire/pack.ts';
+import { MAX_LATER_DATA_BLOBS } from '../../../wire/data-blob.ts';
 import type { Archive } from '../archive.ts';
-import { MAX_CONTENT_BYTES, nameOfSnapshot, type SnapshotPacks } from '../format/contents.ts';
+import { MAX_CONTENT_BYTES, nameOfSnapshot, type SnapshotDataBlobs } from '../format/contents.ts';
 import { type SegmentName, type SnapshotName, snapshotKey } from '../format/names.ts';
 import { firstOf } from '../lister.ts';
 import type { Hole } from '../plan/spans.ts';
@@ -22,24 +22,24 @@ export class ArchiveRepair {
   readonly #archive: Archive;
   readonly #scribes: StoredHistory;
   /** They are named where they belong, even if the archive has lost them too. */
-  readonly #livePacks: () => readonly number[];
+  readonly #liveDataBlobs: () => readonly number[];
   readonly #signal: AbortSignal;
 
-  constructor(archive: Archive, scribes: StoredHistory, livePacks: () => readonly number[], signal: AbortSignal) {
+  constructor(archive: Archive, scribes: StoredHistory, liveDataBlobs: () => readonly number[], signal: AbortSignal) {
     this.#archive = archive;
     this.#scribes = scribes;
-    this.#livePacks = livePacks;
+    this.#liveDataBlobs = liveDataBlobs;
     this.#signal = signal;
   }
 
   /**
-   * A scribe that has missed the end of a pack cannot tell, and the others may have deleted theirs. So a copy must have the `bytes`
+   * A scribe that has missed the end of a data blob cannot tell, and the others may have deleted theirs. So a copy must have the `bytes`
    * that the state needs, if they are known.
    */
-  async pack(id: number, bytes?: number): Promise<void> {
-    const parts = await (await this.#scribes.packReader())(id, bytes === undefined);
-    if (sizeOf(parts) < (bytes ?? 0)) throw gone(`all of pack ${id}`);
-    await this.#archive.putPack(id, parts, this.#signal);
+  async dataBlob(id: number, bytes?: number): Promise<void> {
+    const parts = await (await this.#scribes.dataBlobReader())(id, bytes === undefined);
+    if (sizeOf(parts) < (bytes ?? 0)) throw gone(`all of data blob ${id}`);
+    await this.#archive.putDataBlob(id, parts, this.#signal);
   }
 
   async bundle(hash: string): Promise<void> {
@@ -52,8 +52,8 @@ export class ArchiveRepair {
     const held = await this.#scribes.snapshots();
     const snapshot = held.find((one) => snapshotKey(nameOfSnapshot(one)) === snapshotKey(name));
     if (snapshot === undefined) throw gone('this snapshot any more');
-    const packs = await this.#packsAt(name.index);
-    await this.#archive.putSnapshot({ snapshot, packs }, this.#scribes.blocks(snapshot, this.#signal), this.#signal);
+    const dataBlobs = await this.#dataBlobsAt(name.index);
+    await this.#archive.putSnapshot({ snapshot, dataBlobs }, this.#scribes.blocks(snapshot, this.#signal), this.#signal);
   }
 
   /** The snapshot of this entry, of which not even the name is left; for 0, the log before the first segment, up to `end` at most. */
@@ -82,10 +82,10 @@ export class ArchiveRepair {
       const first = after.index + 1;
       const last = batches.at(-1)!;
       after = { index: lastIndex(last), term: last.term };
-      // Which packs these entries commit was lost with them, so all are named that they may.
-      const { live } = await this.#packsAt(first - 1, after.index);
-      const packs = [...live.filter((id) => id < first).slice(-MAX_LATER_PACKS), ...live.filter((id) => id >= first)];
-      await this.#archive.putSegment({ batches, packs }, this.#signal);
+      // Which data blobs these entries commit was lost with them, so all are named that they may.
+      const { live } = await this.#dataBlobsAt(first - 1, after.index);
+      const dataBlobs = [...live.filter((id) => id < first).slice(-MAX_LATER_DATA_BLOBS), ...live.filter((id) => id >= first)];
+      await this.#archive.putSegment({ batches, dataBlobs }, this.#signal);
     }
   }
 
@@ -97,19 +97,19 @@ export class ArchiveRepair {
     return { index, term };
   }
 
-  /** At least the packs that the states from `index` to `until` need: those of the last readable snapshot, and all since. */
-  async #packsAt(index: Index, until = index): Promise<SnapshotPacks> {
+  /** At least the data blobs that the states from `index` to `until` need: those of the last readable snapshot, and all since. */
+  async #dataBlobsAt(index: Index, until = index): Promise<SnapshotDataBlobs> {
     const lister = this.#archive.lister(this.#signal);
-    let known: SnapshotPacks = { through: 0, live: [] };
+    let known: SnapshotDataBlobs = { through: 0, live: [] };
     for await (const name of lister.snapshotsUntil({ index })) {
       const head = await orFault(this.#archive.getSnapshot(name, this.#signal));
       if (isFault(head)) continue;
-      if (name.index === until) return head.packs;
-      known = head.packs;
+      if (name.index === until) return head.dataBlobs;
+      known = head.dataBlobs;
       break;
     }
-    const live = new Set([...known.live, ...this.#livePacks().filter((id) => id <= until)]);
-    for await (const { id } of lister.packs(known.through + 1)) {
+    const live = new Set([...known.live, ...this.#liveDataBlobs().filter((id) => id <= until)]);
+    for await (const { id } of lister.dataBlobs(known.through + 1)) {
       if (id > until) break;
       live.add(id);
     }

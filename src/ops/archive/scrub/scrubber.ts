@@ -7,12 +7,12 @@ import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { Index, MachineCode } from '../../../core/types.ts';
 import type { StoredHistory } from '../../../node/worker/built-in-service.ts';
 import { sizeOf } from '../../../wire/blob.ts';
-import { deadBy } from '../../../wire/pack.ts';
+import { deadBy } from '../../../wire/data-blob.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive } from '../archive.ts';
 import type { SnapshotHead } from '../format/contents.ts';
 import { damaged } from '../format/envelope.ts';
-import { bundleKey, keyOf, packKey, type SegmentName, type SnapshotName, startKey } from '../format/names.ts';
+import { bundleKey, keyOf, dataBlobKey, type SegmentName, type SnapshotName, startKey } from '../format/names.ts';
 import { firstOf } from '../lister.ts';
 import { DAY_MILLIS } from '../plan/retention.ts';
 import { coverAfter, type Hole, type Generation } from '../plan/spans.ts';
@@ -38,12 +38,12 @@ export const AT_ONCE: Effort = { spend: async () => {}, retry: (work) => work() 
 
 /** Something that the archive should have. */
 interface Item<Content> {
-  readonly kind: 'log' | 'snapshot' | 'pack' | 'bundle';
+  readonly kind: 'log' | 'snapshot' | 'dataBlob' | 'bundle';
   readonly key: string;
   /** A restore that begins with a snapshot beyond this entry does without it. */
   readonly neededAt: Index;
-  /** Its id, if it is a pack. */
-  readonly pack?: number;
+  /** Its id, if it is a data blob. */
+  readonly dataBlob?: number;
   /** Its pointer tells whether retention has deleted it. */
   readonly hasPointer?: true;
   read(effort: Effort): Promise<Content>;
@@ -62,8 +62,8 @@ export interface ScrubberParts {
   readonly signal: AbortSignal;
   /** The last entry that the cluster has archived. What lies beyond is being written, or is another cluster's. */
   archivedIndex(): Index;
-  /** The sizes of the archived packs that the state needs now, as far as known. Passes leave these to the caller. */
-  livePacks(): ReadonlyMap<number, number | undefined>;
+  /** The sizes of the archived data blobs that the state needs now, as far as known. Passes leave these to the caller. */
+  liveDataBlobs(): ReadonlyMap<number, number | undefined>;
   nowMillis(): number;
   /** Told what was wrong with each object that is good again. */
   repaired(message: string): void;
@@ -82,7 +82,7 @@ export class Scrubber {
 
   constructor(parts: ScrubberParts) {
     this.#parts = parts;
-    this.#repair = new ArchiveRepair(parts.archive, parts.scribes, () => [...parts.livePacks().keys()], parts.signal);
+    this.#repair = new ArchiveRepair(parts.archive, parts.scribes, () => [...parts.liveDataBlobs().keys()], parts.signal);
   }
 
   /** Reads all from a snapshot on, or from the beginning, and yields the times that it reaches. It lists a generation at a time. */
@@ -91,13 +91,13 @@ export class Scrubber {
     effort: Effort,
     until = Number.POSITIVE_INFINITY,
   ): AsyncGenerator<number, void> {
-    const { archive, signal, archivedIndex, livePacks } = this.#parts;
-    const packs = new Set<number>();
+    const { archive, signal, archivedIndex, liveDataBlobs } = this.#parts;
+    const dataBlobs = new Set<number>();
     const bundles = new Set<string>();
     const needs = async (at: Index, ids: readonly number[], codes: readonly (MachineCode | null | undefined)[]) => {
       for (const id of ids) {
-        if (!packs.has(id) && !livePacks().has(id)) await this.pack(id, effort, at);
-        packs.add(id);
+        if (!dataBlobs.has(id) && !liveDataBlobs().has(id)) await this.dataBlob(id, effort, at);
+        dataBlobs.add(id);
       }
       for (const { hash } of codes.filter(hasBundle)) {
         if (!bundles.has(hash)) await this.#bundle(hash, effort, at);
@@ -114,10 +114,10 @@ export class Scrubber {
         const head = name === next || name.index >= end ? null : await this.#snapshot(name, effort);
         if (head === null) continue;
         this.#note(head.snapshot);
-        await needs(name.index, head.packs.live, [head.snapshot.code]);
-        if (name === start) isDead = deadBy(head.packs);
+        await needs(name.index, head.dataBlobs.live, [head.snapshot.code]);
+        if (name === start) isDead = deadBy(head.dataBlobs);
       }
-      for (const id of packs) if (isDead(id)) packs.delete(id);
+      for (const id of dataBlobs) if (isDead(id)) dataBlobs.delete(id);
       for (const piece of logOf(generation)) {
         if (piece.lastIndex > archivedIndex()) continue;
         if (!('lastMillis' in piece)) {
@@ -126,7 +126,7 @@ export class Scrubber {
         }
         const segment = await this.segment(piece, effort);
         const codes = segment?.batches.map(({ codeUpgrade }) => codeUpgrade?.to) ?? [];
-        await needs(Math.max(from, piece.firstIndex - 1), segment?.packs.filter((id) => !isDead(id)) ?? [], codes);
+        await needs(Math.max(from, piece.firstIndex - 1), segment?.dataBlobs.filter((id) => !isDead(id)) ?? [], codes);
         yield piece.lastMillis;
       }
       if (next === null) return;
@@ -160,18 +160,18 @@ export class Scrubber {
   }
 
   /** Resolves with the archive's copy, repaired if need be; with null if it has no good one. */
-  pack(id: number, effort = AT_ONCE, neededAt = this.#parts.archivedIndex()): Promise<Uint8Array | null> {
-    const { archive, signal, livePacks } = this.#parts;
-    const key = packKey(id);
-    const size = livePacks().get(id);
+  dataBlob(id: number, effort = AT_ONCE, neededAt = this.#parts.archivedIndex()): Promise<Uint8Array | null> {
+    const { archive, signal, liveDataBlobs } = this.#parts;
+    const key = dataBlobKey(id);
+    const size = liveDataBlobs().get(id);
     const read = async ({ spend }: Effort): Promise<Uint8Array> => {
-      const bytes = await archive.getPack(id, signal);
+      const bytes = await archive.getDataBlob(id, signal);
       await spend(bytes.length);
       if (bytes.length < (size ?? 0)) throw damaged(key, `it ends before byte ${size}`);
       return bytes;
     };
     return this.examine(
-      { kind: 'pack', key, pack: id, neededAt, read, repair: () => this.#repair.pack(id, size) },
+      { kind: 'dataBlob', key, dataBlob: id, neededAt, read, repair: () => this.#repair.dataBlob(id, size) },
       effort,
     );
   }
@@ -202,9 +202,9 @@ export class Scrubber {
     return null;
   }
 
-  /** Whether it is a pack that the state needs now. */
-  isLive({ pack }: Pick<Fault, 'pack'>): boolean {
-    return pack !== undefined && this.#parts.livePacks().has(pack);
+  /** Whether it is a data blob that the state needs now. */
+  isLive({ dataBlob }: Pick<Fault, 'dataBlob'>): boolean {
+    return dataBlob !== undefined && this.#parts.liveDataBlobs().has(dataBlob);
   }
 
   #note(snapshot: Snapshot): void {
@@ -250,7 +250,7 @@ export class Scrubber {
     return this.examine({ kind: 'snapshot', key: keyOf(name), neededAt: name.index, read, repair }, effort);
   }
 
-  /** Like `pack`. */
+  /** Like `dataBlob`. */
   segment(name: SegmentName, effort: Effort) {
     const read = async ({ spend }: Effort) => {
       const segment = await orFault(this.#parts.archive.getSegment(name, this.#parts.signal));

@@ -1,6 +1,6 @@
 /**
  * The service `archive`. While its worker leads, it names that worker's archive in a log that has none, and uploads to the
- * log's. On every worker it reads cold packs for other services.
+ * log's. On every worker it reads cold data blobs for other services.
  */
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -28,7 +28,7 @@ const RETRY_MILLIS = 250;
 const NAMING_MILLIS = 10_000;
 /** A planned stop waits so long for the last segment, before which a new leader may have to wait for the writer lock. */
 const FLUSH_MILLIS = 4000;
-/** The status names so many packs that reads have failed on, each for long enough that the leader sees it. */
+/** The status names so many data blobs that reads have failed on, each for long enough that the leader sees it. */
 const SUSPECTS = { count: 32, millis: 15_000 };
 
 /** Reads the key once, for all incarnations of a worker. Rejects with BAD_OPTION. */
@@ -42,10 +42,10 @@ class Archiver implements BuiltInService {
   readonly #own: OwnArchive;
   readonly #reach: Reach;
   readonly #startedAt = systemClock.now();
-  /** For cold packs and marks. An uploader opens its own, since it ends its requests by closing it. */
+  /** For cold data blobs and marks. An uploader opens its own, since it ends its requests by closing it. */
   #opened: { readonly setting: ArchiveSetting; readonly archive: Archive } | null = null;
   #uploader: Uploader | null = null;
-  #failedReads: readonly { readonly pack: number; readonly at: number }[] = [];
+  #failedReads: readonly { readonly dataBlob: number; readonly at: number }[] = [];
   #bringingBack: { readonly upkeep: Upkeep; readonly ending: AbortController } | null = null;
   #isNaming = false;
   #refusal: string | null = null;
@@ -102,7 +102,7 @@ class Archiver implements BuiltInService {
       this.#uploader.stop();
       this.#uploader = null;
     }
-    if (this.#own.isReadOnly) this.#bringPacksBack(leads && configuration().coldThrough !== undefined);
+    if (this.#own.isReadOnly) this.#bringDataBlobsBack(leads && configuration().coldThrough !== undefined);
     if (!leads || this.#own.isReadOnly) return;
     const { archive: setting } = configuration();
     if (setting === undefined) void this.#name();
@@ -131,11 +131,11 @@ class Archiver implements BuiltInService {
       read: async (id, offset, length) => {
         try {
           const archive = this.#open(setting);
-          const bytes = await archive.readPack(id, offset, length);
+          const bytes = await archive.readDataBlob(id, offset, length);
           if (id <= coldThrough || (await isLockedBy(archive, this.#worker.leaderIncarnation()))) return bytes;
           throw new ScriptoriumError(
             'STORE_FAILED',
-            'the leader does not write there, so the pack may be of another history',
+            'the leader does not write there, so the data blob may be of another history',
           );
         } catch (error) {
           if (isFault(error)) this.#suspect(id);
@@ -157,12 +157,12 @@ class Archiver implements BuiltInService {
     this.changed();
   }
 
-  /** A copy of a cluster has no uploader, but needs its cold packs back before it can leave the original's archive. */
-  #bringPacksBack(isWanted: boolean): void {
+  /** A copy of a cluster has no uploader, but needs its cold data blobs back before it can leave the original's archive. */
+  #bringDataBlobsBack(isWanted: boolean): void {
     const worker = this.#worker;
     const { archive: setting } = this.#worker.configuration();
     if (!isWanted || setting === undefined || keyState(setting, this.#own) === 'missing') {
-      this.#bringingBack?.ending.abort(new ScriptoriumError('CLOSED', 'this worker brings no more packs back'));
+      this.#bringingBack?.ending.abort(new ScriptoriumError('CLOSED', 'this worker brings no more data blobs back'));
       this.#bringingBack = null;
     } else if (this.#bringingBack === null) {
       const ending = new AbortController();
@@ -184,12 +184,12 @@ class Archiver implements BuiltInService {
   }
 
   get #suspects(): readonly number[] {
-    return this.#failedReads.filter(({ at }) => systemClock.now() - at < SUSPECTS.millis).map(({ pack }) => pack);
+    return this.#failedReads.filter(({ at }) => systemClock.now() - at < SUSPECTS.millis).map(({ dataBlob }) => dataBlob);
   }
 
-  #suspect(pack: number): void {
-    const others = this.#failedReads.filter((one) => one.pack !== pack);
-    this.#failedReads = [...others, { pack, at: systemClock.now() }].slice(-SUSPECTS.count);
+  #suspect(dataBlob: number): void {
+    const others = this.#failedReads.filter((one) => one.dataBlob !== dataBlob);
+    this.#failedReads = [...others, { dataBlob, at: systemClock.now() }].slice(-SUSPECTS.count);
   }
 
   /** Throws CHANGE_REFUSED if the log names another archive by now, whose objects say nothing about this one. */

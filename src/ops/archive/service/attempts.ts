@@ -10,16 +10,16 @@ export type Job =
   | 'writer lock'
   | 'reading the log'
   | 'log'
-  | 'packs and code'
+  | 'data blobs and code'
   | 'snapshots'
   | 'looking for gaps'
   | 'looking for other writers'
   | 'looking for losses'
-  | 'scrubbing packs'
+  | 'scrubbing data blobs'
   | 'scrubbing the newest'
   | 'scrubbing the history'
   | 'repairing'
-  | 'moving packs'
+  | 'moving data blobs'
   | 'retention';
 
 /** The pause doubles. It stays short, since the archive should go on soon after the store is back. */

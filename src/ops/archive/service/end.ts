@@ -22,8 +22,8 @@ export interface End {
   readonly snapshot: SnapshotName | null;
   /** The time of that snapshot, or else of entry 1. */
   readonly startMillis: number | null;
-  /** Of the packs that this snapshot and later entries may need, those that are listed. */
-  readonly packs: readonly number[];
+  /** Of the data blobs that this snapshot and later entries may need, those that are listed. */
+  readonly dataBlobs: readonly number[];
   /** The keys of the objects that a restore to the end begins and ends with; null if there is nothing to restore. */
   readonly keys: { readonly first: string; readonly last: string } | null;
 }
@@ -41,15 +41,15 @@ export async function findEnd(archive: Archive, known: Index, signal: AbortSigna
   const mayTrust = known - 1 > baseIndex && first !== undefined && ('index' in first || first.firstIndex === 1);
   const log =
     (mayTrust ? await logAfter(archive, known - 1, signal) : null) ?? (await logAfter(archive, baseIndex, signal));
-  const { live = [], through = 0 } = base?.packs ?? {};
-  const packs = [...(await lister.packsAmong(live)).keys()];
-  for await (const { id } of lister.packs(through + 1)) packs.push(id);
+  const { live = [], through = 0 } = base?.dataBlobs ?? {};
+  const dataBlobs = [...(await lister.dataBlobsAmong(live)).keys()];
+  for await (const { id } of lister.dataBlobs(through + 1)) dataBlobs.push(id);
   const last = log?.name ?? base?.name;
   return {
     id: log?.id ?? base?.snapshot.id ?? ORIGIN,
     snapshot: base?.name ?? null,
     startMillis: first === undefined ? null : 'index' in first ? first.millis : first.firstMillis,
-    packs,
+    dataBlobs,
     keys: last === undefined ? null : { first: keyOf(first ?? last), last: keyOf(last) },
   };
 }

@@ -11,7 +11,7 @@ import type { ArchiveSetting } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { BuiltInContext } from '../../../node/worker/built-in-service.ts';
 import type { Archive } from '../archive.ts';
-import { markKey, packKey } from '../format/names.ts';
+import { markKey, dataBlobKey } from '../format/names.ts';
 import { keyState, type OwnArchive } from './open.ts';
 import { archiveStats, FAILING_ARCHIVE, UNREACHABLE_ARCHIVE } from './status.ts';
 
@@ -56,7 +56,7 @@ export class Reach {
       names === '' ? await this.#whyApart(setting, followers) : `it is not known that ${names} can read the archive`;
     this.#doubtedSince = why === null ? Infinity : Math.min(this.#doubtedSince, systemClock.now());
     if (systemClock.now() - this.#doubtedSince < GRACE_POLLS * POLL_MILLIS) return why === null;
-    throw new ScriptoriumError('STORE_FAILED', `no pack leaves the scribes: ${why}`);
+    throw new ScriptoriumError('STORE_FAILED', `no data blob leaves the scribes: ${why}`);
   }
 
   /** A worker that begins to follow does not wait for the next poll, since full disks may wait for its verification. */
@@ -114,12 +114,12 @@ export class Reach {
   }
 
   async #tryStore(setting: ArchiveSetting): Promise<void> {
-    const { configuration, livePacks, incarnation, signal } = this.#worker;
+    const { configuration, liveDataBlobs, incarnation, signal } = this.#worker;
     const archive = this.#open(setting);
     if (!(await archive.has(markKey(incarnation), signal)) && !this.#own.isReadOnly)
       await archive.putMark(incarnation, signal);
     // What another worker has written may be closed to this one, although its own mark is not.
-    const pack = configuration().coldThrough ?? (setting.tiering ? (await livePacks(0))?.live[0] : undefined);
-    if (pack !== undefined) await archive.has(packKey(pack), signal);
+    const dataBlob = configuration().coldThrough ?? (setting.tiering ? (await liveDataBlobs(0))?.live[0] : undefined);
+    if (dataBlob !== undefined) await archive.has(dataBlobKey(dataBlob), signal);
   }
 }

@@ -22,8 +22,8 @@ export interface ScrubStats {
   readonly damaged: number;
   /** Objects that are gone, and that it cannot repair. A hole in the log counts as one. */
   readonly missing: number;
-  /** The damaged or missing packs that are in use, and of which no scribe has a whole copy either. */
-  readonly lostPacks: number;
+  /** The damaged or missing data blobs that are in use, and of which no scribe has a whole copy either. */
+  readonly lostDataBlobs: number;
   /** What is wrong with one of them; null if there is none. */
   readonly fault: string | null;
 }
@@ -60,7 +60,7 @@ export interface ArchiveStatus {
   readonly progress?: ArchiveProgress;
   /** Only at the other workers: whether the last try of the store has succeeded. */
   readonly isReachable?: boolean;
-  /** The ids of packs that reads at this worker have lately found damaged or missing. The leader scrubs them first. */
+  /** The ids of data blobs that reads at this worker have lately found damaged or missing. The leader scrubs them first. */
   readonly suspects?: readonly number[];
 }
 
@@ -115,8 +115,8 @@ const DAMAGED_ARCHIVE: AlarmKind = {
   remedy: 'put them back from a copy of the store, or let --archive-days pass them; `archive verify` names all',
 };
 
-const LOST_PACK: AlarmKind = {
-  code: 'lost-pack',
+const LOST_DATA_BLOB: AlarmKind = {
+  code: 'lost-data-blob',
   severity: 'bad',
   scope: 'cluster',
   costs: 'acknowledged records cannot be read, and no further snapshot is archived',
@@ -176,12 +176,12 @@ function checkProgress(alarms: Alarms, { lagMillis = 0, lastError, gaps }: Parti
 
 function checkScrub(
   alarms: Alarms,
-  { damaged = 0, missing = 0, lostPacks = 0, fault }: Partial<ScrubStats> = {},
+  { damaged = 0, missing = 0, lostDataBlobs = 0, fault }: Partial<ScrubStats> = {},
 ): void {
   const unrepaired = `objects of the archive cannot be repaired: ${formatCount(damaged)} damaged, ${formatCount(missing)} missing`;
   alarms.update(DAMAGED_ARCHIVE, damaged + missing > 0 ? unrepaired : null, { cause: fault });
-  const lost = `neither the archive nor a scribe has a good copy of ${formatCounted(lostPacks, 'pack')}`;
-  alarms.update(LOST_PACK, lostPacks > 0 ? lost : null, { cause: fault });
+  const lost = `neither the archive nor a scribe has a good copy of ${formatCounted(lostDataBlobs, 'data blob')}`;
+  alarms.update(LOST_DATA_BLOB, lostDataBlobs > 0 ? lost : null, { cause: fault });
 }
 
 /** Whether the archive would go on as this worker's options say, if it led. */

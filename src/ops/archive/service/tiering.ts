@@ -1,5 +1,5 @@
 /**
- * The leader's part in moving packs between the scribes and the archive. Each scribe says how much it wants to be rid of, or would
+ * The leader's part in moving data blobs between the scribes and the archive. Each scribe says how much it wants to be rid of, or would
  * take back. The leader does what scribes cannot, since they have neither credentials nor key: it verifies the archive's copy, anew
  * for each deletion, and brings back what no scribe has. It keeps nothing that matters.
  */
@@ -9,18 +9,18 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { isStable } from '../../../core/membership.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
 import { storageOf } from '../../../net/rpc/objects.ts';
-import type { BuiltInContext, LivePacks, PackHolder, StoredHistory } from '../../../node/worker/built-in-service.ts';
-import { deadBy } from '../../../wire/pack.ts';
+import type { BuiltInContext, LiveDataBlobs, DataBlobHolder, StoredHistory } from '../../../node/worker/built-in-service.ts';
+import { deadBy } from '../../../wire/data-blob.ts';
 import type { Archive } from '../archive.ts';
-import { packKey } from '../format/names.ts';
+import { dataBlobKey } from '../format/names.ts';
 import type { Scrubber } from '../scrub/scrubber.ts';
 
 /** A large backlog moves in steps, so that space comes back soon, and no verification is old when a scribe acts on it. */
-const STEP = { packs: 64, bytes: 256 * 1024 * 1024 };
+const STEP = { dataBlobs: 64, bytes: 256 * 1024 * 1024 };
 /** Each is in memory twice. */
 const VERIFICATIONS_AT_ONCE = 2;
-/** So many packs that have left the scribes are looked for, before a store counts as another. */
-const SAMPLED_PACKS = 16;
+/** So many data blobs that have left the scribes are looked for, before a store counts as another. */
+const SAMPLED_DATA_BLOBS = 16;
 
 export interface TieringParts {
   readonly worker: BuiltInContext;
@@ -29,35 +29,35 @@ export interface TieringParts {
   readonly scribes: StoredHistory;
   readonly scrubber: Scrubber;
   readonly signal: AbortSignal;
-  /** Another cluster's archive has other packs under the same ids, and its retention would delete what this one leaves there. */
+  /** Another cluster's archive has other data blobs under the same ids, and its retention would delete what this one leaves there. */
   holdsWriterLock(): Promise<boolean>;
   /** Whether every worker can read the archive. It may reject with the reason why not. */
   mayEvict(): Promise<boolean>;
 }
 
-/** A scribe that has missed the end of a pack cannot tell, so a copy must also have the `bytes` that the state needs. */
-export const wholeCopies = (holders: readonly PackHolder[], id: number, bytes = 1): number =>
-  holders.map(({ packs }) => packs.get(id)).filter((copy) => copy?.isWhole === true && copy.size >= bytes).length;
+/** A scribe that has missed the end of a data blob cannot tell, so a copy must also have the `bytes` that the state needs. */
+export const wholeCopies = (holders: readonly DataBlobHolder[], id: number, bytes = 1): number =>
+  holders.map(({ dataBlobs }) => dataBlobs.get(id)).filter((copy) => copy?.isWhole === true && copy.size >= bytes).length;
 
-/** One look at the scribes' packs, and what follows from it. */
+/** One look at the scribes' data blobs, and what follows from it. */
 export class TieringRound {
   readonly #parts: TieringParts;
-  readonly #catalog: LivePacks;
+  readonly #catalog: LiveDataBlobs;
   readonly #archived: ReadonlyMap<number, unknown>;
-  readonly #holders: readonly PackHolder[];
+  readonly #holders: readonly DataBlobHolder[];
   readonly #coldThrough: number;
   /** Oldest first. */
   readonly #live: readonly number[];
-  /** One pack or scribe that fails must not hold up the others. */
+  /** One data blob or scribe that fails must not hold up the others. */
   readonly #errors: unknown[] = [];
   #hasMoved = false;
 
-  /** `archived`: the live packs that the archive should have. */
+  /** `archived`: the live data blobs that the archive should have. */
   constructor(
     parts: TieringParts,
-    catalog: LivePacks,
+    catalog: LiveDataBlobs,
     archived: ReadonlyMap<number, unknown>,
-    holders: readonly PackHolder[],
+    holders: readonly DataBlobHolder[],
   ) {
     this.#parts = parts;
     this.#catalog = catalog;
@@ -67,30 +67,30 @@ export class TieringRound {
     this.#live = catalog.live.toSorted((one, other) => one - other);
   }
 
-  /** The same verification as before an eviction. Each pack that passes is taken out of `ids`; it rejects at the first that does not. */
+  /** The same verification as before an eviction. Each data blob that passes is taken out of `ids`; it rejects at the first that does not. */
   async verifyAll(ids: Set<number>): Promise<void> {
     if (!(await this.#isStoreFit()))
       throw new ScriptoriumError(
         'STORE_FAILED',
         'the leader does not write there, or not every worker is known to read it',
       );
-    const read = await this.#parts.scribes.packReader();
+    const read = await this.#parts.scribes.dataBlobReader();
     for (const id of this.#live.filter((one) => ids.has(one))) {
       await this.#verify(id, read);
       ids.delete(id);
     }
   }
 
-  /** Resolves with whether packs have come back, so that more may. Rejects with the first error, after doing what it can. */
+  /** Resolves with whether data blobs have come back, so that more may. Rejects with the first error, after doing what it can. */
   async run(): Promise<boolean> {
-    const crowded = this.#holders.filter(({ status }) => (status.packs.excessBytes ?? 0) > 0);
+    const crowded = this.#holders.filter(({ status }) => (status.dataBlobs.excessBytes ?? 0) > 0);
     await this.#attempt(crowded.length > 0 ? this.#evict(crowded) : this.#lowerMark());
     await this.#bringBack();
     if (this.#errors.length > 0) throw this.#errors[0];
     return this.#hasMoved;
   }
 
-  async #evict(crowded: readonly PackHolder[]): Promise<void> {
+  async #evict(crowded: readonly DataBlobHolder[]): Promise<void> {
     const { worker, scribes } = this.#parts;
     if (!worker.configuration().archive?.tiering || this.#catalog.sizes === undefined) return;
     const isWarm = (id: number): boolean => id > this.#coldThrough;
@@ -102,13 +102,13 @@ export class TieringRound {
     const wished = new Set([...wishes.values()].flat());
     if (wished.size === 0 || !(await this.#isStoreFit())) return;
     const last = Math.max(...wished);
-    // The mark speaks for all packs below it, also for those that these scribes lack.
+    // The mark speaks for all data blobs below it, also for those that these scribes lack.
     const due = this.#live
       .filter((id) => wished.has(id) || (isWarm(id) && id < last))
-      .slice(0, crowded.length * STEP.packs);
+      .slice(0, crowded.length * STEP.dataBlobs);
     const verified = new Set<number>();
     const turns = new Semaphore(VERIFICATIONS_AT_ONCE);
-    const read = await scribes.packReader();
+    const read = await scribes.dataBlobReader();
     await allEnded(
       due.map((id) => this.#attempt(turns.run(1, () => this.#verify(id, read)).then(() => verified.add(id)))),
     );
@@ -135,30 +135,30 @@ export class TieringRound {
     const { archive, signal } = this.#parts;
     const left = this.#live.filter((id) => id <= this.#coldThrough && this.#copiesOf(id) === 0);
     if (left.length === 0) return;
-    for (let at = 0; at < left.length; at += Math.ceil(left.length / SAMPLED_PACKS))
-      if (await archive.has(packKey(left[at]!), signal)) return;
+    for (let at = 0; at < left.length; at += Math.ceil(left.length / SAMPLED_DATA_BLOBS))
+      if (await archive.has(dataBlobKey(left[at]!), signal)) return;
     throw new ScriptoriumError(
       'STORE_FAILED',
-      `no pack leaves the scribes: ${archive.url} lacks those that have left before; bring back the store that has them, or trim the logs whose reads fail`,
+      `no data blob leaves the scribes: ${archive.url} lacks those that have left before; bring back the store that has them, or trim the logs whose reads fail`,
     );
   }
 
-  #oldestOn({ packs, live, status }: PackHolder, end: number): readonly number[] {
+  #oldestOn({ dataBlobs, live, status }: DataBlobHolder, end: number): readonly number[] {
     const ids: number[] = [];
-    let bytes = Math.min(status.packs.excessBytes ?? 0, STEP.bytes);
+    let bytes = Math.min(status.dataBlobs.excessBytes ?? 0, STEP.bytes);
     for (const id of this.#live) {
-      if (id >= end || bytes <= 0 || ids.length === STEP.packs) break;
-      if (!packs.has(id) || !live.has(id) || (id <= this.#coldThrough && this.#faultOf(id) !== undefined)) continue;
+      if (id >= end || bytes <= 0 || ids.length === STEP.dataBlobs) break;
+      if (!dataBlobs.has(id) || !live.has(id) || (id <= this.#coldThrough && this.#faultOf(id) !== undefined)) continue;
       ids.push(id);
-      bytes -= packs.get(id)!.size;
+      bytes -= dataBlobs.get(id)!.size;
     }
     return ids;
   }
 
-  /** Checksums show that an object is as it was written. Only comparing shows that it is this pack. */
+  /** Checksums show that an object is as it was written. Only comparing shows that it is this data blob. */
   async #verify(id: number, read: (id: number) => Promise<readonly Uint8Array[]>): Promise<void> {
-    const stored = await this.#parts.scrubber.pack(id);
-    if (stored === null) throw new ScriptoriumError('CORRUPT', this.#faultOf(id) ?? `pack ${id} is not archived`);
+    const stored = await this.#parts.scrubber.dataBlob(id);
+    if (stored === null) throw new ScriptoriumError('CORRUPT', this.#faultOf(id) ?? `data blob ${id} is not archived`);
     if (this.#copiesOf(id) === 0) return;
     let rest = stored;
     for (const part of await read(id).catch((error: unknown) => this.#nothingIfDead(id, error))) {
@@ -166,46 +166,46 @@ export class TieringRound {
       if (Buffer.compare(part.subarray(0, rest.length), rest.subarray(0, part.length)) !== 0)
         throw new ScriptoriumError(
           'CORRUPT',
-          `${packKey(id)} in the archive has other bytes than on the scribes; unless a copy of this cluster needs it, delete it there, and it is written again`,
+          `${dataBlobKey(id)} in the archive has other bytes than on the scribes; unless a copy of this cluster needs it, delete it there, and it is written again`,
         );
       rest = rest.subarray(part.length);
     }
   }
 
-  /** A pack may be merged or trimmed during a round. That the scribes have deleted it then is no error. */
+  /** A data blob may be merged or trimmed during a round. That the scribes have deleted it then is no error. */
   async #nothingIfDead(id: number, error: unknown): Promise<[]> {
-    const { livePacks, commitIndex } = this.#parts.worker;
-    const catalog = await livePacks(commitIndex());
+    const { liveDataBlobs, commitIndex } = this.#parts.worker;
+    const catalog = await liveDataBlobs(commitIndex());
     if (catalog === null || !deadBy(catalog)(id)) throw error;
     return [];
   }
 
   /** What one scribe has whole, the others fetch from it. The newest come first, since they are read most. */
   async #bringBack(): Promise<void> {
-    const spare = new Map(this.#holders.map((holder) => [holder, holder.status.packs.spareBytes ?? 0]));
-    let { packs, bytes } = STEP;
+    const spare = new Map(this.#holders.map((holder) => [holder, holder.status.dataBlobs.spareBytes ?? 0]));
+    let { dataBlobs, bytes } = STEP;
     for (const id of this.#live.toReversed()) {
       if (!this.#archived.has(id) || this.#copiesOf(id) > 0 || this.#faultOf(id) !== undefined) continue;
       const takers = [...spare.keys()].filter(
-        (holder) => id > this.#coldThrough || holder.packs.has(id) || spare.get(holder)! >= this.#sizeOf(id),
+        (holder) => id > this.#coldThrough || holder.dataBlobs.has(id) || spare.get(holder)! >= this.#sizeOf(id),
       );
-      const stored = takers.length === 0 ? null : await this.#parts.scrubber.pack(id);
+      const stored = takers.length === 0 ? null : await this.#parts.scrubber.dataBlob(id);
       if (stored === null) continue;
-      const give = async (holder: PackHolder): Promise<void> => {
+      const give = async (holder: DataBlobHolder): Promise<void> => {
         spare.set(holder, spare.get(holder)! - stored.length);
         if (await this.#attempt(holder.store(id, stored))) this.#hasMoved = true;
         else spare.delete(holder);
       };
       await allEnded(takers.map(give));
       bytes -= stored.length;
-      if (--packs === 0 || bytes <= 0) return;
+      if (--dataBlobs === 0 || bytes <= 0) return;
     }
   }
 
   /** Every scribe must keep what is not cold. So with tiering the mark waits for all, and without it for a quorum. */
   async #lowerMark(): Promise<void> {
     const configuration = this.#parts.worker.configuration();
-    const votes = ({ status }: PackHolder) =>
+    const votes = ({ status }: DataBlobHolder) =>
       configuration.scribes.some((one) => one.storageUuid === status.storageUuid);
     if (!isStable(configuration) || !this.#holders.every(votes)) return;
     const needed = configuration.archive?.tiering ? configuration.scribes.length : storageOf(configuration).quorum;
@@ -235,7 +235,7 @@ export class TieringRound {
   }
 
   #faultOf(id: number): string | undefined {
-    return this.#parts.scrubber.faults.get(packKey(id))?.message;
+    return this.#parts.scrubber.faults.get(dataBlobKey(id))?.message;
   }
 
   async #attempt(work: Promise<unknown>): Promise<boolean> {

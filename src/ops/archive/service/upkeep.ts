@@ -1,14 +1,14 @@
 /**
  * The leader looks after what is archived: it scrubs at a bounded cost, has a snapshot cover what cannot be repaired, and moves
- * packs. It keeps nothing that matters: the next leader finds the same faults again.
+ * data blobs. It keeps nothing that matters: the next leader finds the same faults again.
  */
 
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Index } from '../../../core/types.ts';
-import type { LivePacks } from '../../../node/worker/built-in-service.ts';
+import type { LiveDataBlobs } from '../../../node/worker/built-in-service.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
-import { packKey, parseSegmentKey } from '../format/names.ts';
+import { dataBlobKey, parseSegmentKey } from '../format/names.ts';
 import { firstOf } from '../lister.ts';
 import { AT_ONCE, type Effort, Scrubber } from '../scrub/scrubber.ts';
 import { Attempts, type Job, sleep } from './attempts.ts';
@@ -24,14 +24,14 @@ const REST = { share: 0.1, minMillis: 5000, maxMillis: 6 * 3_600_000 };
 const POLL_MILLIS = { tiering: 250, other: 5000 };
 /** A snapshot is costly, so one is ordered only so often. */
 const ORDER_MILLIS = 30_000;
-/** Fewer missing packs are read when they are back, before their fault ends. */
-const MANY_PACKS = 16;
+/** Fewer missing data blobs are read when they are back, before their fault ends. */
+const MANY_DATA_BLOBS = 16;
 const VERIFICATION = { tries: 8, pauseMillis: 1000 };
 
 export interface UpkeepParts extends Omit<TieringParts, 'scrubber'> {
   archivedIndex(): Index;
   snapshotIndex(): Index;
-  /** The packs that this worker's readers have lately failed on. */
+  /** The data blobs that this worker's readers have lately failed on. */
   suspects(): readonly number[];
 }
 
@@ -40,11 +40,11 @@ export class Upkeep {
   readonly #parts: UpkeepParts;
   readonly #attempts: Attempts;
   readonly #scrubber: Scrubber;
-  /** The live packs that the archive should have, with their sizes. */
+  /** The live data blobs that the archive should have, with their sizes. */
   #archived = new Map<number, number | undefined>();
-  /** The closed packs of an earlier catalog. They are archived once the log is, up to `index`. */
+  /** The closed data blobs of an earlier catalog. They are archived once the log is, up to `index`. */
   #awaited: { readonly index: Index; readonly ids: ReadonlySet<number> } | null = null;
-  /** Of the faulty packs, those that no scribe has either. */
+  /** Of the faulty data blobs, those that no scribe has either. */
   #lost: readonly number[] = [];
   #repaired = 0;
   #calmSince = systemClock.now();
@@ -57,7 +57,7 @@ export class Upkeep {
     this.#attempts = new Attempts(worker.alarms.until(parts.signal), 'the upkeep of the archive fails');
     this.#scrubber = new Scrubber({
       ...parts,
-      livePacks: () => this.#archived,
+      liveDataBlobs: () => this.#archived,
       nowMillis: worker.loggedMillis,
       repaired: (was) => {
         this.#repaired++;
@@ -66,7 +66,7 @@ export class Upkeep {
       },
     });
     // Side by side, so that what a restore needs today does not wait for years of history.
-    this.#keepScrubbing('scrubbing packs', (effort) => this.#scrubPacks(effort));
+    this.#keepScrubbing('scrubbing data blobs', (effort) => this.#scrubDataBlobs(effort));
     this.#keepScrubbing('scrubbing the newest', (effort) => this.#scrubNewest(effort));
     this.#keepScrubbing('scrubbing the history', (effort) => this.#scrubHistory(effort));
     const effort = this.#effortOf('repairing');
@@ -77,9 +77,9 @@ export class Upkeep {
     );
     const hasTiers = (): boolean => worker.configuration().archive?.tiering === true || this.#hasCold;
     this.#repeat(
-      'moving packs',
+      'moving data blobs',
       () => (hasTiers() ? POLL_MILLIS.tiering : POLL_MILLIS.other),
-      () => this.#movePacks(),
+      () => this.#moveDataBlobs(),
     );
   }
 
@@ -87,29 +87,29 @@ export class Upkeep {
     const { faults, passed } = this.#scrubber;
     const all = [...faults.values()];
     const missing = all.filter(({ isMissing }) => isMissing).length;
-    const lost = this.#lost.flatMap((id) => (this.#archived.has(id) && faults.get(packKey(id))) || []);
+    const lost = this.#lost.flatMap((id) => (this.#archived.has(id) && faults.get(dataBlobKey(id))) || []);
     const fault = (lost[0] ?? all.at(-1))?.message ?? null;
-    return { passed, repaired: this.#repaired, damaged: all.length - missing, missing, lostPacks: lost.length, fault };
+    return { passed, repaired: this.#repaired, damaged: all.length - missing, missing, lostDataBlobs: lost.length, fault };
   }
 
-  /** Whether the newest snapshot is known to be of no use, for a fault of its own, of a pack or of its code. */
+  /** Whether the newest snapshot is known to be of no use, for a fault of its own, of a data blob or of its code. */
   get isSnapshotFaulty(): boolean {
     if (this.#scrubber.isNewestCodeFaulty) return true;
     const index = this.#parts.snapshotIndex();
-    return [...this.#scrubber.faults.values()].some(({ kind, pack = Infinity, neededAt }) =>
-      kind === 'snapshot' ? neededAt === index : pack <= index && neededAt >= index,
+    return [...this.#scrubber.faults.values()].some(({ kind, dataBlob = Infinity, neededAt }) =>
+      kind === 'snapshot' ? neededAt === index : dataBlob <= index && neededAt >= index,
     );
   }
 
-  /** Rejects with RANGE_GONE if one of these packs is absent, short or known to be damaged, and cannot be repaired. */
-  async demandPacks(ids: readonly number[], neededAt: Index): Promise<void> {
+  /** Rejects with RANGE_GONE if one of these data blobs is absent, short or known to be damaged, and cannot be repaired. */
+  async demandDataBlobs(ids: readonly number[], neededAt: Index): Promise<void> {
     const { faults } = this.#scrubber;
-    const doubtful = [...(await this.#absentOrShort(ids)), ...ids.filter((id) => faults.has(packKey(id)))];
+    const doubtful = [...(await this.#absentOrShort(ids)), ...ids.filter((id) => faults.has(dataBlobKey(id)))];
     for (const id of new Set(doubtful))
-      if ((await this.#scrubber.pack(id, AT_ONCE, neededAt)) === null)
+      if ((await this.#scrubber.dataBlob(id, AT_ONCE, neededAt)) === null)
         throw new ScriptoriumError(
           'RANGE_GONE',
-          `the snapshot needs pack ${id}: ${faults.get(packKey(id))?.message ?? 'it is lost'}`,
+          `the snapshot needs data blob ${id}: ${faults.get(dataBlobKey(id))?.message ?? 'it is lost'}`,
         );
   }
 
@@ -120,7 +120,7 @@ export class Upkeep {
 
   /**
    * Writes a lost segment again, if the one before it is there. Resolves with whether it is back. To go back and upload all since
-   * would leave a gap, once the scribes have deleted dead packs of that time.
+   * would leave a gap, once the scribes have deleted dead data blobs of that time.
    */
   async repairAlone(key: string): Promise<boolean> {
     const { archive, signal } = this.#parts;
@@ -132,7 +132,7 @@ export class Upkeep {
     return await archive.has(key, signal);
   }
 
-  /** See `ColdTier.verify`. It tries for a while: packs move meanwhile, and a new leader must first hear from store and workers. */
+  /** See `ColdTier.verify`. It tries for a while: data blobs move meanwhile, and a new leader must first hear from store and workers. */
   async verify(ids: readonly number[]): Promise<void> {
     const { worker, scribes, signal } = this.#parts;
     const parts = { ...this.#parts, scrubber: this.#scrubber };
@@ -141,7 +141,7 @@ export class Upkeep {
       try {
         const catalog = await this.#readCatalog(worker.tailIndex());
         if (catalog === null) return;
-        return await new TieringRound(parts, catalog, this.#archived, await scribes.packHolders()).verifyAll(left);
+        return await new TieringRound(parts, catalog, this.#archived, await scribes.dataBlobHolders()).verifyAll(left);
       } catch (error) {
         if (tries === VERIFICATION.tries) throw error;
       }
@@ -153,23 +153,23 @@ export class Upkeep {
     return this.#parts.worker.configuration().coldThrough !== undefined;
   }
 
-  /** A listing cannot show that packs are good, but it shows a thousand at a time that are not. */
+  /** A listing cannot show that data blobs are good, but it shows a thousand at a time that are not. */
   async #absentOrShort(ids: readonly number[]): Promise<readonly number[]> {
     if (ids.length === 0) return [];
     const sizes = (await this.#readCatalog())?.sizes;
-    const listed = await this.#parts.archive.lister(this.#parts.signal).packsAmong(ids);
+    const listed = await this.#parts.archive.lister(this.#parts.signal).dataBlobsAmong(ids);
     return ids.filter((id) => (listed.get(id) ?? 0) < (sizes?.get(id) ?? 1));
   }
 
-  /** It begins at another pack each time, so that all are read even if no leader lasts for a whole pass. */
-  async #scrubPacks(effort: Effort): Promise<void> {
+  /** It begins at another data blob each time, so that all are read even if no leader lasts for a whole pass. */
+  async #scrubDataBlobs(effort: Effort): Promise<void> {
     await this.#readCatalog();
     const ids = [...this.#archived.keys()];
     const first = systemClock.wallMillis() % Math.max(1, ids.length);
     // These are not throttled: each is repaired once, and until then it has a copy too few.
     for (const id of await effort.retry(() => this.#absentOrShort(ids))) await this.#examineNew(id);
     for (const id of [...ids.slice(first), ...ids.slice(0, first)])
-      if (this.#archived.has(id)) await this.#scrubber.pack(id, effort);
+      if (this.#archived.has(id)) await this.#scrubber.dataBlob(id, effort);
   }
 
   async #scrubNewest(effort: Effort): Promise<void> {
@@ -177,7 +177,7 @@ export class Upkeep {
     for await (const _ of this.#scrubber.pass(await effort.retry(() => archive.lister(signal).startFor()), effort));
   }
 
-  /** Like the packs, it begins anywhere, and goes round. */
+  /** Like the data blobs, it begins anywhere, and goes round. */
   async #scrubHistory(effort: Effort): Promise<void> {
     await this.#scrubber.starts(effort);
     const lister = this.#parts.archive.lister(this.#parts.signal);
@@ -193,8 +193,8 @@ export class Upkeep {
   }
 
   async #examineNew(id: number): Promise<void> {
-    if (!this.#archived.has(id) || this.#scrubber.faults.has(packKey(id))) return;
-    if ((await this.#scrubber.pack(id)) === null) this.#calmSince = systemClock.now();
+    if (!this.#archived.has(id) || this.#scrubber.faults.has(dataBlobKey(id))) return;
+    if ((await this.#scrubber.dataBlob(id)) === null) this.#calmSince = systemClock.now();
   }
 
   /** Looks at what readers have failed on, and tries known faults again: a scribe or an object may be back. */
@@ -211,10 +211,10 @@ export class Upkeep {
       if (systemClock.now() < end) await scrubber.examine(fault, effort);
 
     const faults = [...scrubber.faults.values()];
-    const live = faults.filter((fault) => scrubber.isLive(fault)).map(({ pack }) => pack!);
-    const holders = live.length === 0 ? [] : await scribes.packHolders();
+    const live = faults.filter((fault) => scrubber.isLive(fault)).map(({ dataBlob }) => dataBlob!);
+    const holders = live.length === 0 ? [] : await scribes.dataBlobHolders();
     this.#lost = live.filter((id) => wholeCopies(holders, id, this.#archived.get(id)) === 0);
-    // A new snapshot would need the same live packs and the same code.
+    // A new snapshot would need the same live data blobs and the same code.
     const helps =
       live.length === 0 &&
       faults.some(
@@ -225,46 +225,46 @@ export class Upkeep {
     await worker.takeSnapshot();
   }
 
-  /** A share that was not mounted brings all packs back at once. Reading them would take weeks, and is left to the pass. */
+  /** A share that was not mounted brings all data blobs back at once. Reading them would take weeks, and is left to the pass. */
   async #forgetReturned({ spend }: Effort): Promise<void> {
     const { faults } = this.#scrubber;
     const ids = [...faults.values()]
       .filter((one) => one.isMissing && this.#scrubber.isLive(one))
-      .map(({ pack }) => pack!);
-    if (ids.length < MANY_PACKS) return;
+      .map(({ dataBlob }) => dataBlob!);
+    if (ids.length < MANY_DATA_BLOBS) return;
     const absent = new Set(await this.#absentOrShort(ids));
-    for (const id of ids) if (!absent.has(id)) faults.delete(packKey(id));
+    for (const id of ids) if (!absent.has(id)) faults.delete(dataBlobKey(id));
     await spend((BUDGET.minBytes * ids.length) / 1000);
   }
 
-  /** Statuses are small and lists of packs are not, so those are asked for only if there may be something to do. */
-  async #movePacks(): Promise<void> {
+  /** Statuses are small and lists of data blobs are not, so those are asked for only if there may be something to do. */
+  async #moveDataBlobs(): Promise<void> {
     const { worker, scribes } = this.#parts;
-    const disks = (await worker.scribeStatuses()).map(({ packs }) => packs);
+    const disks = (await worker.scribeStatuses()).map(({ dataBlobs }) => dataBlobs);
     const mayReturn = this.#hasCold || disks.some(({ missing, damaged }) => missing + damaged > 0);
     const isCrowded = disks.some(({ excessBytes }) => excessBytes);
     if (!isCrowded && !(mayReturn && systemClock.now() >= this.#listAt)) return;
-    // A new leader's state may be older than the mark, and lack packs that are cold.
+    // A new leader's state may be older than the mark, and lack data blobs that are cold.
     const catalog = await this.#readCatalog(worker.tailIndex());
     if (catalog === null) return;
     if (isCrowded && (await this.#parts.holdsWriterLock())) await this.#noteUploaded(catalog);
     const parts = { ...this.#parts, scrubber: this.#scrubber };
-    const hasMoved = await new TieringRound(parts, catalog, this.#archived, await scribes.packHolders()).run();
+    const hasMoved = await new TieringRound(parts, catalog, this.#archived, await scribes.dataBlobHolders()).run();
     this.#listAt = systemClock.now() + (hasMoved ? 0 : POLL_MILLIS.other);
   }
 
-  /** Packs reach the store before their log does, and that may wait for a snapshot, for which they must make room. */
-  async #noteUploaded({ live, open, sizes }: LivePacks): Promise<void> {
+  /** Data blobs reach the store before their log does, and that may wait for a snapshot, for which they must make room. */
+  async #noteUploaded({ live, open, sizes }: LiveDataBlobs): Promise<void> {
     const { archive, signal } = this.#parts;
     for (const id of live.filter((one) => !this.#archived.has(one) && !open.includes(one))) {
-      if (!(await archive.has(packKey(id), signal))) return;
+      if (!(await archive.has(dataBlobKey(id), signal))) return;
       this.#archived.set(id, sizes?.get(id));
     }
   }
 
-  async #readCatalog(index = this.#parts.archivedIndex()): Promise<LivePacks | null> {
+  async #readCatalog(index = this.#parts.archivedIndex()): Promise<LiveDataBlobs | null> {
     const { worker, archivedIndex } = this.#parts;
-    const catalog = await worker.livePacks(index);
+    const catalog = await worker.liveDataBlobs(index);
     if (catalog === null) return null;
     const { live, open, sizes } = catalog;
     const { coldThrough = 0 } = worker.configuration();

@@ -60,7 +60,7 @@ export class Uploader {
   readonly #readers: Readers;
   #archive: Archive | null = null;
   #writerLock: WriterLock | null = null;
-  /** It outlasts the runs: packs must come back from an archive that cannot go on. */
+  /** It outlasts the runs: data blobs must come back from an archive that cannot go on. */
   #upkeep: Upkeep | null = null;
   /** The last entry that can be restored; null until the store has told. */
   #index: Index | null = null;
@@ -209,13 +209,13 @@ export class Uploader {
     return [this.#newRun(archive, end, 0, signal), end.id];
   }
 
-  #newRun(archive: Archive, { packs, keys }: End, start: Index, signal: AbortSignal): Run {
+  #newRun(archive: Archive, { dataBlobs, keys }: End, start: Index, signal: AbortSignal): Run {
     const since = (): Index => Math.max(start, this.#index ?? 0);
     const parts = { worker: this.#worker, archive, scribes: this.#scribes, signal, since };
-    return { archive, signal, prerequisites: new Prerequisites(parts, packs), canaries: new CanaryObjects(keys) };
+    return { archive, signal, prerequisites: new Prerequisites(parts, dataBlobs), canaries: new CanaryObjects(keys) };
   }
 
-  /** The newest snapshot will do, unless the scribes have deleted packs that it needs. */
+  /** The newest snapshot will do, unless the scribes have deleted data blobs that it needs. */
   async #beginAtSnapshot(archive: Archive, end: End, signal: AbortSignal): Promise<[Run, EntryId]> {
     const beginAt = async (snapshot: Snapshot | undefined): Promise<[Run, EntryId]> => {
       if (snapshot === undefined || snapshot.id.index <= end.id.index)
@@ -267,10 +267,10 @@ export class Uploader {
         const last = batches.at(-1)!;
         this.#oldestMillis = Math.min(this.#oldestMillis || firstMillis, firstMillis);
         const needing = () => prerequisites.ofSegment(batches);
-        const packs = await this.#attempts.repeat('packs and code', signal, needing, isGone);
+        const dataBlobs = await this.#attempts.repeat('data blobs and code', signal, needing, isGone);
         await putting;
         putting = this.#attempts
-          .repeat('log', signal, () => archive.putSegment({ batches, packs }, signal))
+          .repeat('log', signal, () => archive.putSegment({ batches, dataBlobs }, signal))
           .then((name) => canaries.putSegment(segmentKey(name)))
           .then(() => this.#advance(lastIndex(last), last.timestampMillis));
         putting.catch(() => {}); // reported when it is awaited
@@ -376,10 +376,10 @@ export class Uploader {
   }
 
   async #putSnapshot({ archive, prerequisites, canaries, signal }: Run, snapshot: Snapshot): Promise<void> {
-    const packs = await prerequisites.ofSnapshot(snapshot);
-    await this.#upkeep?.demandPacks(packs.live, snapshot.id.index);
+    const dataBlobs = await prerequisites.ofSnapshot(snapshot);
+    await this.#upkeep?.demandDataBlobs(dataBlobs.live, snapshot.id.index);
     await this.#upkeep?.examineCode(snapshot);
-    const name = await archive.putSnapshot({ snapshot, packs }, this.#scribes.blocks(snapshot, signal), signal);
+    const name = await archive.putSnapshot({ snapshot, dataBlobs }, this.#scribes.blocks(snapshot, signal), signal);
     canaries.putSnapshot(snapshotKey(name), name.index >= (this.#index ?? 0));
     this.#snapshotIndex = snapshot.id.index;
     this.#snapshotParts = name.parts;

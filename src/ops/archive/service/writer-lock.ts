@@ -217,8 +217,8 @@ export class WriterLock {
 }
 
 /**
- * Whether the leader with this incarnation writes to the archive. If not, only the cold packs there are known to be its own: a copy
- * of a cluster and its original give the same ids to different packs. Rejects with STORE_FAILED.
+ * Whether the leader with this incarnation writes to the archive. If not, only the cold data blobs there are known to be its own: a copy
+ * of a cluster and its original give the same ids to different data blobs. Rejects with STORE_FAILED.
  */
 export const isLockedBy = async (archive: Archive, leader: string | null): Promise<boolean> =>
   (await holderOf(archive)) === leader;

@@ -1,5 +1,5 @@
 /**
- * A backup of one moment: an archive that has one snapshot, with its code and packs, and no log. The snapshot is put last, so
+ * A backup of one moment: an archive that has one snapshot, with its code and data blobs, and no log. The snapshot is put last, so
  * an export that was interrupted holds nothing to restore.
  */
 
@@ -8,7 +8,7 @@ import { membersOf } from '../../../core/quorum.ts';
 import type { ArchiveSetting, Configuration } from '../../../core/types.ts';
 import { readBlob } from '../../../net/rpc/blobs.ts';
 import { readBundles, storageOf } from '../../../net/rpc/objects.ts';
-import type { FoundPack } from '../../../net/rpc/packs.ts';
+import type { FoundDataBlob } from '../../../net/rpc/data-blobs.ts';
 import { listSnapshots, readSnapshot } from '../../../net/rpc/snapshots.ts';
 import { decodeBundle, MAX_BUNDLE_BYTES } from '../../../node/machine/programs/stored-bundle.ts';
 import { sizeOf } from '../../../wire/blob.ts';
@@ -19,7 +19,7 @@ import { hasBundle } from '../../archive/reading.ts';
 import { isLockedBy } from '../../archive/service/writer-lock.ts';
 import { checkStoreUrl } from '../../archive/store/open.ts';
 import { type Contacts, findLeader } from '../control/members.ts';
-import { configurationOf, type NeededPacks, type PacksAt, takeSnapshot, withHeldPacks } from '../control/snapshots.ts';
+import { configurationOf, type NeededDataBlobs, type DataBlobsAt, takeSnapshot, withHeldDataBlobs } from '../control/snapshots.ts';
 import { clustersAt, openOwnArchive } from './open.ts';
 import { lastListed } from './route.ts';
 import { verifyArchive } from './verify.ts';
@@ -31,15 +31,15 @@ export interface ExportOptions {
 }
 
 export interface Exported extends Snapshot {
-  readonly packBytes: number;
+  readonly dataBlobBytes: number;
   /** What the export lacks, and a restore can do without. */
   readonly warnings: readonly string[];
 }
 
 /**
- * Writes the newest snapshot on any scribe to `url`, and reads it back. If packs may have been deleted since, it has a new one
+ * Writes the newest snapshot on any scribe to `url`, and reads it back. If data blobs may have been deleted since, it has a new one
  * taken. Rejects with NOT_EMPTY if there is an archive at `url`, with SNAPSHOT_REFUSED if no scribe has a snapshot, with
- * RANGE_GONE, CORRUPT or WRONG_KEY if a pack cannot be had, and with STORE_FAILED, NO_LEADER, UNREACHABLE or a server's refusal.
+ * RANGE_GONE, CORRUPT or WRONG_KEY if a data blob cannot be had, and with STORE_FAILED, NO_LEADER, UNREACHABLE or a server's refusal.
  */
 export async function exportSnapshot(contacts: Contacts, url: string, options: ExportOptions = {}): Promise<Exported> {
   const { keyFile, progress = () => {} } = options;
@@ -51,15 +51,15 @@ export async function exportSnapshot(contacts: Contacts, url: string, options: E
   const archive = setting && openOwnArchive(setting.url, contacts.clusterId, setting.keyId === undefined ? null : key);
   try {
     await assertUnused(checkStoreUrl(url), target, setting);
-    const exported = await withHeldPacks(contacts, storageOf(configuration), async (packsAt) => {
-      const { snapshot, packs } = await chooseSnapshot(contacts, scribes, packsAt);
-      let packBytes = 0;
+    const exported = await withHeldDataBlobs(contacts, storageOf(configuration), async (dataBlobsAt) => {
+      const { snapshot, dataBlobs } = await chooseSnapshot(contacts, scribes, dataBlobsAt);
+      let dataBlobBytes = 0;
       let done = 0;
-      for (const [id, found] of packs) {
-        const parts = await readPack(id, found, archive, contacts, configuration);
-        await target.putPack(id, parts);
-        packBytes += sizeOf(parts);
-        progress('writing the packs of named logs', ++done / packs.size);
+      for (const [id, found] of dataBlobs) {
+        const parts = await readDataBlob(id, found, archive, contacts, configuration);
+        await target.putDataBlob(id, parts);
+        dataBlobBytes += sizeOf(parts);
+        progress('writing the data blobs of named logs', ++done / dataBlobs.size);
       }
       await putBundle(target, snapshot, contacts, scribes);
       async function* blocks(): AsyncGenerator<Uint8Array, void> {
@@ -69,8 +69,8 @@ export async function exportSnapshot(contacts: Contacts, url: string, options: E
           progress('writing the snapshot', ++read / snapshot.blocks);
         }
       }
-      await target.putSnapshot({ snapshot, packs: { through: snapshot.id.index, live: [...packs.keys()] } }, blocks());
-      return { ...snapshot, packBytes };
+      await target.putSnapshot({ snapshot, dataBlobs: { through: snapshot.id.index, live: [...dataBlobs.keys()] } }, blocks());
+      return { ...snapshot, dataBlobBytes };
     });
     const { spans, faults } = await verifyArchive(target, { progress });
     if (spans.length > 0) return { ...exported, warnings: faults };
@@ -98,28 +98,28 @@ async function assertUnused(url: string, target: Archive, setting: ArchiveSettin
 async function chooseSnapshot(
   contacts: Contacts,
   scribes: readonly string[],
-  packsAt: PacksAt,
-): Promise<{ readonly snapshot: Snapshot; readonly packs: NeededPacks }> {
+  dataBlobsAt: DataBlobsAt,
+): Promise<{ readonly snapshot: Snapshot; readonly dataBlobs: NeededDataBlobs }> {
   let snapshot = (await listSnapshots(contacts, scribes))[0]?.snapshot;
   if (snapshot === undefined)
     throw new ScriptoriumError('SNAPSHOT_REFUSED', 'no scribe has a snapshot yet; `snapshot take` makes one');
-  let packs = await packsAt(snapshot.id.index);
-  if (packs === null) {
+  let dataBlobs = await dataBlobsAt(snapshot.id.index);
+  if (dataBlobs === null) {
     snapshot = await takeSnapshot(contacts);
-    packs = await packsAt(snapshot.id.index);
+    dataBlobs = await dataBlobsAt(snapshot.id.index);
   }
-  if (packs !== null) return { snapshot, packs };
-  const why = 'scribes that were restarted or are full have deleted packs meanwhile; try again';
+  if (dataBlobs !== null) return { snapshot, dataBlobs };
+  const why = 'scribes that were restarted or are full have deleted data blobs meanwhile; try again';
   throw new ScriptoriumError('SNAPSHOT_REFUSED', why);
 }
 
 /**
- * Of a cold pack, the scribes that had all of it may have given it up, and one that has missed its end cannot tell. So the archive
+ * Of a cold data blob, the scribes that had all of it may have given it up, and one that has missed its end cannot tell. So the archive
  * is asked for that one first, and the scribes stand in only if one of each quorum still has it.
  */
-async function readPack(
+async function readDataBlob(
   id: number,
-  found: FoundPack | null,
+  found: FoundDataBlob | null,
   archive: Archive | undefined,
   contacts: Contacts,
   configuration: Configuration,
@@ -128,14 +128,14 @@ async function readPack(
     if (found === null)
       throw new ScriptoriumError(
         'RANGE_GONE',
-        `no scribe that answers has pack ${id}; a backup would lack its records`,
+        `no scribe that answers has data blob ${id}; a backup would lack its records`,
       );
     const parts: Uint8Array[] = [];
     for await (const { data } of readBlob(found.sources, id, found.size)) parts.push(Buffer.from(data));
     return parts;
   };
   if (archive === undefined) return await fromScribes();
-  const fromArchive = async (): Promise<Uint8Array[]> => [await archive.getPack(id)];
+  const fromArchive = async (): Promise<Uint8Array[]> => [await archive.getDataBlob(id)];
   const { scribes, quorum } = storageOf(configuration);
   const isCold = id <= (configuration.coldThrough ?? 0);
   const mayStandIn = async (): Promise<boolean> =>

@@ -45,7 +45,7 @@ export async function repairArchive(
     ),
     signal,
     archivedIndex: () => index,
-    livePacks: () => new Map(),
+    liveDataBlobs: () => new Map(),
     nowMillis: () => now,
     repaired: (message) => repaired.push(message),
   });

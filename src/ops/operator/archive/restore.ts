@@ -19,9 +19,9 @@ import { withSignature } from '../../../node/machine/programs/stored-bundle.ts';
 import { freeBytes } from '../../../storage/device.ts';
 import { encodeConfigurationBatch, encodeSkipBatch, STUB_BYTES } from '../../../wire/batch/batch.ts';
 import { piecesOf } from '../../../wire/blob.ts';
-import { deadBy } from '../../../wire/pack.ts';
+import { deadBy } from '../../../wire/data-blob.ts';
 import type { Archive } from '../../archive/archive.ts';
-import type { SnapshotPacks } from '../../archive/format/contents.ts';
+import type { SnapshotDataBlobs } from '../../archive/format/contents.ts';
 import type { SnapshotName } from '../../archive/format/names.ts';
 import { firstOf } from '../../archive/lister.ts';
 import type { Until } from '../../archive/plan/restore.ts';
@@ -43,10 +43,10 @@ export interface RestoreOptions {
   readonly until?: Until | undefined;
   /** Nothing expires and no timer fires in the new cluster until it is released. Only for the first host. */
   readonly hold?: boolean | undefined;
-  /** Goes on if packs are damaged or missing. Reads of their records may fail in the new cluster. */
-  readonly withoutLostPacks?: boolean | undefined;
+  /** Goes on if data blobs are damaged or missing. Reads of their records may fail in the new cluster. */
+  readonly withoutLostDataBlobs?: boolean | undefined;
   readonly format?: FormatOptions;
-  /** The archive that the new cluster begins with. With tiering, it takes the packs if the disks are too small. Only for the first host. */
+  /** The archive that the new cluster begins with. With tiering, it takes the data blobs if the disks are too small. Only for the first host. */
   readonly own?: { readonly setting: ArchiveSetting; readonly archive: Archive } | undefined;
   /**
    * Signs the bytes of a bundle for the new cluster, whose workers trust no signature of the old one. Only for the first host:
@@ -66,8 +66,8 @@ export interface Restored {
   readonly snapshotIndex: number;
   /** The code in the restored history, oldest first. */
   readonly codes: readonly MachineCode[];
-  /** The ids of the packs that `withoutLostPacks` has left out. */
-  readonly lostPacks: readonly number[];
+  /** The ids of the data blobs that `withoutLostDataBlobs` has left out. */
+  readonly lostDataBlobs: readonly number[];
   /** Damaged or missing objects that the restore did without. */
   readonly warnings: readonly string[];
 }
@@ -95,7 +95,7 @@ export async function restoreFromArchive(
   }
 }
 
-/** The snapshot or one of its packs cannot be read. An older one may do. */
+/** The snapshot or one of its data blobs cannot be read. An older one may do. */
 class BadStart extends Error {
   readonly fault: ScriptoriumError;
 
@@ -155,12 +155,12 @@ async function endsOf(
   return [newest, last];
 }
 
-/** The bytes of a snapshot's packs, and of the later ones up to the id `end`. Years of dead ones may lie between the former. */
-async function packBytes(archive: Archive, { live, through }: SnapshotPacks, end: Index, signal?: AbortSignal) {
+/** The bytes of a snapshot's data blobs, and of the later ones up to the id `end`. Years of dead ones may lie between the former. */
+async function dataBlobBytes(archive: Archive, { live, through }: SnapshotDataBlobs, end: Index, signal?: AbortSignal) {
   let sum = 0;
   const early = live.filter((id) => id <= through);
-  for await (const [, bytes] of readAhead(early, (id) => archive.packSize(id, signal))) sum += bytes ?? 0;
-  for await (const { id, bytes } of archive.lister(signal).packs(through + 1)) {
+  for await (const [, bytes] of readAhead(early, (id) => archive.dataBlobSize(id, signal))) sum += bytes ?? 0;
+  for await (const { id, bytes } of archive.lister(signal).dataBlobs(through + 1)) {
     if (id > end) break;
     sum += bytes;
   }
@@ -171,17 +171,17 @@ async function packBytes(archive: Archive, { live, through }: SnapshotPacks, end
 const WARM_SHARE = 0.5;
 
 /**
- * Decides where a restore puts the packs of named logs, which may be more than the new disks hold. True if the packs go
+ * Decides where a restore puts the data blobs of named logs, which may be more than the new disks hold. True if the data blobs go
  * to the new cluster's archive in place of its scribes. Rejects with NO_SPACE if they fit nowhere.
  */
-export async function goCold(packBytes: number, homes: readonly Home[], hasTiering: boolean): Promise<boolean> {
-  if (packBytes === 0) return false;
+export async function goCold(dataBlobBytes: number, homes: readonly Home[], hasTiering: boolean): Promise<boolean> {
+  if (dataBlobBytes === 0) return false;
   const spaceBytes = await spaceOfEach(homes);
-  if (hasTiering) return packBytes > WARM_SHARE * spaceBytes;
-  if (packBytes <= spaceBytes) return false;
+  if (hasTiering) return dataBlobBytes > WARM_SHARE * spaceBytes;
+  if (dataBlobBytes <= spaceBytes) return false;
   throw new ScriptoriumError(
     'NO_SPACE',
-    `the named logs need ${formatBytes(packBytes)}, and a scribe has ${formatBytes(spaceBytes)}; make the cluster with --archive URL --archive-tiering on, and they go to its own archive`,
+    `the named logs need ${formatBytes(dataBlobBytes)}, and a scribe has ${formatBytes(spaceBytes)}; make the cluster with --archive URL --archive-tiering on, and they go to its own archive`,
   );
 }
 
@@ -197,14 +197,14 @@ async function spaceOfEach(homes: readonly Home[]): Promise<number> {
 /** One attempt, from one start. */
 class Copy {
   readonly #parts: Parts;
-  readonly #packs = new Set<number>();
-  readonly #lostPacks = new Set<number>();
+  readonly #dataBlobs = new Set<number>();
+  readonly #lostDataBlobs = new Set<number>();
   readonly #codes = new Map<string, MachineCode>();
   readonly #signatures = new Map<string, string>();
   readonly #warnings: string[] = [];
   #isDead = (_id: number): boolean => false;
   #isCold = false;
-  /** The bodies of the pack that is open at this point of the log. */
+  /** The bodies of the data blob that is open at this point of the log. */
   #open: { readonly id: number; readonly parts: Uint8Array[] } | null = null;
   #last: EntryId = ORIGIN;
   #millis = 0;
@@ -215,7 +215,7 @@ class Copy {
 
   async run(start: SnapshotName | null): Promise<Restored> {
     const { route, scribes } = this.#parts;
-    if (start === null) await this.#placePacks({ through: 0, live: [] });
+    if (start === null) await this.#placeDataBlobs({ through: 0, live: [] });
     else
       await this.#copySnapshot(start).catch((error: unknown) => {
         // With a wrong key, older snapshots would only hide the reason.
@@ -229,7 +229,7 @@ class Copy {
       cluster,
       reached: { index: this.#last.index, millis: this.#millis },
       snapshotIndex: start?.index ?? 0,
-      lostPacks: [...this.#lostPacks],
+      lostDataBlobs: [...this.#lostDataBlobs],
       codes: [...this.#codes.values()],
       warnings: [...route.faults.map(({ message }) => `${message}; other objects had the same`), ...this.#warnings],
     };
@@ -237,9 +237,9 @@ class Copy {
 
   async #copySnapshot(name: SnapshotName): Promise<void> {
     const { archive, cluster, scribes, options } = this.#parts;
-    const { snapshot, packs, blocks } = await archive.getSnapshot(name, options.signal);
-    this.#isDead = deadBy({ index: name.index, ...packs });
-    await this.#placePacks(packs);
+    const { snapshot, dataBlobs, blocks } = await archive.getSnapshot(name, options.signal);
+    this.#isDead = deadBy({ index: name.index, ...dataBlobs });
+    await this.#placeDataBlobs(dataBlobs);
     async function* counted(): AsyncGenerator<Uint8Array, void> {
       let done = 0;
       for await (const block of blocks()) {
@@ -250,9 +250,9 @@ class Copy {
     const configuration = { id: snapshot.configuration.id, configuration: firstMembers(cluster) };
     scribes.enterTerm(snapshot.id.term);
     await scribes.beginWith({ snapshot: { ...snapshot, configuration }, blocks: counted });
-    for (const [position, id] of packs.live.entries()) {
-      await this.#copyPack(id);
-      options.progress?.('restoring the packs of named logs', (position + 1) / packs.live.length);
+    for (const [position, id] of dataBlobs.live.entries()) {
+      await this.#copyDataBlob(id);
+      options.progress?.('restoring the data blobs of named logs', (position + 1) / dataBlobs.live.length);
     }
     await this.#copyBundle(snapshot.code);
     this.#last = snapshot.id;
@@ -263,7 +263,7 @@ class Copy {
     const { route, cluster, scribes, options } = this.#parts;
     const total = route.plan().segments.length;
     let done = 0;
-    for await (const batches of route.log(start, this.#last, (ids) => this.#copyPacks(ids))) {
+    for await (const batches of route.log(start, this.#last, (ids) => this.#copyDataBlobs(ids))) {
       for (const { codeUpgrade } of batches) await this.#copyBundle(codeUpgrade?.to);
       if (this.#isCold) for (const batch of batches) await this.#gatherBody(batch);
       const last = batches.at(-1)!;
@@ -273,64 +273,64 @@ class Copy {
       this.#millis = last.timestampMillis;
       options.progress?.('restoring the log', Math.min(1, ++done / total));
     }
-    await this.#putOpenPack();
+    await this.#putOpenDataBlob();
   }
 
-  /** Scribes ignore the bodies of cold packs, and the old archive has those of its last packs only in the log. */
+  /** Scribes ignore the bodies of cold data blobs, and the old archive has those of its last data blobs only in the log. */
   async #gatherBody({ kind, place, bytes }: Batch): Promise<void> {
     if (kind !== 'body' || place === undefined || place.length === 0) return;
-    if (place.pack !== this.#open?.id) await this.#putOpenPack();
-    // If the snapshot needs any bodies before this one, the pack has come with it.
-    this.#open ??= { id: place.pack, parts: [Buffer.alloc(place.offset)] };
+    if (place.dataBlob !== this.#open?.id) await this.#putOpenDataBlob();
+    // If the snapshot needs any bodies before this one, the data blob has come with it.
+    this.#open ??= { id: place.dataBlob, parts: [Buffer.alloc(place.offset)] };
     this.#open.parts.push(Buffer.from(bytes.subarray(STUB_BYTES, STUB_BYTES + place.length)));
   }
 
-  async #putOpenPack(): Promise<void> {
+  async #putOpenDataBlob(): Promise<void> {
     const open = this.#open;
     const { own, signal } = this.#parts.options;
     this.#open = null;
-    if (open === null || this.#packs.has(open.id)) return;
+    if (open === null || this.#dataBlobs.has(open.id)) return;
     // Zeros must not stand in for bodies that were lost.
-    if (this.#lostPacks.has(open.id) && open.parts[0]!.length > 0) return;
+    if (this.#lostDataBlobs.has(open.id) && open.parts[0]!.length > 0) return;
     await own?.archive.putOnlyCopy(open.id, open.parts, signal);
-    this.#packs.add(open.id);
+    this.#dataBlobs.add(open.id);
   }
 
-  /** The first host decides for all. A pack's id is the index of the entry that opened it. */
-  async #placePacks(packs: SnapshotPacks): Promise<void> {
+  /** The first host decides for all. A data blob's id is the index of the entry that opened it. */
+  async #placeDataBlobs(dataBlobs: SnapshotDataBlobs): Promise<void> {
     const { archive, route, cluster, homes, options } = this.#parts;
     const { snapshot, segments } = route.plan();
     const end = segments.at(-1)?.lastIndex ?? snapshot?.index ?? 0;
-    const bytes = await packBytes(archive, packs, end, options.signal);
+    const bytes = await dataBlobBytes(archive, dataBlobs, end, options.signal);
     this.#isCold =
       cluster.restored?.coldThrough !== undefined ||
       (await goCold(bytes, homes, options.own?.setting.tiering === true));
   }
 
-  async #copyPacks(ids: readonly number[]): Promise<ScriptoriumError | null> {
+  async #copyDataBlobs(ids: readonly number[]): Promise<ScriptoriumError | null> {
     for (const id of ids) {
-      const fault = await orFault(this.#copyPack(id));
+      const fault = await orFault(this.#copyDataBlob(id));
       if (fault !== undefined) return fault;
     }
     return null;
   }
 
-  async #copyPack(id: number): Promise<undefined> {
-    if (this.#packs.has(id) || this.#lostPacks.has(id) || this.#isDead(id)) return;
+  async #copyDataBlob(id: number): Promise<undefined> {
+    if (this.#dataBlobs.has(id) || this.#lostDataBlobs.has(id) || this.#isDead(id)) return;
     const { archive, scribes, options } = this.#parts;
     if (this.#isCold && options.own === undefined) return; // the first host has done it
-    const bytes = await orFault(archive.getPack(id, options.signal));
+    const bytes = await orFault(archive.getDataBlob(id, options.signal));
     if (isFault(bytes)) {
       if (bytes.code !== 'CORRUPT' && bytes.code !== 'RANGE_GONE') throw bytes;
-      if (options.withoutLostPacks !== true)
-        throw new ScriptoriumError(bytes.code, `${bytes.message} (--without-lost-packs restores all the rest)`);
-      this.#lostPacks.add(id);
+      if (options.withoutLostDataBlobs !== true)
+        throw new ScriptoriumError(bytes.code, `${bytes.message} (--without-lost-data-blobs restores all the rest)`);
+      this.#lostDataBlobs.add(id);
       this.#warnings.push(bytes.message);
       return;
     }
     if (this.#isCold) await options.own?.archive.putOnlyCopy(id, [bytes], options.signal);
-    else await scribes.storePack({ id, size: bytes.length, pieces: () => piecesOf(bytes) });
-    this.#packs.add(id);
+    else await scribes.storeDataBlob({ id, size: bytes.length, pieces: () => piecesOf(bytes) });
+    this.#dataBlobs.add(id);
   }
 
   /** Without its bundle the history is still whole, and a worker can bring the code. */

@@ -15,8 +15,8 @@ import { orFault, readAhead } from '../../archive/reading.ts';
 import { disagreementsIn } from './overlaps.ts';
 import { notRestorable } from './wording.ts';
 
-/** Gets the packs that some entries need. Resolves with the fault if one cannot be had. */
-type TakePacks = (ids: readonly number[]) => Promise<ScriptoriumError | null>;
+/** Gets the data blobs that some entries need. Resolves with the fault if one cannot be had. */
+type TakeDataBlobs = (ids: readonly number[]) => Promise<ScriptoriumError | null>;
 
 export class Route {
   readonly until: Until;
@@ -82,7 +82,7 @@ export class Route {
   async *log(
     start: SnapshotName | null,
     after: EntryId,
-    takePacks?: TakePacks,
+    takeDataBlobs?: TakeDataBlobs,
   ): AsyncGenerator<readonly Batch[], void> {
     for (const found of await disagreementsIn(this.#archive, this.#usable, this.#signal))
       if (isUntil(found, this.until)) throw found.error;
@@ -92,7 +92,7 @@ export class Route {
       const names = this.plan(start === null ? [] : [start]).segments.filter((name) => name.lastIndex > last.index);
       const get = (name: SegmentName) => orFault(this.#archive.getSegment(name, this.#signal));
       for await (const [name, segment] of readAhead(names, get)) {
-        const batches = isScriptoriumError(segment) ? segment : await this.#take(segment, last, takePacks);
+        const batches = isScriptoriumError(segment) ? segment : await this.#take(segment, last, takeDataBlobs);
         if (isScriptoriumError(batches)) {
           this.#avoid(name, batches);
           isWhole = false;
@@ -106,7 +106,7 @@ export class Route {
     }
   }
 
-  async #take(segment: Segment, last: EntryId, takePacks?: TakePacks): Promise<Batch[] | ScriptoriumError> {
+  async #take(segment: Segment, last: EntryId, takeDataBlobs?: TakeDataBlobs): Promise<Batch[] | ScriptoriumError> {
     const { until } = this;
     const batches = segment.batches
       .filter((batch) => lastIndex(batch) > last.index && this.#isWanted(batch.firstIndex, batch.timestampMillis))
@@ -115,9 +115,9 @@ export class Route {
     if (first === undefined) return batches;
     if (first.firstIndex !== last.index + 1 || first.term < last.term)
       return new ScriptoriumError('CORRUPT', `the batch at ${first.firstIndex} does not follow entry ${last.index}`);
-    // A pack is named by the index of the entry that opens it.
+    // A data blob is named by the index of the entry that opens it.
     const end = lastIndex(batches.at(-1)!);
-    return (await takePacks?.(segment.packs.filter((id) => id <= end))) ?? batches;
+    return (await takeDataBlobs?.(segment.dataBlobs.filter((id) => id <= end))) ?? batches;
   }
 
   #isWanted(index: number, millis: number): boolean {

@@ -2,9 +2,9 @@
 
 import { isScriptoriumError, type ScriptoriumError } from '../../../base/errors.ts';
 import type { MachineCode } from '../../../core/types.ts';
-import { deadBy } from '../../../wire/pack.ts';
+import { deadBy } from '../../../wire/data-blob.ts';
 import type { Archive } from '../../archive/archive.ts';
-import type { SnapshotPacks } from '../../archive/format/contents.ts';
+import type { SnapshotDataBlobs } from '../../archive/format/contents.ts';
 import { keyOf, type SegmentName, type SnapshotName } from '../../archive/format/names.ts';
 import { firstOf } from '../../archive/lister.ts';
 import { type Hole, holesOf, type Restorable, type Span, type Generation, spansOf } from '../../archive/plan/spans.ts';
@@ -22,7 +22,7 @@ export interface Verified {
   readonly holes: readonly Hole[];
   /** Each names a damaged or missing object, or two that disagree. */
   readonly faults: readonly string[];
-  readonly checked: Readonly<Record<'segments' | 'snapshots' | 'packs' | 'bundles', number>>;
+  readonly checked: Readonly<Record<'segments' | 'snapshots' | 'dataBlobs' | 'bundles', number>>;
 }
 
 export interface VerifyOptions {
@@ -60,21 +60,21 @@ function condensed(names: Restorable): Restorable {
 
 /** Its memory grows with the faults that it finds, and not with the archive. */
 class Check {
-  /** The objects that cannot be used, for a fault of their own or of one of their packs. */
+  /** The objects that cannot be used, for a fault of their own or of one of their data blobs. */
   readonly failed = new Map<SegmentName | SnapshotName, ScriptoriumError>();
   readonly #archive: Archive;
-  readonly #packs = new Map<number, Promise<void>>();
+  readonly #dataBlobs = new Map<number, Promise<void>>();
   readonly #bundles = new Map<string, Promise<unknown>>();
   /** The oldest snapshot that has passed. */
-  #oldest: ({ readonly index: number } & SnapshotPacks) | null = null;
+  #oldest: ({ readonly index: number } & SnapshotDataBlobs) | null = null;
   #hasFirstEntry = false;
   /** The last snapshot that has passed. */
-  #newest: SnapshotPacks = { through: 0, live: [] };
+  #newest: SnapshotDataBlobs = { through: 0, live: [] };
   #passed: Restorable = { segments: [], snapshots: [] };
   /** The names of the generation before. */
   #seen = new Set<SegmentName | SnapshotName>();
   #lastListed = 0;
-  readonly #checked = { segments: 0, snapshots: 0, packs: 0 };
+  readonly #checked = { segments: 0, snapshots: 0, dataBlobs: 0 };
 
   constructor(archive: Archive) {
     this.#archive = archive;
@@ -91,7 +91,7 @@ class Check {
       reached(lastMillis);
     for (const { names, error } of await disagreementsIn(this.#archive, generation))
       for (const name of names) this.failed.set(name, error);
-    for (const id of this.#packs.keys()) if (isDead(id)) this.#packs.delete(id);
+    for (const id of this.#dataBlobs.keys()) if (isDead(id)) this.#dataBlobs.delete(id);
     this.#passed = condensed({
       segments: [...this.#passed.segments, ...segments.filter((name) => !this.failed.has(name))],
       snapshots: [...this.#passed.snapshots, ...snapshots.filter((name) => !this.failed.has(name))],
@@ -107,20 +107,20 @@ class Check {
   }
 
   async snapshot(name: SnapshotName): Promise<undefined> {
-    const { snapshot, packs, blocks } = await this.#archive.getSnapshot(name);
+    const { snapshot, dataBlobs, blocks } = await this.#archive.getSnapshot(name);
     for await (const _ of blocks());
-    for (const id of packs.live) await this.#pack(id);
+    for (const id of dataBlobs.live) await this.#dataBlob(id);
     await this.#bundle(snapshot.code);
-    this.#oldest ??= { index: name.index, ...packs };
-    this.#newest = packs;
+    this.#oldest ??= { index: name.index, ...dataBlobs };
+    this.#newest = dataBlobs;
   }
 
   async segment(name: SegmentName): Promise<undefined> {
     this.#hasFirstEntry ||= name.firstIndex === 1;
-    const { batches, packs } = await this.#archive.getSegment(name);
-    // Retention leaves the segment that holds the oldest snapshot's last entry, but not the packs that were dead by then.
+    const { batches, dataBlobs } = await this.#archive.getSegment(name);
+    // Retention leaves the segment that holds the oldest snapshot's last entry, but not the data blobs that were dead by then.
     const isDead = this.#oldest === null || this.#hasFirstEntry ? () => false : deadBy(this.#oldest);
-    for (const id of packs) if (!isDead(id)) await this.#pack(id);
+    for (const id of dataBlobs) if (!isDead(id)) await this.#dataBlob(id);
     for (const { codeUpgrade } of batches) await this.#bundle(codeUpgrade?.to);
   }
 
@@ -157,10 +157,10 @@ class Check {
     return errors;
   }
 
-  #pack(id: number): Promise<void> {
-    if (!this.#packs.has(id)) this.#checked.packs++;
-    const checking = this.#packs.get(id) ?? this.#archive.getPack(id).then(() => {});
-    this.#packs.set(id, checking);
+  #dataBlob(id: number): Promise<void> {
+    if (!this.#dataBlobs.has(id)) this.#checked.dataBlobs++;
+    const checking = this.#dataBlobs.get(id) ?? this.#archive.getDataBlob(id).then(() => {});
+    this.#dataBlobs.set(id, checking);
     return checking;
   }
 

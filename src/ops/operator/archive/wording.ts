@@ -15,7 +15,7 @@ export const describeSpan = ({ first, last }: Span): string => `from ${describeP
 export const describeHole = ({ firstIndex, lastIndex }: Hole): string =>
   `the archive has a hole: entries ${firstIndex} to ${lastIndex} are missing`;
 
-/** A hole beside faults: its entries may well be there, and lack only a pack. */
+/** A hole beside faults: its entries may well be there, and lack only a data blob. */
 export const describeUnusable = (hole: Hole): string => `${describeHole(hole)}, or need an object named above`;
 
 const NOTHING_BEFORE = 'nothing before that can be had';

@@ -6,7 +6,7 @@
 import { pause } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { BOOLEAN, FUNCTION, INDEX, optionsCheck, required, SIGNAL, TEXT, TIME } from '../../../base/options.ts';
-import { type Batch, type EntryId, type Index, lastIndex, ORIGIN, type PackRange } from '../../../core/types.ts';
+import { type Batch, type EntryId, type Index, lastIndex, ORIGIN, type DataBlobRange } from '../../../core/types.ts';
 import { isRefusal } from '../../../net/rpc/connection.ts';
 import { readClusterLog } from '../../../net/rpc/log-reader.ts';
 import { ADDRESSES, CLUSTER_ID } from '../../../net/rpc/option-rules.ts';
@@ -31,7 +31,7 @@ export interface CommittedCommand {
   /** The bytes that were proposed. */
   readonly command: Uint8Array;
   /** Where its body lies, if it has one. Only the cluster's own service can give out those bytes. */
-  readonly body?: PackRange | undefined;
+  readonly body?: DataBlobRange | undefined;
 }
 
 /** The state after the entry `index`. It stands for all commands up to there. */

@@ -4,7 +4,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { PeriodicTask } from '../../../base/periodic-task.ts';
 import { membersOf } from '../../../core/quorum.ts';
 import type { Configuration } from '../../../core/types.ts';
-import { type FoundPack, findPacks, listPacks, newestCatalog } from '../../../net/rpc/packs.ts';
+import { type FoundDataBlob, findDataBlobs, listDataBlobs, newestCatalog } from '../../../net/rpc/data-blobs.ts';
 import { ask, askQuorum, failure, type Peer, withPeers } from '../../../net/rpc/peers.ts';
 import { requestSnapshot } from '../../../net/rpc/snapshots.ts';
 import { type Asked, askEach, withConnection } from '../../../net/rpc/status-queries.ts';
@@ -39,47 +39,47 @@ export async function findSnapshots(contacts: Contacts): Promise<readonly Asked[
 /** A hold lasts a minute. */
 const RENEW_MILLIS = 5000;
 
-/** In the order of their ids. Null: no scribe that answers has that pack. */
-export type NeededPacks = ReadonlyMap<number, FoundPack | null>;
+/** In the order of their ids. Null: no scribe that answers has that data blob. */
+export type NeededDataBlobs = ReadonlyMap<number, FoundDataBlob | null>;
 
 /**
- * Finds the packs that a snapshot of the entries up to `index` may name; null if some may have been deleted since. Rejects if
+ * Finds the data blobs that a snapshot of the entries up to `index` may name; null if some may have been deleted since. Rejects if
  * too few scribes answer.
  */
-export type PacksAt = (index: number) => Promise<NeededPacks | null>;
+export type DataBlobsAt = (index: number) => Promise<NeededDataBlobs | null>;
 
 /**
- * The packs for a backup. The scribes are asked to delete none while it is made, and it is checked that they have not.
- * `voters` is where packs are stored, as by `storageOf`. The packs can be read until `use` has ended.
+ * The data blobs for a backup. The scribes are asked to delete none while it is made, and it is checked that they have not.
+ * `voters` is where data blobs are stored, as by `storageOf`. The data blobs can be read until `use` has ended.
  */
-export function withHeldPacks<T>(
+export function withHeldDataBlobs<T>(
   access: Access,
   voters: { readonly scribes: readonly string[]; readonly quorum: number },
-  use: (packsAt: PacksAt) => Promise<T>,
+  use: (dataBlobsAt: DataBlobsAt) => Promise<T>,
 ): Promise<T> {
   // So many scribes include one of each quorum.
   const enough = voters.scribes.length - voters.quorum + 1;
   return withPeers(access, voters.scribes, undefined, async (links) => {
     const hold = async (): Promise<void> =>
-      void (await askQuorum(links, enough, (link) => ask(link, { kind: 'holdPacks' }, 'noted')));
+      void (await askQuorum(links, enough, (link) => ask(link, { kind: 'holdDataBlobs' }, 'noted')));
     await hold();
     const renewal = new PeriodicTask(RENEW_MILLIS, hold, () => {});
-    return await use((index) => packsAt(links, enough, index)).finally(() => renewal.stop());
+    return await use((index) => dataBlobsAt(links, enough, index)).finally(() => renewal.stop());
   });
 }
 
-async function packsAt(links: readonly Peer[], enough: number, index: number): ReturnType<PacksAt> {
-  const { answers, failed } = await listPacks(links, enough);
-  // A cluster without packs can be backed up from its last scribe.
-  if (answers.length > 0 && answers.every(({ catalog, packs }) => catalog.index === 0 && packs.length === 0))
+async function dataBlobsAt(links: readonly Peer[], enough: number, index: number): ReturnType<DataBlobsAt> {
+  const { answers, failed } = await listDataBlobs(links, enough);
+  // A cluster without data blobs can be backed up from its last scribe.
+  if (answers.length > 0 && answers.every(({ catalog, dataBlobs }) => catalog.index === 0 && dataBlobs.length === 0))
     return new Map();
   if (answers.length < enough)
-    throw failure(`it takes ${enough} of ${links.length} scribes to find all packs`, failed, 'not-executed');
+    throw failure(`it takes ${enough} of ${links.length} scribes to find all data blobs`, failed, 'not-executed');
   const complete = answers.filter(({ catalog }) => catalog.index <= index);
   if (complete.length < enough) return null;
-  const { found, lost } = findPacks(answers, newestCatalog(complete));
+  const { found, lost } = findDataBlobs(answers, newestCatalog(complete));
   if (lost.length > 0 && complete.length < answers.length) return null;
-  const all = [...found.map((pack) => [pack.id, pack] as const), ...lost.map((id) => [id, null] as const)];
-  // A pack's id is the index of the entry that opened it.
+  const all = [...found.map((dataBlob) => [dataBlob.id, dataBlob] as const), ...lost.map((id) => [id, null] as const)];
+  // A data blob's id is the index of the entry that opened it.
   return new Map(all.filter(([id]) => id <= index).sort(([one], [other]) => one - other));
 }

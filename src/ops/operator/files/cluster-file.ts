@@ -68,7 +68,7 @@ export interface RestoredFrom {
   readonly holds?: boolean;
   /** The new cluster's own archive, if it began with one. */
   readonly archive?: ArchiveSetting;
-  /** The packs up to this id went to that archive, and not to the scribes. */
+  /** The data blobs up to this id went to that archive, and not to the scribes. */
   readonly coldThrough?: number;
   /** By the hash of each version of the code in that history: its signature under this cluster's authority. */
   readonly signatures?: Readonly<Record<string, string>>;

@@ -19,7 +19,7 @@ export function makeDirectory(path: string): void {
   }
 }
 
-/** Removes the files of a journal, and its packs. What may be in a blank directory stays, and so does the directory, a possible mount point. */
+/** Removes the files of a journal, and its data blobs. What may be in a blank directory stays, and so does the directory, a possible mount point. */
 export async function emptyDirectory(path: string): Promise<void> {
   for (const name of await readdir(path))
     if (name !== 'lost+found' && name !== 'tls') await rm(join(path, name), { recursive: name === BLOBS_FOLDER });

@@ -150,12 +150,12 @@ export const DERIVED_ALARMS = {
     costs: 'the disks fill up, and workers take longer to start',
     remedy: '`snapshot take` says what hinders it; raise --snapshot-log-mib if snapshots take too long',
   },
-  'damaged-pack': {
+  'damaged-data-blob': {
     severity: 'bad',
     costs: 'old records of named logs cannot be read without a good copy of each block',
     remedy: 'wait for the repair from other scribes; if it stays, trim the logs whose reads fail, or restore a backup',
   },
-  'full-of-packs': {
+  'full-of-data-blobs': {
     severity: 'bad',
     costs: 'without a quorum that has room, records stay in memory until appends are refused',
     remedy: 'trim or delete named logs, give the disk more room, or let an archive take the old records',
@@ -215,7 +215,7 @@ export const DERIVED_ALARMS = {
     costs: 'until then, the cluster survives fewer further failures',
     remedy: 'wait, or fix what is named; `members replace` does not wait',
   },
-  'missing-pack': {
+  'missing-data-blob': {
     severity: 'warning',
     costs: 'old records of named logs are on fewer disks than they should be',
     remedy: 'wait until it is fetched; if it stays, look at the links between scribes and at free space',

@@ -1,4 +1,4 @@
-/** Health rules: whether snapshots are taken in time, and whether the scribes have their snapshots, bundles and packs whole. */
+/** Health rules: whether snapshots are taken in time, and whether the scribes have their snapshots, bundles and data blobs whole. */
 import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatCount } from '../../../base/format.ts';
 import { median } from '../../../base/statistics.ts';
@@ -47,23 +47,23 @@ function checkObjects(it: ScribeStatus): readonly Alarm[] {
   return found;
 }
 
-function checkPacks(it: ScribeStatus): readonly Alarm[] {
-  const { damaged, missing, isFull, bytes, lastError } = it.packs;
+function checkDataBlobs(it: ScribeStatus): readonly Alarm[] {
+  const { damaged, missing, isFull, bytes, lastError } = it.dataBlobs;
   const why = lastError === null ? {} : { detail: lastError };
-  const packs = (count: number): string => `${formatCount(count)} pack${count === 1 ? '' : 's'}`;
+  const dataBlobs = (count: number): string => `${formatCount(count)} data blob${count === 1 ? '' : 's'}`;
   const found: Alarm[] = [];
   if (damaged > 0) {
-    const message = `its disk cannot read all of ${packs(damaged)}`;
-    found.push(alarm('damaged-pack', { ...about(it), state: 'damaged', message, ...why }));
+    const message = `its disk cannot read all of ${dataBlobs(damaged)}`;
+    found.push(alarm('damaged-data-blob', { ...about(it), state: 'damaged', message, ...why }));
   }
   if (isFull)
     found.push(
-      alarm('full-of-packs', {
+      alarm('full-of-data-blobs', {
         ...about(it),
-        message: `it has no room for more than ${formatBytes(bytes)} of packs`,
+        message: `it has no room for more than ${formatBytes(bytes)} of data blobs`,
       }),
     );
-  if (missing > 0) found.push(alarm('missing-pack', { ...about(it), message: `it lacks ${packs(missing)}`, ...why }));
+  if (missing > 0) found.push(alarm('missing-data-blob', { ...about(it), message: `it lacks ${dataBlobs(missing)}`, ...why }));
   return found;
 }
 
@@ -73,6 +73,6 @@ export function checkSnapshots(facts: Facts): readonly Alarm[] {
   return [
     ...(leader === null ? [] : checkTaking(leader, scribes)),
     ...scribes.flatMap(checkObjects),
-    ...scribes.flatMap(checkPacks),
+    ...scribes.flatMap(checkDataBlobs),
   ];
 }

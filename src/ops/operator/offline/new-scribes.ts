@@ -5,7 +5,7 @@ import { Journal } from '../../../storage/journal.ts';
 import { CLUSTER_SUBLOG } from '../../../storage/journal-types.ts';
 import { assertFinished, markUnfinished } from '../../../storage/unfinished-restore.ts';
 import type { SnapshotSource } from '../../../wire/checked-blocks.ts';
-import type { PackSource } from '../../../wire/pack.ts';
+import type { DataBlobSource } from '../../../wire/data-blob.ts';
 import { type ClusterFile, type FormatOptions, memberOf } from '../files/cluster-file.ts';
 import { emptyDirectory, makeDirectory } from '../files/directories.ts';
 import { OfflineJournal } from './offline-journal.ts';
@@ -83,8 +83,8 @@ export class NewScribes {
     for (const journal of this.#journals) await journal.storeBundle(bundle);
   }
 
-  async storePack(pack: PackSource): Promise<void> {
-    for (const journal of this.#journals) await (await journal.objects()).files.store(pack.id, pack.pieces());
+  async storeDataBlob(dataBlob: DataBlobSource): Promise<void> {
+    for (const journal of this.#journals) await (await journal.objects()).files.store(dataBlob.id, dataBlob.pieces());
   }
 
   async append(batches: Iterable<Batch>): Promise<void> {

@@ -74,10 +74,10 @@ export class StoppedScribe {
   }
 
   /**
-   * Its packs, with the bodies up to entry `through` that only its log knows of. They must be committed, or lead up to
+   * Its data blobs, with the bodies up to entry `through` that only its log knows of. They must be committed, or lead up to
    * one of the entries `kept`.
    */
-  async packs(through: number, kept: readonly EntryId[]): Promise<BlobFiles> {
+  async dataBlobs(through: number, kept: readonly EntryId[]): Promise<BlobFiles> {
     const { files } = this.#objects;
     const entries = new JournalStore(this.#opened.journal, CLUSTER_SUBLOG);
     const own = entries.state();

@@ -24,7 +24,7 @@ export class SurvivingArchive {
   readonly #archive: Archive;
   readonly #progress: Progress;
   readonly #segments: SegmentName[] = [];
-  readonly #namedPacks = new Set<number>();
+  readonly #namedDataBlobs = new Set<number>();
 
   private constructor(archive: Archive, progress: Progress) {
     this.#archive = archive;
@@ -50,16 +50,16 @@ export class SurvivingArchive {
       this.#progress("reading the archive's log", ++done / this.#segments.length);
       const segment = unlessLost(read, this.faults);
       if (segment === null) continue;
-      for (const id of segment.packs) this.#namedPacks.add(id);
+      for (const id of segment.dataBlobs) this.#namedDataBlobs.add(id);
       yield segment;
     }
   }
 
-  /** The packs that its snapshot and the segments read so far name, and later ones up to `through`, whose segment it may lack. */
-  async packIds(through: Index): Promise<number[]> {
-    const { live = [], through: known = 0 } = this.snapshot?.packs ?? {};
-    const ids = [...live, ...this.#namedPacks];
-    for await (const { id } of this.#archive.lister().packs(known + 1)) {
+  /** The data blobs that its snapshot and the segments read so far name, and later ones up to `through`, whose segment it may lack. */
+  async dataBlobIds(through: Index): Promise<number[]> {
+    const { live = [], through: known = 0 } = this.snapshot?.dataBlobs ?? {};
+    const ids = [...live, ...this.#namedDataBlobs];
+    for await (const { id } of this.#archive.lister().dataBlobs(known + 1)) {
       if (id > through) break;
       ids.push(id);
     }
@@ -67,8 +67,8 @@ export class SurvivingArchive {
   }
 
   /** Null if it is damaged or missing. */
-  async pack(id: number): Promise<Uint8Array | null> {
-    return unlessLost(await orFault(this.#archive.getPack(id)));
+  async dataBlob(id: number): Promise<Uint8Array | null> {
+    return unlessLost(await orFault(this.#archive.getDataBlob(id)));
   }
 
   /** Null if it is damaged or missing. */
@@ -88,7 +88,7 @@ export class SurvivingArchive {
     for await (const name of lister.segments(this.snapshot?.snapshot.id.index)) segments.push(name);
     for (const point of [...snapshots, ...segments.slice(-1).map(endOf)])
       if (point.index > this.end.index) this.end = point;
-    if (this.end.index === 0 && (await firstOf(lister.packs())) === undefined)
+    if (this.end.index === 0 && (await firstOf(lister.dataBlobs())) === undefined)
       throw new ScriptoriumError('RANGE_GONE', `there is nothing at ${this.url}`);
     const [disagreement] = await disagreementsIn(this.#archive, { segments, snapshots });
     if (disagreement !== undefined) throw disagreement.error;

@@ -14,8 +14,8 @@ import {
   ORIGIN,
 } from '../../../core/types.ts';
 import { ownDisk } from '../../../net/rpc/blobs.ts';
-import { type FoundPack, findPacks, newestCatalog } from '../../../net/rpc/packs.ts';
-import { deadBy, NO_CATALOG } from '../../../wire/pack.ts';
+import { type FoundDataBlob, findDataBlobs, newestCatalog } from '../../../net/rpc/data-blobs.ts';
+import { deadBy, NO_CATALOG } from '../../../wire/data-blob.ts';
 import type { SurvivingArchive } from './surviving-archive.ts';
 import type { SurvivingLog, SurvivingSnapshot } from './surviving-log.ts';
 
@@ -34,8 +34,8 @@ export class SurvivingHistory {
   readonly #logs: readonly SurvivingLog[];
   /** The last entry of each term, from the start on. */
   readonly #termEnds = new Map<number, Index>();
-  /** The packs whose bodies are all in the entries that were read. */
-  readonly #loggedPacks = new Set<number>();
+  /** The data blobs whose bodies are all in the entries that were read. */
+  readonly #loggedDataBlobs = new Set<number>();
 
   /** `logs`: the best first. `onDisks`: the newest snapshot after which that one goes on. */
   constructor(logs: readonly SurvivingLog[], onDisks: SurvivingSnapshot | null, archive: SurvivingArchive | null) {
@@ -65,8 +65,8 @@ export class SurvivingHistory {
     yield* this.#fromDisks(Number.POSITIVE_INFINITY);
   }
 
-  /** After `read`: the packs that the history may need, by their ids. Null: it is on none of the disks. */
-  async packs(): Promise<ReadonlyMap<number, FoundPack | null>> {
+  /** After `read`: the data blobs that the history may need, by their ids. Null: it is on none of the disks. */
+  async dataBlobs(): Promise<ReadonlyMap<number, FoundDataBlob | null>> {
     const { index } = this.last;
     const committed = this.#logs.map(({ scribe }) => scribe.log.logStart);
     const ends = [
@@ -75,22 +75,22 @@ export class SurvivingHistory {
     ];
     const lists = await Promise.all(
       this.#logs.map(async ({ scribe }) => {
-        const files = await scribe.packs(index, [...committed, ...ends]);
-        return { holder: ownDisk(scribe.directory, files), catalog: files.catalog, packs: files.packs };
+        const files = await scribe.dataBlobs(index, [...committed, ...ends]);
+        return { holder: ownDisk(scribe.directory, files), catalog: files.catalog, dataBlobs: files.dataBlobs };
       }),
     );
     const catalog = newestCatalog(lists.filter((list) => list.catalog.index <= index));
     const isDead = deadBy(catalog);
-    const isDeadInArchive = deadBy(this.archive?.snapshot?.packs ?? NO_CATALOG);
-    const found = new Map(findPacks(lists, catalog).found.map((pack) => [pack.id, pack]));
-    const named = [...lists.flatMap((list) => list.catalog.live), ...((await this.archive?.packIds(index)) ?? [])];
+    const isDeadInArchive = deadBy(this.archive?.snapshot?.dataBlobs ?? NO_CATALOG);
+    const found = new Map(findDataBlobs(lists, catalog).found.map((dataBlob) => [dataBlob.id, dataBlob]));
+    const named = [...lists.flatMap((list) => list.catalog.live), ...((await this.archive?.dataBlobIds(index)) ?? [])];
     const ids = [...found.keys(), ...named].filter((id) => id <= index && !isDead(id) && !isDeadInArchive(id));
     return new Map(ids.sort((one, other) => one - other).map((id) => [id, found.get(id) ?? null]));
   }
 
-  /** After `read`: true if a scribe finds this pack in the log, and so needs no copy. */
-  hasInLog(pack: number): boolean {
-    return this.#loggedPacks.has(pack);
+  /** After `read`: true if a scribe finds this data blob in the log, and so needs no copy. */
+  hasInLog(dataBlob: number): boolean {
+    return this.#loggedDataBlobs.has(dataBlob);
   }
 
   async *#fromDisks(through: Index): AsyncGenerator<readonly Batch[], void> {
@@ -117,7 +117,7 @@ export class SurvivingHistory {
       this.millis = batch.timestampMillis;
       this.#termEnds.set(term, this.last.index);
       if (configuration !== undefined) this.configuration = { id: firstOf(batch), configuration };
-      if (kind === 'body' && place?.offset === 0) this.#loggedPacks.add(place.pack);
+      if (kind === 'body' && place?.offset === 0) this.#loggedDataBlobs.add(place.dataBlob);
     }
     return batches;
   }

@@ -76,8 +76,8 @@ export interface RecoveryPlan {
     readonly url: string;
     /** The last entry of which it has any trace. */
     readonly lastIndex: number;
-    /** Number of packs that only the archive has. */
-    readonly packs: number;
+    /** Number of data blobs that only the archive has. */
+    readonly dataBlobs: number;
     /** Its damaged or missing snapshots and segments. */
     readonly faults: readonly string[];
   } | null;
@@ -87,9 +87,9 @@ export interface RecoveryPlan {
   readonly address: string;
   /** Scribes that the recovery treats as lost, because the operator did not specify their data directories. */
   readonly lost: readonly ScribeMember[];
-  /** Numbers of packs that are copied, and of those that are known to be needed and are nowhere. */
-  readonly packs: { readonly found: number; readonly lost: number };
-  readonly packBytes: number;
+  /** Numbers of data blobs that are copied, and of those that are known to be needed and are nowhere. */
+  readonly dataBlobs: { readonly found: number; readonly lost: number };
+  readonly dataBlobBytes: number;
   /** Hash of all other fields of this plan. The operator confirms the hash, so a changed plan is never carried out. */
   readonly confirmation: string;
 }
@@ -102,7 +102,7 @@ export interface PlanOptions {
 }
 
 export interface RecoverOptions extends Omit<PlanOptions, 'archiveUrl'> {
-  /** The archive that the new cluster begins with, under the same key. With tiering, it takes cold packs that the disk cannot. */
+  /** The archive that the new cluster begins with, under the same key. With tiering, it takes cold data blobs that the disk cannot. */
   readonly own?: ArchiveSetting | undefined;
   /** Nothing expires and no timer fires in the new cluster until it is released. */
   readonly hold?: boolean | undefined;
@@ -150,7 +150,7 @@ export function planRecovery(
     // The scribe may have been removed by an entry that only the archive has.
     const address = voterAddress(chosen, (isBeyondChosen && (await best.configuration())) || numbers);
     await refuseRunning(membersOf(numbers), chosen.identity.clusterId);
-    const { archived, bytes, ...packs } = await countPacks(history, options.progress);
+    const { archived, bytes, ...dataBlobs } = await countDataBlobs(history, options.progress);
     const found = {
       survivors,
       chosen,
@@ -162,14 +162,14 @@ export function planRecovery(
       archive: archive && {
         url: archive.url,
         lastIndex: archive.end.index,
-        packs: archived,
+        dataBlobs: archived,
         faults: [...archive.faults],
       },
       configuration,
       address,
       lost: membersOf(numbers).filter(({ storageUuid }) => !isHere(storageUuid)),
-      packs,
-      packBytes: bytes,
+      dataBlobs,
+      dataBlobBytes: bytes,
     };
     const confirmation = createHash('sha256').update(JSON.stringify(found)).digest('hex').slice(0, 12);
     return { ...found, confirmation };
@@ -229,18 +229,18 @@ async function isWhole(log: SurvivingLog): Promise<boolean> {
 }
 
 /** Reads those that no disk has: the operator confirms what is lost, and a name in the archive does not show that the object can be read. */
-async function countPacks(history: SurvivingHistory, progress?: Progress) {
-  const packs = await history.packs();
+async function countDataBlobs(history: SurvivingHistory, progress?: Progress) {
+  const dataBlobs = await history.dataBlobs();
   const count = { found: 0, lost: 0, archived: 0, bytes: 0 };
   let done = 0;
-  for (const [id, onDisks] of packs) {
-    const size = onDisks?.size ?? (await history.archive?.pack(id))?.length;
+  for (const [id, onDisks] of dataBlobs) {
+    const size = onDisks?.size ?? (await history.archive?.dataBlob(id))?.length;
     if (size !== undefined) {
       count.found++;
       count.bytes += size;
       if (onDisks === null) count.archived++;
     } else if (!history.hasInLog(id)) count.lost++;
-    progress?.('looking for the packs of named logs', ++done / packs.size);
+    progress?.('looking for the data blobs of named logs', ++done / dataBlobs.size);
   }
   return count;
 }
@@ -297,11 +297,11 @@ export async function recover(
   try {
     await withRemains(sources, allowBuffered, { ...options, archiveUrl: plan.archive?.url ?? null }, (remains) =>
       NewScribes.make(file, [home], { allowBuffered }, async (target) => {
-        const isCold = await goCold(plan.packBytes, [home], options.own?.tiering === true);
+        const isCold = await goCold(plan.dataBlobBytes, [home], options.own?.tiering === true);
         const coldThrough = isCold ? (plan.configuration.configuration.coldThrough ?? 0) : 0;
         const copying = { ...remains, ...options, plan, file, target, coldThrough };
         await copyLog(copying);
-        await copyPacks(copying);
+        await copyDataBlobs(copying);
         await appendOpening(copying);
       }),
     );
@@ -320,7 +320,7 @@ interface Copying extends Remains, RecoverOptions {
   readonly plan: RecoveryPlan;
   readonly file: ClusterFile;
   readonly target: NewScribes;
-  /** The packs up to this id go to the new cluster's archive. */
+  /** The data blobs up to this id go to the new cluster's archive. */
   readonly coldThrough: number;
 }
 
@@ -351,23 +351,23 @@ async function copyLog({ logs, history, plan, target }: Copying): Promise<void> 
 }
 
 /** The archive's copy comes first: it is whole or not there, while a disk may have only a part. */
-async function copyPacks({ history, plan, file, target, own, keyFile, coldThrough, progress }: Copying): Promise<void> {
-  const packs = await history.packs();
+async function copyDataBlobs({ history, plan, file, target, own, keyFile, coldThrough, progress }: Copying): Promise<void> {
+  const dataBlobs = await history.dataBlobs();
   const cold =
     own && openOwnArchive(own.url, file.clusterId, keyFile === undefined ? null : await readKeyFile(keyFile));
   let done = 0;
   let lost = 0;
   try {
-    for (const [id, onDisks] of packs) {
-      const bytes = (await history.archive?.pack(id)) ?? null;
+    for (const [id, onDisks] of dataBlobs) {
+      const bytes = (await history.archive?.dataBlob(id)) ?? null;
       if (bytes !== null && cold !== undefined && id <= coldThrough) await cold.putOnlyCopy(id, [bytes]);
-      else if (bytes !== null) await target.storePack({ id, size: bytes.length, pieces: () => piecesOf(bytes) });
+      else if (bytes !== null) await target.storeDataBlob({ id, size: bytes.length, pieces: () => piecesOf(bytes) });
       else if (onDisks !== null) {
         // A block that none of the disks can read stays unreadable; the others are saved.
         const { size, sources } = onDisks;
-        await target.storePack({ id, size, pieces: () => readBlob(sources, id, size, { onLost() {} }) });
-      } else if (!history.hasInLog(id) && ++lost > plan.packs.lost) throw changed();
-      progress?.('copying the packs of named logs', ++done / packs.size);
+        await target.storeDataBlob({ id, size, pieces: () => readBlob(sources, id, size, { onLost() {} }) });
+      } else if (!history.hasInLog(id) && ++lost > plan.dataBlobs.lost) throw changed();
+      progress?.('copying the data blobs of named logs', ++done / dataBlobs.size);
     }
   } finally {
     cold?.close();

@@ -28,8 +28,8 @@ const HARMS = {
 export type Harm = keyof typeof HARMS;
 
 /** So many of the newest objects of a kind are likely to be needed still. */
-const RECENT = { segments: 5, snapshots: 1, parts: 1, packs: 100 };
-const SHARE_OF_PACKS = 0.25;
+const RECENT = { segments: 5, snapshots: 1, parts: 1, dataBlobs: 100 };
+const SHARE_OF_DATA_BLOBS = 0.25;
 
 interface Victim {
   readonly path: string;
@@ -65,7 +65,7 @@ export class HarmedStore {
   }
 
   /**
-   * Harms a piece of the log and of the newest snapshot for good. Packs are put back after `during`, unless the cluster has
+   * Harms a piece of the log and of the newest snapshot for good. Data blobs are put back after `during`, unless the cluster has
    * repaired them: a cold one has no other copy. Resolves with what was done, in words.
    */
   async harm(clusterId: string, harm: Harm, random: Random, during: () => Promise<string>): Promise<string> {
@@ -79,11 +79,11 @@ export class HarmedStore {
     await until('an archived piece of the log', () => recent('segments')[0]);
     const ofSnapshot = recent(random.pick(['snapshots', 'parts'] as const));
     this.#forGood.push(...[random.pick(recent('segments')), ...ofSnapshot].map(hurt));
-    const packs = random.subset(recent('packs'), SHARE_OF_PACKS).map(hurt);
+    const dataBlobs = random.subset(recent('dataBlobs'), SHARE_OF_DATA_BLOBS).map(hurt);
     const time = await during();
-    for (const { path, before } of packs.filter(isStillHarmed)) this.#replace(path, before);
+    for (const { path, before } of dataBlobs.filter(isStillHarmed)) this.#replace(path, before);
     const what = `a piece of the log${ofSnapshot.length > 0 ? ' and of a snapshot' : ''} ${harm}`;
-    return packs.length === 0 ? what : `${what}; so were ${packs.length} packs, for ${time}`;
+    return dataBlobs.length === 0 ? what : `${what}; so were ${dataBlobs.length} data blobs, for ${time}`;
   }
 
   #recent(name: string, count: number): string[] {

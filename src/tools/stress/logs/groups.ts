@@ -120,7 +120,7 @@ class GroupsWorkload implements Workload {
     this.#checker.finish(counts.appended);
   }
 
-  /** The dead letters have been in packs for long. */
+  /** The dead letters have been in data blobs for long. */
   async readAgain({ workers, tls }: Servers): Promise<void> {
     await using client = await Client.connect({ workers, tls });
     const logs = new NamedLogs(client);

@@ -15,7 +15,7 @@ import type { Workload, WorkloadContext } from '../workload.ts';
 import type { Message } from './messages.ts';
 import { type Bookmark, START, StreamChecker } from './stream-checker.ts';
 
-/** How many messages each stream keeps. The quiet one shares packs with the others, and outlives their part of them. */
+/** How many messages each stream keeps. The quiet one shares data blobs with the others, and outlives their part of them. */
 const STREAMS = [
   { name: 'stress-short', keeps: 300, restMillis: 30 },
   { name: 'stress-long', keeps: 10_000, restMillis: 30 },

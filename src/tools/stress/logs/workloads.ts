@@ -27,34 +27,34 @@ async function loadStreams(): Promise<OpenWorkload> {
 
 const REST_MILLIS = 250;
 
-/** Watches which packs the named logs have. A run in which records stay in memory would show little, so it waits for packs. */
-async function watchPacking({ target }: WorkloadContext): Promise<Workload> {
+/** Watches which data blobs the named logs have. A run in which records stay in memory would show little, so it waits for data blobs. */
+async function watchFlushing({ target }: WorkloadContext): Promise<Workload> {
   const client = await Client.connect({ workers: target.workers, tls: target.tls });
   const clients = new Clients(() => {});
-  const seen = { packs: 0, bytes: 0, live: 0, newest: 0 };
+  const seen = { dataBlobs: 0, bytes: 0, live: 0, newest: 0 };
   const poll = async (): Promise<void> => {
     await pause(REST_MILLIS);
     const ending = await clients.call('read', () => client.read(encodeCatalogQuery()));
     if (ending.kind !== 'answered') return;
-    const { packs } = decodeCatalog(ending.value);
-    for (const { id, bytes } of packs.filter(({ id }) => id > seen.newest))
-      Object.assign(seen, { packs: seen.packs + 1, bytes: seen.bytes + bytes, newest: id });
-    seen.live = packs.length;
+    const { dataBlobs } = decodeCatalog(ending.value);
+    for (const { id, bytes } of dataBlobs.filter(({ id }) => id > seen.newest))
+      Object.assign(seen, { dataBlobs: seen.dataBlobs + 1, bytes: seen.bytes + bytes, newest: id });
+    seen.live = dataBlobs.length;
   };
   const check = async (): Promise<void> => clients.check();
   return {
     start: () => clients.repeat(poll),
     served() {
-      const before = seen.packs;
-      return clients.until('a new pack', () => seen.packs > before);
+      const before = seen.dataBlobs;
+      return clients.until('a new data blob', () => seen.dataBlobs > before);
     },
     closePhase: check,
     finish: check,
     readAgain: check,
     stats: () => ({
-      'packs written, at least': seen.packs,
+      'data blobs written, at least': seen.dataBlobs,
       'bytes in them': seen.bytes,
-      'packs given up': seen.packs - seen.live,
+      'data blobs given up': seen.dataBlobs - seen.live,
     }),
     async close() {
       await Promise.all([clients.stop(), client.close()]);
@@ -67,5 +67,5 @@ export async function loadLogWorkloads(names: readonly (typeof LOG_WORKLOADS)[nu
   const named = await Promise.all(
     names.map((name) => (name === 'streams' ? loadStreams() : { groups: openGroups, typed: openTyped }[name])),
   );
-  return [...named, watchPacking];
+  return [...named, watchFlushing];
 }

@@ -269,7 +269,7 @@ test('the wording of errors does not decide which calls of an entry run', () => 
     }
 });
 
-test('calls beyond the bounds of an entry or of unpacked events are not executed', () => {
+test('calls beyond the bounds of an entry or of unflushed events are not executed', () => {
   const statuses = (running: Running, count: number): number[] => {
     const calls = Array.from({ length: count }, () => ({ name: 'run', key: '', input: encodeValue(undefined) }));
     return decodeOutcomes(running.apply(encodeCalls(TYPED_COMMAND.calls, calls))!, count).map(({ status }) => status);

@@ -57,7 +57,7 @@ test('history is given up when asked to, on a disk that is short, behind or dama
   const holds = [10];
   assert.equal(startOf([at(20), at(30, { retention: { bytes: 0, millis: 0 } })], { holds }), 30);
   assert.equal(startOf([at(20), at(30)], { holds, isShortOfSpace: true }), 30);
-  assert.equal(startOf([at(20), at(30)], { holds, crowdsOutPacks: true, archived: 25 }), 20);
+  assert.equal(startOf([at(20), at(30)], { holds, crowdsOutDataBlobs: true, archived: 25 }), 20);
   assert.equal(startOf([at(20), at(30, { isReached: false })], { holds }), 30);
   assert.equal(startOf([at(20), at(30), at(40)], { firstDamaged: 21 }), 30);
   assert.equal(startOf([at(20)], { firstDamaged: 21 }), null);

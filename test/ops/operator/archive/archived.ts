@@ -63,13 +63,13 @@ export async function archivedCluster(context: TestContext, key: ArchiveKey | nu
       if (codeUpgrade !== undefined)
         for await (const bundle of readBundles(where, where.scribes, codeUpgrade.to.hash, MAX_BUNDLE_BYTES))
           await archive.putBundle(codeUpgrade.to.hash, bundle);
-    await archive.putSegment({ batches, packs: [] });
+    await archive.putSegment({ batches, dataBlobs: [] });
     last = { index: lastIndex(batches.at(-1)!), term: batches.at(-1)!.term };
     return batches;
   }
   async function snapshot(compact = false): Promise<number> {
     const taken = await worker.takeSnapshot({ compact });
-    const head = { snapshot: taken, packs: { through: 0, live: [] } };
+    const head = { snapshot: taken, dataBlobs: { through: 0, live: [] } };
     await archive.putSnapshot(head, readSnapshot(where, where.scribes, taken));
     return taken.id.index;
   }

@@ -104,7 +104,7 @@ test('restoring', async (context) => {
   await context.test('from entry 1 names only the new members, and obeys a later order to skip', async (inner) => {
     const other = copy();
     for (const path of filesOf(other, 'snapshots')) rmSync(path);
-    await other.putSegment({ batches: [encodeSkipBatch({ ...last, firstIndex: f + 1 }, b)], packs: [] });
+    await other.putSegment({ batches: [encodeSkipBatch({ ...last, firstIndex: f + 1 }, b)], dataBlobs: [] });
     const { state, snapshotIndex, root, cluster } = await stateOf(inner, other, { until: { index: e } });
     assert.deepEqual([state, snapshotIndex], ['acde!', 0]);
     const named = (await logIn(join(root, 'a'))).flatMap(({ configuration }) => configuration ?? []);
@@ -120,7 +120,7 @@ test('restoring', async (context) => {
   await context.test('gives another host the same log, although the archive has grown', async () => {
     const other = copy();
     const { root } = await restore(other);
-    await other.putSegment({ batches: [encodeSkipBatch({ ...last, firstIndex: f + 1 }, f)], packs: [] });
+    await other.putSegment({ batches: [encodeSkipBatch({ ...last, firstIndex: f + 1 }, f)], dataBlobs: [] });
     const cluster = await readClusterFile(join(root, 'cluster.json'));
     const directory = temporaryDirectory();
     await restoreFromArchive(other, cluster, [{ scribeId: 'a', directory }], { format: FORMAT });
@@ -148,7 +148,7 @@ test('restoring', async (context) => {
     assert.deepEqual([verified.isWhole, verified.holes, verified.faults.length], [false, [], 1]);
   });
 
-  await context.test('names a hole, damage and a missing pack, with the last moment that can be had', async () => {
+  await context.test('names a hole, damage and a missing data blob, with the last moment that can be had', async () => {
     const until = { index: b + 1 };
     const cases: [RegExp, (other: Archive) => unknown][] = [
       [/has a hole/, (other) => rmSync(filesOf(other, 'log')[1]!)],
@@ -156,7 +156,7 @@ test('restoring', async (context) => {
       [
         /packs\/0+1 is missing/,
         async (other) =>
-          other.putSegment({ ...(await other.getSegment((await listingOf(other)).segments[1]!)), packs: [1] }),
+          other.putSegment({ ...(await other.getSegment((await listingOf(other)).segments[1]!)), dataBlobs: [1] }),
       ],
     ];
     for (const [named, harm] of cases) {
@@ -194,7 +194,7 @@ test('restoring', async (context) => {
     const other = copy();
     const { batches } = await other.getSegment((await listingOf(other)).segments[0]!);
     damage(filesOf(other, 'log')[0]!);
-    await other.putSegment({ batches: batches.slice(0, -1), packs: [] });
+    await other.putSegment({ batches: batches.slice(0, -1), dataBlobs: [] });
     assert.equal((await restore(other, { until: { index: a - 1 } })).reached.index, a - 1);
   });
 
@@ -202,14 +202,14 @@ test('restoring', async (context) => {
     const other = copy();
     await other.putSegment({
       batches: [f, f + 1].map((firstIndex) => encodeSkipBatch({ ...last, firstIndex }, b)),
-      packs: [],
+      dataBlobs: [],
     });
     assert.match((await refusal(other)).message, new RegExp(`two histories.*--until ${f - 1}\``));
     assert.equal((await restore(other, { until: { index: f - 1 } })).reached.index, f - 1);
 
     const mixed = copy();
-    const { snapshot, packs, blocks } = await mixed.getSnapshot((await mixed.lister().startFor())!);
-    await mixed.putSnapshot({ snapshot: { ...snapshot, id: { index: f, term: last.term + 1 } }, packs }, blocks());
+    const { snapshot, dataBlobs, blocks } = await mixed.getSnapshot((await mixed.lister().startFor())!);
+    await mixed.putSnapshot({ snapshot: { ...snapshot, id: { index: f, term: last.term + 1 } }, dataBlobs }, blocks());
     assert.match((await refusal(mixed)).message, /two histories: log.* and snapshots/);
   });
 
@@ -222,7 +222,7 @@ test('restoring', async (context) => {
 
   await context.test('asks which cluster is meant', async () => {
     const shared = join(copy().url, '..');
-    await new Archive(openStore(shared), 'ab'.repeat(16)).putSegment({ batches: [last], packs: [] });
+    await new Archive(openStore(shared), 'ab'.repeat(16)).putSegment({ batches: [last], dataBlobs: [] });
     const idAt = (at: string) => withArchive({ url: at }, async ({ clusterId }) => clusterId);
     await assert.rejects(idAt(shared), { message: new RegExp(`${archive.clusterId} \\(up to entry ${f} `) });
     assert.equal(await idAt(join(shared, archive.clusterId)), archive.clusterId);

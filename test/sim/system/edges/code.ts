@@ -44,7 +44,7 @@ const CALLED = {
   'embed/servers.js': () => import('../../../../src/embed/servers.ts'),
   'embed/own-code.js': () => import('../../../../src/embed/own-code.ts'),
   'node/scribe/node.js': () => import('../../../../src/node/scribe/node.ts'),
-  'net/rpc/packs.js': () => import('../../../../src/net/rpc/packs.ts'),
+  'net/rpc/data-blobs.js': () => import('../../../../src/net/rpc/data-blobs.ts'),
 };
 
 export type Modules = { [Name in keyof typeof CALLED]: Awaited<ReturnType<(typeof CALLED)[Name]>> };

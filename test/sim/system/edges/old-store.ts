@@ -1,6 +1,6 @@
 /**
- * A bucket with an archive of any age, which is computed as it is read. Each second has one entry, one segment and one pack. The
- * first pack lives for ever, and the others die by the next snapshot.
+ * A bucket with an archive of any age, which is computed as it is read. Each second has one entry, one segment and one data blob. The
+ * first data blob lives for ever, and the others die by the next snapshot.
  */
 
 import {
@@ -12,7 +12,7 @@ import {
 import { Envelope } from '../../../../src/ops/archive/format/envelope.ts';
 import {
   FOLDERS,
-  packKey,
+  dataBlobKey,
   partKey,
   pointerKeys,
   segmentKey,
@@ -55,7 +55,7 @@ export class OldStore implements Store {
         id: { index, term: 1 },
         timestampMillis: millisOf(index),
       };
-      return { snapshot, packs: { through: index, live: [1, index] } };
+      return { snapshot, dataBlobs: { through: index, live: [1, index] } };
     };
     const name = (number: number) => nameOfSnapshot(head(number).snapshot);
     const pointers = (which: number): Folder => ({
@@ -77,7 +77,7 @@ export class OldStore implements Store {
         content: (index) =>
           encodeSegment({
             batches: [encodeNoopBatch({ term: 1, firstIndex: index, timestampMillis: millisOf(index) })],
-            packs: [],
+            dataBlobs: [],
           }),
       },
       [FOLDERS.snapshots]: {
@@ -90,7 +90,7 @@ export class OldStore implements Store {
         key: (number) => partKey(uploadOf(name(number)), 0),
         content: () => encodePart(BLOCKS),
       },
-      [FOLDERS.packs]: { count: entries, key: packKey, content: () => [Buffer.from('records')] },
+      [FOLDERS.dataBlobs]: { count: entries, key: dataBlobKey, content: () => [Buffer.from('records')] },
       [FOLDERS.byIndex]: pointers(0),
       [FOLDERS.byTime]: pointers(1),
     };

@@ -1,7 +1,7 @@
-/** Applies the operations of the leader's packer. It plans from a state that is older, so nothing is taken on trust. */
+/** Applies the operations of the leader's flusher. It plans from a state that is older, so nothing is taken on trust. */
 import { type Answer, STATUS } from '../../format/operations.ts';
 import {
-  type CommitPack,
+  type CommitDataBlob,
   type Cut,
   type LogIdentity,
   type SetRetention,
@@ -22,28 +22,28 @@ export interface Logs {
 }
 
 const STALE: Answer = { status: TIER_STATUS.stale, value: 0 };
-const MAX_PACK_BYTES = 2 ** 32 - 1;
+const MAX_DATA_BLOB_BYTES = 2 ** 32 - 1;
 
-export function applyPacking(logs: Logs, operation: Exclude<TierOperation, SetRetention>): Answer {
-  if (operation.kind === TIER_OPERATION.openPack) {
-    const pack = logs.ledger.open();
-    return pack === null ? STALE : { status: STATUS.done, value: pack };
+export function applyFlusherOperation(logs: Logs, operation: Exclude<TierOperation, SetRetention>): Answer {
+  if (operation.kind === TIER_OPERATION.openDataBlob) {
+    const dataBlob = logs.ledger.open();
+    return dataBlob === null ? STALE : { status: STATUS.done, value: dataBlob };
   }
   return operation.kind === TIER_OPERATION.cut ? cut(logs, operation) : commit(logs, operation);
 }
 
-function commit(logs: Logs, { pack, moves }: CommitPack): Answer {
+function commit(logs: Logs, { dataBlob, moves }: CommitDataBlob): Answer {
   const size = moves.reduce((sum, { bytes }) => sum + bytes, 0);
   let taken = 0;
   const fill = (): void => {
     let offset = 0;
     for (const move of moves) {
       const { firstIndex, count, bytes, oldestMillis } = move;
-      if (recordsOf(logs, move)?.place({ pack, offset, firstIndex, count, bytes, oldestMillis }) === true) taken++;
+      if (recordsOf(logs, move)?.place({ dataBlob, offset, firstIndex, count, bytes, oldestMillis }) === true) taken++;
       offset += bytes;
     }
   };
-  return size <= MAX_PACK_BYTES && logs.ledger.commit(pack, size, fill) ? { status: STATUS.done, value: taken } : STALE;
+  return size <= MAX_DATA_BLOB_BYTES && logs.ledger.commit(dataBlob, size, fill) ? { status: STATUS.done, value: taken } : STALE;
 }
 
 function cut(logs: Logs, operation: Cut): Answer {

@@ -1,19 +1,19 @@
 /**
- * Where the packed records of one log lie, oldest first. This is most of the state when there are many logs. So extents are
- * plain numbers and not objects, and a short list of them is packed into a string, which takes a third of that again.
+ * Where the flushed records of one log lie, oldest first. This is most of the state when there are many logs. So extents are
+ * plain numbers and not objects, and a short list of them is flushed into a string, which takes a third of that again.
  */
 import { type Extent, IN_MEMORY } from '../../format/tiers.ts';
 import type { Ledger } from './ledger.ts';
 
-const FIELD = { pack: 0, offset: 1, firstIndex: 2, count: 3, bytes: 4, oldestMillis: 5 } as const;
+const FIELD = { dataBlob: 0, offset: 1, firstIndex: 2, count: 3, bytes: 4, oldestMillis: 5 } as const;
 const FIELDS = 6;
-const MAX_PACKED = 32;
+const MAX_ENCODED = 32;
 /** The most numbers in one call of `splice`: spreading all of a long log would overflow the stack. */
 const MAX_ARGUMENTS = 1024;
 const NONE: readonly number[] = [];
 
-/** The list that was unpacked last. One log is worked on at a time. */
-let unpacked = { text: '', numbers: [] as readonly number[] };
+/** The list that was decoded last. One log is worked on at a time. */
+let decoded = { text: '', numbers: [] as readonly number[] };
 
 export class Extents {
   readonly #ledger: Ledger;
@@ -30,8 +30,8 @@ export class Extents {
   get #numbers(): readonly number[] {
     const stored = this.#stored;
     if (typeof stored !== 'string') return stored;
-    if (stored !== unpacked.text) unpacked = { text: stored, numbers: unpackNumbers(stored) };
-    return unpacked.numbers;
+    if (stored !== decoded.text) decoded = { text: stored, numbers: decodeNumbers(stored) };
+    return decoded.numbers;
   }
 
   get length(): number {
@@ -46,7 +46,7 @@ export class Extents {
     return this.#extentIn(this.#numbers, position * FIELDS);
   }
 
-  /** Null if there is none. Like `push`, it leaves the others packed. */
+  /** Null if there is none. Like `push`, it leaves the others flushed. */
   get last(): Extent | null {
     const stored = this.#stored;
     if (this.#length === 0) return null;
@@ -54,19 +54,19 @@ export class Extents {
     // Goes back by FIELDS varints, each of which ends with a character below BASE.
     let start = stored.length;
     for (let ends = 0; start > 0 && (stored.charCodeAt(start - 1) >= BASE || ends++ < FIELDS); ) start--;
-    return this.#extentIn(unpackNumbers(stored, start), 0);
+    return this.#extentIn(decodeNumbers(stored, start), 0);
   }
 
   #extentIn(numbers: readonly number[], start: number): Extent {
     const extent = {
-      pack: numbers[start + FIELD.pack] as number,
+      dataBlob: numbers[start + FIELD.dataBlob] as number,
       offset: numbers[start + FIELD.offset] as number,
       firstIndex: numbers[start + FIELD.firstIndex] as number,
       count: numbers[start + FIELD.count] as number,
       bytes: numbers[start + FIELD.bytes] as number,
       oldestMillis: numbers[start + FIELD.oldestMillis] as number,
     };
-    return extent.pack === IN_MEMORY ? { records: this.#held!.get(extent.firstIndex)!, ...extent } : extent;
+    return extent.dataBlob === IN_MEMORY ? { records: this.#held!.get(extent.firstIndex)!, ...extent } : extent;
   }
 
   /** The first index of each extent that is in memory, in order. */
@@ -74,8 +74,8 @@ export class Extents {
     return this.#held?.keys() ?? NONE;
   }
 
-  packAt(position: number): number {
-    return this.#numbers[position * FIELDS + FIELD.pack] as number;
+  dataBlobAt(position: number): number {
+    return this.#numbers[position * FIELDS + FIELD.dataBlob] as number;
   }
 
   bytesAt(position: number): number {
@@ -100,13 +100,13 @@ export class Extents {
     return low;
   }
 
-  /** Appends an extent that lies in a pack. */
-  push({ pack, offset, firstIndex, count, bytes, oldestMillis }: Extent): void {
-    const added = [pack, offset, firstIndex, count, bytes, oldestMillis];
-    this.#use(pack, bytes);
+  /** Appends an extent that lies in a data blob. */
+  push({ dataBlob, offset, firstIndex, count, bytes, oldestMillis }: Extent): void {
+    const added = [dataBlob, offset, firstIndex, count, bytes, oldestMillis];
+    this.#use(dataBlob, bytes);
     if (typeof this.#stored !== 'string') this.#stored.push(...added);
-    else if (this.#length >= MAX_PACKED) this.#stored = [...this.#numbers, ...added];
-    else this.#stored = [this.#stored, packNumbers(added)].join(''); // `+` would keep a tree of the parts
+    else if (this.#length >= MAX_ENCODED) this.#stored = [...this.#numbers, ...added];
+    else this.#stored = [this.#stored, encodeNumbers(added)].join(''); // `+` would keep a tree of the parts
     this.#length++;
   }
 
@@ -114,27 +114,27 @@ export class Extents {
   replace(start: number, end: number, extents: readonly Extent[]): void {
     if (start === end && extents.length === 0) return;
     const added: number[] = [];
-    for (const { pack, offset, firstIndex, count, bytes, oldestMillis } of extents) {
-      added.push(pack, offset, firstIndex, count, bytes, oldestMillis);
-      this.#use(pack, bytes);
+    for (const { dataBlob, offset, firstIndex, count, bytes, oldestMillis } of extents) {
+      added.push(dataBlob, offset, firstIndex, count, bytes, oldestMillis);
+      this.#use(dataBlob, bytes);
     }
-    for (const { pack, bytes, firstIndex } of this.slice(start, end)) {
-      this.#use(pack, -bytes);
+    for (const { dataBlob, bytes, firstIndex } of this.slice(start, end)) {
+      this.#use(dataBlob, -bytes);
       if (this.#held?.delete(firstIndex) === true && this.#held.size === 0) this.#held = null;
     }
     for (const { firstIndex, records } of extents)
       if (records !== undefined) this.#held = (this.#held ?? new Map()).set(firstIndex, new Uint8Array(records));
     const numbers = typeof this.#stored === 'string' ? this.#numbers.slice() : this.#stored;
-    // One pack may move thousands of extents of a log, so the others are not touched one by one.
+    // One data blob may move thousands of extents of a log, so the others are not touched one by one.
     numbers.splice(start * FIELDS, (end - start) * FIELDS, ...added.slice(0, MAX_ARGUMENTS));
     for (let at = MAX_ARGUMENTS; at < added.length; at += MAX_ARGUMENTS)
       numbers.splice(start * FIELDS + at, 0, ...added.slice(at, at + MAX_ARGUMENTS));
     this.#length = numbers.length / FIELDS;
-    this.#stored = numbers.length > MAX_PACKED * FIELDS ? numbers : packNumbers(numbers);
+    this.#stored = numbers.length > MAX_ENCODED * FIELDS ? numbers : encodeNumbers(numbers);
   }
 
-  #use(pack: number, bytes: number): void {
-    this.#ledger.use(pack, bytes);
+  #use(dataBlob: number, bytes: number): void {
+    this.#ledger.use(dataBlob, bytes);
     this.#ledger.extents += Math.sign(bytes);
     this.#byteLength += bytes;
   }
@@ -143,7 +143,7 @@ export class Extents {
 const BASE = 128;
 
 /** Varints: whole numbers in a string, seven bits to a character. No other kind of value holds a few bytes in as little memory. */
-function packNumbers(numbers: readonly number[]): string {
+function encodeNumbers(numbers: readonly number[]): string {
   const codes: number[] = [];
   for (let number of numbers) {
     for (; number >= BASE; number = Math.floor(number / BASE)) codes.push(BASE + (number % BASE));
@@ -152,7 +152,7 @@ function packNumbers(numbers: readonly number[]): string {
   return String.fromCharCode(...codes);
 }
 
-function unpackNumbers(text: string, start = 0): number[] {
+function decodeNumbers(text: string, start = 0): number[] {
   const numbers: number[] = [];
   for (let at = start, number = 0, scale = 1; at < text.length; at++) {
     const code = text.charCodeAt(at);

@@ -1,10 +1,10 @@
 /**
- * Remembers in which commands the records of the tails have come, so that scribes can pack them from their own log. This is no
+ * Remembers in which commands the records of the tails have come, so that scribes can data blob them from their own log. This is no
  * part of the state: a state machine that was restored knows none, and such records are sent to the scribes once more.
  */
 
-import type { PackRange } from '../../../../core/types.ts';
-import { PackPlan } from '../../../../wire/pack-plan.ts';
+import type { DataBlobRange } from '../../../../core/types.ts';
+import { DataBlobPlan } from '../../../../wire/data-blob-plan.ts';
 import { RECORD_HEADER_BYTES, recordAfter } from '../../format/records.ts';
 
 /** A smaller record travels in the plan: to name it takes 34 bytes, and each scribe must read and find it. */
@@ -16,7 +16,7 @@ const FIELDS = 3;
 export interface Source {
   readonly index: number;
   readonly command: Uint8Array;
-  readonly body: PackRange | undefined;
+  readonly body: DataBlobRange | undefined;
 }
 
 /** Whether a record is worth naming, and is a view of the command. Events and dead letters may be neither. */
@@ -47,7 +47,7 @@ export class Origins {
     const numbers = this.#numbers;
     let position = this.#positionOf(firstIndex);
     if (position === numbers.length || numbers[position]! >= firstIndex + count) return null;
-    const plan = new PackPlan();
+    const plan = new DataBlobPlan();
     let index = firstIndex;
     for (const part of parts) {
       let planned = 0;

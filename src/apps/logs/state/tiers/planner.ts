@@ -1,10 +1,10 @@
 /**
- * Plans flushes and compactions: finds the work for the leader's packer. A plan is small, so that no command waits long
+ * Plans flushes and compactions: finds the work for the leader's flusher. A plan is small, so that no command waits long
  * behind the query.
  */
 import { keepShape } from '../../../../base/keep-shape.ts';
 import { MIN_BODY_BYTES } from '../../format/body.ts';
-import { recordsOf } from '../../format/packed-page.ts';
+import { recordsOf } from '../../format/flushed-page.ts';
 import { emptyPlan, MAX_PLANNED, type Plan, type PlanQuery, SWEEP_START, type Trim } from '../../format/plans.ts';
 import { countOf, joined, recordTime } from '../../format/records.ts';
 import { type Extent, IN_MEMORY, type LogIdentity } from '../../format/tiers.ts';
@@ -57,13 +57,13 @@ class Planner {
       this.#visits++;
       const { id, records } = logs.at(log);
       const start = log === from.log ? from.index : 0;
-      const index = isFlush ? this.#flush({ log, id }, records, start) : this.#tidy({ log, id }, records, start);
+      const index = isFlush ? this.#flush({ log, id }, records, start) : this.#compact({ log, id }, records, start);
       if (index !== null) return { ...this.#plan, next: { log, index } };
     }
     return this.#plan;
   }
 
-  /** Plans to pack what a log has in memory. Returns the index at which the plan became full, or null if it is through with the log. */
+  /** Plans to data blob what a log has in memory. Returns the index at which the plan became full, or null if it is through with the log. */
   #flush(identity: LogIdentity, records: Records, start: number): number | null {
     const { extents, tail } = records;
     for (const firstIndex of extents.inMemory) {
@@ -96,7 +96,7 @@ class Planner {
     return count;
   }
 
-  #tidy(identity: LogIdentity, records: Records, start: number): number | null {
+  #compact(identity: LogIdentity, records: Records, start: number): number | null {
     const trim = start === 0 && !this.#isHeld ? trimOf(identity, records, this.#query.nowMillis) : null;
     if (trim !== null) {
       this.#plan.trims.push(trim);
@@ -105,9 +105,9 @@ class Planner {
     if (!this.#isHeld) this.#plan.dueMillis = Math.min(this.#plan.dueMillis, dueMillisOf(records));
     for (let position = records.positionOf(trim?.firstIndex ?? start); position < records.extents.length; ) {
       if (this.#isFull) return records.extents.at(position).firstIndex;
-      const extents = this.#repackAt(records, position);
+      const extents = this.#compactionAt(records, position);
       const hasForeignEnd = extents.some((_, at) => records.hasForeignEnd(position + at));
-      if (extents.length > 0) this.#plan.repacks.push({ extents, hasForeignEnd, ...identity });
+      if (extents.length > 0) this.#plan.compactions.push({ extents, hasForeignEnd, ...identity });
       for (const { bytes } of extents) this.#count(bytes);
       position += Math.max(1, extents.length);
       this.#visits++;
@@ -119,28 +119,28 @@ class Planner {
    * The extents from `position` on that are to become one; none if that one stays. Merging by tiers copies a byte a few
    * times only, and leaves a log a few small extents for each full one, however many records it has.
    */
-  #repackAt(records: Records, position: number): Extent[] {
-    if (records.extents.packAt(position) === IN_MEMORY) return [];
+  #compactionAt(records: Records, position: number): Extent[] {
+    if (records.extents.dataBlobAt(position) === IN_MEMORY) return [];
     const full = this.#extentBytes / 2;
     const last = Math.min(records.extents.length, position + MAX_MERGED);
     let end = position;
     let sum = 0;
-    for (; end < last && sum < full && this.#mayMerge(records.extents.packAt(end), records.extents.bytesAt(end)); end++)
+    for (; end < last && sum < full && this.#mayMerge(records.extents.dataBlobAt(end), records.extents.bytesAt(end)); end++)
       sum += records.extents.bytesAt(end);
     const isMany = end - position >= MIN_MERGED && sum >= GROWTH * records.extents.bytesAt(position);
     if (isMany || sum >= full || end - position === MAX_MERGED)
       return Array.from({ length: end - position }, (_, at) => records.ownPartOf(position + at));
-    const isDue = this.#victims.has(records.extents.at(position).pack) || records.hasForeignEnd(position);
+    const isDue = this.#victims.has(records.extents.at(position).dataBlob) || records.hasForeignEnd(position);
     return isDue ? [records.ownPartOf(position)] : [];
   }
 
-  #mayMerge(pack: number, bytes: number): boolean {
-    if (pack === IN_MEMORY || bytes >= this.#extentBytes / 2) return false;
+  #mayMerge(dataBlob: number, bytes: number): boolean {
+    if (dataBlob === IN_MEMORY || bytes >= this.#extentBytes / 2) return false;
     return (
       bytes < MIN_BODY_BYTES ||
-      !this.#ledger.hasBodies(pack) ||
+      !this.#ledger.hasBodies(dataBlob) ||
       this.#ledger.extents >= MAX_EXTENTS ||
-      this.#victims.has(pack)
+      this.#victims.has(dataBlob)
     );
   }
 
@@ -195,7 +195,7 @@ function boundaryBySize(records: Records): { readonly index: number; readonly ex
   const { extents, tail } = records;
   let excessBytes = records.byteLength - (records.retention.maxBytes ?? Number.POSITIVE_INFINITY);
   if (excessBytes <= 0) return NO_EXCESS;
-  // Bytes of another log must not push out records of this one. Such an extent is repacked first.
+  // Bytes of another log must not push out records of this one. Such an extent is compacted first.
   for (let position = 0; position < extents.length; position++) if (records.hasForeignEnd(position)) return NO_EXCESS;
   for (let position = 0; position < extents.length; position++) {
     const { firstIndex, count, bytes } = extents.at(position);

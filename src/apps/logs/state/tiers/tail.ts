@@ -7,7 +7,7 @@ import { countWhile } from '../count-while.ts';
 const CHUNK_BYTES = 64 * 1024;
 /** A full buffer is replaced by one that is larger than needed by this factor. */
 const GROWTH = 1.5;
-/** Up to this size it grows faster: an allocation costs as much as several appends, and each pack makes a tail start anew. */
+/** Up to this size it grows faster: an allocation costs as much as several appends, and each data blob makes a tail start anew. */
 const SMALL = { bytes: 8 * 1024, growth: 4 };
 
 interface Chunk {

@@ -1,22 +1,22 @@
-/** Reads a pack where it is: on the scribes, or in the archive. Each of the two stands in for the other. */
+/** Reads a data blob where it is: on the scribes, or in the archive. Each of the two stands in for the other. */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../../base/errors.ts';
-import type { PackRange } from '../../../../core/types.ts';
-import type { PackStore } from '../../../../net/rpc/packs.ts';
+import type { DataBlobRange } from '../../../../core/types.ts';
+import type { DataBlobStore } from '../../../../net/rpc/data-blobs.ts';
 import type { ColdTier } from '../../../../node/worker/built-in-service.ts';
 
-export class TieredPacks implements PackStore {
-  readonly write: PackStore['write'];
-  readonly assemble: PackStore['assemble'];
-  readonly retain: PackStore['retain'];
-  readonly close: PackStore['close'];
-  readonly #scribes: PackStore;
+export class TieredDataBlobs implements DataBlobStore {
+  readonly write: DataBlobStore['write'];
+  readonly assemble: DataBlobStore['assemble'];
+  readonly retain: DataBlobStore['retain'];
+  readonly close: DataBlobStore['close'];
+  readonly #scribes: DataBlobStore;
   readonly #cold: () => ColdTier | null;
   /** Why the last read of the archive has failed; null if it has not. */
   #failure: unknown = null;
   #reading = 0;
 
-  constructor(scribes: PackStore, cold: () => ColdTier | null) {
+  constructor(scribes: DataBlobStore, cold: () => ColdTier | null) {
     this.#scribes = scribes;
     this.#cold = cold;
     this.write = scribes.write.bind(scribes);
@@ -26,7 +26,7 @@ export class TieredPacks implements PackStore {
   }
 
   /**
-   * Reads checked bytes of a pack. Rejects with RANGE_GONE, CORRUPT, a scribe's error, or with UNREACHABLE while the
+   * Reads checked bytes of a data blob. Rejects with RANGE_GONE, CORRUPT, a scribe's error, or with UNREACHABLE while the
    * archive may have the only copy and does not deliver it.
    */
   async read(id: number, offset: number, length: number): Promise<Uint8Array> {
@@ -39,7 +39,7 @@ export class TieredPacks implements PackStore {
     try {
       return await fromScribes();
     } catch (error) {
-      // The scribes may have heard before this worker that the pack is cold.
+      // The scribes may have heard before this worker that the data blob is cold.
       const cold = this.#cold();
       if (cold === null) throw error;
       return await this.#fromArchive(cold, id, offset, length).catch((other: unknown) =>
@@ -49,9 +49,9 @@ export class TieredPacks implements PackStore {
   }
 
   /** Clients do not read the archive. */
-  async ticketFor(ranges: readonly PackRange[]): Promise<Uint8Array | null> {
+  async ticketFor(ranges: readonly DataBlobRange[]): Promise<Uint8Array | null> {
     const coldThrough = this.#cold()?.through ?? 0;
-    return ranges.some(({ pack }) => pack <= coldThrough) ? null : await this.#scribes.ticketFor(ranges);
+    return ranges.some(({ dataBlob }) => dataBlob <= coldThrough) ? null : await this.#scribes.ticketFor(ranges);
   }
 
   /** While the archive fails, one read at a time waits for it. More would take the turns of those who read from the scribes. */
@@ -70,9 +70,9 @@ export class TieredPacks implements PackStore {
       this.#reading--;
     }
     if (bytes !== null) return bytes;
-    // A folder that is not mounted has nothing in it, so this does not mean that a cold pack is lost.
+    // A folder that is not mounted has nothing in it, so this does not mean that a cold data blob is lost.
     if (id <= cold.through) throw unreachable(cold, id, new Error('it is not found there'));
-    throw new ScriptoriumError('RANGE_GONE', `neither the scribes nor the archive have pack ${id}`);
+    throw new ScriptoriumError('RANGE_GONE', `neither the scribes nor the archive have data blob ${id}`);
   }
 }
 
@@ -81,6 +81,6 @@ const hasCode = (error: unknown, code: string): boolean => isScriptoriumError(er
 const unreachable = ({ url }: ColdTier, id: number, cause: unknown): ScriptoriumError =>
   new ScriptoriumError(
     'UNREACHABLE',
-    `old records are in pack ${id} of the archive ${url}, which this worker cannot read now (${(cause as Error).message}); retry`,
+    `old records are in data blob ${id} of the archive ${url}, which this worker cannot read now (${(cause as Error).message}); retry`,
     { cause },
   );

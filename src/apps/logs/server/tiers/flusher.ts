@@ -1,22 +1,22 @@
 /**
- * Flushing and compaction: the leader's job of moving records to the scribes and keeping the packs tidy. The two go
- * on side by side, each a pack at a time, and it sleeps while nothing is due. It keeps nothing that matters: a new leader starts from the
+ * Flushing and compaction: the leader's job of moving records to the scribes and keeping the data blobs compact. The two go
+ * on side by side, each a data blob at a time, and it sleeps while nothing is due. It keeps nothing that matters: a new leader starts from the
  * state machine's catalog.
  */
 
 import { systemClock } from '../../../../base/clock.ts';
 import { isScriptoriumError } from '../../../../base/errors.ts';
 import { PLAN, PLAN_QUERY, SWEEP_START, type SweepPosition } from '../../format/plans.ts';
-import { type Catalog, decodeCatalog, encodeCatalogQuery, type PackUsage } from '../../format/queries.ts';
+import { type Catalog, decodeCatalog, encodeCatalogQuery, type DataBlobUsage } from '../../format/queries.ts';
 import { TIER_OPERATION } from '../../format/tiers.ts';
 import type { LogHost } from '../host.ts';
-import { NotAssembled, PackBuilder, type PackBuilderHost, send } from './pack-builder.ts';
-import { extentBytesOf, maxTailBytesOf, type Packing, tickMillisOf } from './packing.ts';
+import { NotAssembled, DataBlobBuilder, type DataBlobBuilderHost, send } from './data-blob-builder.ts';
+import { extentBytesOf, maxTailBytesOf, type FlushThresholds, tickMillisOf } from './flush-thresholds.ts';
 
-export type PackerHost = PackBuilderHost &
+export type FlusherHost = DataBlobBuilderHost &
   Pick<LogHost, 'readApplied' | 'readHint' | 'isLeader' | 'loggedMillis' | 'coldTier' | 'logger' | 'resumeWrites'>;
 
-type Job = 'reading the catalog' | 'packing' | 'tidying' | 'telling the scribes';
+type Job = 'reading the catalog' | 'flushing' | 'compaction' | 'telling the scribes';
 
 /** One pass over all logs. */
 interface Sweep {
@@ -32,35 +32,35 @@ interface Sweep {
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
-/** Appends wait when tidying is so far behind, or those that never let up would fill the memory with small extents. */
+/** Appends wait when compaction is so far behind, or those that never let up would fill the memory with small extents. */
 const MAX_OWED_EXTENTS = 2 ** 20;
-/** Each step of tidying counts for at least so many, so that appends do not wait for a whole sweep that has other work. */
+/** Each step of compaction counts for at least so many, so that appends do not wait for a whole sweep that has other work. */
 const STEP_EXTENTS = 2048;
 /** A sweep visits every log. With very many, this keeps it to a small part of the state machine's time. */
 const PAUSE_PER_PLANNING = 10;
 /** The log's clock may jump meanwhile. */
 const MAX_SLEEP_MILLIS = 60_000;
 
-export class Packer {
-  readonly #host: PackerHost;
+export class Flusher {
+  readonly #host: FlusherHost;
   readonly #victims: Victims;
   readonly #errors = new Map<Job, string>();
   readonly #flushing = newSweep(true, []);
-  #tidying: Sweep = { ...newSweep(false, []), next: null };
-  /** When the tails are to be packed, however small they are; and the earliest time for the next sweep that tidies. */
+  #compacting: Sweep = { ...newSweep(false, []), next: null };
+  /** When the tails are to be flushed, however small they are; and the earliest time for the next sweep that compacts. */
   #flushAt = NEVER;
-  #tidyAt = 0;
-  /** Whether a command was applied since the last sweep that tidies began. */
+  #compactAt = 0;
+  /** Whether a command was applied since the last sweep that compacts began. */
   #hasChanged = true;
   /** Stands for the catalog that the scribes have heard. */
   #told = '';
   #timer: { readonly at: number; cancel(): void } | null = null;
-  #tidyStep: Promise<void> | null = null;
-  /** Whether the last step of tidying has read from the archive, which may be slow or away. Appends never wait for that. */
+  #compactionStep: Promise<void> | null = null;
+  /** Whether the last step of compaction has read from the archive, which may be slow or away. Appends never wait for that. */
   #readsArchive = false;
   #owedExtents = 0;
-  /** Packs that were sent to the scribes, because too few could follow their plan. */
-  sentPacks = 0;
+  /** Data blobs that were sent to the scribes, because too few could follow their plan. */
+  sentDataBlobs = 0;
   /** As last measured, and all that was admitted since. */
   #tailBytes = 0;
   /** No bound holds before this leader has measured the tails. */
@@ -69,9 +69,9 @@ export class Packer {
   #isStopped = false;
   #led = false;
 
-  constructor(host: PackerHost) {
+  constructor(host: FlusherHost) {
     this.#host = host;
-    this.#victims = new Victims(host.packing);
+    this.#victims = new Victims(host.flushing);
     this.roleChanged();
   }
 
@@ -84,11 +84,11 @@ export class Packer {
     return !this.#isStopped && this.#host.isLeader();
   }
 
-  /** Slows appends down to the speed of packing and merging: returns why a command must wait. */
+  /** Slows appends down to the speed of flushing and merging: returns why a command must wait. */
   admit(bytes: number): string | null {
     if (this.#tailBytes >= this.#maxTailBytes)
-      return `records of named logs wait to be packed (${this.error ?? 'they come faster than the scribes store them'})`;
-    if (this.#tidyStep !== null && this.#owedExtents > MAX_OWED_EXTENTS && !this.#readsArchive)
+      return `records of named logs wait to be flushed (${this.error ?? 'they come faster than the scribes store them'})`;
+    if (this.#compactionStep !== null && this.#owedExtents > MAX_OWED_EXTENTS && !this.#readsArchive)
       return 'records of named logs wait to be merged (they come faster than the scribes sort them)';
     this.#tailBytes += bytes;
     return null;
@@ -110,7 +110,7 @@ export class Packer {
   applied(): void {
     this.#hasChanged = true;
     if (!this.#led || this.#isRunning) return;
-    this.#wakeIn(this.#isFlushUrgent ? 0 : tickMillisOf(this.#host.packing));
+    this.#wakeIn(this.#isFlushUrgent ? 0 : tickMillisOf(this.#host.flushing));
   }
 
   roleChanged(): void {
@@ -131,11 +131,11 @@ export class Packer {
   }
 
   get #isFlushUrgent(): boolean {
-    return this.#tailBytes >= this.#host.packing.packBytes && !this.#mustPause;
+    return this.#tailBytes >= this.#host.flushing.flushBytes && !this.#mustPause;
   }
 
   get #mustPause(): boolean {
-    return this.#errors.has('packing') || this.#errors.has('reading the catalog');
+    return this.#errors.has('flushing') || this.#errors.has('reading the catalog');
   }
 
   #wakeIn(millis: number): void {
@@ -156,98 +156,98 @@ export class Packer {
   }
 
   #millisToWork(): number {
-    const tick = tickMillisOf(this.#host.packing);
+    const tick = tickMillisOf(this.#host.flushing);
     if (this.#isFlushUrgent) return 0;
-    if (this.#errors.size > 0 || this.#tidyStep !== null || this.#tidying.next !== null) return tick;
+    if (this.#errors.size > 0 || this.#compactionStep !== null || this.#compacting.next !== null) return tick;
     const now = systemClock.now();
-    const tidyIn = this.#hasChanged ? 0 : this.#tidying.dueMillis - this.#host.loggedMillis();
-    return Math.min(this.#flushAt - now, Math.max(tidyIn, this.#tidyAt - now));
+    const compactIn = this.#hasChanged ? 0 : this.#compacting.dueMillis - this.#host.loggedMillis();
+    return Math.min(this.#flushAt - now, Math.max(compactIn, this.#compactAt - now));
   }
 
   async #round(): Promise<void> {
-    const wasTidying = this.#tidyStep !== null;
+    const wasCompacting = this.#compactionStep !== null;
     let catalog = await this.#catalog();
     if (!this.#leads) return;
     // Attempts that failed, here or at another leader, have left them. Closing them lets the scribes delete what they got.
-    if (!wasTidying)
-      for (const pack of catalog.writing) await send(this.#host, { kind: TIER_OPERATION.commitPack, pack, moves: [] });
-    if (catalog.tailBytes >= this.#host.packing.packBytes || systemClock.now() >= this.#flushAt) {
+    if (!wasCompacting)
+      for (const dataBlob of catalog.writing) await send(this.#host, { kind: TIER_OPERATION.commitDataBlob, dataBlob, moves: [] });
+    if (catalog.tailBytes >= this.#host.flushing.flushBytes || systemClock.now() >= this.#flushAt) {
       await this.#flush();
       catalog = await this.#catalog();
     }
-    if (this.#tidyStep !== null) return;
-    this.#beginTidyingIfDue(catalog);
-    this.#goOnTidying();
+    if (this.#compactionStep !== null) return;
+    this.#beginCompactionIfDue(catalog);
+    this.#continueCompaction();
   }
 
-  #goOnTidying(): void {
-    if (this.#tidying.next === null || !this.#leads) return;
-    this.#tidyStep = this.#tidy().then((isDone) => {
-      this.#tidyStep = null;
-      if (this.#tidying.next === null) this.#owedExtents = 0;
+  #continueCompaction(): void {
+    if (this.#compacting.next === null || !this.#leads) return;
+    this.#compactionStep = this.#compact().then((isDone) => {
+      this.#compactionStep = null;
+      if (this.#compacting.next === null) this.#owedExtents = 0;
       this.#host.resumeWrites();
-      if (isDone) this.#goOnTidying();
-      this.#wakeIn(isDone && !this.#mustPause ? 0 : tickMillisOf(this.#host.packing));
+      if (isDone) this.#continueCompaction();
+      this.#wakeIn(isDone && !this.#mustPause ? 0 : tickMillisOf(this.#host.flushing));
     });
   }
 
   async #flush(): Promise<void> {
     const sweep = this.#flushing;
-    const isDone = await this.#attempt('packing', () => this.#step(sweep));
-    if (isDone) this.#errors.delete('packing');
-    // Only the start of a tail can be packed, and if the pack was not taken, that has not moved.
+    const isDone = await this.#attempt('flushing', () => this.#step(sweep));
+    if (isDone) this.#errors.delete('flushing');
+    // Only the start of a tail can be flushed, and if the data blob was not taken, that has not moved.
     sweep.next = sweep.next === null ? null : { log: sweep.next.log, index: 0 };
     if (sweep.next !== null) return;
     sweep.next = SWEEP_START;
     if (isDone) this.#flushAt = NEVER;
   }
 
-  #beginTidyingIfDue({ packs, bodyPack }: Catalog): void {
-    const { next, dueMillis, hasFailed } = this.#tidying;
-    if (next !== null || systemClock.now() < this.#tidyAt) return;
+  #beginCompactionIfDue({ dataBlobs, bodyDataBlob }: Catalog): void {
+    const { next, dueMillis, hasFailed } = this.#compacting;
+    if (next !== null || systemClock.now() < this.#compactAt) return;
     if (!this.#hasChanged && !hasFailed && this.#host.loggedMillis() < dueMillis) return;
     this.#hasChanged = false;
-    this.#tidying = newSweep(
+    this.#compacting = newSweep(
       false,
       this.#victims.choose(
-        packs.filter(({ id }) => id !== bodyPack),
+        dataBlobs.filter(({ id }) => id !== bodyDataBlob),
         this.#host.coldTier()?.through ?? 0,
       ),
     );
   }
 
-  /** The sweep goes on after a failure, so that one pack that cannot be read holds up no other log. */
-  async #tidy(): Promise<boolean> {
-    const sweep = this.#tidying;
-    const isDone = await this.#attempt('tidying', () => this.#step(sweep));
+  /** The sweep goes on after a failure, so that one data blob that cannot be read holds up no other log. */
+  async #compact(): Promise<boolean> {
+    const sweep = this.#compacting;
+    const isDone = await this.#attempt('compaction', () => this.#step(sweep));
     sweep.hasFailed ||= !isDone;
     if (sweep.next !== null) return isDone;
-    if (!sweep.hasFailed) this.#errors.delete('tidying');
-    const pauseMillis = Math.min(PAUSE_PER_PLANNING * sweep.planningMillis, this.#host.packing.packMillis);
-    this.#tidyAt = systemClock.now() + Math.max(tickMillisOf(this.#host.packing), pauseMillis);
+    if (!sweep.hasFailed) this.#errors.delete('compaction');
+    const pauseMillis = Math.min(PAUSE_PER_PLANNING * sweep.planningMillis, this.#host.flushing.flushMillis);
+    this.#compactAt = systemClock.now() + Math.max(tickMillisOf(this.#host.flushing), pauseMillis);
     return isDone;
   }
 
-  /** Takes a sweep further by one pack at most. */
+  /** Takes a sweep further by one data blob at most. */
   async #step(sweep: Sweep): Promise<void> {
     const start = sweep.next;
     try {
-      await this.#build(sweep, new PackBuilder(this.#host, true));
+      await this.#build(sweep, new DataBlobBuilder(this.#host, true));
     } catch (error) {
       if (!(error instanceof NotAssembled && this.#leads)) throw error;
       this.#host.logger.info(
         { why: error.message },
-        'the scribes could not assemble a pack, so they are sent its bytes',
+        'the scribes could not assemble a data blob, so they are sent its bytes',
       );
       sweep.next = start;
-      this.sentPacks++;
-      await this.#build(sweep, new PackBuilder(this.#host, false));
+      this.sentDataBlobs++;
+      await this.#build(sweep, new DataBlobBuilder(this.#host, false));
     }
   }
 
-  async #build(sweep: Sweep, builder: PackBuilder): Promise<void> {
+  async #build(sweep: Sweep, builder: DataBlobBuilder): Promise<void> {
     const { isFlush, victims } = sweep;
-    const extentBytes = extentBytesOf(this.#host.packing);
+    const extentBytes = extentBytesOf(this.#host.flushing);
     while (sweep.next !== null && builder.freeBytes > 0) {
       const query = {
         isFlush,
@@ -275,17 +275,17 @@ export class Packer {
 
   /** Reads the catalog, and passes on what it says to `admit` and to the scribes. */
   async #catalog(): Promise<Catalog> {
-    const { packing, packs } = this.#host;
+    const { flushing, dataBlobs } = this.#host;
     const catalog = decodeCatalog(await this.#host.readApplied(encodeCatalogQuery()));
     if (!this.#leads) return catalog;
     const { index, through, live, open, tailBytes } = catalog;
-    this.#measured(tailBytes, maxTailBytesOf(packing));
-    this.#flushAt = tailBytes === 0 ? NEVER : Math.min(this.#flushAt, systemClock.now() + packing.packMillis);
-    if (tailBytes === 0) this.#errors.delete('packing');
-    // Packs are added only as `through` grows, or from those that are open.
+    this.#measured(tailBytes, maxTailBytesOf(flushing));
+    this.#flushAt = tailBytes === 0 ? NEVER : Math.min(this.#flushAt, systemClock.now() + flushing.flushMillis);
+    if (tailBytes === 0) this.#errors.delete('flushing');
+    // Data blobs are added only as `through` grows, or from those that are open.
     const told = `${through} ${live.filter((id) => !open.includes(id)).length} ${open}`;
     if (through === 0 || told === this.#told) return catalog;
-    if (await this.#attempt('telling the scribes', () => packs.retain({ index, through, live, open }))) {
+    if (await this.#attempt('telling the scribes', () => dataBlobs.retain({ index, through, live, open }))) {
       this.#errors.delete('telling the scribes');
       this.#told = told;
     }
@@ -314,35 +314,35 @@ function newSweep(isFlush: boolean, victims: readonly number[]): Sweep {
   return { isFlush, victims, next: SWEEP_START, dueMillis: NEVER, hasFailed: false, planningMillis: 0 };
 }
 
-/** Packs may take this multiple of what is used of them. Below that, space that will die by itself is not copied. */
+/** Data blobs may take this multiple of what is used of them. Below that, space that will die by itself is not copied. */
 const MAX_SPACE_FACTOR = 1.5;
-/** The factor for packs in the archive, where space is cheap, and what is copied comes back to the scribes. */
+/** The factor for data blobs in the archive, where space is cheap, and what is copied comes back to the scribes. */
 const MAX_COLD_SPACE_FACTOR = 8;
 /** Bodies lie in segments of the log, which a scribe lets take this multiple of them. */
 const SEGMENT_FACTOR = 1.2;
-const MIN_SMALL_PACKS = 16;
+const MIN_SMALL_DATA_BLOBS = 16;
 const MAX_VICTIMS = 4096;
 
 /**
- * Compaction policy. Chooses the packs that are worth emptying: those that are mostly dead, and small ones when they have
+ * Compaction policy. Chooses the data blobs that are worth emptying: those that are mostly dead, and small ones when they have
  * become many.
  */
 export class Victims {
   readonly #smallBytes: number;
-  /** The fewest small packs since they were last chosen. If merging cannot make them fewer, it is not tried forever. */
-  #smallPacks = 0;
+  /** The fewest small data blobs since they were last chosen. If merging cannot make them fewer, it is not tried forever. */
+  #smallDataBlobs = 0;
 
-  constructor(packing: Packing) {
-    this.#smallBytes = extentBytesOf(packing);
+  constructor(flushing: FlushThresholds) {
+    this.#smallBytes = extentBytesOf(flushing);
   }
 
-  /** The packs up to `coldThrough` are only in the archive. */
-  choose(packs: readonly PackUsage[], coldThrough: number): number[] {
-    const cold = packs.filter(({ id }) => id <= coldThrough);
-    const warm = packs.slice(cold.length);
+  /** The data blobs up to `coldThrough` are only in the archive. */
+  choose(dataBlobs: readonly DataBlobUsage[], coldThrough: number): number[] {
+    const cold = dataBlobs.filter(({ id }) => id <= coldThrough);
+    const warm = dataBlobs.slice(cold.length);
     const small = warm.filter(({ bytes }) => bytes < this.#smallBytes);
-    const takesSmall = small.length >= Math.max(MIN_SMALL_PACKS, 2 * this.#smallPacks);
-    this.#smallPacks = takesSmall ? small.length : Math.min(small.length, this.#smallPacks);
+    const takesSmall = small.length >= Math.max(MIN_SMALL_DATA_BLOBS, 2 * this.#smallDataBlobs);
+    this.#smallDataBlobs = takesSmall ? small.length : Math.min(small.length, this.#smallDataBlobs);
     const chosen = new Set([
       ...wasteful(warm, MAX_SPACE_FACTOR),
       ...(takesSmall ? small : []),
@@ -352,9 +352,9 @@ export class Victims {
   }
 }
 
-/** The packs that take more than `factor` times what is used of them, if all together do. */
-function wasteful(packs: readonly PackUsage[], factor: number): readonly PackUsage[] {
-  const excessOf = ({ bytes, usedBytes, hasBodies }: PackUsage): number =>
+/** The data blobs that take more than `factor` times what is used of them, if all together do. */
+function wasteful(dataBlobs: readonly DataBlobUsage[], factor: number): readonly DataBlobUsage[] {
+  const excessOf = ({ bytes, usedBytes, hasBodies }: DataBlobUsage): number =>
     bytes * (hasBodies ? SEGMENT_FACTOR : 1) - factor * Math.min(bytes, usedBytes);
-  return packs.reduce((sum, pack) => sum + excessOf(pack), 0) > 0 ? packs.filter((pack) => excessOf(pack) > 0) : [];
+  return dataBlobs.reduce((sum, dataBlob) => sum + excessOf(dataBlob), 0) > 0 ? dataBlobs.filter((dataBlob) => excessOf(dataBlob) > 0) : [];
 }

@@ -1,4 +1,4 @@
-/** Packs on running scribes: stored on a quorum, spread to all, repaired, deleted, backed up and passed on to new members. */
+/** Data blobs on running scribes: stored on a quorum, spread to all, repaired, deleted, backed up and passed on to new members. */
 
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -19,13 +19,13 @@ import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { FORMAT } from '../../../src/apps/testing/rig.ts';
-import type { PackRange } from '../../../src/core/types.ts';
+import type { DataBlobRange } from '../../../src/core/types.ts';
 import type { Quorums } from '../../../src/index.ts';
-import type { PackStore } from '../../../src/net/rpc/packs.ts';
-import { awaitPassedOn, openPackStore, packsOnNoScribe } from '../../../src/net/rpc/packs.ts';
+import type { DataBlobStore } from '../../../src/net/rpc/data-blobs.ts';
+import { awaitPassedOn, openDataBlobStore, dataBlobsOnNoScribe } from '../../../src/net/rpc/data-blobs.ts';
 import { ask, Peer, withPeers } from '../../../src/net/rpc/peers.ts';
 import { TicketReader } from '../../../src/net/rpc/tickets.ts';
-import type { PacksStatus } from '../../../src/net/status/status.ts';
+import type { DataBlobsStatus } from '../../../src/net/status/status.ts';
 import { Client } from '../../../src/node/client/client.ts';
 import { TicketKeys } from '../../../src/node/scribe/blobs/ticket-keys.ts';
 import type { BuiltInServiceFactory } from '../../../src/node/worker/built-in-service.ts';
@@ -33,16 +33,16 @@ import { HistoryOnScribes } from '../../../src/node/worker/stored-history.ts';
 import { exportSnapshot } from '../../../src/ops/operator/archive/export.ts';
 import { withArchive } from '../../../src/ops/operator/archive/open.ts';
 import { restoreFromArchive } from '../../../src/ops/operator/archive/restore.ts';
-import { takeSnapshot, withHeldPacks } from '../../../src/ops/operator/control/snapshots.ts';
+import { takeSnapshot, withHeldDataBlobs } from '../../../src/ops/operator/control/snapshots.ts';
 import { createCluster, formatNonVoter } from '../../../src/ops/operator/files/cluster-file.ts';
-import { verifyBlobs } from '../../../src/ops/operator/offline/offline-packs.ts';
+import { verifyBlobs } from '../../../src/ops/operator/offline/offline-data-blobs.ts';
 import { planRecovery, recover } from '../../../src/ops/operator/offline/unsafe-recovery.ts';
 import { blobFileName } from '../../../src/storage/blobs/blob-files.ts';
 import { Relay } from '../../../src/tools/cluster/relay.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { BLOB_BLOCK_BYTES, blocksIn, checked, pieceIn } from '../../../src/wire/blob.ts';
-import { NO_CATALOG } from '../../../src/wire/pack.ts';
-import { PackPlan } from '../../../src/wire/pack-plan.ts';
+import { NO_CATALOG } from '../../../src/wire/data-blob.ts';
+import { DataBlobPlan } from '../../../src/wire/data-blob-plan.ts';
 import { macOf, RANGES, TICKET } from '../../../src/wire/ticket.ts';
 import { createRig } from '../../harness/cluster.ts';
 
@@ -51,7 +51,7 @@ const TIMING = { electionTimeoutMillis: 5000 };
 /** More than one piece, and no whole number of blocks. */
 const LARGE = randomBytes(2_500_000);
 const SMALL = randomBytes(5 * BLOB_BLOCK_BYTES + 1);
-/** It knows nothing of packs, so the catalogs are the test's. */
+/** It knows nothing of data blobs, so the catalogs are the test's. */
 const MACHINE = `export default () => ({
   apply: () => new Uint8Array(0), read: () => new Uint8Array(0), snapshot: () => [new Uint8Array(1)], restore: (pieces) => void [...pieces],
 });`;
@@ -66,7 +66,7 @@ async function startScribes(context: TestContext, count = 3, quorums?: Quorums) 
   for (const number of all) await start(number);
   const on = (numbers: readonly number[], id = cluster.clusterId) => {
     const members = { scribes: numbers.map((number) => nodes[number]!.address), quorum: Math.min(2, numbers.length) };
-    const store = openPackStore(
+    const store = openDataBlobStore(
       { clusterId: id },
       () => members,
       () => assert.fail('only a leader has a plan logged'),
@@ -75,12 +75,12 @@ async function startScribes(context: TestContext, count = 3, quorums?: Quorums) 
     return store;
   };
   const contacts = { ...rig.contacts, workers: [] };
-  let own: PackStore;
-  const owner: BuiltInServiceFactory = ({ openPacks }) => {
-    own = openPacks();
-    return { livePacks: async () => NO_CATALOG, stop: own.close };
+  let own: DataBlobStore;
+  const owner: BuiltInServiceFactory = ({ openDataBlobs }) => {
+    own = openDataBlobs();
+    return { liveDataBlobs: async () => NO_CATALOG, stop: own.close };
   };
-  const assemble: PackStore['assemble'] = (id, plans) => own.assemble(id, plans);
+  const assemble: DataBlobStore['assemble'] = (id, plans) => own.assemble(id, plans);
   const startWorker = async (service = owner): Promise<Client> => {
     writeFileSync(pathOf('machine.mjs'), MACHINE);
     const worker = await rig.startWorker('w', {
@@ -98,11 +98,11 @@ async function startScribes(context: TestContext, count = 3, quorums?: Quorums) 
     bytes[block * BLOB_BLOCK_BYTES]! ^= 1;
     writeFileSync(fileOf(number, id), bytes);
   };
-  const shows = (expected: Partial<PacksStatus>, numbers = all) =>
+  const shows = (expected: Partial<DataBlobsStatus>, numbers = all) =>
     until(`${JSON.stringify(expected)} on scribes ${numbers}`, () => {
-      const shown = numbers.map((number) => nodes[number]!.status().packs);
+      const shown = numbers.map((number) => nodes[number]!.status().dataBlobs);
       const pairs = Object.entries(expected);
-      return shown.every((packs) => pairs.every(([key, value]) => Reflect.get(packs, key) === value)) || undefined;
+      return shown.every((dataBlobs) => pairs.every(([key, value]) => Reflect.get(dataBlobs, key) === value)) || undefined;
     });
   /** Puts a scribe behind a link that takes longer than anybody waits for a scribe that is not needed. */
   const slowDown = async (number: number): Promise<void> => {
@@ -131,13 +131,13 @@ async function startScribes(context: TestContext, count = 3, quorums?: Quorums) 
   };
 }
 
-/** No file can take the name of pack 1 in this scribe's directory. */
+/** No file can take the name of data blob 1 in this scribe's directory. */
 const keepOut = (directory: string) => mkdirSync(join(directory, 'blobs', blobFileName(1)), { recursive: true });
 
 const same = (found: Uint8Array, expected: Uint8Array) => assert.equal(Buffer.compare(found, expected), 0);
 
-describe('packs on scribes', { concurrency: true }, () => {
-  test('any range is read back while one scribe is down, which later fetches the pack', async (context) => {
+describe('data blobs on scribes', { concurrency: true }, () => {
+  test('any range is read back while one scribe is down, which later fetches the data blob', async (context) => {
     const { nodes, all, on, start, shows } = await startScribes(context);
     await nodes[0]!.stop();
     const store = on(all);
@@ -169,7 +169,7 @@ describe('packs on scribes', { concurrency: true }, () => {
     await Promise.all([readAll(), assert.rejects(store.read(78, 0, 1), { code: 'RANGE_GONE' })]);
   });
 
-  test('each copy is damaged in another block: the pack is read whole, and all are repaired', async (context) => {
+  test('each copy is damaged in another block: the data blob is read whole, and all are repaired', async (context) => {
     const { all, on, flip, shows } = await startScribes(context);
     await on(all).write(1, [SMALL]);
     await shows({ held: 1 });
@@ -203,13 +203,13 @@ describe('packs on scribes', { concurrency: true }, () => {
     const { index } = await client.propose(Buffer.from('x'));
     await client.propose(Buffer.from('x'));
     await on([1]).retain({ open: [], index, through: 2, live: [2, 9] });
-    await shows({ held: 2, missing: 1, lastError: 'no other scribe that answers has pack 9' });
+    await shows({ held: 2, missing: 1, lastError: 'no other scribe that answers has data blob 9' });
     await on(all).retain({ open: [], index: index - 1, through: 3, live: [] });
     for (const id of [2, 3]) same(await on(all).read(id, 0, SMALL.length), SMALL);
     await assert.rejects(on(all).read(1, 0, 1), { code: 'RANGE_GONE' });
   });
 
-  test('a backup has the packs of its snapshot, and a new cluster reads them', async (context) => {
+  test('a backup has the data blobs of its snapshot, and a new cluster reads them', async (context) => {
     const { contacts, nodes, all, on, shows, start, startWorker, pathOf, rig } = await startScribes(context);
     const client = await startWorker();
     const store = on(all);
@@ -222,11 +222,11 @@ describe('packs on scribes', { concurrency: true }, () => {
     await retain([2, 3]);
     await shows({ held: 2 });
     const { id } = await exportSnapshot(contacts, pathOf('backup'));
-    assert.ok(id.index > old.id.index, 'the old snapshot may name a pack that is gone');
-    await withHeldPacks(contacts, { scribes: contacts.scribes, quorum: 2 }, async (packsAt) => {
+    assert.ok(id.index > old.id.index, 'the old snapshot may name a data blob that is gone');
+    await withHeldDataBlobs(contacts, { scribes: contacts.scribes, quorum: 2 }, async (dataBlobsAt) => {
       await retain([]);
       await takeSnapshot(contacts); // every scribe has had time to delete
-      assert.equal((await packsAt(id.index))?.size, 2);
+      assert.equal((await dataBlobsAt(id.index))?.size, 2);
     });
     await shows({ held: 0 });
 
@@ -235,12 +235,12 @@ describe('packs on scribes', { concurrency: true }, () => {
       restoreFromArchive(archive, restored, [{ scribeId: 'new', directory: pathOf('new') }], { format: FORMAT }),
     );
     await start(3, pathOf('new'));
-    assert.equal(nodes[3]!.status().packs.held, 2);
+    assert.equal(nodes[3]!.status().dataBlobs.held, 2);
     same(await on([3], restored.clusterId).read(2, 0, LARGE.length), LARGE);
     same(await on([3], restored.clusterId).read(3, 0, SMALL.length), SMALL);
   });
 
-  test('a scribe that replaces the only other one has its packs first, and the good blocks of a damaged one', async (context) => {
+  test('a scribe that replaces the only other one has its data blobs first, and the good blocks of a damaged one', async (context) => {
     const { cluster, on, start, startWorker, pathOf, flip } = await startScribes(context, 1);
     for (const id of [1, 2, 3]) await on([0]).write(id, [LARGE]);
     await on([0]).write(4, [SMALL]);
@@ -249,7 +249,7 @@ describe('packs on scribes', { concurrency: true }, () => {
     const fresh = await start(1);
     const member = { scribeId: 's1', storageUuid: fresh.status().storageUuid, address: fresh.address };
     await (await startWorker()).changeMembers({ kind: 'replace', scribeId: 's0', member }, { deadlineMillis: 60_000 });
-    assert.deepEqual([fresh.status().packs.held, fresh.status().packs.damaged], [4, 1]);
+    assert.deepEqual([fresh.status().dataBlobs.held, fresh.status().dataBlobs.damaged], [4, 1]);
     const rest = SMALL.subarray(2 * BLOB_BLOCK_BYTES);
     same(await on([1]).read(4, 2 * BLOB_BLOCK_BYTES, rest.length), rest);
     await assert.rejects(on([1]).read(4, BLOB_BLOCK_BYTES, 1), { code: 'CORRUPT' });
@@ -267,10 +267,10 @@ describe('packs on scribes', { concurrency: true }, () => {
     const fresh = await start(2);
     const member = { scribeId: 's2', storageUuid: fresh.status().storageUuid, address: fresh.address };
     await (await startWorker()).changeMembers({ kind: 'replace', scribeId: 's1', member }, { deadlineMillis: 60_000 });
-    assert.equal(fresh.status().packs.held, 1);
+    assert.equal(fresh.status().dataBlobs.held, 1);
   });
 
-  test('the leader hears of the packs of a slow scribe, or it would never move them', async (context) => {
+  test('the leader hears of the data blobs of a slow scribe, or it would never move them', async (context) => {
     const { cluster, contacts, slowDown } = await startScribes(context);
     await slowDown(1);
     const members = { memberAddresses: contacts.scribes, voterAddresses: contacts.scribes };
@@ -280,20 +280,20 @@ describe('packs on scribes', { concurrency: true }, () => {
     const history = new HistoryOnScribes(known, ending.signal);
     let inRow = 0; // on a busy machine, the others may be as slow once
     await until('all holders, three times in a row', async () => {
-      inRow = (await history.packHolders()).length === 3 ? inRow + 1 : 0;
+      inRow = (await history.dataBlobHolders()).length === 3 ? inRow + 1 : 0;
       return inRow === 3 || undefined;
     });
   });
 
-  test('that no pack is absent is said only when a scribe of each quorum has answered', async (context) => {
+  test('that no data blob is absent is said only when a scribe of each quorum has answered', async (context) => {
     const { contacts, nodes, slowDown } = await startScribes(context, 2);
     await slowDown(1);
     await nodes[0]!.stop();
-    assert.deepEqual(await packsOnNoScribe(contacts, contacts.scribes, 2), []);
-    await assert.rejects(packsOnNoScribe(contacts, contacts.scribes, 1), { code: 'CHANGE_REFUSED' });
+    assert.deepEqual(await dataBlobsOnNoScribe(contacts, contacts.scribes, 2), []);
+    await assert.rejects(dataBlobsOnNoScribe(contacts, contacts.scribes, 1), { code: 'CHANGE_REFUSED' });
   });
 
-  test('a dead scribe is not removed while a pack is short on the others', async (context) => {
+  test('a dead scribe is not removed while a data blob is short on the others', async (context) => {
     const { contacts, on, pathOf, nodes } = await startScribes(context);
     keepOut(pathOf('s0'));
     await on([1, 2]).write(1, [SMALL]);
@@ -309,21 +309,21 @@ describe('packs on scribes', { concurrency: true }, () => {
     await slowDown(1);
     const client = await startWorker();
     const remove = () => client.changeMembers({ kind: 'remove', scribeId: 's1' }, { deadlineMillis: 60_000 });
-    await assert.rejects(remove(), { code: 'CHANGE_REFUSED', message: /1 packs/ });
+    await assert.rejects(remove(), { code: 'CHANGE_REFUSED', message: /1 data blobs/ });
     rmSync(join(pathOf('s0'), 'blobs', blobFileName(1)), { recursive: true });
     await on([0]).retain({ open: [], index: 1, through: 1, live: [1] });
-    await until('the copy', () => nodes[0]!.status().packs.held === 1 || undefined);
+    await until('the copy', () => nodes[0]!.status().dataBlobs.held === 1 || undefined);
     await remove();
   });
 
-  test('a recovered cluster has the packs of the survivor', async (context) => {
+  test('a recovered cluster has the data blobs of the survivor', async (context) => {
     const { nodes, all, on, shows, start, pathOf, flip } = await startScribes(context);
     await on(all).write(1, [SMALL]);
     await shows({ held: 1 });
     await Promise.all(nodes.map((node) => node.stop()));
     flip(0, 1, 5);
     const plan = await planRecovery([pathOf('s0')], true);
-    assert.deepEqual(plan.packs, { found: 1, lost: 0 });
+    assert.deepEqual(plan.dataBlobs, { found: 1, lost: 0 });
     const { clusterId } = await recover(plan, pathOf('recovered'), true);
     await start(0, pathOf('recovered/s0'));
     same(await on([0], clusterId).read(1, 0, SMALL.length - 1), SMALL.subarray(0, -1));
@@ -331,7 +331,7 @@ describe('packs on scribes', { concurrency: true }, () => {
   });
 });
 
-/** Scribes with the packs 1 (LARGE) and 2 (SMALL), and a client. */
+/** Scribes with the data blobs 1 (LARGE) and 2 (SMALL), and a client. */
 async function startReader(context: TestContext) {
   const scribes = await startScribes(context);
   const { all, on, shows } = scribes;
@@ -340,7 +340,7 @@ async function startReader(context: TestContext) {
   await store.write(2, [SMALL]);
   await shows({ held: 2 });
   const client = await scribes.startWorker();
-  const ticketFor = async (ranges: readonly PackRange[], from = store) => (await from.ticketFor(ranges))!;
+  const ticketFor = async (ranges: readonly DataBlobRange[], from = store) => (await from.ticketFor(ranges))!;
   const read = (ticket: Uint8Array) => client.readRanges(ticket, { deadlineMillis: 60_000 });
   // On a busy machine, a link takes longer than a read waits for it.
   for (const number of all) {
@@ -350,22 +350,22 @@ async function startReader(context: TestContext) {
   return { ...scribes, store, client, ticketFor, read };
 }
 
-const ALL_OF_SMALL = { pack: 2, offset: 0, length: SMALL.length };
+const ALL_OF_SMALL = { dataBlob: 2, offset: 0, length: SMALL.length };
 
 describe('tickets', { concurrency: true }, () => {
   test('a client reads many ranges at once, with more tickets than a link takes, and while a scribe stops', async (context) => {
     const { ticketFor, read, nodes } = await startReader(context);
     const readAt = async (offset: number): Promise<void> => {
       const ranges = [
-        { pack: 1, offset, length: 1 + (offset % 900_000) },
+        { dataBlob: 1, offset, length: 1 + (offset % 900_000) },
         ALL_OF_SMALL,
-        { pack: 1, offset: LARGE.length - 1, length: 1 },
-        { pack: 2, offset: BLOB_BLOCK_BYTES - 1, length: 2 },
-        { pack: 2, offset: BLOB_BLOCK_BYTES, length: BLOB_BLOCK_BYTES },
+        { dataBlob: 1, offset: LARGE.length - 1, length: 1 },
+        { dataBlob: 2, offset: BLOB_BLOCK_BYTES - 1, length: 2 },
+        { dataBlob: 2, offset: BLOB_BLOCK_BYTES, length: BLOB_BLOCK_BYTES },
       ];
       const found = await read(await ticketFor(ranges));
-      for (const [position, { pack, offset, length }] of ranges.entries())
-        same(found[position]!, (pack === 1 ? LARGE : SMALL).subarray(offset, offset + length));
+      for (const [position, { dataBlob, offset, length }] of ranges.entries())
+        same(found[position]!, (dataBlob === 1 ? LARGE : SMALL).subarray(offset, offset + length));
     };
     const reads = Array.from({ length: 120 }, (_, number) => readAt(number * 12_289));
     await Promise.all([...reads, reads[20]!.then(() => nodes[0]!.stop())]);
@@ -373,10 +373,10 @@ describe('tickets', { concurrency: true }, () => {
 
   test('a ticket is good for its own ranges and scribes only, and not after a restart', async (context) => {
     const { ticketFor, read, on, nodes, start, contacts } = await startReader(context);
-    const range = { pack: 1, offset: 10, length: 10 };
+    const range = { dataBlob: 1, offset: 10, length: 10 };
     const { scribes } = TICKET.decode(await ticketFor([range], on([0])));
     for (const ranges of [
-      [{ ...range, pack: 2 }],
+      [{ ...range, dataBlob: 2 }],
       [{ ...range, offset: 11 }],
       [{ ...range, length: 11 }],
       [range, range],
@@ -394,17 +394,17 @@ describe('tickets', { concurrency: true }, () => {
 
   test('wrong ranges are refused, and are no damage', async (context) => {
     const { store, ticketFor, read, nodes } = await startReader(context);
-    for (const ranges of [[], [{ pack: 1, offset: 0, length: 0 }], [{ pack: 1, offset: 1, length: 3 * 2 ** 20 }]])
+    for (const ranges of [[], [{ dataBlob: 1, offset: 0, length: 0 }], [{ dataBlob: 1, offset: 1, length: 3 * 2 ** 20 }]])
       await assert.rejects(store.ticketFor(ranges), { code: 'TOO_LARGE' });
     await assert.rejects(read(await ticketFor([{ ...ALL_OF_SMALL, offset: BLOB_BLOCK_BYTES }])), { code: 'CORRUPT' });
-    await assert.rejects(read(await ticketFor([ALL_OF_SMALL, { ...ALL_OF_SMALL, pack: 3 }])), { code: 'RANGE_GONE' });
+    await assert.rejects(read(await ticketFor([ALL_OF_SMALL, { ...ALL_OF_SMALL, dataBlob: 3 }])), { code: 'RANGE_GONE' });
     await assert.rejects(read(Buffer.from('no ticket')), { code: 'BAD_FRAME' });
-    for (const node of nodes) assert.equal(node.status().packs.damaged + node.status().packs.repaired, 0);
+    for (const node of nodes) assert.equal(node.status().dataBlobs.damaged + node.status().dataBlobs.repaired, 0);
   });
 
   test('a damaged or removed copy is passed over, and repaired', async (context) => {
     const { ticketFor, read, flip, fileOf, nodes, on, shows } = await startReader(context);
-    const ranges = [{ pack: 1, offset: 5, length: 100_000 }];
+    const ranges = [{ dataBlob: 1, offset: 5, length: 100_000 }];
     const tickets = await Promise.all([0, 1, 2].map((number) => ticketFor(ranges, on([number]))));
     flip(0, 1, 3);
     rmSync(fileOf(1, 1));
@@ -414,7 +414,7 @@ describe('tickets', { concurrency: true }, () => {
     // A removed file is still read while it is open, as it is for a second after the scrubber has been there.
     await until('the removal to be noticed', async () => {
       await read(tickets[1]!).catch(() => {});
-      return nodes[1]!.status().packs.repaired || undefined;
+      return nodes[1]!.status().dataBlobs.repaired || undefined;
     });
     await shows({ repaired: 1, damaged: 0 }, [0, 1]);
     for (const ticket of tickets) same((await read(ticket))[0]!, LARGE.subarray(5, 100_005));
@@ -423,7 +423,7 @@ describe('tickets', { concurrency: true }, () => {
   test('a reply has nothing of an earlier one, and the client notices any change of what it uses', async (context) => {
     const { ticketFor, read, contacts, on } = await startReader(context);
     const ranges = [ALL_OF_SMALL];
-    await read(await ticketFor([{ ...ALL_OF_SMALL, pack: 1 }], on([0])));
+    await read(await ticketFor([{ ...ALL_OF_SMALL, dataBlob: 1 }], on([0])));
     const { address, mac } = TICKET.decode(await ticketFor(ranges, on([0]))).scribes[0]!;
     const { piece } = await withPeers(contacts, [address], undefined, ([scribe]) =>
       ask(scribe!, { kind: 'readRanges', ranges, mac }, 'blobPiece'),
@@ -489,8 +489,8 @@ describe('tickets', { concurrency: true }, () => {
   });
 });
 
-function planOf(write: (plan: PackPlan) => void): Uint8Array {
-  const plan = new PackPlan();
+function planOf(write: (plan: DataBlobPlan) => void): Uint8Array {
+  const plan = new DataBlobPlan();
   write(plan);
   return plan.written();
 }
@@ -501,8 +501,8 @@ const fromCommand = (index: number, offset: number, expected: Uint8Array): Uint8
     plan.check(expected);
   });
 
-describe('packs that scribes make from their log', { concurrency: true }, () => {
-  test('have the bytes of commands and packs in any order, and a scribe that was down follows their plan later', async (context) => {
+describe('data blobs that scribes make from their log', { concurrency: true }, () => {
+  test('have the bytes of commands and data blobs in any order, and a scribe that was down follows their plan later', async (context) => {
     const { all, on, nodes, start, startWorker, shows, assemble, fileOf } = await startScribes(context);
     const client = await startWorker();
     const commands = [1, 300, 2 ** 20, 70_000, 2 ** 20, 2 ** 20, 9].map((length) => randomBytes(length));
@@ -513,10 +513,10 @@ describe('packs that scribes make from their log', { concurrency: true }, () => 
     const [plans, expected]: [Uint8Array[], Uint8Array[]] = [[], []];
     for (const [step, position] of [6, 2, 0, 5, 2, 1, 3, 4].entries()) {
       const part = commands[position]!.subarray(position);
-      const range = { pack: 1, offset: (7 - step) * 30_001, length: step === 7 ? LARGE.length : 10 ** (step % 6) };
+      const range = { dataBlob: 1, offset: (7 - step) * 30_001, length: step === 7 ? LARGE.length : 10 ** (step % 6) };
       plans.push(
         fromCommand(applied[position]!.index, position, part),
-        planOf((plan) => plan.fromPack(range)),
+        planOf((plan) => plan.fromDataBlob(range)),
         planOf((plan) => plan.literal(SMALL)),
       );
       expected.push(part, LARGE.subarray(range.offset, range.offset + range.length), SMALL);
@@ -537,7 +537,7 @@ describe('packs that scribes make from their log', { concurrency: true }, () => 
     await shows({ held: 1 });
     for (const number of [1, 2]) rmSync(fileOf(number, 1));
     execFileSync('mkfifo', [fileOf(2, 1)]); // to open it blocks until somebody writes
-    const error = await assemble(2, [planOf((plan) => plan.fromPack({ pack: 1, offset: 0, length: 9 }))]).catch(
+    const error = await assemble(2, [planOf((plan) => plan.fromDataBlob({ dataBlob: 1, offset: 0, length: 9 }))]).catch(
       (it) => it,
     );
     const writer = openSync(fileOf(2, 1), 'r+');
@@ -548,8 +548,8 @@ describe('packs that scribes make from their log', { concurrency: true }, () => 
 
   test('show in the status while their bodies cannot be kept, which is tried again', async (context) => {
     const { contacts, nodes, startWorker, pathOf } = await startScribes(context, 1);
-    const bodies = { packBytes: 2 ** 20, packMillis: 60_000 };
-    const client = await startWorker(() => ({ bodies, livePacks: async () => NO_CATALOG }));
+    const bodies = { dataBlobBytes: 2 ** 20, dataBlobMillis: 60_000 };
+    const client = await startWorker(() => ({ bodies, liveDataBlobs: async () => NO_CATALOG }));
     await client.ready({ deadlineMillis: 60_000 });
     await client.propose(Buffer.from('x'), { body: SMALL });
     const alarm = () => nodes[0]!.status().alarms?.find(({ code }) => code === 'failing-compaction');
@@ -571,8 +571,8 @@ describe('packs that scribes make from their log', { concurrency: true }, () => 
     await store.write(1, [SMALL]);
     flip(0, 1, 2);
     const front = SMALL.subarray(0, 100);
-    const fromPack = (pack: number, offset: number, length: number) =>
-      planOf((plan) => plan.fromPack({ pack, offset, length }));
+    const fromDataBlob = (dataBlob: number, offset: number, length: number) =>
+      planOf((plan) => plan.fromDataBlob({ dataBlob, offset, length }));
     const unchecked = planOf((plan) => plan.fromCommand(index, 0, 100));
     const wrong: Record<string, Uint8Array[]> = {
       CORRUPT: [
@@ -580,18 +580,18 @@ describe('packs that scribes make from their log', { concurrency: true }, () => 
         fromCommand(index + 1, 0, front),
         fromCommand(1, 0, front),
         fromCommand(index, SMALL.length - 99, front),
-        fromPack(1, SMALL.length, BLOB_BLOCK_BYTES),
+        fromDataBlob(1, SMALL.length, BLOB_BLOCK_BYTES),
         fromCommand(index + 1000, 0, front),
-        fromPack(1, 2 * BLOB_BLOCK_BYTES + 5, 1),
+        fromDataBlob(1, 2 * BLOB_BLOCK_BYTES + 5, 1),
       ],
-      RANGE_GONE: [fromCommand(0, 0, front), fromPack(9, 0, 1)],
+      RANGE_GONE: [fromCommand(0, 0, front), fromDataBlob(9, 0, 1)],
       BAD_FRAME: [
         unchecked,
         Buffer.concat([unchecked, fromCommand(index, 0, front)]),
         planOf((plan) => plan.check(front)),
-        fromPack(1, 0, 2 ** 32 - 1),
-        fromPack(1, 0, 0),
-        fromPack(1, 0, 1).subarray(0, -1),
+        fromDataBlob(1, 0, 2 ** 32 - 1),
+        fromDataBlob(1, 0, 0),
+        fromDataBlob(1, 0, 1).subarray(0, -1),
         new Uint8Array(0),
         Uint8Array.of(4),
       ],

@@ -1,29 +1,29 @@
 /**
- * A plan tells a scribe how to assemble a pack from what its disk has already, without saying what the bytes mean. It is a
+ * A plan tells a scribe how to assemble a data blob from what its disk has already, without saying what the bytes mean. It is a
  * sequence of steps, so plans can be joined. Each step begins with a u8 kind:
  *
  *    0 literal  u32 length, the bytes
  *    1 command  u64 log index, u32 offset in that entry's command, u32 length
- *    2 pack     u64 id, u32 offset, u32 length
+ *    2 data blob     u64 id, u32 offset, u32 length
  *    3 check    u32 length, u32 CRC32C of so many bytes before it
  *
  * Bytes from a command must lie under the next check. A wrong index or offset then fails the plan, and never stores wrong bytes.
  */
 import { crc32c } from '../base/addon/addon.ts';
-import type { PackRange } from '../core/types.ts';
+import type { DataBlobRange } from '../core/types.ts';
 import { ByteReader, badFrame } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
-import { MAX_PACK_BYTES } from './pack.ts';
+import { MAX_DATA_BLOB_BYTES } from './data-blob.ts';
 
-/** The most bytes of an encoded `PackPlan`: almost 4 MiB, so that it fits one batch of the log. */
+/** The most bytes of an encoded `DataBlobPlan`: almost 4 MiB, so that it fits one batch of the log. */
 export const MAX_PLAN_BYTES = 4 * 1024 * 1024 - 4096;
-const STEP = { literal: 0, command: 1, pack: 2, check: 3 } as const;
+const STEP = { literal: 0, command: 1, dataBlob: 2, check: 3 } as const;
 
 /**
- * Writes the plan for `PackStore.assemble`. Each call but `check` adds bytes at the end of the pack.
+ * Writes the plan for `DataBlobStore.assemble`. Each call but `check` adds bytes at the end of the data blob.
  * @throws RangeError for a number that does not fit its field.
  */
-export class PackPlan {
+export class DataBlobPlan {
   readonly #writer = new ByteWriter(128);
 
   /** These bytes travel in the plan. */
@@ -38,12 +38,12 @@ export class PackPlan {
     this.#copy(STEP.command, index, offset, length);
   }
 
-  /** A part of a stored pack. */
-  fromPack({ pack, offset, length }: PackRange): void {
-    this.#copy(STEP.pack, pack, offset, length);
+  /** A part of a stored data blob. */
+  fromDataBlob({ dataBlob, offset, length }: DataBlobRange): void {
+    this.#copy(STEP.dataBlob, dataBlob, offset, length);
   }
 
-  /** The pack so far must end with these bytes, which no earlier check covers. Only their checksum travels. */
+  /** The data blob so far must end with these bytes, which no earlier check covers. Only their checksum travels. */
   check(bytes: Uint8Array): void {
     this.#writer.u8(STEP.check);
     this.#writer.u32(bytes.length);
@@ -63,7 +63,7 @@ export class PackPlan {
   }
 }
 
-/** `length` bytes at `offset` of a command or pack go to the offset `to` of the new pack. */
+/** `length` bytes at `offset` of a command or data blob go to the offset `to` of the new data blob. */
 export interface Copy {
   readonly source: number;
   readonly offset: number;
@@ -74,18 +74,18 @@ export interface Copy {
 export interface PlanVisitor {
   literal(bytes: Uint8Array, to: number): void;
   command(copy: Copy): void;
-  pack(copy: Copy): void;
+  dataBlob(copy: Copy): void;
   check(start: number, end: number, checksum: number): void;
 }
 
-/** Calls `visitor` for each step, and returns the size of the pack. Throws BAD_FRAME. */
+/** Calls `visitor` for each step, and returns the size of the data blob. Throws BAD_FRAME. */
 export function walkPlan(plan: Uint8Array, visitor: Partial<PlanVisitor> = {}): number {
   let size = 0;
   let checkedTo = 0;
   let uncheckedFrom = Number.POSITIVE_INFINITY;
   const place = (length: number): number => {
-    if (length === 0 || size + length > MAX_PACK_BYTES)
-      throw badFrame('a step of a plan is empty, or leads beyond the largest pack');
+    if (length === 0 || size + length > MAX_DATA_BLOB_BYTES)
+      throw badFrame('a step of a plan is empty, or leads beyond the largest data blob');
     size += length;
     return size - length;
   };
@@ -106,9 +106,9 @@ export function walkPlan(plan: Uint8Array, visitor: Partial<PlanVisitor> = {}): 
       const copy = readCopy(reader, place);
       uncheckedFrom = Math.min(uncheckedFrom, copy.to);
       visitor.command?.(copy);
-    } else if (kind === STEP.pack) {
+    } else if (kind === STEP.dataBlob) {
       const copy = readCopy(reader, place);
-      visitor.pack?.(copy);
+      visitor.dataBlob?.(copy);
     } else throw badFrame(`a plan has no step ${kind}`);
   }
   if (size === 0 || uncheckedFrom < size) throw badFrame('a plan is empty, or lacks its last check');

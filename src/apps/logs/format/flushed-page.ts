@@ -1,5 +1,5 @@
 /**
- * What the state machine answers to a read that begins in a pack. Eight bytes 0xff, which no
+ * What the state machine answers to a read that begins in a data blob. Eight bytes 0xff, which no
  * page begins with, the extents from there on, u32 length and the head of the page, and the start of the tail if the page
  * may reach it. A client that takes tickets gets the same, with these in front of the extents.
  */
@@ -20,7 +20,7 @@ export const PART_BYTES = 2 * PAGE_BYTES;
 export const isLong = ({ count, bytes }: Extent): boolean => count === 1 && bytes > PART_BYTES;
 const MARK = new Uint8Array(8).fill(0xff);
 
-export interface PackedPage {
+export interface FlushedPage {
   /** Those for this page, and more to read ahead. */
   readonly extents: readonly Extent[];
   /** An empty page. It ends with the u64 index of the first record that may be wanted. */
@@ -28,7 +28,7 @@ export interface PackedPage {
   readonly tail: Uint8Array;
 }
 
-export function encodePackedPage(extents: readonly Extent[], head: Uint8Array, tail: Iterable<Uint8Array>): Uint8Array {
+export function encodeFlushedPage(extents: readonly Extent[], head: Uint8Array, tail: Iterable<Uint8Array>): Uint8Array {
   const writer = new ByteWriter(256);
   writer.raw(MARK);
   EXTENTS.write(writer, extents);
@@ -39,7 +39,7 @@ export function encodePackedPage(extents: readonly Extent[], head: Uint8Array, t
 export const namesExtents = (answer: Uint8Array): boolean => answer[MARK.length - 1] === 0xff;
 
 /** Returns null if the answer is a page already. */
-export function decodePackedPage(answer: Uint8Array): PackedPage | null {
+export function decodeFlushedPage(answer: Uint8Array): FlushedPage | null {
   if (!namesExtents(answer)) return null;
   const reader = new ByteReader(answer, MARK.length);
   return { extents: EXTENTS.read(reader), head: reader.raw(reader.u32()), tail: reader.rest() };
@@ -69,6 +69,6 @@ export function recordsOf(extent: Extent, bytes: Uint8Array): Uint8Array {
   if (records !== null && recordTime(records, 0) === extent.oldestMillis) return records;
   throw new ScriptoriumError(
     'CORRUPT',
-    `pack ${extent.pack} has other records at byte ${extent.offset} than it should`,
+    `data blob ${extent.dataBlob} has other records at byte ${extent.offset} than it should`,
   );
 }

@@ -1,4 +1,4 @@
-/** Decides which packs a scribe takes, and when it deletes those that are dead or cold. */
+/** Decides which data blobs a scribe takes, and when it deletes those that are dead or cold. */
 
 import type { Alarms } from '../../../base/alarms/alarms.ts';
 import { FAILING_JOB } from '../../../base/alarms/kinds.ts';
@@ -9,7 +9,7 @@ import type { Index } from '../../../core/types.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
 import { BLOB_BLOCK_BYTES, type Piece, type Pieces } from '../../../wire/blob.ts';
-import { deadBy, MAX_PACKS, type PackCatalog } from '../../../wire/pack.ts';
+import { deadBy, MAX_DATA_BLOBS, type DataBlobCatalog } from '../../../wire/data-blob.ts';
 import type { Unarchived } from '../retention/plan.ts';
 
 /** A backup that has not renewed its hold for this long is taken for dead, even if its link stays. */
@@ -17,11 +17,11 @@ const HOLD_MILLIS = 60_000;
 /** How often a catalog that has to wait is tried again. */
 const RETRY_MILLIS = 250;
 /**
- * Shares of the space for packs, with tiering. What is above the first takes the appends while the archive is away. They lie
- * apart, so that packs do not go back and forth as the log grows and shrinks.
+ * Shares of the space for data blobs, with tiering. What is above the first takes the appends while the archive is away. They lie
+ * apart, so that data blobs do not go back and forth as the log grows and shrinks.
  */
 const SHARE = { evictAbove: 0.5, evictDownTo: 0.4, takeBackUpTo: 0.3 };
-/** Without tiering all cold packs should come back, but not at the price of refused appends. */
+/** Without tiering all cold data blobs should come back, but not at the price of refused appends. */
 const SHARE_WITHOUT_TIERING = 0.9;
 
 export interface KeeperOptions {
@@ -33,40 +33,40 @@ export interface KeeperOptions {
   checkMember(): void;
   /** The index up to which the log on this disk is durable and known to be committed. */
   reached(): number;
-  /** The packs up to this id may be left to the archive, by the newest configuration that this scribe has heard of. */
+  /** The data blobs up to this id may be left to the archive, by the newest configuration that this scribe has heard of. */
   coldThrough(): number;
   /** The same by the log on this disk. */
   loggedColdThrough(): number;
   hasTiering(): boolean;
   /** See `ScribeNodeOptions`. */
   readonly maxLocalBytes?: number | undefined;
-  /** Measures how many bytes packs may still take. Negative if the journal is short of space. */
+  /** Measures how many bytes data blobs may still take. Negative if the journal is short of space. */
   headroomBytes(): Promise<number>;
   /** Measures how many bytes the file system has free, with the reserve. */
   freeBytes(): Promise<number>;
 }
 
 interface WaitingFacts extends Unarchived {
-  /** Size of the packs on this disk that are dead by the newest catalog. */
+  /** Size of the data blobs on this disk that are dead by the newest catalog. */
   readonly deadBytes: number;
   readonly isShortOfSpace: boolean;
 }
 
 /**
- * Decides when a catalog takes effect: once the archive has the log up to it, and so every pack that is dead by it. Like the
- * log, dead packs are kept only up to a bound, and never on a disk that is short of space.
+ * Decides when a catalog takes effect: once the archive has the log up to it, and so every data blob that is dead by it. Like the
+ * log, dead data blobs are kept only up to a bound, and never on a disk that is short of space.
  */
 export class WaitingCatalogs {
   /** Kept beside the newest, which an archive that lags a little would never reach. */
-  #oldest: PackCatalog | null = null;
-  #newest: PackCatalog | null = null;
+  #oldest: DataBlobCatalog | null = null;
+  #newest: DataBlobCatalog | null = null;
 
-  get newest(): PackCatalog | null {
+  get newest(): DataBlobCatalog | null {
     return this.#newest;
   }
 
   /** Returns false for a catalog that is not the newest. */
-  add(catalog: PackCatalog): boolean {
+  add(catalog: DataBlobCatalog): boolean {
     if (catalog.index <= (this.#newest?.index ?? 0)) return false;
     this.#oldest ??= catalog;
     this.#newest = catalog;
@@ -74,7 +74,7 @@ export class WaitingCatalogs {
   }
 
   /** Takes out the newest catalog that may take effect; null if all must wait. */
-  takeDue({ archived, maxUnarchivedBytes, deadBytes, isShortOfSpace }: WaitingFacts): PackCatalog | null {
+  takeDue({ archived, maxUnarchivedBytes, deadBytes, isShortOfSpace }: WaitingFacts): DataBlobCatalog | null {
     const through: Index = deadBytes > (isShortOfSpace ? 0 : maxUnarchivedBytes) ? Number.POSITIVE_INFINITY : archived;
     const due = [this.#newest, this.#oldest].find((it) => it !== null && it.index <= through) ?? null;
     if (due === this.#newest) this.#newest = null;
@@ -83,24 +83,24 @@ export class WaitingCatalogs {
   }
 }
 
-export class PackKeeper {
+export class DataBlobKeeper {
   readonly files: BlobFiles;
   readonly #options: KeeperOptions;
   /** When each hold ends. */
   readonly #holds = new Map<object, number>();
-  /** The packs that are being stored. */
+  /** The data blobs that are being stored. */
   readonly #arriving = new Map<number, Promise<void>>();
   /** Space that was promised to them and is not written yet. */
   #promisedBytes = 0;
   readonly #waiting = new WaitingCatalogs();
-  #newest: PackCatalog;
+  #newest: DataBlobCatalog;
   #isDead: (id: number) => boolean;
   #pruning: Promise<void> = Promise.resolve();
   #cancelRetry = (): void => {};
   #isStopped = false;
   #isFull = false;
   #lastSize = 0;
-  /** How many bytes of packs fit in all, as last measured. */
+  /** How many bytes of data blobs fit in all, as last measured. */
   #spaceBytes: number | undefined;
 
   constructor(options: KeeperOptions) {
@@ -112,43 +112,43 @@ export class PackKeeper {
   }
 
   /** The newest catalog that has taken effect on this scribe. It may not have deleted by it yet. */
-  get catalog(): PackCatalog {
+  get catalog(): DataBlobCatalog {
     return this.#newest;
   }
 
   /** The newest catalog that was heard, even if it waits for the archive. */
-  get heard(): PackCatalog {
+  get heard(): DataBlobCatalog {
     const waiting = this.#waiting.newest;
     return waiting !== null && waiting.index > this.#newest.index ? waiting : this.#newest;
   }
 
-  /** True if the last pack was refused for lack of space, and none was deleted since. */
+  /** True if the last data blob was refused for lack of space, and none was deleted since. */
   get isFull(): boolean {
     return this.#isFull;
   }
 
-  /** So many bytes of packs should leave this disk for the archive. */
+  /** So many bytes of data blobs should leave this disk for the archive. */
   get excessBytes(): number {
     return this.#mayEvict && this.#bytesAbove(SHARE.evictAbove) > 0 ? this.#bytesAbove(SHARE.evictDownTo) : 0;
   }
 
-  /** So many bytes of cold packs may come back. */
+  /** So many bytes of cold data blobs may come back. */
   get spareBytes(): number {
     return Math.max(0, -this.#bytesAbove(this.#options.hasTiering() ? SHARE.takeBackUpTo : SHARE_WITHOUT_TIERING));
   }
 
-  /** Free space without which the next packs would be refused. */
+  /** Free space without which the next data blobs would be refused. */
   get wantedBytes(): number {
     return 2 * this.#lastSize;
   }
 
   /** Call this when the free space was just measured. */
   measured(headroomBytes: number): void {
-    const spaceBytes = this.files.packs.reduce((sum, { size }) => sum + size, headroomBytes);
+    const spaceBytes = this.files.dataBlobs.reduce((sum, { size }) => sum + size, headroomBytes);
     this.#spaceBytes = Math.min(Math.max(0, spaceBytes), Number.MAX_SAFE_INTEGER);
   }
 
-  /** Deletes as many of these packs as this disk needs to. The caller has just verified the archive's copies. */
+  /** Deletes as many of these data blobs as this disk needs to. The caller has just verified the archive's copies. */
   evict(ids: readonly number[]): Promise<void> {
     const evicting = this.#pruning.then(() => this.#evict(ids));
     this.#pruning = evicting.catch(() => {}); // the caller is told
@@ -163,13 +163,13 @@ export class PackKeeper {
     return id <= this.#options.coldThrough();
   }
 
-  /** False for a pack that is dead, or that this scribe has left to the archive. */
+  /** False for a data blob that is dead, or that this scribe has left to the archive. */
   wants(id: number): boolean {
     return !this.#isDead(id) && (!this.isCold(id) || this.files.find(id) !== undefined);
   }
 
   /** Any committed catalog is safe, however old: what is dead stays dead. Returns whether this one tells something new. */
-  hear(catalog: PackCatalog): boolean {
+  hear(catalog: DataBlobCatalog): boolean {
     this.#options.checkMember();
     if (catalog.index <= this.#newest.index || isSame(catalog, this.#newest)) return false;
     if (catalog.index <= this.#options.archive.archived) this.#heed(catalog);
@@ -187,7 +187,7 @@ export class PackKeeper {
   }
 
   /**
-   * Stores a pack from its checked pieces. Rejects with the errors of `pieces` and of the file system, with NO_SPACE
+   * Stores a data blob from its checked pieces. Rejects with the errors of `pieces` and of the file system, with NO_SPACE
    * before the journal's headroom is touched, and with SNAPSHOT_REFUSED.
    */
   async store(id: number, size: number, pieces: AsyncIterable<Piece>): Promise<void> {
@@ -207,7 +207,7 @@ export class PackKeeper {
     if (this.#isDead(id)) this.#prune();
   }
 
-  /** Gives a pack a file of its own, which frees segments. Resolves with false if that cannot be done now. */
+  /** Gives a data blob a file of its own, which frees segments. Resolves with false if that cannot be done now. */
   async rewrite(id: number, pieces: () => Pieces): Promise<boolean> {
     const { files } = this;
     if ((await this.#options.freeBytes()) < (files.find(id)?.blocks ?? 0) * BLOB_BLOCK_BYTES) return false;
@@ -223,7 +223,7 @@ export class PackKeeper {
 
   /** Measures how many bytes of bodies the log may still bring. A leader has `bytes` waiting; 0 if it only wants to know. */
   async spaceForBodies(bytes: number): Promise<number> {
-    const headroom = this.#count >= MAX_PACKS ? 0 : (await this.#options.headroomBytes()) - this.#promisedBytes;
+    const headroom = this.#count >= MAX_DATA_BLOBS ? 0 : (await this.#options.headroomBytes()) - this.#promisedBytes;
     this.#lastSize = Math.max(this.#lastSize, bytes);
     if (bytes > 0) this.#isFull = headroom < this.#lastSize;
     return Math.floor(Math.min(Math.max(0, headroom), Number.MAX_SAFE_INTEGER));
@@ -250,15 +250,15 @@ export class PackKeeper {
     }
     this.#promisedBytes += size;
     try {
-      if ((await this.#options.headroomBytes()) < this.#promisedBytes || this.#count >= MAX_PACKS)
-        throw new ScriptoriumError('NO_SPACE', `this disk has no room for a pack of ${size} bytes beside its log`);
+      if ((await this.#options.headroomBytes()) < this.#promisedBytes || this.#count >= MAX_DATA_BLOBS)
+        throw new ScriptoriumError('NO_SPACE', `this disk has no room for a data blob of ${size} bytes beside its log`);
       await this.files.store(id, counted());
     } finally {
       written(left);
     }
   }
 
-  /** Cold packs take no space here, but a catalog must be able to list them. */
+  /** Cold data blobs take no space here, but a catalog must be able to list them. */
   get #count(): number {
     return this.#newest.live.reduce(
       (sum, id) => sum + Number(this.files.find(id) === undefined),
@@ -278,14 +278,14 @@ export class PackKeeper {
     if (this.#spaceBytes === undefined) return 0;
     const { maxLocalBytes = Number.POSITIVE_INFINITY, hasTiering } = this.#options;
     const spaceBytes = hasTiering() ? Math.min(this.#spaceBytes, maxLocalBytes / SHARE.evictAbove) : this.#spaceBytes;
-    return this.files.packs.reduce((sum, { size }) => sum + size, -Math.floor(share * spaceBytes));
+    return this.files.dataBlobs.reduce((sum, { size }) => sum + size, -Math.floor(share * spaceBytes));
   }
 
   async #evict(ids: readonly number[]): Promise<void> {
     let bytes = this.#bytesAbove(SHARE.evictDownTo);
     for (const id of ids) {
       if (bytes <= 0 || !this.#mayEvict) return;
-      // Only packs that this disk's own log and catalog know of go: whoever reads the disk can then tell what is absent, and why.
+      // Only data blobs that this disk's own log and catalog know of go: whoever reads the disk can then tell what is absent, and why.
       if (!this.isCold(id) || id > this.#options.loggedColdThrough() || !this.files.catalog.live.includes(id)) continue;
       bytes -= (this.files.find(id)?.blocks ?? 0) * BLOB_BLOCK_BYTES;
       await this.files.remove(id);
@@ -293,7 +293,7 @@ export class PackKeeper {
     }
   }
 
-  #heed(catalog: PackCatalog | null): void {
+  #heed(catalog: DataBlobCatalog | null): void {
     if (catalog === null || catalog.index <= this.#newest.index) return;
     this.#newest = catalog;
     this.#isDead = deadBy(catalog);
@@ -304,7 +304,7 @@ export class PackKeeper {
     if (newest === null) return;
     const isShortOfSpace = this.#isFull || (await this.#options.headroomBytes()) < 0;
     const isDead = deadBy(newest);
-    const deadBytes = this.files.packs.reduce((sum, { id, size }) => (isDead(id) ? sum + size : sum), 0);
+    const deadBytes = this.files.dataBlobs.reduce((sum, { id, size }) => (isDead(id) ? sum + size : sum), 0);
     const { archived, maxUnarchivedBytes } = this.#options.archive;
     this.#heed(this.#waiting.takeDue({ archived, maxUnarchivedBytes, deadBytes, isShortOfSpace }));
   }
@@ -316,7 +316,7 @@ export class PackKeeper {
 
   #prune(): void {
     const { alarms } = this.#options;
-    const key = 'packs could not be deleted';
+    const key = 'data blobs could not be deleted';
     this.#pruning = this.#pruning
       .then(() => this.#pruneIfDue())
       .then(
@@ -326,7 +326,7 @@ export class PackKeeper {
   }
 
   /**
-   * Deleting waits for backups, and for this disk's own log: should it be the last one, it must have the packs that its log
+   * Deleting waits for backups, and for this disk's own log: should it be the last one, it must have the data blobs that its log
    * names. A disk that is short of space waits for neither, or its log might never get there.
    */
   async #pruneIfDue(): Promise<void> {
@@ -346,7 +346,7 @@ export class PackKeeper {
   }
 }
 
-const isSame = (one: PackCatalog, other: PackCatalog): boolean =>
+const isSame = (one: DataBlobCatalog, other: DataBlobCatalog): boolean =>
   one.through === other.through &&
   one.open.join() === other.open.join() &&
   one.live.length === other.live.length &&

@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { type KeeperOptions, PackKeeper } from '../../../src/node/scribe/blobs/pack-keeper.ts';
+import { type KeeperOptions, DataBlobKeeper } from '../../../src/node/scribe/blobs/data-blob-keeper.ts';
 
-test('a scribe evicts only packs that its catalog calls live, since an export would not miss the others', async () => {
+test('a scribe evicts only data blobs that its catalog calls live, since an export would not miss the others', async () => {
   const ids = [1, 2, 3, 4];
   const removed: number[] = [];
-  const keeper = new PackKeeper({
+  const keeper = new DataBlobKeeper({
     files: {
       ids,
-      packs: ids.map((id) => ({ id, size: 2 ** 20 })),
+      dataBlobs: ids.map((id) => ({ id, size: 2 ** 20 })),
       catalog: { index: 3, through: 3, live: [1, 3], open: [2] },
       find: () => ({ blocks: 1 }),
       retain() {},

@@ -1,12 +1,12 @@
 /**
- * Builds one pack: collects planned flushes and compactions until they fill it, and carries them out. Any part may fail or
+ * Builds one data blob: collects planned flushes and compactions until they fill it, and carries them out. Any part may fail or
  * come too late, and changes nothing then.
  */
 import { isScriptoriumError } from '../../../../base/errors.ts';
 import { MAX_ENTRY_BYTES } from '../../../../core/limits.ts';
 import { putU64 } from '../../../../wire/byte-writer.ts';
-import { MAX_PLAN_BYTES, PackPlan } from '../../../../wire/pack-plan.ts';
-import { type Flush, MAX_PLANNED, type Plan, type Repack, type Trim } from '../../format/plans.ts';
+import { MAX_PLAN_BYTES, DataBlobPlan } from '../../../../wire/data-blob-plan.ts';
+import { type Flush, MAX_PLANNED, type Plan, type Compaction, type Trim } from '../../format/plans.ts';
 import { joined, RECORD_HEADER_BYTES, recordAfter, recordTime, TIME_OFFSET } from '../../format/records.ts';
 import {
   type Cut,
@@ -19,25 +19,25 @@ import {
 import type { LogHost } from '../host.ts';
 import { loadExtents } from './load-extents.ts';
 
-export type PackBuilderHost = Pick<LogHost, 'sender' | 'packs' | 'packing'>;
+export type DataBlobBuilderHost = Pick<LogHost, 'sender' | 'dataBlobs' | 'flushing'>;
 
 /** Leaves space in the entry for one more plan, with names of 200 characters. */
 const ENOUGH_ENTRY_BYTES = MAX_ENTRY_BYTES - (MAX_PLANNED + 2) * (MOVE_BYTES + 200);
-/** So that a pack of tiny extents takes little memory and time. */
+/** So that a data blob of tiny extents takes little memory and time. */
 const ENOUGH_EXTENTS = 20_000;
 /** A plan goes through the log, so bytes in it are written twice. This also leaves space for one more answer of the state machine. */
 const ENOUGH_CONTENT_BYTES = MAX_PLAN_BYTES / 2;
 
-/** Too few scribes could assemble a pack from their own disks. They may still take it if they are sent its bytes. */
+/** Too few scribes could assemble a data blob from their own disks. They may still take it if they are sent its bytes. */
 export class NotAssembled extends Error {}
 
-export const send = async ({ sender }: PackBuilderHost, operation: TierOperation): Promise<number> =>
+export const send = async ({ sender }: DataBlobBuilderHost, operation: TierOperation): Promise<number> =>
   (await sender.send(operation)).value;
 
-export class PackBuilder {
-  readonly #host: PackBuilderHost;
+export class DataBlobBuilder {
+  readonly #host: DataBlobBuilderHost;
   readonly #flushes: Flush[] = [];
-  readonly #repacks: Repack[] = [];
+  readonly #compactions: Compaction[] = [];
   readonly #trims: Trim[] = [];
   readonly #isLocal: boolean;
   #contentBytes = 0;
@@ -47,7 +47,7 @@ export class PackBuilder {
   extents = 0;
 
   /** `isLocal`: whether the scribes may be told to take the bytes from their own disks. */
-  constructor(host: PackBuilderHost, isLocal: boolean) {
+  constructor(host: DataBlobBuilderHost, isLocal: boolean) {
     this.#host = host;
     this.#isLocal = isLocal;
   }
@@ -61,27 +61,27 @@ export class PackBuilder {
     return this.#flushes.some(({ isPlan }) => isPlan);
   }
 
-  /** How many bytes the next plan may have; 0 if the pack is full. */
+  /** How many bytes the next plan may have; 0 if the data blob is full. */
   get freeBytes(): number {
     if (this.#entryBytes >= ENOUGH_ENTRY_BYTES || this.extents >= ENOUGH_EXTENTS) return 0;
     if (!this.isLocal && this.#hasPlans) return 0;
-    return Math.max(0, this.#host.packing.packBytes - this.#bytes);
+    return Math.max(0, this.#host.flushing.flushBytes - this.#bytes);
   }
 
-  /** Whether carrying it out reads any pack up to this id. */
+  /** Whether carrying it out reads any data blob up to this id. */
   readsThrough(id: number): boolean {
-    const read = [...this.#repacks.flatMap(({ extents }) => extents), ...this.#trims.map(({ extent }) => extent)];
-    return read.some((extent) => extent !== null && extent.records === undefined && extent.pack <= id);
+    const read = [...this.#compactions.flatMap(({ extents }) => extents), ...this.#trims.map(({ extent }) => extent)];
+    return read.some((extent) => extent !== null && extent.records === undefined && extent.dataBlob <= id);
   }
 
-  add({ flushes, repacks, trims }: Plan): void {
+  add({ flushes, compactions, trims }: Plan): void {
     this.#flushes.push(...flushes);
-    this.#repacks.push(...repacks);
+    this.#compactions.push(...compactions);
     this.#trims.push(...trims);
     const moves = flushes.map(({ move }) => move);
     for (const { content } of flushes) this.#contentBytes += content.length;
-    for (const { log } of [...moves, ...repacks]) this.#entryBytes += MOVE_BYTES + log.length;
-    for (const run of [...moves, ...repacks.flatMap(({ extents }) => extents), ...trims.map(({ extent }) => extent)]) {
+    for (const { log } of [...moves, ...compactions]) this.#entryBytes += MOVE_BYTES + log.length;
+    for (const run of [...moves, ...compactions.flatMap(({ extents }) => extents), ...trims.map(({ extent }) => extent)]) {
       this.#bytes += run?.bytes ?? 0;
       this.extents++;
     }
@@ -89,12 +89,12 @@ export class PackBuilder {
 
   /**
    * Does all that can be done, and then throws the first error. Trims come first: they need no space, and make some.
-   * `readsArchive`: some of the packs to read are only there.
+   * `readsArchive`: some of the data blobs to read are only there.
    */
   async carryOut(readsArchive: boolean): Promise<void> {
     const trimError = await this.#trim();
-    const isLocal = this.isLocal && !readsArchive && !this.#repacks.some((it) => it.hasForeignEnd);
-    const error = (isLocal ? this.#planRepacks() : await this.#loadRepacks()) ?? trimError;
+    const isLocal = this.isLocal && !readsArchive && !this.#compactions.some((it) => it.hasForeignEnd);
+    const error = (isLocal ? this.#planCompactions() : await this.#loadCompactions()) ?? trimError;
     await this.#commit();
     if (error !== undefined) throw error;
   }
@@ -102,7 +102,7 @@ export class PackBuilder {
   async #trim(): Promise<unknown> {
     const cuts = new Map(this.#trims.map((trim) => [trim, cutOf(trim)]));
     const trims = new Map(this.#trims.flatMap((trim) => (trim.extent === null ? [] : [[trim.extent, trim] as const])));
-    const error = await loadExtents(this.#host.packs, [...trims.keys()], (extent, records) => {
+    const error = await loadExtents(this.#host.dataBlobs, [...trims.keys()], (extent, records) => {
       const trim = trims.get(extent) as Trim;
       cuts.set(trim, exactCutOf(trim, extent, records));
     });
@@ -110,28 +110,28 @@ export class PackBuilder {
     return error;
   }
 
-  #planRepacks(): void {
-    for (const repack of this.#repacks) {
-      const plan = new PackPlan();
-      for (const extent of repack.extents) planCopy(plan, extent);
-      const bytes = repack.extents.reduce((sum, extent) => sum + extent.bytes, 0);
-      this.#flushes.push({ move: moveOf(repack, bytes), isPlan: true, content: plan.written() });
+  #planCompactions(): void {
+    for (const compaction of this.#compactions) {
+      const plan = new DataBlobPlan();
+      for (const extent of compaction.extents) planCopy(plan, extent);
+      const bytes = compaction.extents.reduce((sum, extent) => sum + extent.bytes, 0);
+      this.#flushes.push({ move: moveOf(compaction, bytes), isPlan: true, content: plan.written() });
     }
   }
 
-  /** Turns each repack into a flush of the records that it has read. */
-  async #loadRepacks(): Promise<unknown> {
+  /** Turns each compaction into a flush of the records that it has read. */
+  async #loadCompactions(): Promise<unknown> {
     const loaded = new Map<Extent, Uint8Array>();
-    const wanted = this.#repacks.flatMap(({ extents }) => extents);
-    const error = await loadExtents(this.#host.packs, wanted, (extent, records) => {
+    const wanted = this.#compactions.flatMap(({ extents }) => extents);
+    const error = await loadExtents(this.#host.dataBlobs, wanted, (extent, records) => {
       // A view would keep all that was read with it, which is mostly dead.
       loaded.set(extent, records.buffer.byteLength > 2 * records.length ? Buffer.from(records) : records);
     });
-    for (const repack of this.#repacks) {
-      const parts = repack.extents.flatMap((extent) => loaded.get(extent) ?? []);
-      if (parts.length < repack.extents.length) continue;
+    for (const compaction of this.#compactions) {
+      const parts = compaction.extents.flatMap((extent) => loaded.get(extent) ?? []);
+      if (parts.length < compaction.extents.length) continue;
       const content = joined(parts);
-      this.#flushes.push({ move: moveOf(repack, content.length), isPlan: false, content });
+      this.#flushes.push({ move: moveOf(compaction, content.length), isPlan: false, content });
     }
     return error;
   }
@@ -139,28 +139,28 @@ export class PackBuilder {
   async #commit(): Promise<void> {
     const moves = this.#flushes.map(({ move }) => move);
     if (moves.length === 0) return;
-    let pack = 0;
-    // One entry opens one pack, and another builder's operation may have come first.
-    while (pack === 0) pack = await send(this.#host, { kind: TIER_OPERATION.openPack });
-    await this.#store(pack);
-    await send(this.#host, { kind: TIER_OPERATION.commitPack, pack, moves });
+    let dataBlob = 0;
+    // One entry opens one data blob, and another builder's operation may have come first.
+    while (dataBlob === 0) dataBlob = await send(this.#host, { kind: TIER_OPERATION.openDataBlob });
+    await this.#store(dataBlob);
+    await send(this.#host, { kind: TIER_OPERATION.commitDataBlob, dataBlob, moves });
   }
 
-  async #store(pack: number): Promise<void> {
-    const { packs } = this.#host;
+  async #store(dataBlob: number): Promise<void> {
+    const { dataBlobs } = this.#host;
     if (!this.#hasPlans)
-      return await packs.write(
-        pack,
+      return await dataBlobs.write(
+        dataBlob,
         this.#flushes.map(({ content }) => content),
       );
-    await packs.assemble(pack, this.#flushes.map(planOf)).catch((cause: unknown) => {
+    await dataBlobs.assemble(dataBlob, this.#flushes.map(planOf)).catch((cause: unknown) => {
       // Whatever the code says: it is that of one scribe, and the others may only lack a source.
       throw !isScriptoriumError(cause) ? cause : new NotAssembled(cause.message, { cause });
     });
   }
 }
 
-function moveOf({ log, id, extents }: Repack, bytes: number): Move {
+function moveOf({ log, id, extents }: Compaction, bytes: number): Move {
   const { firstIndex, oldestMillis } = extents[0] as Extent;
   return { log, id, firstIndex, count: extents.reduce((sum, { count }) => sum + count, 0), bytes, oldestMillis };
 }
@@ -168,28 +168,28 @@ function moveOf({ log, id, extents }: Repack, bytes: number): Move {
 const HEADER = Buffer.alloc(RECORD_HEADER_BYTES);
 
 /** The first record may have the time of its extent, and gets it for its own. If it is the only one, its length is known too. */
-function planCopy(plan: PackPlan, { pack, offset, count, bytes, oldestMillis }: Extent): void {
+function planCopy(plan: DataBlobPlan, { dataBlob, offset, count, bytes, oldestMillis }: Extent): void {
   HEADER.writeUInt32LE(bytes - RECORD_HEADER_BYTES);
   putU64(HEADER, TIME_OFFSET, oldestMillis);
-  if (count > 1) plan.fromPack({ pack, offset, length: TIME_OFFSET });
+  if (count > 1) plan.fromDataBlob({ dataBlob, offset, length: TIME_OFFSET });
   plan.literal(count > 1 ? HEADER.subarray(TIME_OFFSET) : HEADER);
   if (bytes > RECORD_HEADER_BYTES)
-    plan.fromPack({ pack, offset: offset + RECORD_HEADER_BYTES, length: bytes - RECORD_HEADER_BYTES });
+    plan.fromDataBlob({ dataBlob, offset: offset + RECORD_HEADER_BYTES, length: bytes - RECORD_HEADER_BYTES });
 }
 
 function planOf({ isPlan, content }: Flush): Uint8Array {
   if (isPlan) return content;
-  const plan = new PackPlan();
+  const plan = new DataBlobPlan();
   plan.literal(content);
   return plan.written();
 }
 
-/** What can be dropped without a look into a pack. */
+/** What can be dropped without a look into a data blob. */
 function cutOf({ log, id, retention, firstIndex }: Trim): Cut {
-  return { kind: TIER_OPERATION.cut, log, id, retention, firstIndex, pack: 0, offset: 0, skip: 0, oldestMillis: 0 };
+  return { kind: TIER_OPERATION.cut, log, id, retention, firstIndex, dataBlob: 0, offset: 0, skip: 0, oldestMillis: 0 };
 }
 
-function exactCutOf(trim: Trim, { pack, offset, firstIndex }: Extent, records: Uint8Array): Cut {
+function exactCutOf(trim: Trim, { dataBlob, offset, firstIndex }: Extent, records: Uint8Array): Cut {
   let index = firstIndex;
   let skip = 0;
   for (; skip < records.length; skip = recordAfter(records, skip), index++) {
@@ -197,5 +197,5 @@ function exactCutOf(trim: Trim, { pack, offset, firstIndex }: Extent, records: U
     if (index >= trim.firstIndex && recordTime(records, skip) >= trim.beforeMillis && !isExcess) break;
   }
   const oldestMillis = skip < records.length ? recordTime(records, skip) : 0;
-  return { ...cutOf(trim), firstIndex: index, pack, offset, skip, oldestMillis };
+  return { ...cutOf(trim), firstIndex: index, dataBlob, offset, skip, oldestMillis };
 }

@@ -1,19 +1,19 @@
-/** The scribes' packs, in this process. They delete what a catalog lets them delete, and at once. */
+/** The scribes' data blobs, in this process. They delete what a catalog lets them delete, and at once. */
 import assert from 'node:assert/strict';
 import { crc32c } from '../../../src/base/addon/addon.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
-import type { PackRange } from '../../../src/core/types.ts';
-import type { PackStore } from '../../../src/net/rpc/packs.ts';
+import type { DataBlobRange } from '../../../src/core/types.ts';
+import type { DataBlobStore } from '../../../src/net/rpc/data-blobs.ts';
 import type { BuiltInStateMachine } from '../../../src/node/machine/built-in-contract.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
-import { type Copy, MAX_PLAN_BYTES, walkPlan } from '../../../src/wire/pack-plan.ts';
+import { type Copy, MAX_PLAN_BYTES, walkPlan } from '../../../src/wire/data-blob-plan.ts';
 import { fitsTicket, RANGES } from '../../../src/wire/ticket.ts';
 
-export class MemoryPacks implements PackStore {
+export class MemoryDataBlobs implements DataBlobStore {
   readonly stored = new Map<number, Buffer>();
   /** The commands that the scribes' log still has, by their index. */
   readonly log = new Map<number, Buffer>();
-  /** Bytes of packs and plans that the scribes were sent. */
+  /** Bytes of data blobs and plans that the scribes were sent. */
   sentBytes = 0;
   calls = 0;
   ticketsRead = 0;
@@ -28,17 +28,17 @@ export class MemoryPacks implements PackStore {
   }
 
   /** Gives a body its place as a leader does, at the entry `index`. */
-  place(machine: BuiltInStateMachine, index: number, body: Uint8Array): PackRange {
+  place(machine: BuiltInStateMachine, index: number, body: Uint8Array): DataBlobRange {
     if (this.#open === 0 || this.stored.get(this.#open)!.length > 100_000) this.open(machine, index, index);
     const before = this.stored.get(this.#open)!;
     this.stored.set(this.#open, Buffer.concat([before, body]));
-    return { pack: this.#open, offset: before.length, length: body.length };
+    return { dataBlob: this.#open, offset: before.length, length: body.length };
   }
 
-  open(machine: BuiltInStateMachine, index: number, pack: number): void {
-    this.#open = pack;
-    if (pack !== 0) this.stored.set(pack, Buffer.alloc(0));
-    machine.packOpened?.(pack, new Entry(index, 1, 0));
+  open(machine: BuiltInStateMachine, index: number, dataBlob: number): void {
+    this.#open = dataBlob;
+    if (dataBlob !== 0) this.stored.set(dataBlob, Buffer.alloc(0));
+    machine.dataBlobOpened?.(dataBlob, new Entry(index, 1, 0));
   }
 
   async write(id: number, bytes: readonly Uint8Array[]): Promise<void> {
@@ -50,26 +50,26 @@ export class MemoryPacks implements PackStore {
     const plan = Buffer.concat(plans);
     assert.ok(plan.length <= MAX_PLAN_BYTES);
     this.sentBytes += plan.length;
-    const pack = Buffer.alloc(walkPlan(plan));
+    const dataBlob = Buffer.alloc(walkPlan(plan));
     const copier =
       (sources: Map<number, Buffer>) =>
       ({ source, offset, length, to }: Copy) => {
-        if (sources.get(source)?.copy(pack, to, offset, offset + length) !== length)
+        if (sources.get(source)?.copy(dataBlob, to, offset, offset + length) !== length)
           throw new ScriptoriumError('RANGE_GONE', `${source} is gone`);
       };
     walkPlan(plan, {
-      literal: (bytes, to) => pack.set(bytes, to),
+      literal: (bytes, to) => dataBlob.set(bytes, to),
       command: copier(this.log),
-      pack: copier(this.stored),
-      check: (start, end, expected) => assert.equal(crc32c(pack, start, end), expected),
+      dataBlob: copier(this.stored),
+      check: (start, end, expected) => assert.equal(crc32c(dataBlob, start, end), expected),
     });
-    await this.#store(id, [pack]);
+    await this.#store(id, [dataBlob]);
   }
 
   async #store(id: number, bytes: readonly Uint8Array[]): Promise<void> {
     this.calls++;
     await this.disturb('write');
-    assert.ok(!this.stored.has(id), `pack ${id} is written twice`);
+    assert.ok(!this.stored.has(id), `data blob ${id} is written twice`);
     this.stored.set(id, Buffer.concat(bytes));
     this.#retain();
     await this.disturb('write');
@@ -78,13 +78,13 @@ export class MemoryPacks implements PackStore {
   async read(id: number, offset: number, length: number): Promise<Uint8Array> {
     this.calls++;
     await this.disturb('read');
-    const pack = this.stored.get(id);
-    if (pack === undefined) throw new ScriptoriumError('RANGE_GONE', `there is no pack ${id}`);
-    assert.ok(offset + length <= pack.length);
-    return Buffer.from(pack.subarray(offset, offset + length));
+    const dataBlob = this.stored.get(id);
+    if (dataBlob === undefined) throw new ScriptoriumError('RANGE_GONE', `there is no data blob ${id}`);
+    assert.ok(offset + length <= dataBlob.length);
+    return Buffer.from(dataBlob.subarray(offset, offset + length));
   }
 
-  async ticketFor(ranges: readonly PackRange[]): Promise<Uint8Array> {
+  async ticketFor(ranges: readonly DataBlobRange[]): Promise<Uint8Array> {
     assert.ok(fitsTicket(ranges));
     return RANGES.encode(ranges);
   }
@@ -92,10 +92,10 @@ export class MemoryPacks implements PackStore {
   /** The client's end of a ticket. */
   readonly readRanges = (ticket: Uint8Array): Promise<Uint8Array[]> => {
     this.ticketsRead++;
-    return Promise.all(RANGES.decode(ticket).map(({ pack, offset, length }) => this.read(pack, offset, length)));
+    return Promise.all(RANGES.decode(ticket).map(({ dataBlob, offset, length }) => this.read(dataBlob, offset, length)));
   };
 
-  async retain({ index, through, live, open }: Parameters<PackStore['retain']>[0]): Promise<void> {
+  async retain({ index, through, live, open }: Parameters<DataBlobStore['retain']>[0]): Promise<void> {
     this.calls++;
     await this.disturb('retain');
     if (index < this.#index) return;

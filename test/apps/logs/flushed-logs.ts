@@ -1,33 +1,33 @@
-/** A state machine of named logs with a packer and a reader, on a clock that leaps to the next timer. */
+/** A state machine of named logs with a flusher and a reader, on a clock that leaps to the next timer. */
 import type { TestContext } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
 import { Sender } from '../../../src/apps/logs/client/sender.ts';
 import { decodeCatalog, decodeRead, encodeCatalogQuery, QUERY } from '../../../src/apps/logs/format/queries.ts';
 import { PageReader } from '../../../src/apps/logs/server/page-reader.ts';
-import { Packer } from '../../../src/apps/logs/server/tiers/packer.ts';
+import { Flusher } from '../../../src/apps/logs/server/tiers/flusher.ts';
 import createNamedLogs from '../../../src/apps/logs/state/machine.ts';
 import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import type { LogService } from '../../../src/node/client/log-service.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
 import type { ColdTier } from '../../../src/node/worker/built-in-service.ts';
-import { MemoryPacks } from './memory-packs.ts';
+import { MemoryDataBlobs } from './memory-data-blobs.ts';
 
-export class PackedLogs {
+export class FlushedLogs {
   now = 1_000_000;
   index = 0;
-  readonly packs = new MemoryPacks();
+  readonly dataBlobs = new MemoryDataBlobs();
   readonly logs: NamedLogs;
   readonly sender: Sender;
-  packer: Packer;
+  flusher: Flusher;
   cold: ColdTier | null = null;
   #machine = createNamedLogs();
   #pages = this.#newReader();
-  readonly #packBytes: number;
+  readonly #flushBytes: number;
   readonly #timers = new Set<{ at: number; callback(): void }>();
 
-  constructor(context: TestContext, packBytes: number) {
+  constructor(context: TestContext, flushBytes: number) {
     const real = { ...systemClock };
     context.after(() => Object.assign(systemClock, real));
     systemClock.now = () => this.now;
@@ -39,20 +39,20 @@ export class PackedLogs {
     };
     const service: Partial<LogService> = {
       propose: async (command, { body } = {}) => {
-        const place = body && this.packs.place(this.#machine, ++this.index, body);
-        if (place?.offset === 0) systemClock.setTimer(1000, () => this.#closePack());
+        const place = body && this.dataBlobs.place(this.#machine, ++this.index, body);
+        if (place?.offset === 0) systemClock.setTimer(1000, () => this.#closeDataBlob());
         const result = this.#machine.apply(command, new Entry(++this.index, 1, this.now, place)) as Uint8Array;
-        this.packs.log.set(this.index, Buffer.from(command));
-        this.packer.applied();
+        this.dataBlobs.log.set(this.index, Buffer.from(command));
+        this.flusher.applied();
         return { index: this.index, result };
       },
-      readRanges: this.packs.readRanges,
+      readRanges: this.dataBlobs.readRanges,
       read: (query) => (query[0] === QUERY.read ? this.#pages.page(decodeRead(query), this.ask) : this.ask(query)),
     };
     this.logs = new NamedLogs(service as LogService);
     this.sender = new Sender(service as LogService, {});
-    this.#packBytes = packBytes;
-    this.packer = this.#newPacker();
+    this.#flushBytes = flushBytes;
+    this.flusher = this.#newFlusher();
   }
 
   readonly ask = async (query: Uint8Array): Promise<Uint8Array> => new Uint8Array(this.#machine.read(query));
@@ -83,30 +83,30 @@ export class PackedLogs {
     return Array.from(this.#machine.snapshot?.() ?? [], (piece) => new Uint8Array(piece));
   }
 
-  /** Another worker takes over from a snapshot. What the old packer has begun goes on. */
+  /** Another worker takes over from a snapshot. What the old flusher has begun goes on. */
   failOver(): void {
     const pieces = this.snapshot();
     this.#machine = createNamedLogs();
     this.#machine.restore?.(pieces);
     this.#pages = this.#newReader();
-    this.packer.stop();
-    this.packer = this.#newPacker();
+    this.flusher.stop();
+    this.flusher = this.#newFlusher();
   }
 
-  #closePack(): void {
-    this.packs.open(this.#machine, ++this.index, 0);
-    this.packer.applied();
+  #closeDataBlob(): void {
+    this.dataBlobs.open(this.#machine, ++this.index, 0);
+    this.flusher.applied();
   }
 
   #newReader(): PageReader {
-    return new PageReader(this.packs, () => Promise.resolve());
+    return new PageReader(this.dataBlobs, () => Promise.resolve());
   }
 
-  #newPacker(): Packer {
-    const { sender, packs, ask: readApplied } = this;
-    const packing = { packBytes: this.#packBytes, packMillis: 1000 };
+  #newFlusher(): Flusher {
+    const { sender, dataBlobs, ask: readApplied } = this;
+    const flushing = { flushBytes: this.#flushBytes, flushMillis: 1000 };
     const loggedMillis = () => this.now;
-    const host = { sender, packs, packing, readApplied, loggedMillis, isLeader: () => true, logger: silentLogger };
-    return new Packer({ ...host, readHint: readApplied, coldTier: () => this.cold, resumeWrites() {} });
+    const host = { sender, dataBlobs, flushing, readApplied, loggedMillis, isLeader: () => true, logger: silentLogger };
+    return new Flusher({ ...host, readHint: readApplied, coldTier: () => this.cold, resumeWrites() {} });
   }
 }
