@@ -105,7 +105,7 @@ export function servicesStatus(statuses: Iterable<readonly [string, ServiceStatu
 
 /**
  * The statistics that the service `name` reports in the status of a worker; undefined if it reports none. Their type is not checked.
- * @example const count = figuresOf<{ count: number }>(worker.status(), 'logs')?.count;
+ * @example const count = statsOf<{ count: number }>(worker.status(), 'logs')?.count;
  */
 export function statsOf<Stats>(status: ServicesStatus | null | undefined, name: string): Stats | undefined {
   const stats = TOP_LEVEL_STATS.includes(name)

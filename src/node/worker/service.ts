@@ -13,7 +13,7 @@ import type { LogService } from '../client/log-service.ts';
 /**
  * Makes a service, without waiting for anything. A worker calls it once it has reached the scribes, and again whenever it has
  * rebuilt its state or the service has failed. So a service keeps nothing that it cannot learn from the state again.
- * @example const service: ServiceFactory = (worker) => ({ status: () => ({ statistics: { leads: worker.isLeader() } }) });
+ * @example const service: ServiceFactory = (worker) => ({ status: () => ({ stats: { leads: worker.isLeader() } }) });
  */
 export type ServiceFactory = (worker: WorkerContext) => Service;
 
