@@ -1,4 +1,50 @@
-/** Throws if `condition` is false. For bugs of this program, never for invalid data from a peer. Always enabled. */
+/**
+ * Assertions state what must be true unless Scriptorium itself has a bug. They are always enabled. Data from a peer, a
+ * client or a disk must never be able to make an assertion fail: validate such data, and refuse or ignore it.
+ *
+ * After a failed assertion, the state in memory cannot be trusted, so the server must stop. Throwing is not enough for
+ * that, because a `catch` further up could mistake the error for one failed request and carry on. So `assert` first
+ * calls the handlers that running servers have registered, which silence those servers, and only then throws.
+ * See decision 0132.
+ */
+
+type FailureHandler = (error: Error) => void;
+
+/** One handler for each server that runs in this thread. */
+const failureHandlers = new Set<FailureHandler>();
+
+/**
+ * If `condition` is false, stops every server in this thread and throws an error named `InvariantError`. `invariant`
+ * says what should have been true. Make it a constant string: it is evaluated even when the assertion holds.
+ */
 export function assert(condition: boolean, invariant: string): asserts condition {
-  if (!condition) throw new Error(`invariant broken: ${invariant}`);
+  if (!condition) fail(invariant);
+}
+
+/**
+ * Calls `handler` at the next failed assertion in this thread, once, before the error is thrown. The failing code is
+ * still on the stack at that moment. Returns a function that removes the handler.
+ */
+export function onAssertionFailure(handler: FailureHandler): () => void {
+  failureHandlers.add(handler);
+  return () => void failureHandlers.delete(handler);
+}
+
+function fail(invariant: string): never {
+  const error = new Error(
+    `internal check failed: "${invariant}". This is a bug in Scriptorium. A server stops here to protect its data; ` +
+      'no acknowledged write is lost. Start it again, and report this message with its stack trace.',
+  );
+  error.name = 'InvariantError';
+  const handlers = [...failureHandlers];
+  failureHandlers.clear();
+  for (const handler of handlers) {
+    try {
+      handler(error);
+    } catch {
+      // A server with broken state may fail again while it stops. The other servers must still be stopped, and the
+      // first error is the one to report.
+    }
+  }
+  throw error;
 }

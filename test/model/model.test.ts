@@ -8,7 +8,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { budget } from '../harness/tier.ts';
 import { MUTANTS } from '../sim/mutants/mutants.ts';
-import { loadOpened } from '../sim/mutants/patched-core.ts';
+import { loadOpened, withoutAssertions } from '../sim/mutants/patched-core.ts';
 import { CLOSED, CLOSED_IN_SOAK, DIRECTED } from './directed.ts';
 import { explore } from './scope.ts';
 
@@ -107,7 +107,7 @@ describe('the model finds bugs', () => {
       const known = MUTANTS.find(({ name }) => name.startsWith(mutant));
       const start = [...DIRECTED, ...CLOSED, ...CLOSED_IN_SOAK].find(({ name }) => name === scope);
       assert.ok(known !== undefined && start !== undefined);
-      const mutated = await loadOpened(known.patches);
+      const mutated = await loadOpened(withoutAssertions(known.patches));
       const { violation, lines, states } = explore(start, mutated, {
         states: STATES_TO_BUG,
         depth: Number.POSITIVE_INFINITY,

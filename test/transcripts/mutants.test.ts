@@ -10,7 +10,7 @@ import { test } from 'node:test';
 import { ROOT } from '../harness/root.ts';
 import type { Cores } from '../sim/cores.ts';
 import { MUTANTS } from '../sim/mutants/mutants.ts';
-import { loadPatched } from '../sim/mutants/patched-core.ts';
+import { loadPatched, withoutAssertions } from '../sim/mutants/patched-core.ts';
 import { play } from './transcript.ts';
 
 const FOLDER = join(ROOT, 'test', 'transcripts');
@@ -38,7 +38,7 @@ function broken(cores: Cores): readonly string[] {
 test('expectations of transcripts break when a known bug is put into the core', async (context) => {
   const unnoticed: string[] = [];
   for (const { name, rule, patches } of MUTANTS) {
-    const cores = await loadPatched(patches);
+    const cores = await loadPatched(withoutAssertions(patches));
     const noticed = broken(cores);
     if (noticed.length === 0) unnoticed.push(name);
     context.diagnostic(`${rule}: ${name}: ${noticed.join(' ') || 'nothing'}`);

@@ -11,6 +11,7 @@
 import type { Alarm } from '../../base/alarms/alarms.ts';
 import { systemClock } from '../../base/clock.ts';
 import { type Logger, silentLogger } from '../../base/log.ts';
+import { onAssertionFailure } from '../../core/assert.ts';
 import { scribeTiming } from '../../core/timing.ts';
 import { addressOf } from '../../net/address.ts';
 import { selectTransport } from '../../net/links/transport/select.ts';
@@ -92,7 +93,7 @@ export class ScribeHost implements LogHost {
   readonly diskRequests: DiskRequests;
   readonly metrics: ScribeMetrics;
   readonly logger: Logger;
-  /** Resolves with the error when the journal, or a write of a log, has failed. */
+  /** Resolves with the error when the journal, a write of a log, or an assertion has failed. */
   readonly failed: Promise<unknown>;
   readonly #options: HostOptions;
   readonly #certificates: OpenedSecurity;
@@ -100,6 +101,7 @@ export class ScribeHost implements LogHost {
   readonly #journal: Journal;
   readonly #settings: SettingsLease;
   readonly #device: string | null;
+  readonly #removeAssertionHandler: () => void;
   #address: string;
   #closePort = async (): Promise<void> => {};
 
@@ -127,6 +129,7 @@ export class ScribeHost implements LogHost {
       log: this.logger,
     });
     this.diskRequests = this.#answerDiskRequests(prober);
+    this.#removeAssertionHandler = onAssertionFailure((error) => this.#assertionFailed(error));
   }
 
   /** Opens the certificates, locks the directory and recovers the journal. If it rejects, nothing stays open. */
@@ -195,6 +198,19 @@ export class ScribeHost implements LogHost {
     this.#observers.failed(error);
   }
 
+  /** The state in memory cannot be trusted any more, so the scribe falls silent. Its owner then calls `close`. */
+  #assertionFailed(error: Error): void {
+    this.fail(error);
+    this.logger.error({ error: error.message, stack: error.stack }, 'an assertion failed; this scribe stops');
+    for (const log of this.#observers.logs.values()) {
+      try {
+        log.halt();
+      } finally {
+        log.disconnect().catch(() => {}); // `close` disconnects again, and reports an error
+      }
+    }
+  }
+
   /**
    * Opens the port, and begins to measure. A connection does not say which log it is for, so all go to this one.
    * Rejects with PORT_IN_USE, ADDRESS_UNAVAILABLE or BAD_OPTION.
@@ -243,6 +259,7 @@ export class ScribeHost implements LogHost {
    * harmless. Rejects with JOURNAL_FAILED if a write has failed.
    */
   async close(): Promise<void> {
+    this.#removeAssertionHandler();
     const logs = [...this.#observers.logs.values()];
     try {
       for (const log of logs) log.halt();

@@ -28,7 +28,7 @@ export class ScribeNode {
   readonly report: RecoveryReport;
   /** @internal */
   readonly metrics: ScribeMetrics;
-  /** Resolves with the error when the journal has failed. The scribe acknowledges nothing after that (R30). */
+  /** Resolves with the error when the journal (R30) or an internal check has failed. Nothing is acknowledged then. */
   readonly failed: Promise<unknown>;
   readonly #host: ScribeHost;
   readonly #log: ScribeLog;

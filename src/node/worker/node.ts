@@ -7,6 +7,7 @@ import { type Logger, silentLogger } from '../../base/log.ts';
 import { LoggedClock } from '../../base/logged-clock.ts';
 import { checkArgument } from '../../base/options.ts';
 import { checkServerRuntime } from '../../base/runtime.ts';
+import { onAssertionFailure } from '../../core/assert.ts';
 import { workerTiming } from '../../core/timing.ts';
 import type { Index } from '../../core/types.ts';
 import { selectTransport } from '../../net/links/transport/select.ts';
@@ -95,7 +96,7 @@ interface WorkerParts {
 export class WorkerNode implements LogService {
   /** `host:port` at which others reach this worker. */
   readonly address: string;
-  /** Resolves with the cause when the state machine cannot be kept alive. End the process then. */
+  /** Resolves with the cause when the state machine cannot be kept alive or an internal check fails. Then exit. */
   readonly failed: Promise<unknown>;
   readonly #options: WorkerParts['options'];
   readonly #access: Required<Omit<Access, 'keepTo'>>;
@@ -141,6 +142,7 @@ export class WorkerNode implements LogService {
   /** Promise of the latest restart after a crash of the state machine. Null if the worker has never restarted. */
   #restart: Promise<void> | null = null;
   #cancelRestart: () => void = () => {};
+  #removeAssertionHandler: () => void = () => {};
   #stopping: Promise<void> | null = null;
   /** Calls are served until the services have flushed, since they make some too. */
   #isClosed = false;
@@ -218,6 +220,7 @@ export class WorkerNode implements LogService {
           };
       const node = new WorkerNode({ options: { ...options, machine, serviceTable }, transport, opened, clock });
       await node.#live();
+      node.#removeAssertionHandler = onAssertionFailure((error) => node.#assertionFailed(error));
       node.#readiness.start();
       node.metrics.start();
       return node;
@@ -424,6 +427,7 @@ export class WorkerNode implements LogService {
     this.#isClosed = true;
     await this.#restart;
     if (isPlanned) await this.#current?.transferLeadership();
+    this.#removeAssertionHandler();
     await this.#current?.stop();
     this.#settings.stop();
     this.#calls.rejectAll('the worker was stopped');
@@ -433,6 +437,14 @@ export class WorkerNode implements LogService {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
+  }
+
+  /** The state in memory cannot be trusted any more, so the worker stops as in a crash, and does not restart. */
+  #assertionFailed(error: Error): void {
+    this.#fail(error);
+    this.#log.error({ error: error.message, stack: error.stack }, 'an assertion failed; this worker stops');
+    this.kill().catch(() => {}); // `stop` returns the same promise, and so reports an error
+    this.#current?.driver?.stop(); // `kill` takes a moment, and no further step of the protocol may run meanwhile
   }
 
   #checkRunning(): void {

@@ -7,7 +7,7 @@ import { ROOT } from '../../harness/root.ts';
 import { realCores } from '../cores.ts';
 import { runSeed } from '../run.ts';
 import { EVERY_MUTANT } from './every-mutant.ts';
-import { loadPatched } from './patched-core.ts';
+import { loadPatched, withoutAssertions } from './patched-core.ts';
 
 /** The rarest is seen by about one seed in three hundred; a change of the core reshuffles which. */
 const MAX_SEEDS = 3000;
@@ -26,7 +26,7 @@ function* seedsFor(mutant: string): Generator<number> {
 describe('mutants', () => {
   for (const mutant of EVERY_MUTANT) {
     test(`${mutant.rule}: ${mutant.name} is caught by ${mutant.caughtBy}`, async (context) => {
-      const cores = await loadPatched(mutant.patches);
+      const cores = await loadPatched(withoutAssertions(mutant.patches));
       const run = mutant.run ?? runSeed;
       const others = new Set<string>();
       for (const seed of seedsFor(mutant.name)) {

@@ -15,6 +15,15 @@ export interface Patch {
   readonly replace: string;
 }
 
+/**
+ * Adds a patch that switches off the assertions of src/. Every mutant runs that way: an assertion would often stop the
+ * bug first, and the test would no longer show that the simulator's own invariants can find it.
+ */
+export const withoutAssertions = (patches: readonly Patch[]): readonly Patch[] => [
+  ...patches,
+  { file: 'core/assert.js', find: 'if (!condition)', replace: 'if (false)' },
+];
+
 /** What the machines and their drivers are made of. Nothing of it imports anything else but the addon. */
 const COPIED = [
   'core',

@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { budget } from '../../harness/tier.ts';
+import { withoutAssertions } from '../mutants/patched-core.ts';
 import { COMPILED, loadShipped } from './edges/code.ts';
 import { SYSTEM_MUTANTS } from './mutants.ts';
 import { runSystem } from './run.ts';
@@ -15,7 +16,7 @@ const TRIED = budget(SYSTEM_MUTANTS.slice(0, 1), [...SYSTEM_MUTANTS]);
 describe('mutants of the whole system', () => {
   for (const { name, scenario, caughtBy, seed: known, patches } of TRIED)
     test(`${name}: caught by ${caughtBy}`, async (context) => {
-      const mutant = await loadShipped(patches);
+      const mutant = await loadShipped(withoutAssertions(patches));
       const others = new Set<string>();
       for (let seed = known; seed < known + MAX_SEEDS; seed++) {
         const { violation } = await runSystem(mutant, scenario, seed);

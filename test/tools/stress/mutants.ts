@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { FaultName } from '../../../src/tools/stress/faults.ts';
 import { addonWith, type RulePatch } from '../../native/mutate.ts';
 import { EVERY_MUTANT } from '../../sim/mutants/every-mutant.ts';
-import { applyPatches, type Patch } from '../../sim/mutants/patched-core.ts';
+import { applyPatches, type Patch, withoutAssertions } from '../../sim/mutants/patched-core.ts';
 
 export interface ServerMutant {
   readonly name: string;
@@ -153,7 +153,7 @@ const NO_STATE_HASHES: Patch = {
 
 export const SERVER_MUTANTS: readonly ServerMutant[] = BUGS.map((bug) => ({
   ...bug,
-  patches: [...bug.patches, NO_STATE_HASHES],
+  patches: withoutAssertions([...bug.patches, NO_STATE_HASHES]),
 }));
 
 /**
