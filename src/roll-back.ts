@@ -96,8 +96,8 @@ export async function carryOut(
 ): Promise<RollbackReport> {
   const now = await askLeader(contacts);
   if (now.last?.to === plan.to) return now.last;
-  const consent = (await typed()).encodeConsent(plan);
-  await upgradeCodeIf(contacts, await oldCode(now, plan.to, source), consent).catch(explainMissing);
+  const approvedPlan = (await typed()).encodeApprovedPlan(plan);
+  await upgradeCodeIf(contacts, await oldCode(now, plan.to, source), approvedPlan).catch(explainMissing);
   const last = (await askLeader(contacts).catch(() => null))?.last;
   if (last?.to === plan.to) return last;
   const message = `the state has gone back to version ${plan.to}, but the report cannot be read; ask for the plan again`;

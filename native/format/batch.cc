@@ -32,7 +32,7 @@ Result<BatchHeader> ReadFields(std::span<const uint8_t> bytes) {
   }
   if (header.bytes() > kMaxBatchBytes) return Bad("longer than 4 MiB");
   // Each log entry takes at least 4 bytes, for its length. So the size of the batch content limits the number of
-  // entries. Only a no-op may stand for more, so that indexes can leap.
+  // entries. Only a no-op may stand for more, so that indexes can jump.
   const uint32_t stored = header.kind == kNoop ? 1 : header.count;
   if (header.content_bytes / 4 < stored) return Bad("more entries than its content can hold");
   if (header.bytes() > bytes.size()) return Bad("shorter than its header says");

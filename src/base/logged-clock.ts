@@ -1,6 +1,6 @@
 /**
  * The clock for the timestamps of log entries. It runs by elapsed time, and only a majority of the scribes' clocks sets it:
- * a leap fires timers and expires data, which cannot be undone. Timestamps never go back; while they are ahead, they run slower.
+ * a jump fires timers and expires data, which cannot be undone. Timestamps never go back; while they are ahead, they run slower.
  */
 import type { Clock } from './clock.ts';
 

@@ -7,7 +7,7 @@ import { waitForAddresses } from '../net/late-addresses.ts';
 import { Secret } from '../net/tls/secret.ts';
 import { startAdminServer } from '../ops/admin/admin-server.ts';
 import { adminOfNode } from '../ops/admin/nodes.ts';
-import { orStop, serve, toldToStop } from './lifetime.ts';
+import { orStop, serve, waitForStopSignal } from './lifetime.ts';
 
 const NAMES = {
   directory: '--dir',
@@ -32,7 +32,7 @@ export async function startByPeers(
   const secret = secretFile === undefined ? null : await Secret.read(secretFile);
   await waitForAddresses([listen, admin], log);
   // The first process of a container ignores a signal that it does not handle, so this listens from the start.
-  const told = toldToStop();
+  const told = waitForStopSignal();
   const servers = await Servers.start({
     ...roles,
     address,

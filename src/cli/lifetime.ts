@@ -5,7 +5,7 @@ import { print, printJson } from './output.ts';
  * Resolves on SIGTERM or SIGINT (Ctrl+C). If the shutdown hangs, a second signal ends the process. A child process
  * ignores SIGINT, because its parent gets this signal too and stops its children in the right order.
  */
-export function toldToStop(): Promise<void> {
+export function waitForStopSignal(): Promise<void> {
   const child = process.send !== undefined;
   return new Promise((resolve) => {
     let told = false;
@@ -20,9 +20,9 @@ export function toldToStop(): Promise<void> {
   });
 }
 
-export function abortedWhenToldToStop(reason?: Error): AbortSignal {
+export function abortOnStopSignal(reason?: Error): AbortSignal {
   const controller = new AbortController();
-  void toldToStop().then(() => controller.abort(reason));
+  void waitForStopSignal().then(() => controller.abort(reason));
   return controller.signal;
 }
 
@@ -34,7 +34,7 @@ export function announce(fields: Readonly<Record<string, unknown>>, json: boolea
 
 /** Stops the server on a signal or failure. Then closes the IPC channel, which would keep this process alive. */
 export async function serve(failed: Promise<unknown>, stop: () => Promise<void>): Promise<void> {
-  const failure = await Promise.race([toldToStop(), failed]);
+  const failure = await Promise.race([waitForStopSignal(), failed]);
   try {
     await stop();
   } catch (error) {

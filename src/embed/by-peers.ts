@@ -17,7 +17,7 @@ import { openSharedPort, type PortShare, type SharedPort } from '../net/shared-p
 import type { Secret } from '../net/tls/secret.ts';
 import type { ScribeNode } from '../node/scribe/node.ts';
 import type { WorkerNode } from '../node/worker/node.ts';
-import { NO_CLUSTER } from '../ops/bootstrap/asking.ts';
+import { NO_CLUSTER } from '../ops/bootstrap/peer-query.ts';
 import { findCluster, reportUnlisted, whyLeftBehind } from '../ops/bootstrap/discovery.ts';
 import type { Peer } from '../ops/bootstrap/forming.ts';
 import { join, wantsToJoin } from '../ops/bootstrap/joining.ts';
@@ -26,7 +26,7 @@ import { checkOwnership } from '../ops/bootstrap/ownership.ts';
 import { Peering } from '../ops/bootstrap/peering.ts';
 import { checkReachable, type OptionNames, ownPeer, peersAt } from '../ops/bootstrap/peers.ts';
 import { form, readVolume, type Volume } from '../ops/bootstrap/volume.ts';
-import { Waiting } from '../ops/bootstrap/waiting.ts';
+import { PeerWaiter } from '../ops/bootstrap/peer-waiter.ts';
 import type { JournalIdentity } from '../storage/journal-types.ts';
 
 const WORKER_PORT = 7120;
@@ -131,7 +131,7 @@ export class Servers {
   readonly failed: Promise<unknown>;
   readonly #plan: Plan;
   readonly #peering: Peering;
-  readonly #joiner: Waiting;
+  readonly #joiner: PeerWaiter;
   readonly #controller = new AbortController();
   #fail: (cause: unknown) => void = () => {};
   #hasStarted = false;
@@ -145,7 +145,7 @@ export class Servers {
   static async start(plan: Plan): Promise<Servers> {
     const servers = new Servers(plan);
     try {
-      await Promise.race([servers.started, servers.#peering.waiting.begun]);
+      await Promise.race([servers.started, servers.#peering.waiter.begun]);
       return servers;
     } catch (error) {
       await servers.stop().catch(() => {});
@@ -160,7 +160,7 @@ export class Servers {
     this.#plan = plan;
     this.address = own?.address ?? plan.address ?? '';
     this.#peering = new Peering({ ...plan, others, signal });
-    this.#joiner = new Waiting(plan.log, signal);
+    this.#joiner = new PeerWaiter(plan.log, signal);
     this.failed = new Promise((resolve) => {
       this.#fail = (cause) => {
         this.#hasFailed = true;
@@ -176,7 +176,7 @@ export class Servers {
     if (this.#stopping !== null) return 'it was stopped';
     const status = this.scribe?.status();
     const joining = status !== undefined && wantsToJoin(status) ? this.#joiner.why : null;
-    if (!this.#hasStarted) return this.#peering.waiting.why ?? 'it is starting';
+    if (!this.#hasStarted) return this.#peering.waiter.why ?? 'it is starting';
     return joining ?? this.worker?.whyNotReady() ?? status?.notReady ?? null;
   }
 
@@ -229,7 +229,7 @@ export class Servers {
   }
 
   #proceed(): void {
-    this.#peering.waiting.end();
+    this.#peering.waiter.end();
     this.#controller.signal.throwIfAborted();
   }
 

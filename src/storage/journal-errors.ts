@@ -9,7 +9,7 @@ export function toScriptoriumError(error: unknown): unknown {
   return new ScriptoriumError(code as ErrorCode, error.message, { cause: error });
 }
 
-export function calling<T>(call: () => T): T {
+export function translateErrors<T>(call: () => T): T {
   try {
     return call();
   } catch (error) {
@@ -17,7 +17,7 @@ export function calling<T>(call: () => T): T {
   }
 }
 
-export async function promising<T>(call: () => Promise<T>): Promise<T> {
+export async function translateErrorsAsync<T>(call: () => Promise<T>): Promise<T> {
   try {
     return await call();
   } catch (error) {

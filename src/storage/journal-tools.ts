@@ -4,7 +4,7 @@ import { addon, type NativeDiskProbe, type NativeInspection } from '../base/addo
 import type { Cut, CutPlace, Repaired } from '../base/addon/values.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import { asUserSees, snapshotSublog, isHidden, storedSnapshot, visibleLogs } from './log-snapshots.ts';
-import { promising, toScriptoriumError } from './journal-errors.ts';
+import { translateErrorsAsync, toScriptoriumError } from './journal-errors.ts';
 import type {
   DamagedRange,
   InspectedBlock,
@@ -44,7 +44,7 @@ export interface InspectReport {
  * @throws BAD_OPTION. Why the directory cannot be opened is not thrown: it is the report's `failure`.
  */
 export function inspectDirectory(directory: string, maxBlocks = 100): Promise<InspectReport> {
-  return promising(async () => toReport(await addon().inspect(directory, maxBlocks)));
+  return translateErrorsAsync(async () => toReport(await addon().inspect(directory, maxBlocks)));
 }
 
 const NO_ENTRY = { index: 0, term: 0 };
@@ -98,7 +98,7 @@ export interface RepairPlan extends InspectReport {
  * @throws BAD_OPTION, NOT_FORMATTED. Damage is not thrown: it is the plan's `failure`.
  */
 export function planRepair(directory: string): Promise<RepairPlan> {
-  return promising(async () => {
+  return translateErrorsAsync(async () => {
     const { headers, cut, ...found } = await addon().planRepair(directory);
     return { ...toReport(found), headers, cut: cut && toCut(cut) };
   });
@@ -123,7 +123,7 @@ export async function repairDirectory(directory: string, cut: CutPlace | null): 
 
 /** Also cuts the log of a scribe. That is for an operator to decide, who has seen the plan. */
 export function repairAnyDirectory(directory: string, cut: CutPlace | null): Promise<Repaired> {
-  return promising(() => afterLateWrites(() => addon().repair(directory, cut)));
+  return translateErrorsAsync(() => afterLateWrites(() => addon().repair(directory, cut)));
 }
 
 /** Each row is the result of one speed test: `inFlight` parallel writes of `bytes` bytes. `failure`: why it failed. */
@@ -138,5 +138,5 @@ export const QUICK_PROBE = [200, 50] as const;
  */
 export async function probeDisk(parent: string, writes = 500, millis = 0): Promise<DiskProbe> {
   await using directory = await makeScratchDirectory(parent, 'probe-disk');
-  return await promising(() => addon().probeDisk(directory.path, writes, millis));
+  return await translateErrorsAsync(() => addon().probeDisk(directory.path, writes, millis));
 }

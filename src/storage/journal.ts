@@ -12,7 +12,7 @@ import {
 } from '../base/addon/addon.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import type { FastPathGrant, FastPathProgress } from '../core/effects.ts';
-import { calling, promising, toScriptoriumError } from './journal-errors.ts';
+import { translateErrors, translateErrorsAsync, toScriptoriumError } from './journal-errors.ts';
 import type {
   Change,
   DamagedRange,
@@ -52,7 +52,7 @@ export class Journal {
   /** Rejects with NOT_EMPTY if the directory has files, except those of an interrupted `format`. */
   static format(options: FormatOptions): Promise<void> {
     const { identity, genesis = [], ...rest } = options;
-    return promising(() => addon().format({ ...rest, ...identity, genesis }));
+    return translateErrorsAsync(() => addon().format({ ...rest, ...identity, genesis }));
   }
 
   /**
@@ -88,17 +88,17 @@ export class Journal {
       const opened = await native.open();
       return new Journal(native, opened.identity, opened.report);
     };
-    return promising(() => afterLateWrites(open, onWaiting));
+    return translateErrorsAsync(() => afterLateWrites(open, onWaiting));
   }
 
   /** Returns the state of log `sublog`, including records that are not durable. In an unused log, all numbers are 0. */
   sublog(sublog: number): SublogState {
-    return calling(() => this.#native.sublog(sublog));
+    return translateErrors(() => this.#native.sublog(sublog));
   }
 
   /** Numbers of all logs that have ever been written, in ascending order. Emptied logs are included. */
   sublogs(): number[] {
-    return calling(() => this.#native.sublogs());
+    return translateErrors(() => this.#native.sublogs());
   }
 
   /**
@@ -106,7 +106,7 @@ export class Journal {
    * has a lower term, BAD_BATCH for a wrong structure or checksum, OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED.
    */
   append(batch: Uint8Array): number {
-    return this.#written(calling(() => this.#native.append(batch)));
+    return this.#written(translateErrors(() => this.#native.append(batch)));
   }
 
   /**
@@ -115,7 +115,7 @@ export class Journal {
    * OVERLOADED or NO_SPACE, no batch was appended.
    */
   finishAndAppend(batches: Uint8Array, length = batches.length): number {
-    return this.#written(calling(() => this.#native.finishAndAppend(batches, length)));
+    return this.#written(translateErrors(() => this.#native.finishAndAppend(batches, length)));
   }
 
   /**
@@ -131,17 +131,17 @@ export class Journal {
     headroomBytes: number,
     onHandedBack: () => void,
   ): boolean {
-    return calling(() => this.#native.grantFastPath(links, id, grant, validMillis, headroomBytes, onHandedBack));
+    return translateErrors(() => this.#native.grantFastPath(links, id, grant, validMillis, headroomBytes, onHandedBack));
   }
 
   /** Extends the grant from now on. Returns what the thread has done since it last told; null without a grant. */
   renewFastPath(validMillis: number, headroomBytes: number): FastPathProgress | null {
-    return calling(() => this.#native.renewFastPath(validMillis, headroomBytes) as FastPathProgress | null);
+    return translateErrors(() => this.#native.renewFastPath(validMillis, headroomBytes) as FastPathProgress | null);
   }
 
   /** Nothing more is stored or answered once this returns. Does not wait for the disk. Null without a grant. */
   revokeFastPath(): FastPathProgress | null {
-    return calling(() => this.#native.revokeFastPath() as FastPathProgress | null);
+    return translateErrors(() => this.#native.revokeFastPath() as FastPathProgress | null);
   }
 
   /**
@@ -149,32 +149,32 @@ export class Journal {
    * is 0: true if terms, votes and truncations, which use a small reserved space, can still be saved.
    */
   admits(batches: number, bytes: number): boolean {
-    return calling(() => this.#native.admits(batches, bytes));
+    return translateErrors(() => this.#native.admits(batches, bytes));
   }
 
   /** Saves the Raft term and vote of a log. BAD_OPTION if the term decreases, or if the vote of a term changes (R1). */
   saveHardState(sublog: number, state: HardState): number {
-    return this.#written(calling(() => this.#native.saveHardState(sublog, state.term, state.votedFor)));
+    return this.#written(translateErrors(() => this.#native.saveHardState(sublog, state.term, state.votedFor)));
   }
 
   /** `fromIndex` must be the first entry of a batch. Throws RANGE_GONE if `truncatePrefix` has dropped this entry. */
   truncateSuffix(sublog: number, fromIndex: number): number {
-    return this.#written(calling(() => this.#native.truncateSuffix(sublog, fromIndex)));
+    return this.#written(translateErrors(() => this.#native.truncateSuffix(sublog, fromIndex)));
   }
 
   /** Drops the log entries up to `index`. The journal keeps the index and term of the last dropped entry (R24). */
   truncatePrefix(sublog: number, index: number, term: number): number {
-    return this.#written(calling(() => this.#native.truncatePrefix(sublog, index, term)));
+    return this.#written(translateErrors(() => this.#native.truncatePrefix(sublog, index, term)));
   }
 
   /** Makes all changes or none, also across a crash. Each is for another log. At most one has a batch, and one a value. */
   apply(...changes: Change[]): number {
-    return this.#written(calling(() => this.#native.apply(...changes)));
+    return this.#written(translateErrors(() => this.#native.apply(...changes)));
   }
 
   /** Saves the commit index that the leader reported. After a restart, `sublog(…).commitHint` returns this index. */
   saveCommitHint(sublog: number, hint: IndexTerm): number {
-    return this.#written(calling(() => this.#native.saveCommitHint(sublog, hint.index, hint.term)));
+    return this.#written(translateErrors(() => this.#native.saveCommitHint(sublog, hint.index, hint.term)));
   }
 
   /**
@@ -183,42 +183,42 @@ export class Journal {
    * The result is a view of `memory` if it fits there.
    */
   read(sublog: number, fromIndex: number, maxBytes: number, memory?: Uint8Array): Promise<Uint8Array> {
-    return promising(() => this.#native.read(sublog, fromIndex, maxBytes, memory));
+    return translateErrorsAsync(() => this.#native.read(sublog, fromIndex, maxBytes, memory));
   }
 
   /** Like `read`, but the last batch holds `lastIndex`, and earlier ones come before it if they fit. */
   readThrough(sublog: number, lastIndex: number, maxBytes: number): Promise<Uint8Array> {
-    return promising(() => this.#native.readThrough(sublog, lastIndex, maxBytes));
+    return translateErrorsAsync(() => this.#native.readThrough(sublog, lastIndex, maxBytes));
   }
 
   /** Like `read`, with the stub of each bulk batch in its place. The disk reads no more than that. */
   readStubs(sublog: number, fromIndex: number, maxBytes: number): Promise<Uint8Array> {
-    return promising(() => this.#native.read(sublog, fromIndex, maxBytes, undefined, true));
+    return translateErrorsAsync(() => this.#native.read(sublog, fromIndex, maxBytes, undefined, true));
   }
 
   /** Where the first bulk batch between these entries lies now, durable or not. */
   findBulk(sublog: number, fromIndex: number, toIndex: number): BatchLocation | undefined {
-    return calling(() => this.#native.findBulk(sublog, fromIndex, toIndex));
+    return translateErrors(() => this.#native.findBulk(sublog, fromIndex, toIndex));
   }
 
   /** Deletes the segment files that wait for reuse, in the background. */
   giveUpFreeSegments(): void {
-    calling(() => this.#native.giveUpFreeSegments());
+    translateErrors(() => this.#native.giveUpFreeSegments());
   }
 
   /** Frees in the background what it can in the segments that are full now, however much it must copy for that. */
   reclaim(): void {
-    calling(() => this.#native.reclaim());
+    translateErrors(() => this.#native.reclaim());
   }
 
   /** Submits records to the disk before the event loop tick ends. Returns before `onDurable` is called. */
   flush(): void {
-    calling(() => this.#native.flush());
+    translateErrors(() => this.#native.flush());
   }
 
   /** Returns the log entries that are on this disk but cannot be read, in order of log number and index. */
   damage(): DamagedRange[] {
-    return calling(() => this.#native.damage());
+    return translateErrors(() => this.#native.damage());
   }
 
   /**
@@ -226,12 +226,12 @@ export class Journal {
    * BAD_OPTION if the copy is not of a damaged batch. Also throws BAD_BATCH, OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED.
    */
   repair(batch: Uint8Array): number {
-    return this.#written(calling(() => this.#native.repair(batch)));
+    return this.#written(translateErrors(() => this.#native.repair(batch)));
   }
 
   /** Holds for later blocks. A limit that is left out is as it was opened. Returns those in force. Throws BAD_OPTION. */
   limitBlocks(limits: Partial<BlockLimits>): BlockLimits {
-    return calling(() => this.#native.limitBlocks(limits));
+    return translateErrors(() => this.#native.limitBlocks(limits));
   }
 
   #written(ticket: number): number {
@@ -243,12 +243,12 @@ export class Journal {
   }
 
   stats(): JournalStats {
-    return calling(() => this.#native.stats());
+    return translateErrors(() => this.#native.stats());
   }
 
   /** Closes the journal once all appended records are durable and all reads have ended. Rejects if it has failed. */
   close(): Promise<void> {
-    this.#closing ??= promising(() => this.#native.close());
+    this.#closing ??= translateErrorsAsync(() => this.#native.close());
     return this.#closing;
   }
 

@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { addon, type NativeView } from '../base/addon/addon.ts';
 import { checkArgument } from '../base/options.ts';
 import { LOG_NUMBER, visibleLogs } from './log-snapshots.ts';
-import { promising } from './journal-errors.ts';
+import { translateErrorsAsync } from './journal-errors.ts';
 import { DURABLE_LOG_OWNER, type SublogState } from './journal-types.ts';
 import { LogReader } from './log-reader.ts';
 import { type LogSource, LogState } from './log-state.ts';
@@ -22,8 +22,8 @@ export class ReadOnlyLog extends LogReader {
   private constructor(view: NativeView, states: ReadonlyMap<number, SublogState>) {
     const source: LogSource = {
       sublog: (sublog) => states.get(sublog) ?? UNUSED,
-      read: (sublog, index, maxBytes) => promising(() => view.read(sublog, index, maxBytes, false)),
-      readThrough: (sublog, index, maxBytes) => promising(() => view.read(sublog, index, maxBytes, true)),
+      read: (sublog, index, maxBytes) => translateErrorsAsync(() => view.read(sublog, index, maxBytes, false)),
+      readThrough: (sublog, index, maxBytes) => translateErrorsAsync(() => view.read(sublog, index, maxBytes, true)),
     };
     super(new LogState(source, 0));
     this.#view = view;
@@ -34,7 +34,7 @@ export class ReadOnlyLog extends LogReader {
   /** @internal */
   static async open(directory: string): Promise<ReadOnlyLog> {
     const view = new (addon().NativeView)();
-    const states = await promising(() => view.open(resolve(directory), DURABLE_LOG_OWNER));
+    const states = await translateErrorsAsync(() => view.open(resolve(directory), DURABLE_LOG_OWNER));
     return new ReadOnlyLog(view, new Map(states.map((state) => [state.sublog, state])));
   }
 

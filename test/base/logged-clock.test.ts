@@ -23,7 +23,7 @@ test('P34 signals that were long on their way make no timestamp early', () => {
   assert.equal(logged.stamp(0), clock.wallMillis());
 });
 
-test('P34 a leap of all scribes is forgotten if they are set right before anything is logged', () => {
+test('P34 a jump of all scribes is forgotten if they are set right before anything is logged', () => {
   const { clock, logged, tell } = start();
   tell(DAY);
   assert.equal(logged.now(), clock.wallMillis() + DAY);

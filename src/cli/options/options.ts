@@ -33,23 +33,23 @@ export function parseOption<T>(option: Option<T>, given: unknown, named: string)
   }
 }
 
-export interface Wording<T> {
+export interface OptionSpec<T> {
   readonly description: string;
   /** Without one, the setting is undefined unless the user gives it. */
   readonly defaultValue?: T;
 }
 
 export function integer<T extends number | undefined = undefined>(
-  wording: Wording<T> & { readonly minimum: number; readonly maximum: number; readonly unit?: string },
+  spec: OptionSpec<T> & { readonly minimum: number; readonly maximum: number; readonly unit?: string },
 ): Option<number | NoInfer<T>> {
-  const { minimum, maximum, unit } = wording;
+  const { minimum, maximum, unit } = spec;
   const rule = `a whole number from ${minimum} to ${maximum}`;
-  const shown = wording.defaultValue === undefined ? '' : `, default ${wording.defaultValue}`;
+  const shown = spec.defaultValue === undefined ? '' : `, default ${spec.defaultValue}`;
   return {
     kind: 'single',
     placeholder: unit ?? 'number',
-    description: `${wording.description} (${minimum} to ${maximum}${unit === undefined ? '' : ` ${unit}`}${shown})`,
-    defaultValue: wording.defaultValue as T,
+    description: `${spec.description} (${minimum} to ${maximum}${unit === undefined ? '' : ` ${unit}`}${shown})`,
+    defaultValue: spec.defaultValue as T,
     parse(given) {
       const value = typeof given === 'string' && /^\d+$/.test(given) ? Number(given) : given;
       if (typeof value !== 'number' || !Number.isSafeInteger(value)) return refuse(given, rule);
@@ -59,13 +59,13 @@ export function integer<T extends number | undefined = undefined>(
 }
 
 /** Declares an option with several whole numbers. The user separates them by commas or repeats the flag. */
-export function integers(wording: {
+export function integers(spec: {
   readonly description: string;
   readonly minimum: number;
   readonly maximum: number;
   readonly unit?: string;
 }): Option<readonly number[]> {
-  const each = integer(wording);
+  const each = integer(spec);
   return {
     kind: 'list',
     placeholder: `${each.placeholder},…`,
@@ -76,12 +76,12 @@ export function integers(wording: {
 }
 
 /** Declares a share of something, from 0 to 1. */
-export function share(wording: Required<Wording<number>>): Option<number> {
+export function share(spec: Required<OptionSpec<number>>): Option<number> {
   return {
     kind: 'single',
     placeholder: 'share',
-    description: `${wording.description} (0 to 1, default ${wording.defaultValue})`,
-    defaultValue: wording.defaultValue,
+    description: `${spec.description} (0 to 1, default ${spec.defaultValue})`,
+    defaultValue: spec.defaultValue,
     parse(given) {
       const value = typeof given === 'string' && /^[\d.]+$/.test(given) ? Number(given) : given;
       return typeof value === 'number' && value >= 0 && value <= 1 ? value : refuse(given, 'a number from 0 to 1');
@@ -89,11 +89,11 @@ export function share(wording: Required<Wording<number>>): Option<number> {
   };
 }
 
-export function toggle(wording: { readonly description: string }): Option<boolean> {
+export function toggle(spec: { readonly description: string }): Option<boolean> {
   return {
     kind: 'switch',
     placeholder: '',
-    description: wording.description,
+    description: spec.description,
     defaultValue: false,
     parse(given) {
       if (given === true || given === 'true' || given === '1') return true;
@@ -175,16 +175,16 @@ const HOLDER: TextRule = {
 const checked = (rule: TextRule, given: unknown): string =>
   typeof given === 'string' && rule.test(given) ? given : refuse(given, rule.rule);
 
-const withDefault = (wording: Wording<string | undefined>): string =>
-  wording.defaultValue ? `${wording.description} (default ${wording.defaultValue})` : wording.description;
+const withDefault = (spec: OptionSpec<string | undefined>): string =>
+  spec.defaultValue ? `${spec.description} (default ${spec.defaultValue})` : spec.description;
 
 export const text =
   (rule: TextRule) =>
-  <T extends string | undefined = undefined>(wording: Wording<T>): Option<string | NoInfer<T>> => ({
+  <T extends string | undefined = undefined>(spec: OptionSpec<T>): Option<string | NoInfer<T>> => ({
     kind: 'single',
     placeholder: rule.placeholder,
-    description: withDefault(wording),
-    defaultValue: wording.defaultValue as T,
+    description: withDefault(spec),
+    defaultValue: spec.defaultValue as T,
     parse: (given) => checked(rule, given),
   });
 
@@ -197,10 +197,10 @@ const itemsOf = (given: unknown): unknown[] =>
 /** Declares an option with several values. The user separates them by commas or repeats the flag. */
 export const list =
   (rule: TextRule) =>
-  (wording: { readonly description: string }): Option<readonly string[]> => ({
+  (spec: { readonly description: string }): Option<readonly string[]> => ({
     kind: 'list',
     placeholder: `${rule.placeholder},…`,
-    description: wording.description,
+    description: spec.description,
     defaultValue: [],
     parse: (given) => itemsOf(given).map((item) => checked(rule, item)),
   });
@@ -234,29 +234,29 @@ function isJson(value: string): boolean {
 }
 
 export function choice<const C extends string>(
-  wording: Required<Wording<C>> & { readonly choices: readonly C[] },
+  spec: Required<OptionSpec<C>> & { readonly choices: readonly C[] },
 ): Option<C> {
   return {
     kind: 'single',
-    placeholder: wording.choices.join('|'),
-    description: `${wording.description} (default ${wording.defaultValue})`,
-    defaultValue: wording.defaultValue,
+    placeholder: spec.choices.join('|'),
+    description: `${spec.description} (default ${spec.defaultValue})`,
+    defaultValue: spec.defaultValue,
     parse: (given) =>
-      wording.choices.find((one) => one === given) ?? refuse(given, `one of ${wording.choices.join(', ')}`),
+      spec.choices.find((one) => one === given) ?? refuse(given, `one of ${spec.choices.join(', ')}`),
   };
 }
 
 /** Declares an option with several of the named values, separated by commas or given with repeated flags. */
-export function choices<const C extends string>(wording: {
+export function choices<const C extends string>(spec: {
   readonly description: string;
   readonly choices: readonly C[];
 }): Option<readonly C[]> {
-  const named = wording.choices.join(', ');
-  const one = (given: unknown): C => wording.choices.find((name) => name === given) ?? refuse(given, `one of ${named}`);
+  const named = spec.choices.join(', ');
+  const one = (given: unknown): C => spec.choices.find((name) => name === given) ?? refuse(given, `one of ${named}`);
   return {
     kind: 'list',
     placeholder: 'name,…',
-    description: `${wording.description} (${named})`,
+    description: `${spec.description} (${named})`,
     defaultValue: [],
     parse: (given) => itemsOf(given).map(one),
   };

@@ -319,7 +319,7 @@ export function findDataBlobs(
  * Resolves when the live data blobs that are not cold are on a quorum of the scribes that stay, or on all that answer. Rejects with CHANGE_REFUSED if
  * they still lack some after a few seconds. The scribe that leaves is waited for until its link fails: it may have the only copy.
  */
-export function awaitPassedOn(
+export function awaitReplicated(
   access: Access,
   leaving: string,
   staying: { readonly scribes: readonly string[]; readonly quorum: number },

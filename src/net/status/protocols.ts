@@ -9,7 +9,7 @@ import type { ScribeStatus } from './status.ts';
  * Names each server that is not known to speak `protocol`: every member, voter or not, that is older or is not among
  * `scribes`, and every older worker that those scribes or the leader know of.
  */
-export function whoIsBehind(
+export function serversLackingProtocol(
   protocol: number,
   configuration: Configuration,
   scribes: readonly Pick<ScribeStatus, 'storageUuid' | 'host' | 'links'>[],

@@ -6,7 +6,7 @@ import type { MachineCode, RestoreMark } from '../../core/types.ts';
 
 /** What a state machine may know of the log entry that it applies. */
 export interface EntryContext {
-  /** The entry's position in the log. It grows with each command, and may leap. */
+  /** The entry's position in the log. It grows with each command, and may jump. */
   readonly index: number;
   /** The term of the leader that appended it. */
   readonly term: number;

@@ -142,10 +142,10 @@ export interface StoredHistory {
   /** The code with this hash; null if the scribes have none that this worker would run, since a restore vouches for a copy. */
   bundle(hash: string, signal: AbortSignal): Promise<{ readonly meta: Uint8Array; readonly bytes: Uint8Array } | null>;
   /**
-   * The ids of all data blobs that were stored before this call and are still needed. `isHarmless` tells whether a scribe that has
+   * The ids of all data blobs that were stored before this call and are still needed. `keepsNeededBlobs` tells whether a scribe that has
    * deleted by a catalog still has those. Rejects with RANGE_GONE if too few do.
    */
-  dataBlobIds(isHarmless: (catalog: DataBlobCatalog) => boolean): Promise<readonly number[]>;
+  dataBlobIds(keepsNeededBlobs: (catalog: DataBlobCatalog) => boolean): Promise<readonly number[]>;
   /**
    * Lists the scribes' data blobs once. Resolves with a function that gets the bytes of one that was not open any more by then. Of a dead or
    * cold data blob, only a short copy may be left. With `verifiesEnd`, it rejects unless a scribe of each quorum still has one.

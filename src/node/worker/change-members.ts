@@ -9,10 +9,10 @@ import { membersOf } from '../../core/quorum.ts';
 import type { ArchiveSetting, ScribeMember } from '../../core/types.ts';
 import type { Links } from '../../net/links/links.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
-import { awaitPassedOn, dataBlobsOnlyOn, dataBlobsOnNoScribe } from '../../net/rpc/data-blobs.ts';
+import { awaitReplicated, dataBlobsOnlyOn, dataBlobsOnNoScribe } from '../../net/rpc/data-blobs.ts';
 import { askEach, scribeIn, scribeStatus } from '../../net/rpc/status-queries.ts';
 import type { Access } from '../../net/security.ts';
-import { whoIsBehind } from '../../net/status/protocols.ts';
+import { serversLackingProtocol } from '../../net/status/protocols.ts';
 import { PROTOCOL_MIN, protocolOfConfiguration } from '../../wire/protocols.ts';
 import type { ColdTier } from './built-in-service.ts';
 import type { WorkerDriver } from './driver.ts';
@@ -34,7 +34,7 @@ export async function changeMembers(
     if (leaving !== undefined && plan.kind === 'append' && !isAside(configuration, change)) {
       const { outgoing: _, ...goal } = plan.configuration;
       if (change.kind === 'remove')
-        await awaitPassedOn(access, leaving.address, storageOf(goal), configuration.coldThrough);
+        await awaitReplicated(access, leaving.address, storageOf(goal), configuration.coldThrough);
       // While a change is under way, a removal only takes back the scribe that joins.
       if (cold?.through && configuration.target === undefined)
         await verifyLastCopies(access, leaving, configuration.scribes, cold);
@@ -102,7 +102,7 @@ async function checkAllSpeak(
 ): Promise<void> {
   const addresses = membersOf(driver.core.configuration.configuration).map(({ address }) => address);
   const scribes = (await askEach(addresses, access)).flatMap((asked) => scribeIn(asked) ?? []);
-  const behind = whoIsBehind(protocol, driver.core.configuration.configuration, scribes, links.status());
+  const behind = serversLackingProtocol(protocol, driver.core.configuration.configuration, scribes, links.status());
   if (behind.length === 0) return;
   const remedy = 'upgrade them or bring them back, then ask again';
   throw new ScriptoriumError(

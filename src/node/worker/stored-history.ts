@@ -109,9 +109,9 @@ export class HistoryOnScribes implements StoredHistory {
     return null;
   }
 
-  async dataBlobIds(isHarmless: (catalog: DataBlobCatalog) => boolean): Promise<readonly number[]> {
+  async dataBlobIds(keepsNeededBlobs: (catalog: DataBlobCatalog) => boolean): Promise<readonly number[]> {
     const { answers, enough } = await this.#listDataBlobs();
-    if (answers.filter(({ catalog }) => isHarmless(catalog)).length < enough)
+    if (answers.filter(({ catalog }) => keepsNeededBlobs(catalog)).length < enough)
       throw new ScriptoriumError('RANGE_GONE', 'the scribes have deleted data blobs that are not archived');
     return answers.flatMap(({ dataBlobs }) => dataBlobs.map(({ id }) => id));
   }

@@ -65,7 +65,7 @@ export class Lister {
     });
   }
 
-  /** The sizes of those that are there. It leaps over long runs of other data blobs. */
+  /** The sizes of those that are there. It jumps over long runs of other data blobs. */
   async dataBlobsAmong(ids: readonly number[]): Promise<Map<number, number>> {
     const wanted = ids.toSorted((one, other) => one - other);
     const sizes = new Map<number, number>();

@@ -42,7 +42,7 @@ export async function findCluster(
     const answers = await peering.ask();
     const clusterId = clusterAmong([...own.map(answerOf), ...answers]);
     if (typeof clusterId !== 'string') {
-      await peering.waiting.pause(clusterId.why);
+      await peering.waiter.pause(clusterId.why);
       continue;
     }
     const found = { clusterId, localHost: answers.find(({ kind }) => kind === 'formatted')?.localHost };
@@ -51,7 +51,7 @@ export async function findCluster(
     const scribes = [...(await peering.statusesOf(answers, clusterId)), ...own.map((scribe) => scribe.status())];
     const why = scribes.some(wasLed) ? null : (late ?? (await whyNotBegin?.()) ?? null);
     if (why === null) return found;
-    await peering.waiting.pause(why);
+    await peering.waiter.pause(why);
   }
 }
 

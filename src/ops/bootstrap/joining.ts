@@ -8,7 +8,7 @@ import { askEach, scribesAmong } from '../../net/rpc/status-queries.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
 import { Client } from '../../node/client/client.ts';
 import { type Contacts, findLeader, newestAmong } from '../operator/control/members.ts';
-import type { Waiting } from './waiting.ts';
+import type { PeerWaiter } from './peer-waiter.ts';
 
 /** The leader goes on with a change that takes longer. */
 const DEADLINE_MILLIS = 3000;
@@ -32,14 +32,14 @@ export function changeFor(own: ScribeMember, isEmpty: boolean, configuration: Co
 export const wantsToJoin = ({ state }: ScribeStatus): boolean => state === 'not-member' || state === 'joining';
 
 /** Resolves when the scribe votes. `contacts` must have an operator's certificate. */
-export async function join(status: () => ScribeStatus, contacts: Contacts, waiting: Waiting): Promise<void> {
+export async function join(status: () => ScribeStatus, contacts: Contacts, waiter: PeerWaiter): Promise<void> {
   while (wantsToJoin(status())) {
-    const why = await askToJoin(status(), contacts, waiting.signal).catch(async (error: unknown) => {
-      waiting.signal.throwIfAborted();
+    const why = await askToJoin(status(), contacts, waiter.signal).catch(async (error: unknown) => {
+      waiter.signal.throwIfAborted();
       const isLeaderless = isScriptoriumError(error) && error.code === 'NO_LEADER';
       return (isLeaderless ? await whyLost(contacts) : null) ?? `it is no member yet: ${(error as Error).message}`;
     });
-    if (wantsToJoin(status())) await waiting.pause(why);
+    if (wantsToJoin(status())) await waiter.pause(why);
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import { ScriptoriumError } from '../../base/errors.ts';
 import { splitAddress } from '../../net/address.ts';
-import { answerPeers } from './asking.ts';
+import { answerPeers } from './peer-query.ts';
 import { describe, type Peer } from './forming.ts';
 import type { Peering } from './peering.ts';
 import { type Formatted, notOwn, type LocalVolume } from './volume.ts';
@@ -45,7 +45,7 @@ async function ruleOutCopies(peering: Peering, localVolume: LocalVolume, { clust
   const port = await answerPeers({ ...listen, security }, () => ({ ...own, kind: 'formatted', clusterId }));
   try {
     for (let silent = await check(peering.others); silent !== ''; silent = await check(peering.others))
-      await peering.waiting.pause(
+      await peering.waiter.pause(
         `scribe ${scribeId} has a new address, and each peer must show that it is no copy of it: ${silent}`,
       );
   } finally {

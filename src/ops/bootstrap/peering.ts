@@ -5,10 +5,10 @@ import { LOOPBACK_ONLY, type Security } from '../../net/security.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
 import type { CertifiedName } from '../../net/tls/certified-name.ts';
 import type { Secret } from '../../net/tls/secret.ts';
-import { ask, type Heard, NO_CLUSTER } from './asking.ts';
+import { ask, type ReceivedAnswer, NO_CLUSTER } from './peer-query.ts';
 import type { Peer } from './forming.ts';
 import type { OptionNames } from './peers.ts';
-import { Waiting } from './waiting.ts';
+import { PeerWaiter } from './peer-waiter.ts';
 
 interface PeeringOptions {
   /** The scribes, without that of this server. */
@@ -25,7 +25,7 @@ export class Peering {
   readonly secret: Secret | null;
   readonly names: OptionNames;
   readonly log: Logger;
-  readonly waiting: Waiting;
+  readonly waiter: PeerWaiter;
   readonly #callers = new Map<string, Promise<Security>>();
 
   constructor({ others, secret, names, log, signal }: PeeringOptions) {
@@ -33,7 +33,7 @@ export class Peering {
     this.secret = secret;
     this.names = names;
     this.log = log;
-    this.waiting = new Waiting(log, signal);
+    this.waiter = new PeerWaiter(log, signal);
   }
 
   async securityOf(name: CertifiedName, hosts: readonly string[] = [], log = silentLogger): Promise<Security> {
@@ -48,11 +48,11 @@ export class Peering {
   }
 
   /** A scribe that has moved answers under its old id. One with the id of another peer was reached by mistake. */
-  ask(peers = this.others): Promise<Heard[]> {
+  ask(peers = this.others): Promise<ReceivedAnswer[]> {
     return Promise.all(
       peers.map(async (peer) => {
-        this.waiting.begin();
-        const heard = await ask(peer, await this.callerIn(NO_CLUSTER), this.waiting.signal);
+        this.waiter.begin();
+        const heard = await ask(peer, await this.callerIn(NO_CLUSTER), this.waiter.signal);
         const { scribeId } = heard;
         const isAnother = scribeId !== peer.scribeId && this.others.some((other) => other.scribeId === scribeId);
         return isAnother ? { ...peer, kind: 'silent', why: `scribe ${scribeId} is there` } : heard;
@@ -61,7 +61,7 @@ export class Peering {
   }
 
   /** Of those who have answered that they are in this cluster. */
-  async statusesOf(answers: readonly Heard[], clusterId: string): Promise<ScribeStatus[]> {
+  async statusesOf(answers: readonly ReceivedAnswer[], clusterId: string): Promise<ScribeStatus[]> {
     const inside = answers.filter((answer) => answer.kind === 'formatted' && answer.clusterId === clusterId);
     if (inside.length === 0) return [];
     const addresses = inside.map(({ address }) => address);

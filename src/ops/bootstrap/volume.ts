@@ -21,7 +21,7 @@ import { HEX_128 } from '../../wire/fields.ts';
 import { formatNonVoter, formatScribe } from '../operator/files/cluster-file.ts';
 import { makeDirectory, removeFile, replaceFile } from '../operator/files/directories.ts';
 import { OfflineJournal } from '../operator/offline/offline-journal.ts';
-import { answerPeers } from './asking.ts';
+import { answerPeers } from './peer-query.ts';
 import { answerOf, type Blank, nextStep, type Peer } from './forming.ts';
 import type { Peering } from './peering.ts';
 
@@ -83,7 +83,7 @@ export async function readVolume({ directory, allowBuffered }: Volume): Promise<
  * for no cluster. `mayBeMissed`: no peers were given, perhaps by mistake, so it first listens for a cluster that calls its address.
  */
 export async function form(peering: Peering, localVolume: LocalVolume, security: Security, mayBeMissed: boolean): Promise<void> {
-  const { waiting, log, names } = peering;
+  const { waiter, log, names } = peering;
   const { directory, allowBuffered, own } = localVolume;
   let blank = await store(localVolume, await recall(peering, localVolume));
   let call = { at: systemClock.now(), why: 'it has no peers, and listens whether a cluster misses it' };
@@ -94,11 +94,11 @@ export async function form(peering: Peering, localVolume: LocalVolume, security:
   };
   const port = await answerPeers({ ...localVolume.listen, security, refused }, () => answerOf(own, blank));
   try {
-    while (mayBeMissed && systemClock.now() < call.at + QUIET_MILLIS) await waiting.pause(call.why);
+    while (mayBeMissed && systemClock.now() < call.at + QUIET_MILLIS) await waiter.pause(call.why);
     for (;;) {
       const step = nextStep(blank, [answerOf(own, blank), ...(await peering.ask())]);
-      waiting.signal.throwIfAborted();
-      if (step.kind === 'wait') await waiting.pause(step.why);
+      waiter.signal.throwIfAborted();
+      if (step.kind === 'wait') await waiter.pause(step.why);
       else if (step.kind === 'promise')
         blank = await store(localVolume, { ...blank, bootstrapPromises: [...blank.bootstrapPromises, step.cluster] });
       else if (step.kind === 'found') {

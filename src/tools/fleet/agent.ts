@@ -4,7 +4,7 @@
  */
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { Restored } from '../../ops/operator/archive/restore.ts';
-import type { Home } from '../../ops/operator/offline/new-scribes.ts';
+import type { ScribeLocation } from '../../ops/operator/offline/new-scribes.ts';
 import { type Host, outputOf, type ProgramOptions } from './host.ts';
 
 export interface Target {
@@ -30,7 +30,7 @@ export interface Questions {
   restore(question: {
     readonly url: string;
     readonly keyFile: string | undefined;
-    readonly home: Home;
+    readonly home: ScribeLocation;
     readonly hold: boolean;
   }): Promise<Restored>;
 }

@@ -7,7 +7,7 @@ import { formatBytes } from '../../base/format.ts';
 import { randomHex } from '../../base/random.ts';
 import { addressOf } from '../../net/address.ts';
 import { checkSdkFor } from '../../ops/archive/store/s3-sdk.ts';
-import { describePoint } from '../../ops/operator/archive/wording.ts';
+import { describePoint } from '../../ops/operator/archive/error-messages.ts';
 import {
   createCluster,
   readClusterFile,

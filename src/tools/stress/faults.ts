@@ -7,7 +7,7 @@ import { NodeCluster } from '../cluster/node-cluster.ts';
 import { until } from '../cluster/until.ts';
 import type { UserMachine } from '../machine/calls.ts';
 import { runCopy } from './archive/copy.ts';
-import type { Harm, HarmedStore } from './archive/harmed-store.ts';
+import type { StoreFault, FaultyStore } from './archive/faulty-store.ts';
 import type { Clocks } from './clocks.ts';
 import { flipBit, flipBitsInDataBlobs, flipMarked, restartOrReplace } from './damage.ts';
 import { Random } from './random.ts';
@@ -16,7 +16,7 @@ import { restartInTurn, rollOut, SNAPSHOT_MARK, writeMachine } from './releases.
 /** What a cluster depends on beside its servers and their disks. */
 interface Environment {
   readonly clocks: Clocks;
-  readonly store: HarmedStore;
+  readonly store: FaultyStore;
 }
 
 export type Fault = (cluster: Cluster, random: Random, environment: Environment) => Promise<string>;
@@ -76,8 +76,8 @@ async function restart(cluster: Cluster, ids: readonly string[]): Promise<void> 
 const restartWorkers = (cluster: Cluster): Promise<void> => restart(cluster, idsOf(cluster.workers));
 const newVersion = (random: Random): number => random.integer(2, 1_000_000);
 
-const harmArchive =
-  (harm: Harm): Fault =>
+const archiveFault =
+  (harm: StoreFault): Fault =>
   ({ clusterId }, random, { store }) =>
     store.harm(clusterId, harm, random, () => hold(random, 1_000, 4_000));
 
@@ -220,9 +220,9 @@ export const FAULTS = {
     const dataBlobs = flipBitsInDataBlobs(directory, random);
     return `one bit changed in a file${dataBlobs === 0 ? '' : ` and in ${dataBlobs} data blobs`} of scribe ${id}, which was ${await restartOrReplace(cluster, id)}`;
   },
-  'archive-loss': harmArchive('lost'),
-  'archive-rot': harmArchive('damaged'),
-  'archive-cut': harmArchive('cut'),
+  'archive-loss': archiveFault('lost'),
+  'archive-rot': archiveFault('damaged'),
+  'archive-cut': archiveFault('cut'),
   'archive-away': async (_cluster, random, { store }) =>
     `every request to the store failed, for ${await store.away(() => hold(random, 1_000, 8_000))}`,
   copy: async (cluster) => {
@@ -289,7 +289,7 @@ const NOT_EMBEDDED: { readonly [name in FaultName]?: string } = {
 const NEED_SNAPSHOTS = ['snapshot', 'upgrade-code', 'deploy', 'snapshot-rot', 'sick-scribe', ...ARCHIVE_FAULTS];
 
 /** Why a fault cannot be made in this kind of cluster, or null. */
-export function whyUnfit(name: FaultName, isEmbedded: boolean, machine?: UserMachine | null): string | null {
+export function whyUnsupported(name: FaultName, isEmbedded: boolean, machine?: UserMachine | null): string | null {
   if (machine && name === 'lossy-deploy') return 'it does not go with --machine: it would test other code than yours';
   if (machine?.canSnapshot === false && NEED_SNAPSHOTS.includes(name)) return 'the state machine has no `snapshot`';
   if (!isEmbedded) return ONLY_EMBEDDED.includes(name) ? 'it needs --embedded' : null;
@@ -297,7 +297,7 @@ export function whyUnfit(name: FaultName, isEmbedded: boolean, machine?: UserMac
 }
 
 export const faultsFor = (isEmbedded: boolean, machine?: UserMachine | null): FaultName[] =>
-  FAULT_NAMES.filter((name) => whyUnfit(name, isEmbedded, machine) === null);
+  FAULT_NAMES.filter((name) => whyUnsupported(name, isEmbedded, machine) === null);
 
 /** Gives one fault after the other. All come once before any comes again. */
 export function orderOf(seed: number, faults: readonly FaultName[]): () => FaultName {

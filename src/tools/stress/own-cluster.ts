@@ -13,7 +13,7 @@ import { settingsFlags } from '../cluster/local-cluster.ts';
 import { NodeCluster } from '../cluster/node-cluster.ts';
 import { scratchDirectory } from '../cluster/scratch.ts';
 import type { UserMachine } from '../machine/calls.ts';
-import { HarmedStore } from './archive/harmed-store.ts';
+import { FaultyStore } from './archive/faulty-store.ts';
 import { checkRestore } from './archive/restore.ts';
 import { Clocks } from './clocks.ts';
 import { ARCHIVE_FAULTS, FAULTS, type FaultName, MOUNTING_FAULTS, orderOf, whole } from './faults.ts';
@@ -101,7 +101,7 @@ async function startCluster(options: OwnClusterOptions, clocks: Clocks, archive:
 export async function startOwnCluster(options: OwnClusterOptions): Promise<Target> {
   const scratch = scratchDirectory();
   const clocks = new Clocks(scratch.path);
-  const store = new HarmedStore(scratch.path);
+  const store = new FaultyStore(scratch.path);
   const hasArchive = options.faults.some((name) => ARCHIVE_FAULTS.includes(name));
   const cluster = await startCluster(options, clocks, hasArchive ? store.url : null).catch((cause: Error) => {
     scratch.remove();

@@ -17,7 +17,7 @@ import {
   unitOf,
   verdictOf,
   warningsOf,
-} from './words.ts';
+} from './describe.ts';
 
 const distinct = (values: readonly number[]): readonly number[] =>
   [...new Set(values)].toSorted((left, right) => left - right);

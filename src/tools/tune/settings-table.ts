@@ -4,7 +4,7 @@
  */
 import type { Table } from '../../ops/web/report-page.ts';
 import type { TuneReport } from './tune.ts';
-import { settingInWords } from './words.ts';
+import { settingInWords } from './describe.ts';
 
 function change(ratio: number): string {
   const percent = Math.round(100 * (ratio - 1));

@@ -1,4 +1,4 @@
-/** A state machine of named logs with a flusher and a reader, on a clock that leaps to the next timer. */
+/** A state machine of named logs with a flusher and a reader, on a clock that jumps to the next timer. */
 import type { TestContext } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';

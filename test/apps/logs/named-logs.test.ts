@@ -67,7 +67,7 @@ test('only who acquired a log last can change it, also after it was deleted', as
   assert.equal(await textsOf(log), '');
 });
 
-test('after the indexes of the cluster have leapt, fences are above all that were lost with them', async () => {
+test('after the indexes of the cluster have jumped, fences are above all that were lost with them', async () => {
   const lost = new LocalLogs();
   const restored = new LocalLogs();
   const fences = await Promise.all(Array.from({ length: 100 }, () => lost.logs.log('a').acquire()));

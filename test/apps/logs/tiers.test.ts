@@ -253,7 +253,7 @@ test('retention by size and by age drops exactly what is too much, flushed or no
   assert.deepEqual([await range(), world.dataBlobs.bytes, world.isAsleep], [[103, 0], 0, true]);
 });
 
-test("a leap of the leader's clock, which the log's clock ignores, drops nothing", async (context) => {
+test("a jump of the leader's clock, which the log's clock ignores, drops nothing", async (context) => {
   const world = new FlushedLogs(context, 16 * 1024);
   const log = world.logs.log('a');
   await log.append(Buffer.alloc(88));

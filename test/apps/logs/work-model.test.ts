@@ -136,7 +136,7 @@ class Run {
   }
 }
 
-/** Whenever nothing else is left to do, the time leaps to the next timer. */
+/** Whenever nothing else is left to do, the time jumps to the next timer. */
 async function simulate(create: () => Run): Promise<void> {
   const real = { ...systemClock };
   const timers = new Set<{ at: number; callback: () => void }>();

@@ -37,6 +37,6 @@ test('code under which a recent call fails is refused, and a dry run shows its s
     [{ balance: { cents: 500 } }, { money: { cents: 500 } }, null],
   );
   assert.deepEqual([(await readState(worker, LONG)).version, await queries.cents!('ada', LONG)], [1, 500]);
-  for (const kind of [TYPED_QUERY.probe, TYPED_QUERY.fit, TYPED_QUERY.outline])
+  for (const kind of [TYPED_QUERY.probe, TYPED_QUERY.fit, TYPED_QUERY.definitionSummary])
     await assert.rejects(worker.read(Uint8Array.of(kind)), /only the dry run/);
 });

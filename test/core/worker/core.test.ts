@@ -184,7 +184,7 @@ describe('a worker and what no honest peer sends', () => {
     assert.deepEqual(bench.core.tail, at(2, 5));
   });
 
-  test('P26: a term beyond any plausible leap is not believed', () => {
+  test('P26: a term beyond any plausible jump is not believed', () => {
     const bench = new Bench();
     const leader = { workerId: 'v', incarnation: 'v1', address: 'v:1' };
     bench.receive('scribe:a', { kind: 'leaderNotice', term: Number.MAX_SAFE_INTEGER, leader });

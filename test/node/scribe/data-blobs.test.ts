@@ -22,7 +22,7 @@ import { FORMAT } from '../../../src/apps/testing/rig.ts';
 import type { DataBlobRange } from '../../../src/core/types.ts';
 import type { Quorums } from '../../../src/index.ts';
 import type { DataBlobStore } from '../../../src/net/rpc/data-blobs.ts';
-import { awaitPassedOn, openDataBlobStore, dataBlobsOnNoScribe } from '../../../src/net/rpc/data-blobs.ts';
+import { awaitReplicated, openDataBlobStore, dataBlobsOnNoScribe } from '../../../src/net/rpc/data-blobs.ts';
 import { ask, Peer, withPeers } from '../../../src/net/rpc/peers.ts';
 import { TicketReader } from '../../../src/net/rpc/tickets.ts';
 import type { DataBlobsStatus } from '../../../src/net/status/status.ts';
@@ -299,7 +299,7 @@ describe('data blobs on scribes', { concurrency: true }, () => {
     await on([1, 2]).write(1, [SMALL]);
     await nodes[2]!.stop();
     const staying = { scribes: contacts.scribes.slice(0, 2), quorum: 2 };
-    await assert.rejects(awaitPassedOn(contacts, contacts.scribes[2]!, staying), { code: 'CHANGE_REFUSED' });
+    await assert.rejects(awaitReplicated(contacts, contacts.scribes[2]!, staying), { code: 'CHANGE_REFUSED' });
   });
 
   test('a scribe is not removed while it has the only copy, however late it says so', async (context) => {

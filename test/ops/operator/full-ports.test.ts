@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '../../../src/index.ts';
 import { descriptorLimit, reserveDescriptors } from '../../../src/net/descriptor-budget.ts';
-import { findLeader, seeThrough } from '../../../src/ops/operator/control/members.ts';
+import { findLeader, completeMembershipChange } from '../../../src/ops/operator/control/members.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { startRig } from '../../harness/cluster.ts';
 
@@ -29,6 +29,6 @@ test('N12: members can be changed while idle clients fill the port of the leader
   const contacts = { ...rig.contacts, workers: [] };
   const leader = await findLeader(contacts);
   const change = { kind: 'remove', scribeId: rig.file.scribes[0]!.scribeId } as const;
-  const { status } = await seeThrough(contacts, { leader, change, deadlineMillis: 60_000 });
+  const { status } = await completeMembershipChange(contacts, { leader, change, deadlineMillis: 60_000 });
   assert.deepEqual([status.configuration.scribes.length, served], [2, 28]);
 });

@@ -24,11 +24,11 @@ import {
   UNREACHABLE_ARCHIVE,
   updateArchiveAlarms,
 } from '../../../src/ops/archive/service/status.ts';
-import type { Facts } from '../../../src/ops/operator/health/facts.ts';
+import type { ClusterFacts } from '../../../src/ops/operator/health/facts.ts';
 import { healthOf, checkHealth } from '../../../src/ops/operator/health/checker.ts';
 import { DERIVED_ALARMS } from '../../../src/ops/operator/health/kinds.ts';
 import { describeServices } from '../../../src/ops/operator/health/services.ts';
-import { lastingOf } from '../../../src/ops/operator/monitor/check.ts';
+import { persistentAlarms } from '../../../src/ops/operator/monitor/check.ts';
 import type { BrokenLink, ClusterStatus } from '../../../src/ops/operator/monitor/cluster-status.ts';
 import { listItemsOf } from '../../harness/list-items.ts';
 import { madeUpCluster, madeUpScribe, madeUpWorker, uuidOf } from '../../harness/made-up-status.ts';
@@ -85,7 +85,7 @@ interface Planted extends Partial<ClusterStatus> {
   readonly times?: Readonly<Record<string, DiskTimes>>;
 }
 
-function factsWith({ b, w1, w2, own, times, ...cluster }: Planted): Facts {
+function factsWith({ b, w1, w2, own, times, ...cluster }: Planted): ClusterFacts {
   const typical = { p50Micros: 900, maxMicros: 5000 };
   return {
     cluster: madeUpCluster({
@@ -515,7 +515,7 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
   [
     'one of two spares',
     { w1: { spares: { ...SPARES, spares: [SILENT_SPARE, { ...SILENT_SPARE, state: 'ready' }] } } },
-    'unfit-spare',
+    'unusable-spare',
     'spare at d:1',
     /unreachable/,
   ],
@@ -618,7 +618,7 @@ describe('the health checker', () => {
 
   test('lets `check` keep sight of an alarm that gets worse, or comes and goes, and pass over a restart', () => {
     const lasting = (...polls: readonly Planted[]) =>
-      lastingOf(polls.map((planted) => checkHealth(factsWith(planted))))?.map(({ code }) => code) ?? 'polls again';
+      persistentAlarms(polls.map((planted) => checkHealth(factsWith(planted))))?.map(({ code }) => code) ?? 'polls again';
     const failing = (lagMillis: number) => ({
       w1: { alarms: [...archiving({ lagMillis }).w1!.alarms!, ...raised(FAILING_ARCHIVE, 'archiving fails').alarms] },
     });

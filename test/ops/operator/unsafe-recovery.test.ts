@@ -82,7 +82,7 @@ async function assertRecovered(lost: Lost, into: string, last: number): Promise<
     for (let index = 2; index <= last; index += 1)
       assert.deepEqual(await journal.read(0, index, 1), lost.entries[index - 2], `entry ${index}`);
     const { tail, hardState, configurations } = journal.sublog(0);
-    assert.ok(tail.term === 4 && tail.index >= last + 2 ** 32, 'the indexes leap');
+    assert.ok(tail.term === 4 && tail.index >= last + 2 ** 32, 'the indexes jump');
     assert.deepEqual(configurations, [1, last + 1]);
     assert.equal(hardState.term, 4, 'above all that survivors know');
   } finally {

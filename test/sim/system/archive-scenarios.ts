@@ -240,7 +240,7 @@ export async function archiveRetention(world: World): Promise<void> {
     await world.sleep(70_000);
     await demandLevel(scene);
     for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
-    world.leaptMillis += DAY_MILLIS;
+    world.jumpedMillis += DAY_MILLIS;
     if (day < 4) cluster.startAll();
   }
   const spans = spansOf(await listingOf(archiveOf(scene)));

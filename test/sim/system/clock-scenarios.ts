@@ -77,7 +77,7 @@ export async function clocks(world: World): Promise<void> {
   // Only a bare majority is left, and one of its clocks goes wrong.
   await setWrong([]);
   for (const scribe of scribes.slice((scribes.length + 1) / 2)) cluster.kill(scribe);
-  world.leaptMillis += 600_000;
+  world.jumpedMillis += 600_000;
   await demandRightTime('log-time-behind');
   for (const error of [-WEEKS, WEEKS]) {
     await setWrong([scribes[0]!, ...workers], error);
@@ -95,7 +95,7 @@ export async function clocks(world: World): Promise<void> {
   // The whole cluster has been off for weeks. A leader knows that at its first entry.
   await setWrong([]);
   for (const server of [...scribes, ...workers]) cluster.kill(server);
-  world.leaptMillis += WEEKS;
+  world.jumpedMillis += WEEKS;
   cluster.startAll();
   await demandRightTime('log-time-behind');
   const isExpired = await world.until(15_000, async () => (await log.status()).firstIndex > 1);
@@ -103,7 +103,7 @@ export async function clocks(world: World): Promise<void> {
 
   // All clocks are set back. Time goes on, but slower, until they have caught up.
   const before = await stamp();
-  world.leaptMillis -= 10_800;
+  world.jumpedMillis -= 10_800;
   await demandAlarm(true);
   await world.sleep(10_000);
   const passed = (await stamp()) - before;
@@ -125,7 +125,7 @@ export async function loneClock(world: World): Promise<void> {
   }
   await setWrong([]);
   await stamp();
-  world.leaptMillis += 600_000;
+  world.jumpedMillis += 600_000;
   await demandRightTime('log-time-behind');
   await demandAlarm(false);
 }

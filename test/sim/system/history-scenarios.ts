@@ -175,7 +175,7 @@ export async function oldArchive(world: World): Promise<void> {
   const [scene] = await quiet(world);
   const { cluster, random } = scene;
   killAll(cluster);
-  world.leaptMillis += SNAPSHOT_SEGMENTS * 1000;
+  world.jumpedMillis += SNAPSHOT_SEGMENTS * 1000;
   cluster.startAll();
   const client = await cluster.connect('load');
   await client.proposeSyntheticBatch(Array(SNAPSHOT_SEGMENTS).fill(Buffer.alloc(1)), { deadlineMillis: 60_000 });

@@ -164,7 +164,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     patches: [
       {
         file: 'ops/operator/archive/restore.js',
-        find: 'indexLeap(millis, cluster.createdMillis)',
+        find: 'indexJump(millis, cluster.createdMillis)',
         replace: '1',
       },
     ],
@@ -397,7 +397,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'unsharedFolder',
     caughtBy: 'record-lost',
     seed: 1,
-    patches: [{ file: 'ops/archive/service/reach.js', find: 'if (apart.length === 0)', replace: 'if (true)' }],
+    patches: [{ file: 'ops/archive/service/access-check.js', find: 'if (apart.length === 0)', replace: 'if (true)' }],
   },
   {
     name: 'data blobs leave for a store that lacks those that have left before',
@@ -432,7 +432,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'tiering',
     caughtBy: 'not-archived',
     seed: 1,
-    patches: [{ file: 'ops/archive/service/upkeep.js', find: 'new Set(doubtful)', replace: '[]' }],
+    patches: [{ file: 'ops/archive/service/maintenance.js', find: 'new Set(doubtful)', replace: '[]' }],
   },
   {
     name: 'a data blob counts as archived by its name',
@@ -453,7 +453,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'lostSegments',
     caughtBy: 'needless-gap',
     seed: 1,
-    patches: [{ file: 'ops/archive/service/upkeep.js', find: 'if (name === null)', replace: 'if (true)' }],
+    patches: [{ file: 'ops/archive/service/maintenance.js', find: 'if (name === null)', replace: 'if (true)' }],
   },
   {
     name: 'the scrubber reads only what is listed',
@@ -467,21 +467,21 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'repairedHistory',
     caughtBy: 'never-repaired',
     seed: 1,
-    patches: [{ file: 'ops/archive/service/upkeep.js', find: 'await this.#scrubber.starts(effort);', replace: '' }],
+    patches: [{ file: 'ops/archive/service/maintenance.js', find: 'await this.#scrubber.starts(effort);', replace: '' }],
   },
   {
     name: 'a snapshot counts as archived without its code',
     scenario: 'repairedHistory',
     caughtBy: 'not-archived',
     seed: 1,
-    patches: [{ file: 'ops/archive/service/upkeep.js', find: 'this.#scrubber.isNewestCodeFaulty', replace: 'false' }],
+    patches: [{ file: 'ops/archive/service/maintenance.js', find: 'this.#scrubber.isNewestCodeFaulty', replace: 'false' }],
   },
   {
     name: 'the scrubber reads at full speed',
     scenario: 'repairedDataBlobs',
     caughtBy: 'scrub-unbounded',
     seed: 1,
-    patches: [{ file: 'ops/archive/service/upkeep.js', find: 'paidAt > now', replace: 'false' }],
+    patches: [{ file: 'ops/archive/service/maintenance.js', find: 'paidAt > now', replace: 'false' }],
   },
   {
     name: 'a scribe leaves with the last good copy of a cold data blob',
@@ -495,7 +495,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'repairedHistory',
     caughtBy: 'never-repaired',
     seed: 1,
-    patches: [{ file: 'ops/archive/service/upkeep.js', find: 'await worker.takeSnapshot();', replace: '' }],
+    patches: [{ file: 'ops/archive/service/maintenance.js', find: 'await worker.takeSnapshot();', replace: '' }],
   },
   {
     name: 'the archive is turned off while data blobs are cold',
@@ -511,7 +511,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     seed: 1,
     patches: [
       { file: 'ops/archive/service/uploader.js', find: 'if (key !== null)', replace: 'if (false)' },
-      { file: 'ops/archive/service/upkeep.js', find: '() => pass(effort)', replace: 'async () => {}' },
+      { file: 'ops/archive/service/maintenance.js', find: '() => pass(effort)', replace: 'async () => {}' },
     ],
   },
 ];

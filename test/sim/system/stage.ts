@@ -100,7 +100,7 @@ export async function replaceScribe(
   meanwhile: (old: Scribe) => Promise<void>,
   isAtOldAddress = false,
 ): Promise<void> {
-  const { findLeader, nonVoterAt, seeThrough } = cluster.operator.load('ops/operator/control/members.js');
+  const { findLeader, nonVoterAt, completeMembershipChange } = cluster.operator.load('ops/operator/control/members.js');
   const old = cluster.scribes[position] as Scribe;
   const fresh = { name: `${old.name}n`, port: old.port + (isAtOldAddress ? 0 : 10), process: null, node: null };
   if (isAtOldAddress) cluster.kill(old);
@@ -114,7 +114,7 @@ export async function replaceScribe(
   const member = await nonVoterAt(`127.0.0.1:${fresh.port}`, contacts, leader.status.configuration);
   world.note(`${fresh.name} replaces ${old.name}`);
   const change = { kind: 'replace', scribeId: old.name, member } as const;
-  await seeThrough(contacts, { leader, change, deadlineMillis: 60_000 });
+  await completeMembershipChange(contacts, { leader, change, deadlineMillis: 60_000 });
   cluster.kill(old);
   cluster.scribes[position] = fresh;
 }

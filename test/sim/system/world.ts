@@ -33,7 +33,7 @@ export class World {
   readonly trace: string[] = [];
   events = 0;
   /** Added to all wall clocks. */
-  leaptMillis = 0;
+  jumpedMillis = 0;
   /** Added to the wall clock of the processes of a name. */
   readonly clockErrors = new Map<string, number>();
   /** The version of Node.js with which the process of a name is started from now on, if it is not 20. */
@@ -51,7 +51,7 @@ export class World {
 
   /** What a wall clock without an error says. */
   get wallMillis(): number {
-    return WALL_MILLIS_AT_START + this.leaptMillis + Math.floor(this.schedule.now);
+    return WALL_MILLIS_AT_START + this.jumpedMillis + Math.floor(this.schedule.now);
   }
 
   note(text: string): void {

@@ -9,7 +9,7 @@ import { until } from '../../../src/tools/cluster/until.ts';
 import type { Fleet } from '../../../src/tools/fleet/fleet.ts';
 import { FOR_REMOVAL, type Host } from '../../../src/tools/fleet/host.ts';
 import type { FaultName } from '../../../src/tools/stress/faults.ts';
-import { UNLESS_REMOVED, whileHarmed } from '../../../src/tools/stress/fleet/arming.ts';
+import { UNLESS_REMOVED, withFaultsInjected } from '../../../src/tools/stress/fleet/arming.ts';
 import { chooseFaults } from '../../../src/tools/stress/fleet/fleet-target.ts';
 import { type Inventory, takeInventory } from '../../../src/tools/stress/fleet/inventory.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
@@ -26,9 +26,9 @@ function scratchHost(): Host {
 test('a fault that fails half way is undone, and names its host', async () => {
   const host = scratchHost();
   const mark = join(host.root, 'mark');
-  const harm = { host, apply: `touch ${mark}\necho "it's broken" >&2\nfalse\ntrue`, undo: `rm '${mark}'` };
+  const injection = { host, apply: `touch ${mark}\necho "it's broken" >&2\nfalse\ntrue`, undo: `rm '${mark}'` };
   await assert.rejects(
-    whileHarmed('kill', [harm], async () => {}),
+    withFaultsInjected('kill', [injection], async () => {}),
     /cannot make kill on here: it's broken$/,
   );
   assert.deepEqual(readdirSync(host.root, { recursive: true }), ['undo']);
@@ -37,8 +37,8 @@ test('a fault that fails half way is undone, and names its host', async () => {
 test('the watchdog undoes a fault without the controller, which then does not undo it again', async () => {
   const host = scratchHost();
   const log = join(host.root, 'log');
-  const harm = { host, apply: `echo applied >>${log}; echo "$undo"`, undo: `echo undone >>${log}` };
-  await whileHarmed('pause', [harm], async ([printed = '']) => {
+  const injection = { host, apply: `echo applied >>${log}; echo "$undo"`, undo: `echo undone >>${log}` };
+  await withFaultsInjected('pause', [injection], async ([printed = '']) => {
     const script = printed.trim();
     const commandOf = (pid: string): Promise<string> =>
       runCommand('cat', `/proc/${pid}/cmdline`).then((it) => it.stdout);
@@ -56,8 +56,8 @@ test('the watchdog undoes a fault without the controller, which then does not un
 
 test('a server that cannot be brought back does not keep its fleet from being removed', async () => {
   const host = scratchHost();
-  const harm = { host, apply: 'echo "$undo"', undo: `${UNLESS_REMOVED}\nfalse` };
-  await whileHarmed('wipe', [harm], async ([printed = '']) => {
+  const injection = { host, apply: 'echo "$undo"', undo: `${UNLESS_REMOVED}\nfalse` };
+  await withFaultsInjected('wipe', [injection], async ([printed = '']) => {
     assert.equal((await runCommand('sh', printed.trim())).code, 1);
     assert.equal((await runCommand('sh', printed.trim(), FOR_REMOVAL)).code, 0);
   });

@@ -41,7 +41,7 @@ const NO_VERIFICATION: readonly Patch[] = [
     find: 'if (difference !== null)\n            throw new CopyDiffers',
     replace: 'if (false)\n            throw new CopyDiffers',
   },
-  { file: 'node/worker/snapshots/take-snapshot.js', find: 'if (evidence !== null)', replace: 'if (false)' },
+  { file: 'node/worker/snapshots/take-snapshot.js', find: 'if (expected !== null)', replace: 'if (false)' },
 ];
 
 const unverified = (name: string, patch: Patch, ...faults: readonly FaultName[]): ServerMutant => ({

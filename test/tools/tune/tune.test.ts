@@ -21,7 +21,7 @@ import {
 import { pageOfTuning } from '../../../src/tools/tune/page.ts';
 import { settingsTableOf } from '../../../src/tools/tune/settings-table.ts';
 import { verdictOf, loadsFor, type Tunable, type TuneReport, Tuning } from '../../../src/tools/tune/tune.ts';
-import { codeOf, settingsFileOf, summaryOf } from '../../../src/tools/tune/words.ts';
+import { codeOf, settingsFileOf, summaryOf } from '../../../src/tools/tune/describe.ts';
 
 /** A load whose percentiles are all `millis`, but the median, which is half of it. */
 function point(outstanding: number, batch: number, throughput: number, millis: number): Point {

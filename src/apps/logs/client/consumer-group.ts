@@ -19,7 +19,7 @@ import {
   GROUP_STATUS_QUERY,
   type GroupStatus,
   LETTERS_QUERY,
-  type Letters,
+  type DeadLetterRange,
   MAX_PENDING,
   OFFER,
   OFFER_QUERY,
@@ -321,7 +321,7 @@ export class ConsumerGroup<Value = Uint8Array> {
   }
 
   /** Does not make the group: its name may be a typing error. */
-  async #letters(): Promise<{ id: number; letters: Letters }> {
+  async #letters(): Promise<{ id: number; letters: DeadLetterRange }> {
     const found = GROUP_LETTERS.decode(
       await this.#access.read(LETTERS_QUERY.encode({ log: this.#log, group: this.name })),
     );

@@ -1,7 +1,7 @@
 /** Reads the records that a group knows by their indexes: from its log, or from its dead letters. */
 import { type DeadLetter, parseDeadLetter } from '../format/dead-letter.ts';
 import { logIdAt } from '../format/epochs.ts';
-import type { Letters, Located, Offer } from '../format/groups.ts';
+import type { DeadLetterRange, Located, Offer } from '../format/groups.ts';
 import type { LogRecord, Page } from '../format/queries.ts';
 import { readPage } from './page-fetcher.ts';
 
@@ -32,7 +32,7 @@ export async function readLocated(
 export async function* readLetters(
   ask: Ask,
   owner: Pick<DeadLetter, 'log' | 'group'>,
-  { log, logId, from, end }: Letters,
+  { log, logId, from, end }: DeadLetterRange,
 ): AsyncGenerator<{ at: number; letter: DeadLetter }[], void> {
   for (let next = from; next < end; ) {
     const { id, records } = await pageAt(ask, log, next, Math.min(end - next, MAX_LETTERS_IN_PAGE));

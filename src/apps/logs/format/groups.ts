@@ -150,12 +150,12 @@ export const OFFER_QUERY = tagged(GROUP_QUERY.offer, struct({ ...BY_ID, nowMilli
 export type OfferQuery = codec.ValueOf<typeof OFFER_QUERY>;
 
 /** The part of a log in which a group's dead letters lie that were not sent back: from `from` on, and before `end`. */
-export const LETTERS = struct({ log: NAME_OR_NOTHING_FIELD, logId: u64, from: u64, end: u64 });
-export type Letters = codec.ValueOf<typeof LETTERS>;
+export const DEAD_LETTER_RANGE = struct({ log: NAME_OR_NOTHING_FIELD, logId: u64, from: u64, end: u64 });
+export type DeadLetterRange = codec.ValueOf<typeof DEAD_LETTER_RANGE>;
 
 export const LETTERS_QUERY = tagged(GROUP_QUERY.letters, struct(BY_NAME));
 /** Null if there is no such group. */
-export const GROUP_LETTERS = trailing(struct({ id: u64, letters: LETTERS }), null);
+export const GROUP_LETTERS = trailing(struct({ id: u64, letters: DEAD_LETTER_RANGE }), null);
 
 /** `letter`: the index of the dead letter that has the bytes, if the group's log has dropped them; else 0. */
 const LOCATED = { index: u64, letter: u64 };
@@ -165,7 +165,7 @@ export type Located = codec.StructOf<typeof LOCATED>;
 export const OFFER = trailing(
   struct({
     logId: u64,
-    letters: LETTERS,
+    letters: DEAD_LETTER_RANGE,
     ackMillis: u32,
     ready: u64,
     trimmed: u64,

@@ -12,8 +12,8 @@ import {
   GROUP_SETTINGS,
   type GroupSettings,
   type GroupStatus,
-  LETTERS,
-  type Letters,
+  DEAD_LETTER_RANGE,
+  type DeadLetterRange,
   type Located,
   MAX_PENDING,
   type Offer,
@@ -64,7 +64,7 @@ export class Group {
   readonly #logs: Logs;
   /** In order of index, but for those that were sent back. */
   readonly #pending = new Map<number, Pending>();
-  #letters: Letters = { log: '', logId: 0, from: 0, end: 0 };
+  #letters: DeadLetterRange = { log: '', logId: 0, from: 0, end: 0 };
   /** The index of the dead letter of each record that was sent back and has not ended again, in the order of the letters. */
   readonly #sentBack = new Map<number, number>();
   /** Those of them that are not pending yet. They come before new records. */
@@ -80,7 +80,7 @@ export class Group {
     this.settings = settings;
   }
 
-  get letters(): Letters {
+  get letters(): DeadLetterRange {
     return this.#letters;
   }
 
@@ -266,7 +266,7 @@ export class Group {
     GROUP_SETTINGS.write(writer, this.settings);
     writer.u64(this.#taken);
     writer.u64(this.#deadLetters);
-    LETTERS.write(writer, this.#letters);
+    DEAD_LETTER_RANGE.write(writer, this.#letters);
     writer.u32(this.#sentBack.size);
     for (const pair of this.#sentBack) for (const value of pair) writer.u64(value);
     for (const [index, record] of this.#pending) {
@@ -281,7 +281,7 @@ export class Group {
     const group = new Group(logs, reader.u64(), reader.ascii(NAME), reader.u64(), GROUP_SETTINGS.read(reader));
     group.#taken = reader.u64();
     group.#deadLetters = reader.u64();
-    group.#letters = LETTERS.read(reader);
+    group.#letters = DEAD_LETTER_RANGE.read(reader);
     for (let left = reader.u32(); left > 0; left--) group.#sentBack.set(reader.u64(), reader.u64());
     while (!reader.isAtEnd)
       group.#pending.set(reader.u64(), {

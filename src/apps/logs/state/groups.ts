@@ -226,7 +226,7 @@ export class Groups {
     return details.length === 0 ? done(Number(isMoved)) : { ...done(0), details };
   }
 
-  /** A restored cluster's indexes leap. So its tokens are above all that were given out after the backup. */
+  /** A restored cluster's indexes jump. So its tokens are above all that were given out after the backup. */
   #nextNumber({ index }: EntryContext): number {
     this.#lastNumber = Math.max(this.#lastNumber + 1, index);
     return this.#lastNumber;

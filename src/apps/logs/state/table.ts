@@ -177,7 +177,7 @@ export class LogTable {
   /** Comes before every change. */
   #begin(name: string | null, { index, timestampMillis }: EntryContext): void {
     this.#changed ??= new Set();
-    // A restored cluster's indexes leap, so it gives no id that was given out after the backup.
+    // A restored cluster's indexes jump, so it gives no id that was given out after the backup.
     this.#lastId = Math.max(this.#lastId, index);
     this.ledger.index = index;
     if (name === null) return;
@@ -267,7 +267,7 @@ export class LogTable {
     const refusal = this.#refusal(this.#logs.get(name), null);
     if (refusal !== null) return refusal;
     const log = this.#open(name);
-    // A restored cluster's indexes leap. So its fences are above all that were given out after the backup.
+    // A restored cluster's indexes jump. So its fences are above all that were given out after the backup.
     this.#lastFence = Math.max(this.#lastFence + 1, index);
     log.fence = this.#lastFence;
     return { status: STATUS.done, value: log.fence };

@@ -8,7 +8,7 @@ import { Entry } from '../../../node/machine/entry.ts';
 import { exportedMachine, NO_MACHINE_EXPORTED } from '../../../node/machine/programs/exported-machine.ts';
 import { loadProgram } from '../../../node/machine/programs/load.ts';
 import { textOf } from '../../../node/machine/result-writer.ts';
-import { refusalCount } from '../../typed/runtime/ambient.ts';
+import { refusalCount } from '../../typed/runtime/determinism.ts';
 import { MACHINE_RUNTIME } from '../../typed/runtime/bundle.ts';
 import { FIRE_TIMERS } from '../../typed/timers/format.ts';
 import type { TimerTable } from '../../typed/timers/table.ts';

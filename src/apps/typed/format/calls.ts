@@ -4,10 +4,10 @@
  *
  *   calls: for each call its name, its idempotency key as `u8 length` and UTF-8 (empty: none), and its input as a value.
  *   query: the same, with one call and no key.
- *   describe, fit, timerProbes, outline: nothing. checkOutline: the value that `outline` has answered.
+ *   describe, fit, timerProbes, definitionSummary: nothing. checkDefinitionSummary: the value that `definitionSummary` has answered.
  *   state, probe: bytes of the value format; see state.ts and probes.ts.
  *   Those of timers, and their answers, are in timers/format.ts.
- *   expire, rollback: nothing. consent: a `Consent` in the value format; it throws unless a rollback keeps to it.
+ *   expire, rollback: nothing. approvedPlan: an `ApprovedPlan` in the value format; it throws unless a rollback keeps to it.
  *
  * The answer has an outcome for each call, or else one (none for those that only throw): a `u8 status` and a value.
  */
@@ -30,10 +30,10 @@ export const TYPED_QUERY = {
   state: 220,
   probe: 221,
   timerProbes: 222,
-  outline: 223,
-  checkOutline: 224,
+  definitionSummary: 223,
+  checkDefinitionSummary: 224,
   rollback: 230,
-  consent: 231,
+  approvedPlan: 231,
 } as const;
 
 /** What became of a call. Only `returned` has changed the state. */

@@ -72,10 +72,10 @@ export interface RollbackAnswer<Input = Uint8Array> {
   readonly last: RollbackReport<Input> | null;
 }
 
-/** The value of the query `consent`: the part of a plan that a rollback must keep to. */
-export type Consent = Omit<RollbackReport, 'calls'>;
+/** The value of the query `approvedPlan`: the part of a plan that a rollback must keep to. */
+export type ApprovedPlan = Omit<RollbackReport, 'calls'>;
 
-export const encodeConsent = ({ from, to, groups }: Consent): Uint8Array =>
-  Buffer.concat([Uint8Array.of(TYPED_QUERY.consent), encodeValue({ from, to, groups })]);
+export const encodeApprovedPlan = ({ from, to, groups }: ApprovedPlan): Uint8Array =>
+  Buffer.concat([Uint8Array.of(TYPED_QUERY.approvedPlan), encodeValue({ from, to, groups })]);
 
 export const groupKey = ({ name, fate, why }: Omit<RollbackGroup, 'count'>): string => `${name} ${fate} ${why}`;

@@ -40,7 +40,7 @@ const MAX_TRACED_READS = 8;
 /** Its multiples, modulo 1, spread evenly. */
 const GOLDEN_RATIO = 0.618_033_988_749_895;
 
-/** The clock and randomness that libraries get within `timeless`. */
+/** The clock and randomness that libraries get within `withoutClockOrRandomness`. */
 interface MadeUpClock {
   millis: number | 'present';
   reads: number;
@@ -64,7 +64,7 @@ export function resetLoadingEntry(): void {
  * some draw a seed. If one does, `work` runs again with other times and numbers, and is refused unless all results are the same.
  * `isLogged`: all workers must come to the same verdict, so the present is not among the times.
  */
-export function timeless<Result>(
+export function withoutClockOrRandomness<Result>(
   what: string,
   work: () => Result,
   { isSame, isLogged }: { isSame(one: Result, other: Result): boolean; isLogged: boolean },

@@ -89,7 +89,7 @@ interface Versioned {
 }
 
 /** A state from before a migration, and all that has followed it. */
-export interface Past extends Versioned {
+export interface RollbackTarget extends Versioned {
   readonly runs: Iterable<Run>;
   readonly unrecorded: readonly (readonly [name: string, count: number])[];
 }
@@ -157,7 +157,7 @@ export class KeptStates {
   }
 
   /** Removes the state of this version, and all newer ones. Null if it is not kept. */
-  take(version: number): Past | null {
+  take(version: number): RollbackTarget | null {
     const position = this.#states.findIndex((state) => state.version === version);
     if (position < 0) return null;
     const taken = this.#states.splice(position);

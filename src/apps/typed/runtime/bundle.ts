@@ -7,7 +7,7 @@
 import type { MachineRuntime } from '../../../node/machine/code.ts';
 import { TYPED_QUERY } from '../format/calls.ts';
 import { outcomesOf, probesFor } from '../format/probes.ts';
-import { whileLoading } from './ambient.ts';
+import { whileLoading } from './determinism.ts';
 
 /**
  * Stands for all that src/apps/typed and the named logs within it do with a log entry. It changes whenever the same entries could

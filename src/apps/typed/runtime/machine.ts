@@ -23,15 +23,15 @@ import {
 } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
 import type { Probe } from '../format/probes.ts';
-import type { Consent } from '../format/rollback.ts';
+import type { ApprovedPlan } from '../format/rollback.ts';
 import type { StateRequest } from '../format/state.ts';
 import { FAILED_QUERY, NUMBERS, RESOLVED } from '../timers/format.ts';
 import { decodeValue } from '../values/index.ts';
-import { guardAmbient, timeless, within } from './ambient.ts';
+import { installDeterminismGuards, withoutClockOrRandomness, within } from './determinism.ts';
 import { Commands } from './commands.ts';
-import { checkConsent, checkNothingUndone, describeKept } from './go-back.ts';
+import { checkApprovedPlan, checkNothingUndone, describeKept } from './roll-back-state.ts';
 import { outcomeOf } from './outcomes.ts';
-import { checkOutline, type Outline, outlineOf } from './outline.ts';
+import { checkDefinitionSummary, type DefinitionSummary, summarizeDefinition } from './definition-summary.ts';
 import { Parts } from './parts.ts';
 import { answerProbe, timerProbes } from './probes.ts';
 import { answerQuery, checkTimers, describe } from './queries.ts';
@@ -56,8 +56,8 @@ export class TypedMachine implements BuiltInStateMachine {
   #hasApplied = false;
 
   constructor(checked: CheckedDefinition, given: unknown) {
-    guardAmbient();
-    const settings = timeless('the schema of the settings', () => checkSettings(checked, given), SETTINGS);
+    installDeterminismGuards();
+    const settings = withoutClockOrRandomness('the schema of the settings', () => checkSettings(checked, given), SETTINGS);
     const definition = configured(checked, settings);
     this.name = definition.name;
     this.#definition = definition;
@@ -150,8 +150,8 @@ export class TypedMachine implements BuiltInStateMachine {
       }
       case TYPED_QUERY.rollback:
         return [describeKept(this.#definition, this.#parts.kept)];
-      case TYPED_QUERY.consent:
-        checkConsent(this.#parts.kept, decodeValue(query.subarray(1)) as Consent);
+      case TYPED_QUERY.approvedPlan:
+        checkApprovedPlan(this.#parts.kept, decodeValue(query.subarray(1)) as ApprovedPlan);
         this.#parts.events.checkLogs();
         if (this.#parts.misfit !== null) throw new Error(this.#parts.misfit);
         return [];
@@ -165,10 +165,10 @@ export class TypedMachine implements BuiltInStateMachine {
         return [answerProbe(this.#definition, this.#parts, decodeValue(query.subarray(1)) as Probe)];
       case TYPED_QUERY.timerProbes:
         return [timerProbes(this.#parts)];
-      case TYPED_QUERY.outline:
-        return [outcomeOf(OUTCOME.returned, outlineOf(this.#definition, this.#parts))];
-      case TYPED_QUERY.checkOutline:
-        checkOutline(this.#definition, this.#parts, decodeValue(query.subarray(1)) as Outline);
+      case TYPED_QUERY.definitionSummary:
+        return [outcomeOf(OUTCOME.returned, summarizeDefinition(this.#definition, this.#parts))];
+      case TYPED_QUERY.checkDefinitionSummary:
+        checkDefinitionSummary(this.#definition, this.#parts, decodeValue(query.subarray(1)) as DefinitionSummary);
         return [];
       case TYPED_QUERY.state:
         return [statePage(this.#definition, this.#parts, decodeValue(query.subarray(1)) as StateRequest)];

@@ -1,8 +1,8 @@
 /** Brings the state of other code into the shape of this code, and tells whether the result looks like a slip. */
 import { Store } from '../values/index.ts';
 import { type ContainerKind, kindOf, sizeOf } from '../values/kinds.ts';
-import { timeless } from './ambient.ts';
-import { Census } from './census.ts';
+import { withoutClockOrRandomness } from './determinism.ts';
+import { FieldInventory } from './field-inventory.ts';
 import { describeThrown, isAbandoned } from './outcomes.ts';
 import type { ConfiguredDefinition } from './settings.ts';
 
@@ -66,7 +66,7 @@ function migrate(old: Inherited, { version, migrations, context }: ConfiguredDef
   const from = old.version;
   let { store } = old;
   let state = store.copy() as Fields;
-  const before = new Census(state);
+  const before = new FieldInventory(state);
   const emptyBefore = new Set(emptyFieldsOf(state));
   const steps: Migration[] = [];
   for (let to = from + 1; to <= version; to++) {
@@ -80,13 +80,13 @@ function migrate(old: Inherited, { version, migrations, context }: ConfiguredDef
       migration((unused.pop() ?? store.copy()) as never),
     ));
   }
-  const after = new Census(state);
+  const after = new FieldInventory(state);
   const isEmptied =
     emptyFieldsOf(state).some((field) => !emptyBefore.has(field)) && after.goneSince(before) !== undefined;
   const slip =
     findOtherKind(state, defaults, 'state') ??
     findOtherField(state, defaults, old.store) ??
-    after.findLoss(before, new Census(defaults)) ??
+    after.findLoss(before, new FieldInventory(defaults)) ??
     (isEmptied ? findMisread(old.store, steps) : null);
   return { store, misfit: slip && `after the migration to version ${version}, ${slip}` };
 }
@@ -121,7 +121,7 @@ function findMisread(old: Store, steps: readonly Migration[]): string | null {
     return Reflect.get(target, field);
   };
   try {
-    timeless(
+    withoutClockOrRandomness(
       'a migration',
       () => steps.reduce((state, step) => step(new Proxy(state, { get }) as never), old.copy() as object),
       { isSame: () => true, isLogged: true },
@@ -172,7 +172,7 @@ function made(what: string, make: () => unknown): { state: Fields; store: Store 
     return { state: state as Fields, store: new Store<unknown>(state) };
   };
   try {
-    return timeless(what, run, { isSame: (one, other) => one.store.digest() === other.store.digest(), isLogged: true });
+    return withoutClockOrRandomness(what, run, { isSame: (one, other) => one.store.digest() === other.store.digest(), isLogged: true });
   } catch (cause) {
     throw new Error(`${what} has failed: ${describeThrown(cause)}`, { cause });
   }

@@ -6,7 +6,7 @@ import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { Handler, SchemaIssue } from '../format/definition.ts';
 import { isRefusal } from '../format/refusal.ts';
 import { encodeValue, nativeCopy } from '../values/index.ts';
-import { isChangeOfFrozen, placeOf, refusalCount, refusalSince } from './ambient.ts';
+import { isChangeOfFrozen, placeOf, refusalCount, refusalSince } from './determinism.ts';
 
 const MAX_ISSUES = 20;
 const FROZEN_HINT =

@@ -14,7 +14,7 @@ import { TimerTable } from '../timers/table.ts';
 import { Store } from '../values/index.ts';
 import { checkRuntime, loadedVersion } from './bundle.ts';
 import { Events } from './events.ts';
-import { goBack, pastOf } from './go-back.ts';
+import { rollBackState, rollbackTargetOf } from './roll-back-state.ts';
 import { IdempotencyKeys } from './keys.ts';
 import { adopt, fieldsOf, initialStore } from './migrations.ts';
 import type { ConfiguredDefinition } from './settings.ts';
@@ -90,14 +90,14 @@ export class Parts {
     this.timers.restore(iterator);
     this.logs.restore(rest);
     this.events.declare();
-    const past = version > this.#definition.version ? pastOf(this.#definition, version, this.kept) : null;
+    const past = version > this.#definition.version ? rollbackTargetOf(this.#definition, version, this.kept) : null;
     // The state that is given up is not built: its code may have filled the memory with it.
     if (past !== null) for (const _ of rest);
     const found = past ?? { store: Store.restore(rest), version, fields };
     if (version < this.#definition.version) this.kept.keep(found, change?.from ?? null);
     const adopted = adopt(found, this.#definition, this.#fields);
     if (past !== null)
-      goBack(this.#definition, version, { ...past, store: adopted.store }, this.kept, this.timers.pending(), change);
+      rollBackState(this.#definition, version, { ...past, store: adopted.store }, this.kept, this.timers.pending(), change);
     this.store = adopted.store;
     this.misfit = adopted.misfit;
   }

@@ -3,8 +3,8 @@ import { Entry } from '../../../node/machine/entry.ts';
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import { fewOfEach, type Probe } from '../format/probes.ts';
 import { decodeValue } from '../values/index.ts';
-import { within } from './ambient.ts';
-import { Census } from './census.ts';
+import { within } from './determinism.ts';
+import { FieldInventory } from './field-inventory.ts';
 import { Commands, timerHandler } from './commands.ts';
 import { outcomeOf } from './outcomes.ts';
 import type { Parts } from './parts.ts';
@@ -30,7 +30,7 @@ export function answerProbe(definition: ConfiguredDefinition, parts: Parts, prob
     of === 'query' ? answerQuery(definition, parts, { name, key: '', input }) : runAndUndo(definition, parts, probe);
   if (outcome.status !== OUTCOME.returned) return outcome;
   const result = decodeValue(outcome.value);
-  const { invalid } = new Census(result, 'result');
+  const { invalid } = new FieldInventory(result, 'result');
   return invalid === null
     ? outcomeOf(OUTCOME.returned, result != null)
     : outcomeOf(OUTCOME.failed, `${name}: ${invalid}`);

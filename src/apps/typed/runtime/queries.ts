@@ -3,7 +3,7 @@ import { MAX_RESULT_BYTES } from '../../../core/limits.ts';
 import { type Call, type CallOutcome, type MachineDescription, OUTCOME } from '../format/calls.ts';
 import type { Handler } from '../format/definition.ts';
 import { decodeValue } from '../values/index.ts';
-import { refusalCount, timeless } from './ambient.ts';
+import { refusalCount, withoutClockOrRandomness } from './determinism.ts';
 import { timerHandler, unknownName } from './commands.ts';
 import { outcomeOf, outcomeOfThrown, returned, validated } from './outcomes.ts';
 import type { Parts } from './parts.ts';
@@ -20,7 +20,7 @@ const ANSWERS = {
 
 export function answerQuery(definition: ConfiguredDefinition, parts: Parts, call: Call): CallOutcome {
   try {
-    return timeless('a query', () => runQuery(definition, parts, call), ANSWERS);
+    return withoutClockOrRandomness('a query', () => runQuery(definition, parts, call), ANSWERS);
   } catch (error) {
     return outcomeOfThrown(error, call.name, MAX_ANSWER_BYTES);
   }

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { type CertifiedRole, hostsIn, uriOf } from '../../../net/tls/certified-name.ts';
-import { askForCluster } from '../../../ops/bootstrap/reaching.ts';
+import { askForCluster } from '../../../ops/bootstrap/reach-cluster.ts';
 import { readClusterFile, writeClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import { makeDirectory, OWNER_ONLY, replaceFile } from '../../../ops/operator/files/directories.ts';
 import { answered, ClusterWatch } from '../../../ops/operator/monitor/cluster-status.ts';

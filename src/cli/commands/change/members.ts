@@ -17,7 +17,7 @@ import {
   type Member,
   movedScribe,
   nonVoterAt,
-  seeThrough,
+  completeMembershipChange,
 } from '../../../ops/operator/control/members.ts';
 import { writeContacts } from '../../../ops/operator/files/cluster-file.ts';
 import { defineCommand, EXIT } from '../../command.ts';
@@ -135,7 +135,7 @@ async function carryOut(
       `after this change, ${risk}; choose another zone, or give --allow-zone-risk, as for one step of several`,
     );
   if (risk !== null) note(`after this change, ${risk}`);
-  const over = await seeThrough(known, { leader, change, deadlineMillis: settings.waitSeconds * 1000 });
+  const over = await completeMembershipChange(known, { leader, change, deadlineMillis: settings.waitSeconds * 1000 });
   await noteContacts(settings, over.status.configuration);
   await show(known, over, settings.json);
   return EXIT.done;
@@ -284,7 +284,7 @@ const moveMembers = defineCommand({
     let leader = await findLeader(known, ELECTION_TIMEOUT_MILLIS);
     for (const member of moved) {
       const change = { kind: 'replace', scribeId: member.scribeId, member } as const;
-      leader = await seeThrough(known, { leader, change, deadlineMillis: settings.waitSeconds * 1000 });
+      leader = await completeMembershipChange(known, { leader, change, deadlineMillis: settings.waitSeconds * 1000 });
     }
     await noteContacts(settings, leader.status.configuration);
     await show(known, leader, settings.json);

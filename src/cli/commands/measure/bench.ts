@@ -34,7 +34,7 @@ import { machineSubject } from '../../../tools/machine/target.ts';
 import { parseGoal } from '../../../tools/tune/goal.ts';
 import { describeRun } from '../../bench-table.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { abortedWhenToldToStop } from '../../lifetime.ts';
+import { abortOnStopSignal } from '../../lifetime.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';
 import {
   address,
@@ -435,7 +435,7 @@ export const bench = defineCommand({
   options,
   async run(settings) {
     await check(settings);
-    const signal = abortedWhenToldToStop();
+    const signal = abortOnStopSignal();
     const run = await measureWhereAsked('bench', settings, signal, measureAll);
     print(describeRun(run));
     await writeReports(run, settings);

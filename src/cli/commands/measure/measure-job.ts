@@ -5,7 +5,7 @@ import { isScriptoriumError } from '../../../base/errors.ts';
 import { VERSION } from '../../../base/version.ts';
 import { replaceFile } from '../../../ops/operator/files/directories.ts';
 import { defineCommand, EXIT, exitCodeOf } from '../../command.ts';
-import { abortedWhenToldToStop } from '../../lifetime.ts';
+import { abortOnStopSignal } from '../../lifetime.ts';
 import { badOption, jsonText } from '../../options/options.ts';
 import { printJson } from '../../output.ts';
 import { measureAll } from './bench.ts';
@@ -22,7 +22,7 @@ async function measure({ version, command, settings, file, names }: Job): Promis
   process.stdout.once('error', () => unread.abort());
   await rm(file, { force: true });
   const result = await (command === 'tune' ? measureTuning : measureAll)(settings as never, {
-    signal: AbortSignal.any([abortedWhenToldToStop(), unread.signal]),
+    signal: AbortSignal.any([abortOnStopSignal(), unread.signal]),
     names,
     note: (note) => tell({ note }),
     progress: (progress) => tell({ progress }),

@@ -14,8 +14,8 @@ import { withOutcome } from '../../../tools/fleet/host.ts';
 import { sh } from '../../../tools/fleet/shell.ts';
 import type { UserMachine } from '../../../tools/machine/calls.ts';
 import { EXPERIMENTS, type Experiment, type ExperimentName, runExperiment } from '../../../tools/stress/experiments.ts';
-import { FAULT_NAMES, type FaultName, faultsFor, MOUNTING_FAULTS, whyUnfit } from '../../../tools/stress/faults.ts';
-import { harmFleet, healFleet } from '../../../tools/stress/fleet/fleet-target.ts';
+import { FAULT_NAMES, type FaultName, faultsFor, MOUNTING_FAULTS, whyUnsupported } from '../../../tools/stress/faults.ts';
+import { stressFleet, healFleet } from '../../../tools/stress/fleet/fleet-target.ts';
 import { LOG_WORKLOADS, loadLogWorkloads } from '../../../tools/stress/logs/workloads.ts';
 import { openMachine } from '../../../tools/stress/machine/workload.ts';
 import { startOwnCluster } from '../../../tools/stress/own-cluster.ts';
@@ -25,7 +25,7 @@ import { joinCluster } from '../../../tools/stress/running-cluster.ts';
 import type { Target } from '../../../tools/stress/target.ts';
 import type { FaultRecord } from '../../../tools/stress/timeline.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { abortedWhenToldToStop } from '../../lifetime.ts';
+import { abortOnStopSignal } from '../../lifetime.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';
 import {
   badOption,
@@ -119,7 +119,7 @@ async function experiment(
     writes,
     faultCount,
     seed,
-    signal: abortedWhenToldToStop(),
+    signal: abortOnStopSignal(),
     onProgress: (acknowledged, struck) => {
       if (struck % Math.ceil(faultCount / PROGRESS_LINES) === 0)
         progress.update(`${formatCount(acknowledged)} acknowledged, ${struck} of ${faultCount} faults`);
@@ -150,7 +150,7 @@ function namedFaults(
 ): FaultName[] | null {
   const named = faults.filter((name) => name !== 'none');
   for (const name of named) {
-    const why = whyUnfit(name, embedded, machine);
+    const why = whyUnsupported(name, embedded, machine);
     if (why !== null) throw badOption(`--faults ${name}: ${why}`);
   }
   if (named.length === faults.length) return named;
@@ -160,7 +160,7 @@ function namedFaults(
 }
 
 /** The fleet that is to get faults, if there is one. Refuses the faults that cannot be made without one. */
-async function fleetToHarm(settings: Settings<typeof options>, machine: UserMachine | null): Promise<Fleet | null> {
+async function fleetToStress(settings: Settings<typeof options>, machine: UserMachine | null): Promise<Fleet | null> {
   const { cluster, allowReboot } = settings;
   const faults = namedFaults(settings, machine);
   if (faults === null) return null;
@@ -214,7 +214,7 @@ async function openTarget(
   const target =
     fleet === null
       ? joined
-      : await harmFleet(fleet, contacts, joined, {
+      : await stressFleet(fleet, contacts, joined, {
           seed,
           faults,
           allowReboot,
@@ -261,11 +261,11 @@ export const stress = defineCommand({
     if (repeated !== 'none') return await experiment(repeated, { writes, faultCount, seed });
     const named = logWorkloads(settings);
     const workloads = named.length === 0 ? {} : { workloads: await loadLogWorkloads(named) };
-    const fleet = await fleetToHarm(settings, machine);
+    const fleet = await fleetToStress(settings, machine);
     const directory = resolve(outDir ?? `stress-${seed}`);
     await makeEmpty(directory);
     note(`seed ${seed}; results in ${directory}`);
-    const signal = abortedWhenToldToStop();
+    const signal = abortOnStopSignal();
     const result = await runStress(await openTarget(settings, { fleet, seed, directory }, machine), {
       seconds,
       seed,

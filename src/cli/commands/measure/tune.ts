@@ -18,10 +18,10 @@ import { pageOfTuning } from '../../../tools/tune/page.ts';
 import { asOptions, type Setting, serversOf } from '../../../tools/tune/settings.ts';
 import { settingsTableOf } from '../../../tools/tune/settings-table.ts';
 import { type Tunable, type TuneReport, Tuning } from '../../../tools/tune/tune.ts';
-import { codeOf, settingsFileOf, summaryOf, unitOf } from '../../../tools/tune/words.ts';
+import { codeOf, settingsFileOf, summaryOf, unitOf } from '../../../tools/tune/describe.ts';
 import { describeTable } from '../../bench-table.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { abortedWhenToldToStop } from '../../lifetime.ts';
+import { abortOnStopSignal } from '../../lifetime.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';
 import {
   badOption,
@@ -242,7 +242,7 @@ export const tune = defineCommand({
     }
     await checkWritable([out, html]);
     if (fleet !== null) await checkStorable(fleet).catch(failWith('Nothing was measured or changed'));
-    const signal = abortedWhenToldToStop();
+    const signal = abortOnStopSignal();
     let { report, failure } = await measureWhereAsked('tune', settings, signal, measureTuning).catch((error) => {
       const isLost = fleet !== null && ['UNREACHABLE', 'ABORTED'].includes(error?.code);
       throw isLost

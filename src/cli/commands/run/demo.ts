@@ -8,7 +8,7 @@ import { type Demonstration, demonstrate } from '../../../tools/bench/demonstrat
 import { type LocalCluster, startLocalCluster } from '../../../tools/cluster/local-cluster.ts';
 import { type Disk, diskIn } from '../../../tools/load/hardware.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { abortedWhenToldToStop } from '../../lifetime.ts';
+import { abortOnStopSignal } from '../../lifetime.ts';
 import { integer } from '../../options/options.ts';
 import { transport } from '../../options/shared.ts';
 import { formatCount, formatFailures, formatMicros, formatTable, note, print, progressLine } from '../../output.ts';
@@ -79,7 +79,7 @@ export const demo = defineCommand({
   options,
   async run(settings) {
     const { seconds, basePort } = settings;
-    const signal = abortedWhenToldToStop();
+    const signal = abortOnStopSignal();
     const { path: directory, remove } = await makeScratchDirectory(await defaultDiskDirectory());
     const progress = progressLine();
     let cluster: LocalCluster | null = null;

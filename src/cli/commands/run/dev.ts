@@ -21,7 +21,7 @@ import {
 } from '../../../tools/cluster/local-cluster.ts';
 import { startFailure } from '../../../tools/cluster/server-process.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { toldToStop } from '../../lifetime.ts';
+import { waitForStopSignal } from '../../lifetime.ts';
 import { machineSettings, readSettings, settingsFileIn } from '../../options/machine-settings.ts';
 import { badOption, directoryPath, integer, type Settings } from '../../options/options.ts';
 import { electionTimeoutMillis, heartbeatMillis } from '../../options/server-options.ts';
@@ -189,7 +189,7 @@ export const dev = defineCommand({
     const isNew = !existsSync(clusterFileIn(settings.dir));
     const why = isNew && wanted !== null ? await whyNotEmptyStart(wanted.url, settings.startEmptyBeside) : null;
     if (why !== null) throw new ScriptoriumError('CHANGE_REFUSED', `nothing was made in ${settings.dir}: ${why}`);
-    const stopped = toldToStop();
+    const stopped = waitForStopSignal();
     const { dir, scribeCount: scribes, workerCount: workers, basePort, allowBuffered: buffered } = settings;
     const timeout = flag('--election-timeout-millis', settings.electionTimeoutMillis);
     const snapshots = ['--snapshot-log-mib', `${settings.snapshotLogMib}`, '--retain-log-mib', `${RETAIN_LOG_MIB}`];

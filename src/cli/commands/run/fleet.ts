@@ -10,7 +10,7 @@ import { type Host, onEach, outputOf, type Progress } from '../../../tools/fleet
 import { DEFAULT_PORT, fleetUp } from '../../../tools/fleet/up.ts';
 import { fleetUpgrade } from '../../../tools/fleet/upgrade.ts';
 import { type Command, defineCommand, EXIT } from '../../command.ts';
-import { abortedWhenToldToStop } from '../../lifetime.ts';
+import { abortOnStopSignal } from '../../lifetime.ts';
 import { FLEET_CLUSTER_FILE } from '../../options/cluster-contacts.ts';
 import {
   badOption,
@@ -158,7 +158,7 @@ const logs = defineCommand({
     const fleet = await openFormed(clusterFile);
     const servers = fleet.servers.filter((server) => id === undefined || server.id === id);
     if (servers.length === 0) throw badOption(`--id: the servers are ${fleet.servers.map((it) => it.id).join(', ')}`);
-    const signal = follow ? abortedWhenToldToStop() : undefined;
+    const signal = follow ? abortOnStopSignal() : undefined;
     await onEach(
       servers.map(({ host }) => host),
       async (host, at) => {

@@ -5,7 +5,7 @@ import type { Archive } from '../../../ops/archive/archive.ts';
 import { readArchiveOptions } from '../../../ops/archive/service/open.ts';
 import { openOwnArchive, withArchive } from '../../../ops/operator/archive/open.ts';
 import { type Restored, type RestoreOptions, restoreFromArchive } from '../../../ops/operator/archive/restore.ts';
-import { describePoint } from '../../../ops/operator/archive/wording.ts';
+import { describePoint } from '../../../ops/operator/archive/error-messages.ts';
 import {
   type ClusterFile,
   createCluster,
@@ -19,7 +19,7 @@ import { makeCluster, restoreCluster } from '../../../ops/operator/offline/new-c
 import { withAuthority } from '../../../ops/operator/pki/authority.ts';
 import { certifyCluster } from '../../../ops/operator/pki/certificates.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { abortedWhenToldToStop } from '../../lifetime.ts';
+import { abortOnStopSignal } from '../../lifetime.ts';
 import {
   badOption,
   directoryPath,
@@ -124,7 +124,7 @@ async function fromArchive(
       hold: settings.hold,
       format: formatOptions(settings),
       progress: stepProgress(),
-      signal: abortedWhenToldToStop(),
+      signal: abortOnStopSignal(),
     });
     return { ...made, warnings: [...made.warnings, ...(await describeLostRecords(archive, made))] };
   });

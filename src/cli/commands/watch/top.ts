@@ -6,7 +6,7 @@ import { ClusterWatch } from '../../../ops/operator/monitor/cluster-status.ts';
 import { overviewOf } from '../../../ops/operator/monitor/overview.ts';
 import { describeOverview, type OverviewText } from '../../../ops/operator/monitor/overview-text.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { toldToStop } from '../../lifetime.ts';
+import { waitForStopSignal } from '../../lifetime.ts';
 import { assertReached, clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
 import { toggle } from '../../options/options.ts';
 import { formatTable, print, printable } from '../../output.ts';
@@ -106,7 +106,7 @@ export const top = defineCommand({
       return EXIT.done;
     }
     let isStopped = false;
-    const stopped = toldToStop().then(() => {
+    const stopped = waitForStopSignal().then(() => {
       isStopped = true;
     });
     stdout.write(OPEN_SCREEN);

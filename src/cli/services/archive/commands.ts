@@ -10,13 +10,13 @@ import { archiveStats, describeArchive } from '../../../ops/archive/service/stat
 import { repairArchive } from '../../../ops/operator/archive/repair.ts';
 import { type ArchivePlace, withArchive } from '../../../ops/operator/archive/open.ts';
 import { type Verified, verifyArchive } from '../../../ops/operator/archive/verify.ts';
-import { describeHole, describeSpan, describeUnusable } from '../../../ops/operator/archive/wording.ts';
+import { describeHole, describeSpan, describeUnusable } from '../../../ops/operator/archive/error-messages.ts';
 import {
   type Contacts,
   findLeader,
   type Leader,
   newestConfiguration,
-  seeThrough,
+  completeMembershipChange,
 } from '../../../ops/operator/control/members.ts';
 import { MAX_RETENTION_DAYS } from '../../../wire/configuration.ts';
 import { defineCommand, EXIT } from '../../command.ts';
@@ -41,7 +41,7 @@ const FIRST_UPLOAD_MILLIS = 5000;
 const POLL_MILLIS = 100;
 
 const change = (contacts: Contacts, leader: Leader, archive: ArchiveSetting | null): Promise<Leader> =>
-  seeThrough(contacts, { leader, change: { kind: 'archive', archive }, deadlineMillis: CHANGE_MILLIS });
+  completeMembershipChange(contacts, { leader, change: { kind: 'archive', archive }, deadlineMillis: CHANGE_MILLIS });
 
 /** What is not named stays as it is. One place must not get objects under two keys. */
 async function settingWith(named: ArchiveOptions, leader: WorkerStatus): Promise<ArchiveSetting> {

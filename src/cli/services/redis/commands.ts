@@ -8,10 +8,10 @@ import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { newestSnapshot } from '../../../ops/operator/archive/export.ts';
 import { withArchive } from '../../../ops/operator/archive/open.ts';
-import { describePoint } from '../../../ops/operator/archive/wording.ts';
+import { describePoint } from '../../../ops/operator/archive/error-messages.ts';
 import { createFile } from '../../../ops/operator/files/directories.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { abortedWhenToldToStop } from '../../lifetime.ts';
+import { abortOnStopSignal } from '../../lifetime.ts';
 import { badOption, filePath, integer, outputPath, toggle, url } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { note, print, printable, printJson, progressLine } from '../../output.ts';
@@ -61,7 +61,7 @@ const importCommand = defineCommand({
     const common = {
       cluster,
       progress: line.update,
-      signal: abortedWhenToldToStop(new ScriptoriumError('ABORTED', 'the import was stopped')),
+      signal: abortOnStopSignal(new ScriptoriumError('ABORTED', 'the import was stopped')),
     };
     if (!source.includes('://')) {
       const done = await importFile({ ...common, path: source, server: engine, config: engineConfig }).finally(

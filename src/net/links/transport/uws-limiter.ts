@@ -68,7 +68,7 @@ export function hasDescriptors(): boolean {
 const BEING_CLOSED: ReadonlySet<string | undefined> = new Set(['04', '05', '09', '0B']);
 
 /** Whether all closed connections of a port have sent their last data, according to /proc/net. */
-export function isHeardOut(port: number): boolean {
+export function hasDrained(port: number): boolean {
   const suffix = `:${port.toString(16).toUpperCase().padStart(4, '0')}`;
   const connections = ['/proc/net/tcp', '/proc/net/tcp6'].flatMap((table) => {
     try {

@@ -11,7 +11,7 @@ import {
 import { watchDrain } from './drain.ts';
 import { MARK_BYTES, Receipts } from './receipts.ts';
 import type { Link, LinkHandlers, Listener, ListenOptions } from './transport.ts';
-import { isHeardOut, UwsLimiter } from './uws-limiter.ts';
+import { hasDrained, UwsLimiter } from './uws-limiter.ts';
 import { listenOn } from './uws-port.ts';
 import type { TemplatedApp, Uws, WebSocket } from './uws-types.ts';
 import { WriteGatherer } from './write-gatherer.ts';
@@ -205,7 +205,7 @@ function route(app: TemplatedApp, options: ListenOptions, links: Set<UwsLink>): 
 /** Waits until all links have sent their last data, because `app.close` drops data in flight. */
 async function closeAll(app: TemplatedApp, links: ReadonlySet<UwsLink>, port: number): Promise<void> {
   for (const link of links) link.close(CLOSE_GOING_AWAY, 'closing');
-  for (let waited = 0; waited < CLOSE_MILLIS && !(links.size === 0 && isHeardOut(port)); waited += CLOSE_POLL_MILLIS)
+  for (let waited = 0; waited < CLOSE_MILLIS && !(links.size === 0 && hasDrained(port)); waited += CLOSE_POLL_MILLIS)
     await new Promise((resolve) => setTimeout(resolve, CLOSE_POLL_MILLIS));
   app.close();
 }

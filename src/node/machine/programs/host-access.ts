@@ -18,9 +18,9 @@ import type { Esbuild } from './esbuild.ts';
 const HOST_GLOBALS = ['process', 'navigator', 'fetch', 'WebSocket', 'localStorage'];
 const GLOBAL_OBJECTS = ['globalThis', 'global'];
 /** What `process` has that brings nothing into the machine. */
-const HARMLESS_OF_PROCESS = ['stdout', 'stderr', 'emitWarning', 'exit'];
+const ALLOWED_PROCESS_PROPERTIES = ['stdout', 'stderr', 'emitWarning', 'exit'];
 /** The modules of Node.js that only compute, and those whose clock, randomness and timers are guarded when the machine runs. */
-const HARMLESS_MODULES =
+const ALLOWED_MODULES =
   /^(node:)?(assert|buffer|console|crypto|events|path|perf_hooks|querystring|stream|string_decoder|timers|url|util|v8|zlib)(\/|$)/;
 
 /** Each way to name one of `HOST_GLOBALS`, and the identifier that stands for it while a bundle is checked. */
@@ -115,14 +115,14 @@ export function checkHostAccess(
   directory: string,
 ): void {
   for (const { specifier, importer } of imports)
-    if (isBuiltin(specifier) && !HARMLESS_MODULES.test(specifier) && !isLibrary(importer, directory))
+    if (isBuiltin(specifier) && !ALLOWED_MODULES.test(specifier) && !isLibrary(importer, directory))
       refuse(specifier, importer);
 
   let map: SourceMap | undefined;
   for (const [lineIndex, line] of marked.code.split('\n').entries())
     for (const { 1: isTypeOf, 2: name = '', 3: property, index } of line.matchAll(MARKED_USE)) {
       if (isTypeOf !== undefined && property === undefined) continue;
-      if (name === 'process' && HARMLESS_OF_PROCESS.includes(property ?? '')) continue;
+      if (name === 'process' && ALLOWED_PROCESS_PROPERTIES.includes(property ?? '')) continue;
       map ??= new SourceMap(JSON.parse(marked.map));
       const source = map.findEntry(lineIndex, index + (isTypeOf?.length ?? 0));
       if (!('originalSource' in source)) continue;

@@ -13,7 +13,7 @@ import type { DiskBudget, DiskSpace } from '../disk-budget.ts';
 import type { ScribeDriver } from '../driver.ts';
 import { type JournalStore, reaches } from '../log-store.ts';
 import type { Holds } from './holds.ts';
-import { type KeptSnapshot, needless, nextStart, type RetentionFacts, type Unarchived } from './plan.ts';
+import { type KeptSnapshot, snapshotsToDrop, nextStart, type RetentionFacts, type Unarchived } from './plan.ts';
 
 /** The log may grow by so much before the plan is made again, and before the free space is read again. */
 const PLAN_SEGMENTS = 1 / 256;
@@ -161,7 +161,7 @@ export class LogStart {
     }
     const after = this.#facts(disk);
     this.#isJournalBehind = after.logStart < this.#toldIndex || this.#durableTicket < log.startTicket;
-    if (!this.#isJournalBehind) for (const { verified } of needless(after)) store.drop(verified.id);
+    if (!this.#isJournalBehind) for (const { verified } of snapshotsToDrop(after)) store.drop(verified.id);
   }
 
   /**

@@ -72,7 +72,7 @@ export function nextStart<Kept extends KeptSnapshot>(facts: RetentionFacts<Kept>
  * The snapshots to drop. These stay: the start of the log, the next start, the newest, and those that are being read. A
  * damaged one stays while there is no whole one to take its place, since it may be repaired.
  */
-export function needless<Kept extends KeptSnapshot>(facts: RetentionFacts<Kept>): readonly Kept[] {
+export function snapshotsToDrop<Kept extends KeptSnapshot>(facts: RetentionFacts<Kept>): readonly Kept[] {
   const { logStart, snapshots, holds, isShortOfSpace } = facts;
   const whole = snapshots.filter(({ isWhole }) => isWhole);
   const at = (index: Index | undefined): Kept | undefined =>

@@ -13,7 +13,7 @@ import { EMPTY_QUERY } from '../../machine/tasks.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import { catchUp } from '../snapshots/catch-up.ts';
 import { NoCopy } from '../snapshots/copies.ts';
-import { answersOf, findOtherAnswer, unlessItDies } from '../snapshots/evidence.ts';
+import { answersOf, findOtherAnswer, unlessItDies } from '../snapshots/expected-behaviour.ts';
 import type { Shadow } from '../snapshots/shadow.ts';
 import type { Snapshots } from '../snapshots/snapshots.ts';
 import { RecentCommands } from './recent-commands.ts';

@@ -12,7 +12,7 @@ import { storageOf } from '../../../net/rpc/objects.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { RunningWorker } from '../running-worker.ts';
-import { FOLLOWING_BYTES } from './evidence.ts';
+import { FOLLOWING_BYTES } from './expected-behaviour.ts';
 import { SMALL_STATE_BYTES } from './small-state.ts';
 import type { Snapshots } from './snapshots.ts';
 

@@ -11,7 +11,7 @@ import type { StateHash } from '../../machine/state-hash.ts';
 import { isSameCode } from '../../machine/code.ts';
 import { EMPTY_QUERY } from '../../machine/tasks.ts';
 import type { Copies } from './copies.ts';
-import { answersOf, type Evidence, FOLLOWING_BYTES } from './evidence.ts';
+import { answersOf, type ExpectedBehaviour, FOLLOWING_BYTES } from './expected-behaviour.ts';
 import { describe } from './shadow.ts';
 
 export const SMALL_STATE_BYTES = 1024 * 1024;
@@ -20,7 +20,7 @@ const MAX_PAUSE_MILLIS = 50;
 /** How long to wait for the commands that verify the snapshot, and how often to look. */
 const FOLLOWING_MILLIS = { max: 2000, step: 20 };
 
-export interface Captured extends Pick<Evidence, 'stateHash' | 'answers'> {
+export interface Captured extends Pick<ExpectedBehaviour, 'stateHash' | 'answers'> {
   readonly described: Described;
   readonly blocks: readonly Uint8Array[];
   /** Of the state that serves, at least FOLLOWING_BYTES later, unless the blocks were verified before. */

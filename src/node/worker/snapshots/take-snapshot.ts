@@ -9,7 +9,7 @@ import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { StateHash } from '../../machine/state-hash.ts';
 import { EMPTY_QUERY } from '../../machine/tasks.ts';
 import { type Copies, CopyDiffers, emptyLog, NoCopy, notRestored, type Rebuilt } from './copies.ts';
-import { answersOf, type Evidence, FOLLOWING_BYTES, findFault, unlessItDies } from './evidence.ts';
+import { answersOf, type ExpectedBehaviour, FOLLOWING_BYTES, findFault, unlessItDies } from './expected-behaviour.ts';
 import { describe } from './shadow.ts';
 import type { Captured } from './small-state.ts';
 import type { SnapshotStorage } from './storage.ts';
@@ -19,7 +19,7 @@ const POLL_MILLIS = 50;
 interface Stored {
   readonly snapshot: Snapshot;
   /** Null if the snapshot was verified before. */
-  readonly evidence: Evidence | null;
+  readonly expected: ExpectedBehaviour | null;
 }
 
 export class SnapshotAttempt {
@@ -38,8 +38,8 @@ export class SnapshotAttempt {
   /** Resolves with a snapshot that has all that this worker has applied now. Rejects with SNAPSHOT_REFUSED if it is wrong. */
   async run(captured?: Captured): Promise<Snapshot> {
     try {
-      const { snapshot, evidence } = await (captured === undefined ? this.#store() : this.#storeCaptured(captured));
-      if (evidence !== null) await this.#verify(snapshot, evidence);
+      const { snapshot, expected } = await (captured === undefined ? this.#store() : this.#storeCaptured(captured));
+      if (expected !== null) await this.#verify(snapshot, expected);
       return snapshot;
     } finally {
       this.#cancelPoll();
@@ -67,17 +67,17 @@ export class SnapshotAttempt {
   }
 
   async #storeCopy({ copy, stateHash, start }: Rebuilt): Promise<Stored> {
-    if (start?.id.index === stateHash.index) return { snapshot: start, evidence: null };
+    if (start?.id.index === stateHash.index) return { snapshot: start, expected: null };
     if (copy.base === null) throw emptyLog();
     const later = this.#later();
     const snapshot = await this.#storage.store(describe(copy.host, copy.base), copy.blocks());
     const queries = [...this.#queries, ...this.#copies.worker.driver.live.recentQueries, EMPTY_QUERY];
     const answers = await unlessItDies(answersOf(copy.host, queries));
-    if (answers === null) return { snapshot, evidence: { stateHash, later, answers: [], rehearsal: null } };
+    if (answers === null) return { snapshot, expected: { stateHash, later, answers: [], rehearsal: null } };
     await copy.catchUp((await later()).index);
     const commands = copy.lastCommands();
     const after = await unlessItDies(copy.rehearse(commands));
-    return { snapshot, evidence: { stateHash, later, answers, rehearsal: after && { commands, after } } };
+    return { snapshot, expected: { stateHash, later, answers, rehearsal: after && { commands, after } } };
   }
 
   /** The worker applies no entry meanwhile. Its state is asked only what it has answered before. */
@@ -89,19 +89,19 @@ export class SnapshotAttempt {
       const answers = await answersOf(live, [...worker.driver.live.recentQueries]);
       return { stateHash, answers, snapshot: await this.#storage.store(describe(live, base), live.snapshot()) };
     });
-    return { snapshot, evidence: { ...seen, later: this.#later(), rehearsal: null } };
+    return { snapshot, expected: { ...seen, later: this.#later(), rehearsal: null } };
   }
 
   async #storeCaptured({ described, blocks, later, ...seen }: Captured): Promise<Stored> {
     const snapshot = await this.#storage.store(described, blocks);
-    return { snapshot, evidence: { ...seen, later: async () => later, rehearsal: null } };
+    return { snapshot, expected: { ...seen, later: async () => later, rehearsal: null } };
   }
 
-  async #verify(snapshot: Snapshot, evidence: Evidence): Promise<void> {
+  async #verify(snapshot: Snapshot, expected: ExpectedBehaviour): Promise<void> {
     const fault = await this.#copies.withEmpty(async (restored) => {
       try {
         await restored.restore(snapshot);
-        return await findFault(restored, evidence);
+        return await findFault(restored, expected);
       } catch (error) {
         if (isScriptoriumError(error) && error.code === 'STATE_MACHINE_FAILED') return `fails (${error.message})`;
         throw error;
@@ -110,7 +110,7 @@ export class SnapshotAttempt {
     if (fault !== null) throw notRestored(fault);
   }
 
-  /** Returns `Evidence.later`. The state hash is made when it is first asked for, or when enough has followed. */
+  /** Returns `ExpectedBehaviour.later`. The state hash is made when it is first asked for, or when enough has followed. */
   #later(): () => Promise<StateHash> {
     const { driver } = this.#copies.worker;
     const enough = driver.tally.commandBytes + FOLLOWING_BYTES;

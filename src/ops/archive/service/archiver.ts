@@ -18,9 +18,9 @@ import { isFault } from '../reading.ts';
 import { isGone } from './attempts.ts';
 import { isLockedBy } from './writer-lock.ts';
 import { type ArchiveOptions, keyState, type OwnArchive, openArchive, readArchiveOptions } from './open.ts';
-import { Reach } from './reach.ts';
+import { ArchiveAccessCheck } from './access-check.ts';
 import { type ArchiveStatus, archiveMetrics, archiveStatus, updateArchiveAlarms } from './status.ts';
-import { Upkeep } from './upkeep.ts';
+import { ArchiveMaintenance } from './maintenance.ts';
 import { Uploader } from './uploader.ts';
 
 const RETRY_MILLIS = 250;
@@ -40,13 +40,13 @@ export async function archiverWith(options: ArchiveOptions): Promise<BuiltInServ
 class Archiver implements BuiltInService {
   readonly #worker: BuiltInContext;
   readonly #own: OwnArchive;
-  readonly #reach: Reach;
+  readonly #accessCheck: ArchiveAccessCheck;
   readonly #startedAt = systemClock.now();
   /** For cold data blobs and marks. An uploader opens its own, since it ends its requests by closing it. */
   #opened: { readonly setting: ArchiveSetting; readonly archive: Archive } | null = null;
   #uploader: Uploader | null = null;
   #failedReads: readonly { readonly dataBlob: number; readonly at: number }[] = [];
-  #bringingBack: { readonly upkeep: Upkeep; readonly ending: AbortController } | null = null;
+  #bringingBack: { readonly maintenance: ArchiveMaintenance; readonly ending: AbortController } | null = null;
   #isNaming = false;
   #refusal: string | null = null;
   #cancelRetry = (): void => {};
@@ -54,7 +54,7 @@ class Archiver implements BuiltInService {
   constructor(worker: BuiltInContext, own: OwnArchive) {
     this.#worker = worker;
     this.#own = own;
-    this.#reach = new Reach(worker, own, (setting) => this.#open(setting));
+    this.#accessCheck = new ArchiveAccessCheck(worker, own, (setting) => this.#open(setting));
   }
 
   checkAlarms(): void {
@@ -64,7 +64,7 @@ class Archiver implements BuiltInService {
     updateArchiveAlarms(
       this.#worker.alarms,
       awaitsName ? undefined : this.#stats,
-      this.#bringingBack?.upkeep.stats,
+      this.#bringingBack?.maintenance.stats,
     );
   }
 
@@ -84,7 +84,7 @@ class Archiver implements BuiltInService {
       ...(this.#own.isReadOnly && { isReadOnly: true }),
       key: setting === undefined ? 'none' : keyState(setting, this.#own),
       ...(setting === undefined && this.#refusal !== null && { refusal: this.#refusal }),
-      ...(progress ? { progress } : { isReachable: this.#reach.isVerified }),
+      ...(progress ? { progress } : { isReachable: this.#accessCheck.isVerified }),
       suspects: this.#suspects,
     };
   }
@@ -97,7 +97,7 @@ class Archiver implements BuiltInService {
     const { configuration, isLeader, signal } = this.#worker;
     const leads = isLeader() && !signal.aborted;
     this.#closeIfStale();
-    this.#reach.changed();
+    this.#accessCheck.changed();
     if (this.#uploader !== null && !(leads && keepsStore(configuration(), this.#uploader.setting))) {
       this.#uploader.stop();
       this.#uploader = null;
@@ -108,7 +108,7 @@ class Archiver implements BuiltInService {
     if (setting === undefined) void this.#name();
     else if (this.#uploader === null)
       this.#uploader = new Uploader(this.#worker, setting, this.#own, {
-        mayEvict: () => this.#reach.check(setting),
+        mayEvict: () => this.#accessCheck.check(setting),
         suspects: () => this.#suspects,
       });
     else this.#uploader.setting = setting;
@@ -123,11 +123,11 @@ class Archiver implements BuiltInService {
   coldTier(): ColdTier | null {
     const { archive: setting, coldThrough = 0 } = this.#worker.configuration();
     if (setting === undefined) return null;
-    const upkeep = this.#uploader?.upkeep;
+    const maintenance = this.#uploader?.maintenance;
     return {
       url: setting.url,
       through: coldThrough,
-      verify: upkeep ? (ids) => upkeep.verify(ids) : undefined,
+      verify: maintenance ? (ids) => maintenance.verify(ids) : undefined,
       read: async (id, offset, length) => {
         try {
           const archive = this.#open(setting);
@@ -153,7 +153,7 @@ class Archiver implements BuiltInService {
 
   stop(): void {
     this.#cancelRetry();
-    this.#reach.stop();
+    this.#accessCheck.stop();
     this.changed();
   }
 
@@ -167,7 +167,7 @@ class Archiver implements BuiltInService {
     } else if (this.#bringingBack === null) {
       const ending = new AbortController();
       const { signal } = ending;
-      const upkeep = new Upkeep({
+      const maintenance = new ArchiveMaintenance({
         worker,
         setting,
         signal,
@@ -179,7 +179,7 @@ class Archiver implements BuiltInService {
         holdsWriterLock: async () => false,
         mayEvict: async () => false,
       });
-      this.#bringingBack = { upkeep, ending };
+      this.#bringingBack = { maintenance, ending };
     }
   }
 

@@ -22,7 +22,7 @@ import { type OwnArchive, openArchive } from './open.ts';
 import { Prerequisites } from './prerequisites.ts';
 import { type ArchiveProgress, FAILING_ARCHIVE, LOST_HISTORY } from './status.ts';
 import { DUE_MILLIS, SEGMENT_BYTES, Tail } from './tail.ts';
-import { Upkeep, type UpkeepParts } from './upkeep.ts';
+import { ArchiveMaintenance, type MaintenanceParts } from './maintenance.ts';
 
 const POLL_MILLIS = 1000;
 /** A snapshot is costly, so one is ordered for the archive only so often. */
@@ -46,7 +46,7 @@ interface Run {
   readonly signal: AbortSignal;
 }
 
-type Readers = Pick<UpkeepParts, 'mayEvict' | 'suspects'>;
+type Readers = Pick<MaintenanceParts, 'mayEvict' | 'suspects'>;
 
 export class Uploader {
   /** Only its days of retention and its tiering may change. */
@@ -61,7 +61,7 @@ export class Uploader {
   #archive: Archive | null = null;
   #writerLock: WriterLock | null = null;
   /** It outlasts the runs: data blobs must come back from an archive that cannot go on. */
-  #upkeep: Upkeep | null = null;
+  #maintenance: ArchiveMaintenance | null = null;
   /** The last entry that can be restored; null until the store has told. */
   #index: Index | null = null;
   #snapshotIndex: Index = 0;
@@ -97,16 +97,16 @@ export class Uploader {
     return {
       index: this.#index,
       lagMillis: isLevel ? 0 : Math.max(1, now - (this.#oldestMillis || now)),
-      snapshotIndex: this.#upkeep?.isSnapshotFaulty ? 0 : this.#snapshotIndex,
+      snapshotIndex: this.#maintenance?.isSnapshotFaulty ? 0 : this.#snapshotIndex,
       gaps: this.#gaps.filter(({ millis }) => now - millis < DAY_MILLIS).map(({ from, to }) => ({ from, to })),
       lastError: errors.join('; ') || null,
-      ...(this.#upkeep && { scrub: this.#upkeep.stats }),
+      ...(this.#maintenance && { scrub: this.#maintenance.stats }),
     };
   }
 
   /** Null until the archive is open. */
-  get upkeep(): Upkeep | null {
-    return this.#upkeep;
+  get maintenance(): ArchiveMaintenance | null {
+    return this.#maintenance;
   }
 
   committed(batch: Batch): void {
@@ -182,7 +182,7 @@ export class Uploader {
     const writerLock = this.#writerLock;
     this.#archive ??= open((key) => writerLock.beforeWrite(key));
     const archive = this.#archive;
-    this.#upkeep ??= new Upkeep({
+    this.#maintenance ??= new ArchiveMaintenance({
       worker,
       archive,
       setting: this.setting,
@@ -326,11 +326,11 @@ export class Uploader {
   /** Finds the gaps that earlier leaders have left, and again whenever the scrubber may have filled one. */
   async #watchGaps({ archive, signal }: Run): Promise<never> {
     for (;;) {
-      const repaired = this.#upkeep?.stats.repaired;
+      const repaired = this.#maintenance?.stats.repaired;
       const find = () => findGaps(archive, this.#worker.loggedMillis() - DAY_MILLIS, signal);
       this.#gaps = (await this.#attempts.repeat('looking for gaps', signal, find)).slice(-MAX_GAPS);
       do await sleep(WATCH_MILLIS, signal);
-      while (this.#gaps.length === 0 || this.#upkeep?.stats.repaired === repaired);
+      while (this.#gaps.length === 0 || this.#maintenance?.stats.repaired === repaired);
     }
   }
 
@@ -339,7 +339,7 @@ export class Uploader {
     for (;;) {
       await sleep(WATCH_MILLIS, signal);
       const key = await this.#attempts.repeat('looking for losses', signal, () => canaries.missing(archive, signal));
-      if (key !== null && (await this.#upkeep?.repairAlone(key).catch(() => false))) continue;
+      if (key !== null && (await this.#maintenance?.repairAlone(key).catch(() => false))) continue;
       this.#hasLostObjects ||= key !== null;
       if (key !== null) return this.#worker.logger.error({ key }, 'the archive has lost objects; it is filled again');
     }
@@ -377,8 +377,8 @@ export class Uploader {
 
   async #putSnapshot({ archive, prerequisites, canaries, signal }: Run, snapshot: Snapshot): Promise<void> {
     const dataBlobs = await prerequisites.ofSnapshot(snapshot);
-    await this.#upkeep?.demandDataBlobs(dataBlobs.live, snapshot.id.index);
-    await this.#upkeep?.examineCode(snapshot);
+    await this.#maintenance?.demandDataBlobs(dataBlobs.live, snapshot.id.index);
+    await this.#maintenance?.examineCode(snapshot);
     const name = await archive.putSnapshot({ snapshot, dataBlobs }, this.#scribes.blocks(snapshot, signal), signal);
     canaries.putSnapshot(snapshotKey(name), name.index >= (this.#index ?? 0));
     this.#snapshotIndex = snapshot.id.index;
@@ -392,7 +392,7 @@ export class Uploader {
     const days = this.setting.retentionDays;
     this.#pruneAt = systemClock.now() + PRUNE_MILLIS.first;
     if (days === undefined) return;
-    // Whichever clock is behind: one that has leapt must not delete the history.
+    // Whichever clock is behind: one that has jumped must not delete the history.
     const nowMillis = Math.min(loggedMillis(), systemClock.wallMillis());
     const { deletedObjects, damage } = await prune(archive, { days, nowMillis, signal });
     this.#pruneAt = systemClock.now() + PRUNE_MILLIS.next;

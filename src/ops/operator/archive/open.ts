@@ -8,7 +8,7 @@ import { readKeyFile } from '../../archive/key-file.ts';
 import { spansOf } from '../../archive/plan/spans.ts';
 import { checkStoreUrl, openStore } from '../../archive/store/open.ts';
 import type { Store } from '../../archive/store/store.ts';
-import { describePoint } from './wording.ts';
+import { describePoint } from './error-messages.ts';
 
 /** The pauses before a failed request is sent again: hours of reading must not end at one bad answer. */
 const RETRY_MILLIS = [50, 100, 200, 400, 800, 1600, 3200];

@@ -1,6 +1,6 @@
 /**
  * Makes the first scribes of a new cluster from an archive. Their log is the old one up to the chosen moment, with the new members
- * wherever it named members. Then the indexes leap.
+ * wherever it named members. Then the indexes jump.
  */
 
 import { stat } from 'node:fs/promises';
@@ -34,8 +34,8 @@ import {
   firstMembers,
   type RestoredFrom,
 } from '../files/cluster-file.ts';
-import { indexLeap, leapBatches, MIN_LEAP } from '../offline/index-leap.ts';
-import { type Home, NewScribes } from '../offline/new-scribes.ts';
+import { indexJump, jumpBatches, MIN_JUMP } from '../offline/index-jump.ts';
+import { type ScribeLocation, NewScribes } from '../offline/new-scribes.ts';
 import { Route } from './route.ts';
 
 export interface RestoreOptions {
@@ -80,7 +80,7 @@ export interface Restored {
 export async function restoreFromArchive(
   archive: Archive,
   cluster: ClusterFile,
-  homes: readonly Home[],
+  homes: readonly ScribeLocation[],
   options: RestoreOptions = {},
 ): Promise<Restored> {
   const { format = {}, signal } = options;
@@ -109,7 +109,7 @@ interface Parts {
   readonly archive: Archive;
   readonly route: Route;
   readonly cluster: ClusterFile;
-  readonly homes: readonly Home[];
+  readonly homes: readonly ScribeLocation[];
   readonly scribes: NewScribes;
   readonly options: RestoreOptions;
 }
@@ -141,7 +141,7 @@ async function lateSkips(
   return [...skipped];
 }
 
-/** Points by which a leap clears the end of the archive. Of the last generation, only what follows a leap needs to be listed. */
+/** Points by which a jump clears the end of the archive. Of the last generation, only what follows a jump needs to be listed. */
 async function endsOf(
   archive: Archive,
   { segments, snapshots, next }: Generation,
@@ -151,7 +151,7 @@ async function endsOf(
   const lister = archive.lister(signal);
   const newest = (await firstOf(lister.snapshotsUntil())) ?? next;
   let last: Point = newest;
-  for await (const name of lister.segments(newest.index + MIN_LEAP)) last = endOf(name);
+  for await (const name of lister.segments(newest.index + MIN_JUMP)) last = endOf(name);
   return [newest, last];
 }
 
@@ -174,7 +174,7 @@ const WARM_SHARE = 0.5;
  * Decides where a restore puts the data blobs of named logs, which may be more than the new disks hold. True if the data blobs go
  * to the new cluster's archive in place of its scribes. Rejects with NO_SPACE if they fit nowhere.
  */
-export async function goCold(dataBlobBytes: number, homes: readonly Home[], hasTiering: boolean): Promise<boolean> {
+export async function shouldRestoreCold(dataBlobBytes: number, homes: readonly ScribeLocation[], hasTiering: boolean): Promise<boolean> {
   if (dataBlobBytes === 0) return false;
   const spaceBytes = await spaceOfEach(homes);
   if (hasTiering) return dataBlobBytes > WARM_SHARE * spaceBytes;
@@ -186,7 +186,7 @@ export async function goCold(dataBlobBytes: number, homes: readonly Home[], hasT
 }
 
 /** Directories on one file system share it. */
-async function spaceOfEach(homes: readonly Home[]): Promise<number> {
+async function spaceOfEach(homes: readonly ScribeLocation[]): Promise<number> {
   const disks = await Promise.all(
     homes.map(async ({ directory }) => ({ device: (await stat(directory)).dev, free: await freeBytes(directory) })),
   );
@@ -304,7 +304,7 @@ class Copy {
     const bytes = await dataBlobBytes(archive, dataBlobs, end, options.signal);
     this.#isCold =
       cluster.restored?.coldThrough !== undefined ||
-      (await goCold(bytes, homes, options.own?.setting.tiering === true));
+      (await shouldRestoreCold(bytes, homes, options.own?.setting.tiering === true));
   }
 
   async #copyDataBlobs(ids: readonly number[]): Promise<ScriptoriumError | null> {
@@ -361,13 +361,13 @@ class Copy {
     }
     const progress = (share: number): void => options.progress?.('checking what came after it', share);
     const skipped = await lateSkips(archive, route.generation, id.index, progress, options.signal);
-    // The old cluster may have leapt itself after this entry, so the leap must also clear the end of its archive.
+    // The old cluster may have jumped itself after this entry, so the jump must also clear the end of its archive.
     const known = [
       { index: id.index, millis: this.#millis },
       ...(await endsOf(archive, route.generation, options.signal)),
     ];
-    const leapt = known.map(({ index, millis }) => index + indexLeap(millis, cluster.createdMillis));
-    const firstIndex = Math.max(...leapt) + 1;
+    const jumped = known.map(({ index, millis }) => index + indexJump(millis, cluster.createdMillis));
+    const firstIndex = Math.max(...jumped) + 1;
     const own = {
       ...(options.hold === true && { holds: true }),
       ...(options.own && { archive: options.own.setting }),
@@ -392,5 +392,5 @@ function* opening(cluster: ClusterFile & { restored: RestoredFrom }, lastMillis:
   const own = archive ? { archive, ...(coldThrough && { coldThrough }) } : ({ wasRestored: true } as const);
   yield encodeConfigurationBatch(next(), { ...firstMembers(cluster), ...own });
   for (const entry of skipped) yield encodeSkipBatch(next(), entry);
-  yield* leapBatches(next(), index, { lastIndex: id.index, holds: cluster.restored.holds === true });
+  yield* jumpBatches(next(), index, { lastIndex: id.index, holds: cluster.restored.holds === true });
 }

@@ -13,7 +13,7 @@ import { isUntil, planRestore, type RestorePlan, type Until } from '../../archiv
 import type { Restorable, Generation } from '../../archive/plan/spans.ts';
 import { orFault, readAhead } from '../../archive/reading.ts';
 import { disagreementsIn } from './overlaps.ts';
-import { notRestorable } from './wording.ts';
+import { notRestorable } from './error-messages.ts';
 
 /** Gets the data blobs that some entries need. Resolves with the fault if one cannot be had. */
 type TakeDataBlobs = (ids: readonly number[]) => Promise<ScriptoriumError | null>;

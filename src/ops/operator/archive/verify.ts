@@ -36,7 +36,7 @@ export async function verifyArchive(archive: Archive, { progress }: VerifyOption
   const check = new Check(archive);
   const endMillis = newest.segments.at(-1)?.lastMillis ?? newest.start?.millis ?? 0;
   let startMillis: number | undefined;
-  // By time, since indexes leap.
+  // By time, since indexes jump.
   const reached = (millis: number): void => {
     startMillis ??= millis - 1;
     progress?.('checking the archive', Math.min(1, (millis - startMillis) / Math.max(1, endMillis - startMillis)));

@@ -319,7 +319,7 @@ class Feed {
   }
 }
 
-/** An index that a restore has leapt over was given out in another history, whose commands the caller's copy has. */
+/** An index that a restore has jumped over was given out in another history, whose commands the caller's copy has. */
 function whyLost(index: Index, { restored, firstIndex }: Batch): ScriptoriumError | null {
   if (restored === undefined || index <= restored.lastIndex || index >= firstIndex) return null;
   return new ScriptoriumError(

@@ -202,7 +202,7 @@ function isOver(
  * safe, because a completed change has no further effect. Rejects with CHANGE_REFUSED, FORBIDDEN or BAD_OPTION if nothing
  * was changed; after an outcome `unknown`, the change may still complete.
  */
-export async function seeThrough(
+export async function completeMembershipChange(
   contacts: Contacts,
   { leader, change, deadlineMillis }: { leader: Leader; change: MembershipChange; deadlineMillis: number },
 ): Promise<Leader> {

@@ -8,7 +8,7 @@ import { isScribe } from '../../../net/rpc/status-queries.ts';
 import { alarmsOf } from '../../../net/status/service-checks.ts';
 import type { Health } from '../../../net/status/services.ts';
 import { checkDisks } from './disks.ts';
-import { about, type Facts, leaderIn, serversIn } from './facts.ts';
+import { about, type ClusterFacts, leaderIn, serversIn } from './facts.ts';
 import { checkHosts } from './hosts.ts';
 import { checkNetwork } from './network.ts';
 import { checkProtocols } from './protocols.ts';
@@ -18,7 +18,7 @@ import { checkSnapshots } from './snapshots.ts';
 import { checkZones } from './zones.ts';
 
 /** The alarms that the servers have raised themselves. A server speaks only of itself or of the cluster, whatever it names. */
-function raisedByServers(facts: Facts): readonly Alarm[] {
+function raisedByServers(facts: ClusterFacts): readonly Alarm[] {
   const leader = leaderIn(facts);
   return serversIn(facts).flatMap((server) => {
     const isFormerLeader = !isScribe(server) && server.role === 'leader' && server !== leader;
@@ -42,7 +42,7 @@ const RULES = [
 ];
 
 /** Returns the worst first. */
-export function checkHealth(facts: Facts): readonly Alarm[] {
+export function checkHealth(facts: ClusterFacts): readonly Alarm[] {
   const all = RULES.flatMap((rule) => rule(facts));
   return [...all.filter(({ severity }) => severity === 'bad'), ...all.filter(({ severity }) => severity !== 'bad')];
 }

@@ -3,7 +3,7 @@ import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatMicros } from '../../../base/format.ts';
 import { median } from '../../../base/statistics.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
-import { about, type Facts, scribesIn } from './facts.ts';
+import { about, type ClusterFacts, scribesIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
 /** Above this, clients notice each write. A rotating disk needs a fifth of it. */
@@ -18,7 +18,7 @@ const HANGS = 5;
 const RECENT_INTERVALS = 30;
 const LITTLE_BYTES = 1024 ** 3;
 
-function whySlow({ diskTimes = new Map() }: Facts, { scribeId, history }: ScribeStatus): string | null {
+function whySlow({ diskTimes = new Map() }: ClusterFacts, { scribeId, history }: ScribeStatus): string | null {
   const hangs = history.activity.p99Micros.slice(-RECENT_INTERVALS).filter((micros) => micros >= HANG_MICROS).length;
   if (hangs >= HANGS) return `it hung for more than a second ${hangs} times in the last minute`;
   const own = diskTimes.get(scribeId)?.p50Micros;
@@ -29,7 +29,7 @@ function whySlow({ diskTimes = new Map() }: Facts, { scribeId, history }: Scribe
   return `a small write takes ${formatMicros(own)}${typical === null ? '' : `, on the others ${formatMicros(typical)}`}`;
 }
 
-export function checkDisks(facts: Facts): readonly Alarm[] {
+export function checkDisks(facts: ClusterFacts): readonly Alarm[] {
   return scribesIn(facts).flatMap((it) => {
     const found: Alarm[] = [];
     const disk = { ...about(it), subject: `disk of scribe ${it.scribeId}` };
@@ -49,5 +49,5 @@ export function checkDisks(facts: Facts): readonly Alarm[] {
 }
 
 /** Names of the scribes of whose disks nothing can be said. */
-export const unmeasuredDisks = (facts: Facts): readonly string[] =>
+export const unmeasuredDisks = (facts: ClusterFacts): readonly string[] =>
   scribesIn(facts).flatMap((it) => (facts.diskTimes?.has(it.scribeId) ? [] : it.scribeId));

@@ -8,7 +8,7 @@ import type { HostStatus } from '../../../net/status/process-status.ts';
 import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
 import { answered, type ClusterStatus } from '../monitor/cluster-status.ts';
 
-export interface Facts {
+export interface ClusterFacts {
   readonly cluster: ClusterStatus;
   /** By id of the scribe, if disks were measured. Those are missing that did not tell. */
   readonly diskTimes?: ReadonlyMap<string, DiskTimes>;
@@ -18,9 +18,9 @@ export interface Facts {
 
 export type ServerStatus = ScribeStatus | WorkerStatus;
 
-export const scribesIn = ({ cluster }: Facts): readonly ScribeStatus[] => cluster.scribes.filter(answered);
-export const leaderIn = ({ cluster }: Facts): WorkerStatus | null => leaderAmong(cluster.workers);
-export const serversIn = (facts: Facts): readonly ServerStatus[] => [...scribesIn(facts), ...facts.cluster.workers];
+export const scribesIn = ({ cluster }: ClusterFacts): readonly ScribeStatus[] => cluster.scribes.filter(answered);
+export const leaderIn = ({ cluster }: ClusterFacts): WorkerStatus | null => leaderAmong(cluster.workers);
+export const serversIn = (facts: ClusterFacts): readonly ServerStatus[] => [...scribesIn(facts), ...facts.cluster.workers];
 
 export const idOf = (server: ServerStatus): string => (isScribe(server) ? server.scribeId : server.workerId);
 export const titleOf = (server: ServerStatus): string => `${isScribe(server) ? 'scribe' : 'worker'} ${idOf(server)}`;

@@ -3,7 +3,7 @@ import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { formatSpan } from '../../../base/format.ts';
 import { median } from '../../../base/statistics.ts';
 import type { HostStatus } from '../../../net/status/process-status.ts';
-import { type Facts, serversIn, titleOf } from './facts.ts';
+import { type ClusterFacts, serversIn, titleOf } from './facts.ts';
 import { alarm } from './kinds.ts';
 
 /** Keys expire so much too early or too late. Clocks that are kept right differ by a hundredth of it. */
@@ -19,7 +19,7 @@ const ENDING_MILLIS = 3 * 24 * 3600 * 1000;
 const HERE = 'this machine';
 
 /** The clock in the middle is taken to be right. This machine has one voice, like each server. */
-function checkClocks({ cluster }: Facts): readonly Alarm[] {
+function checkClocks({ cluster }: ClusterFacts): readonly Alarm[] {
   const clocks = [{ server: HERE, aheadMillis: 0, withinMillis: 0 }, ...cluster.clocks];
   const right = median(clocks.map(({ aheadMillis }) => aheadMillis)) ?? 0;
   const middle = clocks.find(({ aheadMillis }) => aheadMillis === right);
@@ -65,7 +65,7 @@ function checkCertificate({ certificate, wallMillis }: HostStatus, subject: stri
   return [alarm('ending-certificate', { subject: `certificate of ${subject}`, message })];
 }
 
-export function checkHosts(facts: Facts): readonly Alarm[] {
+export function checkHosts(facts: ClusterFacts): readonly Alarm[] {
   const { own } = facts;
   const servers = serversIn(facts);
   const newest = servers.reduce(

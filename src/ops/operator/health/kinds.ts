@@ -200,7 +200,7 @@ export const DERIVED_ALARMS = {
     costs: 'a dead scribe is not replaced unasked',
     remedy: 'give all workers the same --spares, and start a scribe on a blank directory at one of them',
   },
-  'unfit-spare': {
+  'unusable-spare': {
     severity: 'warning',
     costs: 'fewer dead scribes are replaced unasked',
     remedy: 'start it on a blank directory with room, or take it out of --spares',

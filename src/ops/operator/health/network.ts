@@ -7,7 +7,7 @@ import { isRefusedCertificate } from '../../../net/links/links.ts';
 import { answered, type SilentScribe } from '../monitor/cluster-status.ts';
 import {
   about,
-  type Facts,
+  type ClusterFacts,
   foundAt,
   idOf,
   keyOf,
@@ -30,7 +30,7 @@ const HERE = 'this command';
 const IS_SILENT = /in time|timed out|ETIMEDOUT|hang up/;
 
 /** Ids of the servers that have reached this address themselves. */
-const whoReaches = (facts: Facts, address: string): readonly string[] =>
+const whoReaches = (facts: ClusterFacts, address: string): readonly string[] =>
   serversIn(facts).flatMap((server) =>
     server.links?.wanted.some((wanted) => wanted.address === address && wanted.state === 'up') === true
       ? idOf(server)
@@ -46,7 +46,7 @@ interface Silent {
   readonly linkedTo: readonly string[];
 }
 
-function alarmForSilent(facts: Facts, { title, address, why, answersAt, linkedTo }: Silent): Alarm {
+function alarmForSilent(facts: ClusterFacts, { title, address, why, answersAt, linkedTo }: Silent): Alarm {
   if (why.startsWith('WRONG_PROTOCOL'))
     return alarm('wrong-protocol', { subject: `${title} at ${address}`, message: why });
   if (answersAt !== null)
@@ -68,7 +68,7 @@ function alarmForSilent(facts: Facts, { title, address, why, answersAt, linkedTo
   return alarm('silent-server', { subject: title, message: `it does not answer at ${address}: ${why}` });
 }
 
-function silentScribe(facts: Facts, { scribeId, address, why, answersAt }: SilentScribe): Silent {
+function silentScribe(facts: ClusterFacts, { scribeId, address, why, answersAt }: SilentScribe): Silent {
   const uuid = membersIn(facts.cluster).find((member) => member.address === address)?.storageUuid;
   const linked = serversIn(facts).filter(
     (server) => uuid !== undefined && server.links?.peers.some(({ key }) => key === scribeKey(uuid)) === true,
@@ -76,7 +76,7 @@ function silentScribe(facts: Facts, { scribeId, address, why, answersAt }: Silen
   return { title: `scribe ${scribeId ?? '?'}`, address, why, answersAt, linkedTo: linked.map(idOf) };
 }
 
-function silentWorker(facts: Facts, address: string): Silent {
+function silentWorker(facts: ClusterFacts, address: string): Silent {
   const why = facts.cluster.brokenLinks.find((link) => link.from === null && link.address === address)?.why ?? '';
   const linked = serversIn(facts).filter(({ workers }) => workers.some((worker) => worker.address === address));
   return { title: `worker at ${address}`, address, why, answersAt: null, linkedTo: linked.map(idOf) };
@@ -85,7 +85,7 @@ function silentWorker(facts: Facts, address: string): Silent {
 /** An address to listen at, where nobody can connect to from another machine. */
 const ANY_HOST = /^(0\.0\.0\.0|\[::\]):/;
 
-const checkAddresses = (facts: Facts): readonly Alarm[] =>
+const checkAddresses = (facts: ClusterFacts): readonly Alarm[] =>
   scribesIn(facts).flatMap((it) => {
     if (!ANY_HOST.test(it.address)) return [];
     const message = `it tells others to connect to ${it.address}; it answers at ${foundAt(facts.cluster, it)}`;
@@ -95,7 +95,7 @@ const checkAddresses = (facts: Facts): readonly Alarm[] =>
 export const codeOfCut = (failure: string | null | undefined): DerivedAlarmCode =>
   isRefusedCertificate(failure) ? 'refused-certificate' : 'cut-link';
 
-function checkCuts(facts: Facts): readonly Alarm[] {
+function checkCuts(facts: ClusterFacts): readonly Alarm[] {
   const { brokenLinks } = facts.cluster;
   const silent = new Set(brokenLinks.flatMap(({ from, address }) => (from === null ? address : [])));
   const titles = new Map([
@@ -117,7 +117,7 @@ function checkCuts(facts: Facts): readonly Alarm[] {
   });
 }
 
-function checkLosses(facts: Facts): readonly Alarm[] {
+function checkLosses(facts: ClusterFacts): readonly Alarm[] {
   const titles = new Map(serversIn(facts).map((server) => [keyOf(server), titleOf(server)]));
   return serversIn(facts).flatMap((server) =>
     (server.links?.peers ?? []).flatMap(({ key, line }) => {
@@ -132,7 +132,7 @@ function checkLosses(facts: Facts): readonly Alarm[] {
   );
 }
 
-export function checkNetwork(facts: Facts): readonly Alarm[] {
+export function checkNetwork(facts: ClusterFacts): readonly Alarm[] {
   const { scribes, unreachableWorkers } = facts.cluster;
   const silent = [
     ...scribes.flatMap((it) => (answered(it) ? [] : silentScribe(facts, it))),

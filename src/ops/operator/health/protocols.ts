@@ -1,10 +1,10 @@
 /** Health rules: which versions and protocols the servers have, and whether the cluster can still go back to an older one. */
 import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { PROTOCOL_MIN, protocolOfConfiguration, SINCE } from '../../../wire/protocols.ts';
-import { type Facts, idOf, serversIn } from './facts.ts';
+import { type ClusterFacts, idOf, serversIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
-function goingBack({ cluster: { configuration, workers } }: Facts, newest: number): string {
+function goingBack({ cluster: { configuration, workers } }: ClusterFacts, newest: number): string {
   if (configuration === null) return 'whether going back is possible is not known';
   const needed = protocolOfConfiguration(configuration);
   if (needed >= newest) return `the log needs protocol ${needed}, so there is no going back to an older one`;
@@ -14,7 +14,7 @@ function goingBack({ cluster: { configuration, workers } }: Facts, newest: numbe
   return `going back to protocol ${needed} is possible`;
 }
 
-export function checkProtocols(facts: Facts): readonly Alarm[] {
+export function checkProtocols(facts: ClusterFacts): readonly Alarm[] {
   const servers = serversIn(facts);
   const newest = Math.max(...servers.map(({ host }) => host.protocol));
   const older = servers.filter((server) => server.host.protocol < newest);
@@ -25,7 +25,7 @@ export function checkProtocols(facts: Facts): readonly Alarm[] {
 }
 
 /** One line for each version that runs, and one on going back unless all servers are of the oldest protocol. */
-export function describeVersions(facts: Facts): readonly string[] {
+export function describeVersions(facts: ClusterFacts): readonly string[] {
   const servers = serversIn(facts);
   const ids = new Map<string, string[]>();
   for (const server of servers) {

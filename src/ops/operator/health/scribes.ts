@@ -5,7 +5,7 @@ import { formatCount, formatMicros } from '../../../base/format.ts';
 import { median } from '../../../base/statistics.ts';
 import type { FollowingScribe, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
 import { isFenced } from '../monitor/cluster-status.ts';
-import { about, type Facts, foundAt, keyOf, leaderIn, scribesIn, titleOf } from './facts.ts';
+import { about, type ClusterFacts, foundAt, keyOf, leaderIn, scribesIn, titleOf } from './facts.ts';
 import { alarm } from './kinds.ts';
 import { codeOfCut } from './network.ts';
 
@@ -24,14 +24,14 @@ function typicalOf(samples: readonly number[] = []): number | null {
 }
 
 /** Compares a duration of one scribe with that of the others. Returns null unless it is much longer. */
-function muchLonger(facts: Facts, it: ScribeStatus, of: (scribe: ScribeStatus) => number | null) {
+function muchLonger(facts: ClusterFacts, it: ScribeStatus, of: (scribe: ScribeStatus) => number | null) {
   const own = of(it);
   const others = median(scribesIn(facts).flatMap((other) => (other === it ? [] : (of(other) ?? []))));
   if (own === null || others === null || own < LATER_RATIO * others || own < others + LATER_MICROS) return null;
   return { own, others };
 }
 
-function checkDelay(facts: Facts, it: ScribeStatus, leader: WorkerStatus): readonly Alarm[] {
+function checkDelay(facts: ClusterFacts, it: ScribeStatus, leader: WorkerStatus): readonly Alarm[] {
   const delays = muchLonger(facts, it, (scribe) => typicalOf(followerOf(scribe, leader)?.delaysMicros));
   if (delays === null) return [];
   const isDisk = muchLonger(facts, it, ({ history }) => typicalOf(history.activity.p50Micros)) !== null;
@@ -41,7 +41,7 @@ function checkDelay(facts: Facts, it: ScribeStatus, leader: WorkerStatus): reado
 }
 
 /** Only the leader knows whether a scribe counts for its quorum: one that is cut off takes itself for up to date. */
-function checkFollows(facts: Facts, it: ScribeStatus, leader: WorkerStatus): readonly Alarm[] {
+function checkFollows(facts: ClusterFacts, it: ScribeStatus, leader: WorkerStatus): readonly Alarm[] {
   if (leader.links !== null && !leader.links.peers.some(({ key }) => key === keyOf(it))) {
     const address = foundAt(facts.cluster, it);
     const failure = leader.links.wanted.find((wanted) => wanted.address === address)?.failure;
@@ -64,7 +64,7 @@ function checkFollows(facts: Facts, it: ScribeStatus, leader: WorkerStatus): rea
   return [alarm('lagging-scribe', { ...about(it), state: 'behind', message })];
 }
 
-export function checkScribes(facts: Facts): readonly Alarm[] {
+export function checkScribes(facts: ClusterFacts): readonly Alarm[] {
   const leader = leaderIn(facts);
   return scribesIn(facts).flatMap((it): readonly Alarm[] => {
     const { state, damaged } = it;

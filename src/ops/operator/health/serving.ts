@@ -6,7 +6,7 @@ import type { MemoryUse } from '../../../core/types.ts';
 import { isFull } from '../../../net/status/memory-full.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { canStore } from '../monitor/cluster-status.ts';
-import { about, codeOf, type Facts, leaderIn, scribesIn } from './facts.ts';
+import { about, codeOf, type ClusterFacts, leaderIn, scribesIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
 /** A worker that has not come back for longer was taken away. */
@@ -40,7 +40,7 @@ function checkWorker(it: WorkerStatus, isServing: boolean): readonly Alarm[] {
 }
 
 /** Workers are in no configuration, so one that is down is known only by the link that another has lost. */
-function checkStandby({ cluster: { workers, unreachableWorkers } }: Facts): readonly Alarm[] {
+function checkStandby({ cluster: { workers, unreachableWorkers } }: ClusterFacts): readonly Alarm[] {
   const [last] = workers;
   if (last === undefined || workers.length > 1 || unreachableWorkers.length > 0) return [];
   const lost = last.history.events.findLast(({ kind, detail }) => kind === 'lost' && detail === 'worker');
@@ -49,7 +49,7 @@ function checkStandby({ cluster: { workers, unreachableWorkers } }: Facts): read
   return [alarm('last-worker', { subject: CLUSTER, message })];
 }
 
-export function checkServing(facts: Facts): readonly Alarm[] {
+export function checkServing(facts: ClusterFacts): readonly Alarm[] {
   const { workers, scribes, quorum } = facts.cluster;
   const leader = leaderIn(facts);
   const found: Alarm[] = [];

@@ -3,7 +3,7 @@ import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatCount } from '../../../base/format.ts';
 import { median } from '../../../base/statistics.ts';
 import type { ObjectsStatus, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
-import { about, type Facts, leaderIn, scribesIn } from './facts.ts';
+import { about, type ClusterFacts, leaderIn, scribesIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
 /** The log grows while a snapshot is made. It is overdue beyond this many times its bound, and this much more. */
@@ -67,7 +67,7 @@ function checkDataBlobs(it: ScribeStatus): readonly Alarm[] {
   return found;
 }
 
-export function checkSnapshots(facts: Facts): readonly Alarm[] {
+export function checkSnapshots(facts: ClusterFacts): readonly Alarm[] {
   const leader = leaderIn(facts);
   const scribes = scribesIn(facts);
   return [

@@ -3,10 +3,10 @@ import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { describeRisk, risksOf } from '../../../core/zones.ts';
 import { zoneOf } from '../../../net/status/zones.ts';
 import { zonesAmong } from '../control/layout.ts';
-import { about, type Facts, idOf, leaderIn, scribesIn, serversIn } from './facts.ts';
+import { about, type ClusterFacts, idOf, leaderIn, scribesIn, serversIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
-function checkLayout(facts: Facts): readonly Alarm[] {
+function checkLayout(facts: ClusterFacts): readonly Alarm[] {
   const { configuration, workers, unreachableWorkers } = facts.cluster;
   const unlabelled = serversIn(facts).filter((it) => zoneOf(it) === null);
   if (configuration === null || unlabelled.length === serversIn(facts).length) return [];
@@ -30,7 +30,7 @@ function checkLayout(facts: Facts): readonly Alarm[] {
   return found;
 }
 
-function checkLeaderZone({ cluster: { workers } }: Facts): readonly Alarm[] {
+function checkLeaderZone({ cluster: { workers } }: ClusterFacts): readonly Alarm[] {
   const [wanted, ...others] = new Set(workers.map(({ leaderZone }) => leaderZone));
   const each = workers.map(({ workerId, leaderZone }) => `${workerId}: ${leaderZone ?? 'none'}`).join(', ');
   if (others.length > 0)
@@ -46,7 +46,7 @@ function checkLeaderZone({ cluster: { workers } }: Facts): readonly Alarm[] {
   ];
 }
 
-function checkSpares(facts: Facts): readonly Alarm[] {
+function checkSpares(facts: ClusterFacts): readonly Alarm[] {
   const leader = leaderIn(facts);
   if (leader === null || facts.cluster.workers.every(({ spares }) => spares === undefined)) return [];
   if (leader.spares === undefined)
@@ -58,14 +58,14 @@ function checkSpares(facts: Facts): readonly Alarm[] {
   if (spares.length === 0 || spares.some(({ state }) => state === 'ready')) {
     for (const { address, state } of spares)
       if (state === 'unreachable' || state === 'failed')
-        found.push(alarm('unfit-spare', { subject: `spare at ${address}`, message: `its state is ${state}` }));
+        found.push(alarm('unusable-spare', { subject: `spare at ${address}`, message: `its state is ${state}` }));
     return found;
   }
   const each = spares.map(({ address, state }) => `${address}: ${state}`).join(', ');
   return [...found, alarm('no-spare', { subject: CLUSTER, message: `no spare is ready (${each})` })];
 }
 
-export const checkZones = (facts: Facts): readonly Alarm[] => [
+export const checkZones = (facts: ClusterFacts): readonly Alarm[] => [
   ...checkLayout(facts),
   ...checkLeaderZone(facts),
   ...checkSpares(facts),

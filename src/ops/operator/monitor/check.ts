@@ -7,7 +7,7 @@ import type { Access } from '../../../net/security.ts';
 import { hostStatus } from '../../../net/status/process-status.ts';
 import type { DiskTimes } from '../../../net/status/status.ts';
 import { unmeasuredDisks } from '../health/disks.ts';
-import { type Facts, foundAt } from '../health/facts.ts';
+import { type ClusterFacts, foundAt } from '../health/facts.ts';
 import { checkHealth } from '../health/checker.ts';
 import { answered, type ClusterContacts, type ClusterStatus, ClusterWatch } from './cluster-status.ts';
 
@@ -26,7 +26,7 @@ export interface Verdict {
   readonly diskTimes: Readonly<Record<string, DiskTimes>>;
 }
 
-function unknownOf(facts: Facts): readonly string[] {
+function unknownOf(facts: ClusterFacts): readonly string[] {
   const disks = unmeasuredDisks(facts).join(', ');
   const why = 'a full disk cannot be measured, and it takes the certificate of an administrator';
   return disks === '' ? [] : [`how fast the disks of ${disks} are: ${why}`];
@@ -44,7 +44,7 @@ const isSame = (one: Alarm, other: Alarm): boolean => one.code === other.code &&
  * The alarms of the last poll that an earlier one had too: a server that restarts, or an election, does not count. Null if another
  * poll must decide, because an alarm has gone: it may have become a worse one, or be one that comes and goes.
  */
-export function lastingOf(polls: readonly (readonly Alarm[])[]): readonly Alarm[] | null {
+export function persistentAlarms(polls: readonly (readonly Alarm[])[]): readonly Alarm[] | null {
   const [last = [], ...earlier] = polls.toReversed();
   const isIn = (alarms: readonly Alarm[]) => (one: Alarm) => alarms.some((other) => isSame(one, other));
   const isSettled = earlier[0]?.every(isIn(last)) === true || polls.length >= MAX_POLLS;
@@ -55,7 +55,7 @@ export function lastingOf(polls: readonly (readonly Alarm[])[]): readonly Alarm[
 export async function checkCluster(contacts: ClusterContacts): Promise<Verdict> {
   const { access = ANYBODY } = contacts;
   const watch = new ClusterWatch();
-  const poll = async (workers: readonly string[]): Promise<Required<Facts>> => {
+  const poll = async (workers: readonly string[]): Promise<Required<ClusterFacts>> => {
     const cluster = await watch.poll({ ...contacts, workers });
     return { cluster, diskTimes: await timeDisks(cluster, access), own: hostStatus(access.security) };
   };
@@ -64,7 +64,7 @@ export async function checkCluster(contacts: ClusterContacts): Promise<Verdict> 
     const facts = await poll(workers);
     const { cluster, diskTimes } = facts;
     polls.push(checkHealth(facts));
-    const alarms = lastingOf(polls);
+    const alarms = persistentAlarms(polls);
     if (alarms !== null)
       return { alarms, unknown: unknownOf(facts), cluster, diskTimes: Object.fromEntries(diskTimes) };
     // Nobody remembers a worker for long that does not answer.

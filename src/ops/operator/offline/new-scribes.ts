@@ -15,7 +15,7 @@ import { StoppedScribe } from './stopped-scribe.ts';
 const MAX_UNSYNCED = { bytes: 8 * 1024 * 1024, batches: 2048 };
 
 /** A first scribe of the cluster, and where its files go. */
-export interface Home {
+export interface ScribeLocation {
   readonly scribeId: ScribeId;
   readonly directory: string;
 }
@@ -35,7 +35,7 @@ export class NewScribes {
    */
   static async make<T>(
     cluster: ClusterFile,
-    homes: readonly Home[],
+    homes: readonly ScribeLocation[],
     options: FormatOptions,
     fill: (scribes: NewScribes) => Promise<T>,
   ): Promise<T> {

@@ -34,10 +34,10 @@ import { inOldestProtocol } from '../../../wire/protocols.ts';
 import { readKeyFile } from '../../archive/key-file.ts';
 import { hasBundle } from '../../archive/reading.ts';
 import { openArchive, openOwnArchive } from '../archive/open.ts';
-import { goCold } from '../archive/restore.ts';
+import { shouldRestoreCold } from '../archive/restore.ts';
 import { type ClusterFile, writeClusterFile } from '../files/cluster-file.ts';
 import { emptyDirectory, makeDirectory } from '../files/directories.ts';
-import { indexLeap, leapBatches } from './index-leap.ts';
+import { indexJump, jumpBatches } from './index-jump.ts';
 import { NewScribes } from './new-scribes.ts';
 import { OfflineJournal } from './offline-journal.ts';
 import { StoppedScribe } from './stopped-scribe.ts';
@@ -297,7 +297,7 @@ export async function recover(
   try {
     await withRemains(sources, allowBuffered, { ...options, archiveUrl: plan.archive?.url ?? null }, (remains) =>
       NewScribes.make(file, [home], { allowBuffered }, async (target) => {
-        const isCold = await goCold(plan.dataBlobBytes, [home], options.own?.tiering === true);
+        const isCold = await shouldRestoreCold(plan.dataBlobBytes, [home], options.own?.tiering === true);
         const coldThrough = isCold ? (plan.configuration.configuration.coldThrough ?? 0) : 0;
         const copying = { ...remains, ...options, plan, file, target, coldThrough };
         await copyLog(copying);
@@ -391,10 +391,10 @@ async function appendOpening({ history, plan, file, target, own, hold, coldThrou
     ...(coldThrough > 0 && { coldThrough }),
   };
   const known = Math.max(last.index, archive?.end.index ?? 0, ...plan.survivors.map(({ tail }) => tail.index));
-  const end = known + 1 + indexLeap(millis, file.createdMillis);
+  const end = known + 1 + indexJump(millis, file.createdMillis);
   const mark = { lastIndex: last.index, holds: hold === true };
   await target.append([encodeConfigurationBatch(place, configuration)]);
-  await target.append(leapBatches({ ...place, firstIndex: place.firstIndex + 1 }, end, mark));
+  await target.append(jumpBatches({ ...place, firstIndex: place.firstIndex + 1 }, end, mark));
 }
 
 function inspect({ scribe: { directory, identity, log, damage }, tail, commit }: SurvivingLog): Survivor {

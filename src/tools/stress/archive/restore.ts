@@ -6,12 +6,12 @@ import { scriptorium } from '../../cluster/command.ts';
 import { WrongAnswer } from '../answers.ts';
 import type { Stats, Servers } from '../target.ts';
 import { archivedThrough, leaderStatus } from './archived.ts';
-import type { HarmedStore } from './harmed-store.ts';
+import type { FaultyStore } from './faulty-store.ts';
 
 /** `options`: how servers without an archive are started. Rejects with WrongAnswer if what is called archived cannot be restored. */
 export async function checkRestore(
   cluster: Cluster,
-  store: HarmedStore,
+  store: FaultyStore,
   options: ClusterOptions,
   check: (restored: Servers) => Promise<void>,
 ): Promise<Stats> {

@@ -17,7 +17,7 @@ export const WITH_SYSTEM_TOOLS = 'PATH="$PATH:/usr/sbin:/sbin"';
 export const UNLESS_REMOVED = `[ "$1" != ${FOR_REMOVAL} ] || exit 0`;
 
 /** Both are sh text, and end at the first command that fails. */
-export interface Harm {
+export interface FaultInjection {
   readonly host: Host;
   /** `$undo` is the path of the undo script, which exists for as long as the fault lasts. */
   readonly apply: string;
@@ -48,7 +48,7 @@ trap left=0 TERM HUP
 while [ -e "$0" ] && [ $left -gt 0 ]; do sleep 1; left=$((left - 1)); done
 for attempt in 1 2 3; do [ ! -e "$0" ] || sh "$0" || sleep 1; done`;
 
-const armAndApply = (path: string, { apply, undo }: Harm): string => `set -e
+const armAndApply = (path: string, { apply, undo }: FaultInjection): string => `set -e
 ${WITH_SYSTEM_TOOLS}
 cd /
 undo=${quote(path)}
@@ -77,17 +77,17 @@ export async function undoLeftovers(host: Host): Promise<boolean> {
 }
 
 /** Applies each harm, awaits `meanwhile`, and undoes them all, whatever has failed. `meanwhile` gets what they printed. */
-export async function whileHarmed<T>(
+export async function withFaultsInjected<T>(
   name: string,
-  harms: readonly Harm[],
+  injections: readonly FaultInjection[],
   meanwhile: (printed: readonly string[]) => Promise<T>,
 ): Promise<T> {
   const file = `stress-${name}-${randomHex(4)}.sh`;
   const pathOn = ({ root }: Host): string => `${root}/undo/${file}`;
   const outcome = allEnded(
-    harms.map((harm) => runOn(harm.host, `make ${name}`, armAndApply(pathOn(harm.host), harm))),
+    injections.map((injection) => runOn(injection.host, `make ${name}`, armAndApply(pathOn(injection.host), injection))),
   ).then(meanwhile);
   await Promise.allSettled([outcome]);
-  const undone = allEnded(harms.map(({ host }) => runOn(host, `undo ${name}`, undoAll(quote(pathOn(host))))));
+  const undone = allEnded(injections.map(({ host }) => runOn(host, `undo ${name}`, undoAll(quote(pathOn(host))))));
   return (await allEnded<unknown>([outcome, undone]))[0] as T;
 }

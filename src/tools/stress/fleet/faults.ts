@@ -11,7 +11,7 @@ import type { Host } from '../../fleet/host.ts';
 import { quote, sh } from '../../fleet/shell.ts';
 import { type FaultName, hold, someOf } from '../faults.ts';
 import type { Random } from '../random.ts';
-import { detached, type Harm, runOn, UNLESS_REMOVED, WITH_SYSTEM_TOOLS, whileHarmed } from './arming.ts';
+import { detached, type FaultInjection, runOn, UNLESS_REMOVED, WITH_SYSTEM_TOOLS, withFaultsInjected } from './arming.ts';
 import {
   DEFAULT_QDISCS,
   type Inventory,
@@ -75,7 +75,7 @@ done`;
 const starting = ({ fleet }: Scene, servers: readonly Server[]): string =>
   [UNLESS_REMOVED, ...servers.map((server) => fleet.commands(server).start)].join('\n');
 
-function killed(scene: Scene, servers: readonly Server[]): Harm[] {
+function killed(scene: Scene, servers: readonly Server[]): FaultInjection[] {
   return [...new Set(servers.map(({ host }) => host))].map((host) => {
     const there = servers.filter((server) => server.host === host);
     return { host, apply: killing(scene, there), undo: starting(scene, there) };
@@ -115,7 +115,7 @@ function flowsOf({ resolved }: Inventory, caller: Host, server: Server, all: rea
 const familyOf = ({ from }: Flow): string => (isIPv6(from) ? 'ip6' : 'ip');
 
 /** Drops the flows as they enter or leave this host. No connection is seen to close. */
-function cut({ host, sudo }: Inventory, flows: readonly Flow[]): Harm {
+function cut({ host, sudo }: Inventory, flows: readonly Flow[]): FaultInjection {
   const rules = flows.map((flow) => {
     const family = familyOf(flow);
     return `${family} saddr ${flow.from} ${family} daddr ${flow.to} tcp ${flow.end} ${flow.port} counter drop`;
@@ -145,7 +145,7 @@ function slowDown(
   { host, sudo, devices }: Inventory,
   flows: readonly Flow[],
   { kibibytes, delayMillis }: { readonly kibibytes: number; readonly delayMillis: number },
-): Harm {
+): FaultInjection {
   const filter = (flow: Flow): string => {
     const match = `match ${familyOf(flow)}`;
     return (
@@ -186,8 +186,8 @@ function flowsBetween({ fleet: { servers } }: Scene, inventory: Inventory, other
 
 /** Cuts for a while, and says for how long, and with what effect. */
 function cutFor(name: FaultName, { random }: Scene, side: readonly Inventory[], flows: (one: Inventory) => Flow[]) {
-  const harms = side.map((one) => cut(one, flows(one)));
-  return whileHarmed(name, harms, async () => {
+  const injections = side.map((one) => cut(one, flows(one)));
+  return withFaultsInjected(name, injections, async () => {
     const time = await hold(random, 500, 4_000);
     const counts = await allEnded(side.map((one) => runOn(one.host, 'count packets', droppedPackets(one))));
     return `for ${time}, in which ${sum(counts.map(Number))} packets were dropped`;
@@ -195,7 +195,7 @@ function cutFor(name: FaultName, { random }: Scene, side: readonly Inventory[], 
 }
 
 /** A wipe cannot be taken back, so its undo completes the replacement. It may find that done already. */
-function wiped(scene: Scene, scribe: Server): Harm {
+function wiped(scene: Scene, scribe: Server): FaultInjection {
   const { host, id, directory } = scribe;
   const replace = sh`${host.path('scriptorium')} members replace --id ${id} --cluster ${host.path('cluster.json')}`;
   return {
@@ -220,14 +220,14 @@ done`,
 const MAX_STALLS = 200;
 
 /** No write ends until the undo. */
-const freeze = ({ host, sudo, mountPoint }: Inventory): Harm => ({
+const freeze = ({ host, sudo, mountPoint }: Inventory): FaultInjection => ({
   host,
   apply: `${sudo}fsfreeze -f ${quote(mountPoint)}`,
   undo: `${sudo}fsfreeze -u ${quote(mountPoint)} 2>/dev/null || true`,
 });
 
 /** Writes stall for `millis` again and again. Each stall holds the lock of the undo script, so none begins after the undo. */
-function stall(inventory: Inventory, millis: number): Harm {
+function stall(inventory: Inventory, millis: number): FaultInjection {
   const { host, apply, undo } = freeze(inventory);
   const mountPoint = quote(inventory.mountPoint);
   const stalls = `trap '' TERM HUP
@@ -241,7 +241,7 @@ done`;
 }
 
 /** Takes all space that the servers' user may have, without writing any data. */
-function fill({ host }: Inventory): Harm {
+function fill({ host }: Inventory): FaultInjection {
   const ballast = quote(`${host.root}/ballast`);
   return {
     host,
@@ -307,11 +307,11 @@ async function losePower(scene: Scene): Promise<string> {
   const { fleet, inventories, round, random } = scene;
   const hangs = round % 2 === 0 && inventories.every((one) => obstacleOf(one, FREEZING) === null);
   const boots = await allEnded(inventories.map(({ host }) => bootOf(host)));
-  const harms = inventories.map((one): Harm => {
+  const injections = inventories.map((one): FaultInjection => {
     const { host, apply, undo } = hangs ? freeze(one) : { host: one.host, apply: ':', undo: ':' };
     return { host, apply, undo: `${undo}\n${starting(scene, fleet.serversOn(host))}` };
   });
-  return await whileHarmed('power-loss', harms, async () => {
+  return await withFaultsInjected('power-loss', injections, async () => {
     const time = await hold(random, 500, 1_000);
     await allEnded(inventories.map((one, at) => force(one).then(() => awaitBoot(one.host, boots[at]!))));
     return `all hosts were forced to reboot${hangs ? `, after their disks had hung for ${time}` : ''}`;
@@ -322,7 +322,7 @@ export const FLEET_FAULTS: { readonly [name in FaultName]?: FleetFault } = {
   kill: {
     async strike(scene) {
       const server = await someone(scene);
-      const time = await whileHarmed('kill', killed(scene, [server]), () => hold(scene.random, 0, 1_500));
+      const time = await withFaultsInjected('kill', killed(scene, [server]), () => hold(scene.random, 0, 1_500));
       return `${labelOf(server)}, started again after ${time}`;
     },
   },
@@ -330,15 +330,15 @@ export const FLEET_FAULTS: { readonly [name in FaultName]?: FleetFault } = {
     async strike(scene) {
       const what = scene.random.pick(['scribe', 'worker', 'server']);
       const servers = scene.fleet.servers.filter(({ role }) => what === 'server' || role === what);
-      return await whileHarmed('kill-all', killed(scene, servers), async () => `all ${what}s, started again at once`);
+      return await withFaultsInjected('kill-all', killed(scene, servers), async () => `all ${what}s, started again at once`);
     },
   },
   pause: {
     async strike(scene) {
       const server = await someone(scene);
       const undo = `(${signal(scene, server, 'CONT')}) || true`;
-      const harm = { host: server.host, apply: signal(scene, server, 'STOP'), undo };
-      return `${labelOf(server)}, for ${await whileHarmed('pause', [harm], () => hold(scene.random, 200, 3_000))}`;
+      const injection = { host: server.host, apply: signal(scene, server, 'STOP'), undo };
+      return `${labelOf(server)}, for ${await withFaultsInjected('pause', [injection], () => hold(scene.random, 200, 3_000))}`;
     },
   },
   partition: {
@@ -377,11 +377,11 @@ export const FLEET_FAULTS: { readonly [name in FaultName]?: FleetFault } = {
     async strike(scene) {
       const { random, inventories } = scene;
       const speed = { delayMillis: random.integer(5, 60), kibibytes: random.integer(20, 200) };
-      const harms = inventories.map((one) => {
+      const injections = inventories.map((one) => {
         const others = inventories.filter((other) => other !== one);
         return slowDown(one, flowsBetween(scene, one, others).sent, speed);
       });
-      return await whileHarmed('slow-link', harms, async (printed) => {
+      return await withFaultsInjected('slow-link', injections, async (printed) => {
         const delayed = inventories.filter((_, position) => printed[position]!.includes(DELAYED));
         const delay =
           delayed.length === 0 ? 'no kernel has netem for a delay' : `${speed.delayMillis} ms from ${namesOf(delayed)}`;
@@ -393,8 +393,8 @@ export const FLEET_FAULTS: { readonly [name in FaultName]?: FleetFault } = {
     needs: FREEZING,
     async strike({ random, inventories }) {
       const millis = random.integer(10, 100);
-      const harms = inventories.map((one) => stall(one, millis));
-      const time = await whileHarmed('slow-disk', harms, () => hold(random, 1_000, 4_000));
+      const injections = inventories.map((one) => stall(one, millis));
+      const time = await withFaultsInjected('slow-disk', injections, () => hold(random, 1_000, 4_000));
       return `all disks stall for ${millis} ms again and again, for ${time}`;
     },
   },
@@ -402,7 +402,7 @@ export const FLEET_FAULTS: { readonly [name in FaultName]?: FleetFault } = {
     needs: [tool('fallocate'), OWN_DISK],
     async strike(scene) {
       const some = someOf(scene.random, scene.inventories);
-      const time = await whileHarmed('full-disk', some.map(fill), () => hold(scene.random, 500, 3_000));
+      const time = await withFaultsInjected('full-disk', some.map(fill), () => hold(scene.random, 500, 3_000));
       return `no space is left on ${namesOf(some)}, for ${time}`;
     },
   },
@@ -411,7 +411,7 @@ export const FLEET_FAULTS: { readonly [name in FaultName]?: FleetFault } = {
     async strike(scene) {
       const scribe = scene.random.pick(scene.fleet.scribes);
       const said = `the log of ${labelOf(scribe)} removed, a blank one in its place`;
-      return await whileHarmed('wipe', [wiped(scene, scribe)], async () => said);
+      return await withFaultsInjected('wipe', [wiped(scene, scribe)], async () => said);
     },
   },
   'power-loss': { needs: [ROOT, tool('reboot'), OTHER_MACHINE], strike: losePower },

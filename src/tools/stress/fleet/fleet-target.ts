@@ -88,7 +88,7 @@ export async function healFleet(fleet: Fleet): Promise<void> {
 }
 
 /** Adds faults to `joined`, which is the same cluster as `joinCluster` gives it. */
-export async function harmFleet(
+export async function stressFleet(
   fleet: Fleet,
   contacts: Contacts,
   joined: Target,

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { guardAmbient, within } from '../../../../src/apps/typed/runtime/ambient.ts';
+import { installDeterminismGuards, within } from '../../../../src/apps/typed/runtime/determinism.ts';
 
-guardAmbient();
+installDeterminismGuards();
 
 function inZone<Result>(zone: string, work: () => Result): Result {
   process.env.TZ = zone;

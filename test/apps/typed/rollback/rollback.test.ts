@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { encodeCalls, TYPED_COMMAND, TYPED_QUERY } from '../../../../src/apps/typed/format/calls.ts';
-import { encodeConsent, type RollbackAnswer } from '../../../../src/apps/typed/format/rollback.ts';
+import { encodeApprovedPlan, type RollbackAnswer } from '../../../../src/apps/typed/format/rollback.ts';
 import { KeptStates } from '../../../../src/apps/typed/rollback/kept-states.ts';
 import { rollbackStatus } from '../../../../src/apps/typed/rollback/service.ts';
 import { decodeValue, encodeValue, Store } from '../../../../src/apps/typed/values/index.ts';
@@ -93,10 +93,10 @@ test('old code needs a plan once a call has followed the migration, and no loss 
   const plan = told(new Running(till(1), second)).last!;
   second.call('tip', 1);
   second.call('pay', 1);
-  tried(encodeConsent(plan));
-  assert.throws(() => tried(encodeConsent({ ...plan, from: 3 })), /would not go back from version 3/);
+  tried(encodeApprovedPlan(plan));
+  assert.throws(() => tried(encodeApprovedPlan({ ...plan, from: 3 })), /would not go back from version 3/);
   second.call('pay', 600);
-  assert.throws(() => tried(encodeConsent(plan)), /the plan lacks 1 call of pay \(lost/);
+  assert.throws(() => tried(encodeApprovedPlan(plan)), /the plan lacks 1 call of pay \(lost/);
 });
 
 test('each replayed call has a deadline of its own', (context) => {

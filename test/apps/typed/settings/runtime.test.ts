@@ -100,9 +100,9 @@ const valued = (surcharge: number) =>
 const migrated = () => run(valued(0), { priceCents: 5 }, new Running(counted));
 
 /** The part of a deploy's dry run that compares the migrations of the old code and the new. */
-function compareOutlines(old: Running, next: Running): void {
-  const [outline] = decodeOutcomes(old.machine.read(Uint8Array.of(TYPED_QUERY.outline)), 1);
-  next.machine.read(Buffer.concat([Uint8Array.of(TYPED_QUERY.checkOutline), outline!.value]));
+function compareSummaries(old: Running, next: Running): void {
+  const [definitionSummary] = decodeOutcomes(old.machine.read(Uint8Array.of(TYPED_QUERY.definitionSummary)), 1);
+  next.machine.read(Buffer.concat([Uint8Array.of(TYPED_QUERY.checkDefinitionSummary), definitionSummary!.value]));
 }
 
 test('a migration reads the settings', () => {
@@ -112,13 +112,13 @@ test('a migration reads the settings', () => {
 test('a setting that a migration has read can be changed, and the state stays', () => {
   const old = migrated();
   const next = run(valued(0), { priceCents: 7 }, old);
-  compareOutlines(old, next);
+  compareSummaries(old, next);
   assert.equal(next.query('cents')[1], 15);
 });
 
 test('an edited migration is still refused when the settings change with it', () => {
   const old = migrated();
-  assert.throws(() => compareOutlines(old, run(valued(1), { priceCents: 7 }, old)), /now gives another state\.cents/);
+  assert.throws(() => compareSummaries(old, run(valued(1), { priceCents: 7 }, old)), /now gives another state\.cents/);
 });
 
 // Only for the compiler.

@@ -6,7 +6,7 @@ import { Holds } from '../../../../src/node/scribe/retention/holds.ts';
 import { isShortOfSpace, snapshotReserveOf, wantsSnapshot } from '../../../../src/node/scribe/retention/log-start.ts';
 import {
   type KeptSnapshot,
-  needless,
+  snapshotsToDrop,
   nextStart,
   type RetentionFacts,
 } from '../../../../src/node/scribe/retention/plan.ts';
@@ -36,7 +36,7 @@ const facts = (snapshots: KeptSnapshot[], more: Facts): RetentionFacts<KeptSnaps
   ...more,
 });
 const startOf = (later: KeptSnapshot[], more: Facts = {}) => nextStart(facts([at(10), ...later], more))?.index ?? null;
-const dropped = (all: KeptSnapshot[], more: Facts = {}) => needless(facts(all, more)).map(({ index }) => index);
+const dropped = (all: KeptSnapshot[], more: Facts = {}) => snapshotsToDrop(facts(all, more)).map(({ index }) => index);
 
 test('the log before a snapshot stays until enough log follows it, or it is old enough', () => {
   assert.equal(startOf([at(20, { logBytes: 99, ageMillis: 999 })]), null);
@@ -81,7 +81,7 @@ test('the start, the next start and the newest snapshot stay, and those that are
   assert.deepEqual(dropped(all, { holds: [5, 30], isShortOfSpace: true }), [5, 30]);
   const damaged = (index: number) => at(index, { isWhole: false });
   assert.deepEqual(dropped([damaged(10), at(20), at(30), damaged(40)]), []);
-  assert.deepEqual(needless(facts([at(10), damaged(10)], {})), [damaged(10)]);
+  assert.deepEqual(snapshotsToDrop(facts([at(10), damaged(10)], {})), [damaged(10)]);
 });
 
 test('a hold ends when its reader stops reading, and soon after its link', () => {

@@ -10,7 +10,7 @@ import { exportSnapshot } from '../../../../src/ops/operator/archive/export.ts';
 import { withArchive } from '../../../../src/ops/operator/archive/open.ts';
 import { formatScribe } from '../../../../src/ops/operator/files/cluster-file.ts';
 import { createFile } from '../../../../src/ops/operator/files/directories.ts';
-import { indexLeap } from '../../../../src/ops/operator/offline/index-leap.ts';
+import { indexJump } from '../../../../src/ops/operator/offline/index-jump.ts';
 import { temporaryDirectory } from '../../../harness/temporary.ts';
 import { archivedCluster, damage, restore } from './archived.ts';
 
@@ -77,9 +77,9 @@ test('an export', async (context) => {
 });
 
 test('a second restore of one backup begins above all that the first can have reached', () => {
-  assert.ok(indexLeap(1, 61_000) >= indexLeap(1, 1000) + 60 * 1_000_000);
+  assert.ok(indexJump(1, 61_000) >= indexJump(1, 1000) + 60 * 1_000_000);
 });
 
 test('a backup from a clock that stood at 1970 leaves indexes that can name a session', () => {
-  assert.ok(indexLeap(1, Date.now()) < 2 ** 47);
+  assert.ok(indexJump(1, Date.now()) < 2 ** 47);
 });

@@ -92,7 +92,7 @@ test('restoring', async (context) => {
     return new Archive(openStore(copied), archive.clusterId, key);
   };
 
-  await context.test('ends at the index, also inside a call, and then the indexes leap', async (inner) => {
+  await context.test('ends at the index, also inside a call, and then the indexes jump', async (inner) => {
     const { state, reached, snapshotIndex, index, cluster, configuration } = await stateOf(inner, archive, {
       until: { index: b + 1 },
     });

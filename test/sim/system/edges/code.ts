@@ -52,12 +52,12 @@ export type Modules = { [Name in keyof typeof CALLED]: Awaited<ReturnType<(typeo
 /** The only files of src/ that do not run. A process gets others in their place, by these names. */
 const REPLACED = [
   'apps/streams/http/port.js',
-  'apps/typed/runtime/ambient.js',
+  'apps/typed/runtime/determinism.js',
   'base/addon/binary.js',
   'ops/archive/store/open.js',
   'net/links/transport/select.js',
   'net/shared-port.js',
-  'ops/bootstrap/asking.js',
+  'ops/bootstrap/peer-query.js',
   'net/tls/secret.js',
   'node/machine/bundle.js',
   'node/machine/mailbox.js',

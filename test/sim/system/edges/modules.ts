@@ -8,7 +8,7 @@ import { type Bundle, hashOf, type Program } from '../../../../src/node/machine/
 import { ALARMS, alarmsIn } from './alarms.ts';
 import type { Descriptor } from './folder.ts';
 import { journalsOf } from './journal.ts';
-import { askingOf, secretOf, sharedPorts } from './peers.ts';
+import { peerQueryOf, secretOf, sharedPorts } from './peers.ts';
 import type { Process } from './process.ts';
 import { EXPORT_URL } from './store.ts';
 import { mailboxes, poolsOf, threadsOf } from './threads.ts';
@@ -49,7 +49,7 @@ export function modulesFor(owner: Process): (name: string) => unknown {
         world.network.transportOf(owner, share?.role),
     }),
     'simulated:net/shared-port.js': () => sharedPorts,
-    'simulated:ops/bootstrap/asking.js': () => askingOf(owner),
+    'simulated:ops/bootstrap/peer-query.js': () => peerQueryOf(owner),
     'simulated:net/tls/secret.js': () => secretOf(owner),
     'simulated:node/machine/bundle.js': () => ({
       async bundleModule(module: URL): Promise<Bundle> {
@@ -73,10 +73,10 @@ export function modulesFor(owner: Process): (name: string) => unknown {
       rethrowExplained: (error: unknown) => Promise.reject(error),
     }),
     // The real one replaces globals, which all simulated processes share.
-    'simulated:apps/typed/runtime/ambient.js': () => ({
-      guardAmbient() {},
+    'simulated:apps/typed/runtime/determinism.js': () => ({
+      installDeterminismGuards() {},
       whileLoading: (_bundle: string, load: () => unknown) => load(),
-      timeless: (_what: string, work: () => unknown) => work(),
+      withoutClockOrRandomness: (_what: string, work: () => unknown) => work(),
       within: (_scope: unknown, work: () => unknown) => work(),
       refusalCount: () => 0,
       refusalSince: () => null,

@@ -1,7 +1,7 @@
 /** What peers learn of each other by TLS: the name in a scribe's certificate, and the answer of one that is not formatted. */
 import { LOOPBACK_ONLY } from '../../../../src/net/security.ts';
 import type { CertifiedName } from '../../../../src/net/tls/certified-name.ts';
-import { NO_CLUSTER } from '../../../../src/ops/bootstrap/asking.ts';
+import { NO_CLUSTER } from '../../../../src/ops/bootstrap/peer-query.ts';
 import type { Answer, Peer } from '../../../../src/ops/bootstrap/forming.ts';
 import type { Process } from './process.ts';
 
@@ -25,7 +25,7 @@ export const sharedPorts = {
   }),
 };
 
-export function askingOf(owner: Process): object {
+export function peerQueryOf(owner: Process): object {
   const { network, random } = owner.world;
   const answerOf = (peer: Peer): Answer => {
     const asked = network.scribeAt(peer.address);

@@ -19,7 +19,7 @@ const POLL_MILLIS = 2000;
 /** A worker that has just started, or has just led, needs a moment for its mark, and any request may fail once. */
 const GRACE_POLLS = 3;
 
-export class Reach {
+export class ArchiveAccessCheck {
   /** Whether this worker's last try as a follower has succeeded. */
   isVerified = false;
   readonly #worker: BuiltInContext;

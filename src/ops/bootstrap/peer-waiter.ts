@@ -5,7 +5,7 @@ import type { Logger } from '../../base/log.ts';
 const PAUSE_MILLIS = { min: 100, max: 1000, growth: 1.2 };
 const REPEAT_MILLIS = 60_000;
 
-export class Waiting {
+export class PeerWaiter {
   readonly signal: AbortSignal;
   /** Says that from now on, progress depends on others. */
   begin: () => void = () => {};

@@ -10,7 +10,7 @@ const MAX_FIELDS = 100;
 /** Beyond this many names, most are data too, and no loss is told from them. */
 const MAX_NAMES = 100_000;
 
-export class Census {
+export class FieldInventory {
   /** Says where the first NaN, invalid Date or undefined key is; null if there is none. */
   invalid: string | null = null;
   /** The names that have a value somewhere. The items of `list` have the name `list[]`. */
@@ -27,7 +27,7 @@ export class Census {
   }
 
   /** Says what this state has lost of the one `before` it; null if nothing shows. `initial`: what a new cluster would have. */
-  findLoss(before: Census, initial: Census): string | null {
+  findLoss(before: FieldInventory, initial: FieldInventory): string | null {
     const remedy = 'look for a misspelt field';
     if (this.invalid !== null && before.invalid === null && initial.invalid === null)
       return `${this.invalid}; ${remedy}`;
@@ -45,7 +45,7 @@ export class Census {
   }
 
   /** A name that had values in the state `before`, and has none in this one. */
-  goneSince(before: Census): string | undefined {
+  goneSince(before: FieldInventory): string | undefined {
     return this.#isFull ? undefined : [...before.#filled].find((name) => !this.#filled.has(name));
   }
 

@@ -10,17 +10,17 @@ import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { CommandContext, Handler } from '../format/definition.ts';
 import { isRefusal } from '../format/refusal.ts';
 import {
-  type Consent,
+  type ApprovedPlan,
   groupKey,
   type RollbackAnswer,
   type RollbackCall,
   type RollbackGroup,
 } from '../format/rollback.ts';
-import type { KeptStates, Past } from '../rollback/kept-states.ts';
+import type { KeptStates, RollbackTarget } from '../rollback/kept-states.ts';
 import { type Run, Trace } from '../rollback/trace.ts';
 import type { Timer } from '../timers/queue.ts';
 import { decodeValue, type Store } from '../values/index.ts';
-import { within } from './ambient.ts';
+import { within } from './determinism.ts';
 import { outcomeOf, Rejection, returned, validated } from './outcomes.ts';
 import type { ConfiguredDefinition } from './settings.ts';
 
@@ -33,7 +33,7 @@ const COMPARED = ['input', 'result', 'events', 'timers'] as const;
 type Verdict = Pick<RollbackGroup, 'fate' | 'why'>;
 
 /** Throws, with the remedy, unless the state of this code's version is kept. */
-export function pastOf({ version }: ConfiguredDefinition, from: number, kept: KeptStates): Past {
+export function rollbackTargetOf({ version }: ConfiguredDefinition, from: number, kept: KeptStates): RollbackTarget {
   const past = kept.take(version);
   if (past !== null) return past;
   throw new Error(
@@ -42,10 +42,10 @@ export function pastOf({ version }: ConfiguredDefinition, from: number, kept: Ke
 }
 
 /** Brings `past.store` up to date, and leaves the report in `kept`. */
-export function goBack(
+export function rollBackState(
   definition: ConfiguredDefinition,
   from: number,
-  past: Past,
+  past: RollbackTarget,
   kept: KeptStates,
   pending: Iterable<Timer>,
   change?: CodeChange,
@@ -91,7 +91,7 @@ export function checkNothingUndone({ fresh }: KeptStates): void {
 }
 
 /** Asked of old code before a rollback. Clients go on calling after it was planned, so groups may grow, but no loss may be new. */
-export function checkConsent({ fresh }: KeptStates, { from, to, groups }: Consent): void {
+export function checkApprovedPlan({ fresh }: KeptStates, { from, to, groups }: ApprovedPlan): void {
   if (fresh?.from !== from || fresh.to !== to)
     throw new Error(`it would not go back from version ${from} to ${to}; plan the rollback again`);
   const planned = new Set(groups.map(groupKey));

@@ -1,6 +1,6 @@
 /**
  * Finds edits that need a new `version`, and have none. No migration runs for them, so they would silently miss the live state, and
- * no earlier state would be kept. In the dry run of a deploy, the running code makes an outline of itself, and the new code checks it.
+ * no earlier state would be kept. In the dry run of a deploy, the running code makes a summary of its definition, and the new code checks it.
  */
 
 import { decodeSettings, encodeSettings } from '../../../base/machine-settings.ts';
@@ -19,7 +19,7 @@ type Fields = Record<string, unknown>;
 /** The kind of a value, or the shapes of the fields of an object. */
 type Shape = string | null | Map<string, Shape>;
 
-export interface Outline {
+export interface DefinitionSummary {
   readonly version: number;
   /** What the schema has made of the settings, as from `encodeSettings`. */
   readonly settings: string | undefined;
@@ -31,7 +31,7 @@ export interface Outline {
   readonly defaults: Map<string, string>;
 }
 
-export const outlineOf = (definition: ConfiguredDefinition, parts: Parts): Outline => ({
+export const summarizeDefinition = (definition: ConfiguredDefinition, parts: Parts): DefinitionSummary => ({
   version: definition.version,
   settings: encodeSettings(definition.context.settings),
   shape: shapeOf(definition),
@@ -39,7 +39,7 @@ export const outlineOf = (definition: ConfiguredDefinition, parts: Parts): Outli
 });
 
 /** Throws, with the remedy, if this code differs from the `old` one in a way that only a migration could bring to the state. */
-export function checkOutline(definition: ConfiguredDefinition, parts: Parts, old: Outline): void {
+export function checkDefinitionSummary(definition: ConfiguredDefinition, parts: Parts, old: DefinitionSummary): void {
   try {
     compare(definition, parts, old);
   } catch (difference) {
@@ -51,7 +51,7 @@ export function checkOutline(definition: ConfiguredDefinition, parts: Parts, old
  * A migration or `state()` that reads a setting gives another result when that setting changes. This is no edit of the code, and
  * must not keep the new settings from being deployed. So the new code is compared once more, with the old settings.
  */
-function isDueToSettings(definition: ConfiguredDefinition, parts: Parts, old: Outline): boolean {
+function isDueToSettings(definition: ConfiguredDefinition, parts: Parts, old: DefinitionSummary): boolean {
   const { settings } = definition.context;
   if (encodeSettings(settings) === old.settings) return false;
   const oldSettings = decodeSettings(old.settings);
@@ -66,7 +66,7 @@ function isDueToSettings(definition: ConfiguredDefinition, parts: Parts, old: Ou
   });
 }
 
-function compare(definition: ConfiguredDefinition, parts: Parts, old: Outline): void {
+function compare(definition: ConfiguredDefinition, parts: Parts, old: DefinitionSummary): void {
   const { version } = definition;
   if (version !== old.version) return;
   const raise = `add a migration to \`version: ${version + 1}\``;
@@ -75,9 +75,9 @@ function compare(definition: ConfiguredDefinition, parts: Parts, old: Outline): 
     const before = old.migrated.get(path) ?? digest;
     // A default may change at any time, although a migration that begins with `...state()` passes it on.
     if (before === digest || (before === old.defaults.get(path) && digest === defaults.get(path))) continue;
-    const goBack = `first run \`scriptorium rollback ${parts.kept.kept.at(-1)?.version}\``;
+    const advice = `first run \`scriptorium rollback ${parts.kept.kept.at(-1)?.version}\``;
     throw new Error(
-      `the migration to version ${version} now gives another ${path}, but it has run already; to run it again, ${goBack}; to keep the state, ${raise}`,
+      `the migration to version ${version} now gives another ${path}, but it has run already; to run it again, ${advice}; to keep the state, ${raise}`,
     );
   }
   const shape = shapeOf(definition);
@@ -121,7 +121,7 @@ function shapeOf(definition: ConfiguredDefinition): Shape {
   return visit(initialStore(definition).copy(), 0);
 }
 
-function digestsOf(definition: ConfiguredDefinition, { kept }: Parts): Pick<Outline, 'migrated' | 'defaults'> {
+function digestsOf(definition: ConfiguredDefinition, { kept }: Parts): Pick<DefinitionSummary, 'migrated' | 'defaults'> {
   const past = kept.newest(MAX_KEPT_BYTES);
   const store = past && migratedAgain(past, definition);
   if (store === null) return { migrated: new Map(), defaults: new Map() };

@@ -28,7 +28,7 @@ const ORDER_MILLIS = 30_000;
 const MANY_DATA_BLOBS = 16;
 const VERIFICATION = { tries: 8, pauseMillis: 1000 };
 
-export interface UpkeepParts extends Omit<TieringParts, 'scrubber'> {
+export interface MaintenanceParts extends Omit<TieringParts, 'scrubber'> {
   archivedIndex(): Index;
   snapshotIndex(): Index;
   /** The data blobs that this worker's readers have lately failed on. */
@@ -36,8 +36,8 @@ export interface UpkeepParts extends Omit<TieringParts, 'scrubber'> {
 }
 
 /** Runs until the signal is aborted. */
-export class Upkeep {
-  readonly #parts: UpkeepParts;
+export class ArchiveMaintenance {
+  readonly #parts: MaintenanceParts;
   readonly #attempts: Attempts;
   readonly #scrubber: Scrubber;
   /** The live data blobs that the archive should have, with their sizes. */
@@ -51,10 +51,10 @@ export class Upkeep {
   #orderAt = 0;
   #listAt = 0;
 
-  constructor(parts: UpkeepParts) {
+  constructor(parts: MaintenanceParts) {
     const { worker } = parts;
     this.#parts = parts;
-    this.#attempts = new Attempts(worker.alarms.until(parts.signal), 'the upkeep of the archive fails');
+    this.#attempts = new Attempts(worker.alarms.until(parts.signal), 'the maintenance of the archive fails');
     this.#scrubber = new Scrubber({
       ...parts,
       liveDataBlobs: () => this.#archived,

@@ -25,7 +25,7 @@ const MAX_ANSWER_BYTES = 4096;
 const MAX_CONNECTIONS = 128;
 
 /** `localHost`: the address of this machine on the way to a peer that has answered. */
-export type Heard = Answer & { readonly localHost?: string | undefined };
+export type ReceivedAnswer = Answer & { readonly localHost?: string | undefined };
 
 export const answerPeers = (
   at: Pick<PortOptions, 'host' | 'port' | 'security' | 'log' | 'refused'> & { readonly share?: PortShare | undefined },
@@ -40,7 +40,7 @@ export const answerPeers = (
   });
 
 /** Never rejects: a peer that does not authenticate itself counts as silent. A formatted scribe answers under its own id, since it may have moved. */
-export function ask(peer: Peer, { credentials }: Security, signal?: AbortSignal): Promise<Heard> {
+export function ask(peer: Peer, { credentials }: Security, signal?: AbortSignal): Promise<ReceivedAnswer> {
   if (credentials === null || signal?.aborted)
     return Promise.resolve({ ...peer, kind: 'silent', why: 'it was not asked' });
   return new Promise((resolve) => {

@@ -15,7 +15,7 @@ import { removePolyfill } from '../guards/temporal.ts';
 import { guardTimeZone } from '../guards/time-zone.ts';
 
 export { isChangeOfFrozen } from '../guards/built-ins.ts';
-export { timeless } from '../guards/clock.ts';
+export { withoutClockOrRandomness } from '../guards/clock.ts';
 export { placeOf } from '../guards/frames.ts';
 export { refusalCount, refusalSince, within } from '../guards/scope.ts';
 
@@ -24,7 +24,7 @@ let lastBundle: string | null = null;
 
 /** Only for the thread of a state machine, whose built-in objects it freezes for good. */
 export async function whileLoading<Result>(bundle: string, load: () => Promise<Result>): Promise<Result> {
-  guardAmbient();
+  installDeterminismGuards();
   Error.stackTraceLimit = MAX_FRAMES;
   // Instances of one bundle run side by side in `checkMachine`, and must agree on what `Temporal` is.
   if (bundle !== lastBundle) removePolyfill();
@@ -41,7 +41,7 @@ export async function whileLoading<Result>(bundle: string, load: () => Promise<R
   }
 }
 
-export function guardAmbient(): void {
+export function installDeterminismGuards(): void {
   if (isInstalled) return;
   isInstalled = true;
   guardClock();

@@ -26,7 +26,7 @@ interface Rehearsal {
   readonly after: StateHash;
 }
 
-export interface Evidence {
+export interface ExpectedBehaviour {
   /** Of the state that serves, at the index of the snapshot. */
   readonly stateHash: StateHash;
   readonly answers: readonly Answered[];
@@ -73,14 +73,14 @@ export const unlessItDies = <T>(calls: Promise<T>): Promise<T | null> =>
   });
 
 /** Says what a copy does differently that was just restored; null if nothing. The copy is of no use afterwards. */
-export async function findFault(restored: Shadow, evidence: Evidence): Promise<string | null> {
-  const { stateHash, answers, rehearsal } = evidence;
+export async function findFault(restored: Shadow, expected: ExpectedBehaviour): Promise<string | null> {
+  const { stateHash, answers, rehearsal } = expected;
   const { host } = restored;
   const atOnce = differenceOf(stateHash, await host.stateHash());
   if (atOnce !== null) return atOnce;
   const answered = await findOtherAnswer(host, answers);
   if (answered !== null) return answered;
-  const later = await evidence.later();
+  const later = await expected.later();
   await restored.catchUp(later.index);
   const afterwards = differenceOf(later, await host.stateHash());
   if (afterwards !== null || rehearsal === null) return afterwards;

@@ -16,7 +16,7 @@ import { until } from '../../cluster/until.ts';
 import type { Random } from '../random.ts';
 
 /** What becomes of an object's bytes; null if it is gone. */
-const HARMS = {
+const STORE_FAULTS = {
   lost: () => null,
   damaged(bytes: Buffer, random: Random) {
     const changed = Buffer.from(bytes);
@@ -25,7 +25,7 @@ const HARMS = {
   },
   cut: (bytes: Buffer, random: Random) => bytes.subarray(0, random.integer(0, bytes.length)),
 };
-export type Harm = keyof typeof HARMS;
+export type StoreFault = keyof typeof STORE_FAULTS;
 
 /** So many of the newest objects of a kind are likely to be needed still. */
 const RECENT = { segments: 5, snapshots: 1, parts: 1, dataBlobs: 100 };
@@ -37,10 +37,10 @@ interface Victim {
   readonly after: Buffer | null;
 }
 
-const isStillHarmed = ({ path, after }: Victim): boolean =>
+const isStillDamaged = ({ path, after }: Victim): boolean =>
   existsSync(path) ? after?.equals(readFileSync(path)) === true : after === null;
 
-export class HarmedStore {
+export class FaultyStore {
   /** A link to the folder, so that the store can go away and come back in one step. */
   readonly url: string;
   readonly #folder: string;
@@ -55,7 +55,7 @@ export class HarmedStore {
 
   /** Of the objects that were harmed for good. */
   get counts(): { readonly harmed: number; readonly repaired: number } {
-    return { harmed: this.#forGood.length, repaired: this.#forGood.filter((it) => !isStillHarmed(it)).length };
+    return { harmed: this.#forGood.length, repaired: this.#forGood.filter((it) => !isStillDamaged(it)).length };
   }
 
   /** Every request fails until `during` has ended. */
@@ -68,10 +68,10 @@ export class HarmedStore {
    * Harms a piece of the log and of the newest snapshot for good. Data blobs are put back after `during`, unless the cluster has
    * repaired them: a cold one has no other copy. Resolves with what was done, in words.
    */
-  async harm(clusterId: string, harm: Harm, random: Random, during: () => Promise<string>): Promise<string> {
+  async harm(clusterId: string, harm: StoreFault, random: Random, during: () => Promise<string>): Promise<string> {
     const hurt = (path: string): Victim => {
       const before = readFileSync(path);
-      const after = HARMS[harm](before, random);
+      const after = STORE_FAULTS[harm](before, random);
       this.#replace(path, after);
       return { path, before, after };
     };
@@ -81,7 +81,7 @@ export class HarmedStore {
     this.#forGood.push(...[random.pick(recent('segments')), ...ofSnapshot].map(hurt));
     const dataBlobs = random.subset(recent('dataBlobs'), SHARE_OF_DATA_BLOBS).map(hurt);
     const time = await during();
-    for (const { path, before } of dataBlobs.filter(isStillHarmed)) this.#replace(path, before);
+    for (const { path, before } of dataBlobs.filter(isStillDamaged)) this.#replace(path, before);
     const what = `a piece of the log${ofSnapshot.length > 0 ? ' and of a snapshot' : ''} ${harm}`;
     return dataBlobs.length === 0 ? what : `${what}; so were ${dataBlobs.length} data blobs, for ${time}`;
   }
