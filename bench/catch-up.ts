@@ -32,9 +32,9 @@ async function readForRound(logs: NamedLogs): Promise<number> {
 
 async function serveReads(): Promise<void> {
   const client = await Client.connect({ workers: [workerData] });
-  const withoutTickets = Object.assign(await Client.connect({ workers: [workerData] }), { readRanges: undefined });
+  const withoutReadTokens = Object.assign(await Client.connect({ workers: [workerData] }), { readRanges: undefined });
   parentPort?.on('message', async (reader: (typeof READERS)[number]) => {
-    const logs = new NamedLogs(reader === 'from the scribes' ? client : withoutTickets, OPTIONS);
+    const logs = new NamedLogs(reader === 'from the scribes' ? client : withoutReadTokens, OPTIONS);
     parentPort?.postMessage(reader === 'none' ? 0 : await readForRound(logs));
   });
 }

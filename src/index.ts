@@ -73,7 +73,7 @@ export { Client, type ClientOptions } from './node/client/client.ts';
 export type {
   Applied,
   AppliedBatch,
-  BodyOptions,
+  OutOfLineOptions,
   CallOptions,
   LogService,
   ProposeOptions,

@@ -34,7 +34,7 @@ export * from './base/errors.ts';
 export type {
   Applied,
   AppliedBatch,
-  BodyOptions,
+  OutOfLineOptions,
   CallOptions,
   LogService,
   ProposeOptions,

@@ -116,10 +116,10 @@ void NativeJournal::Deliver(Napi::Env env) {
   if (!recovered_ || on_durable_.IsEmpty()) return;
   if (driveable_.exchange(false) && watch_ != nullptr) Drive();
   if (handed_back_.exchange(false) && lent_ != nullptr) on_handed_back_.Call({});
-  const uint64_t durable = durable_ticket_;
+  const uint64_t durable = durable_write_sequence_;
   DeliverReads(env);
-  if (durable > delivered_ticket_ && !env.IsExceptionPending()) {
-    delivered_ticket_ = durable;
+  if (durable > delivered_write_sequence_ && !env.IsExceptionPending()) {
+    delivered_write_sequence_ = durable;
     on_durable_.Call({ToNumber(env, durable), ToNumber(env, journal_->last_durable_micros())});
   }
   Status failure;
@@ -168,7 +168,7 @@ Napi::Value NativeJournal::Flush(const Napi::CallbackInfo& info) {
   if (watch_ == nullptr) return info.Env().Undefined();
   // flush() never calls a JavaScript listener. The event loop calls the listeners after a write completes.
   Drive();
-  if (durable_ticket_ > delivered_ticket_) watch_->Soon();
+  if (durable_write_sequence_ > delivered_write_sequence_) watch_->Soon();
   return info.Env().Undefined();
 }
 
@@ -190,7 +190,7 @@ void NativeJournal::DeliverReads(Napi::Env env) {
 }
 
 void NativeJournal::UpdateReference(Napi::Env env) {
-  const bool waits = pending_reads_ > 0 || (last_ticket_ > delivered_ticket_ && !failure_delivered_);
+  const bool waits = pending_reads_ > 0 || (last_write_sequence_ > delivered_write_sequence_ && !failure_delivered_);
   if (waits == referenced_ || !usable_) return;
   referenced_ = waits;
   if (watch_ != nullptr) watch_->Reference(waits);
@@ -262,20 +262,20 @@ Napi::Value NativeJournal::Close(const Napi::CallbackInfo& info) {
       });
 }
 
-Napi::Value NativeJournal::Ticket(Napi::Env env, const Result<uint64_t>& ticket) {
-  if (!ticket.ok()) return Throw(env, ticket.status());
-  last_ticket_ = ticket.value();
+Napi::Value NativeJournal::WriteSequence(Napi::Env env, const Result<uint64_t>& write_sequence) {
+  if (!write_sequence.ok()) return Throw(env, write_sequence.status());
+  last_write_sequence_ = write_sequence.value();
   // The thread of the fast path may have written the record already, and taken it for one of its own.
-  if (durable_ticket_ >= ticket.value()) WakeUp();
+  if (durable_write_sequence_ >= write_sequence.value()) WakeUp();
   UpdateReference(env);
-  return ToNumber(env, ticket.value());
+  return ToNumber(env, write_sequence.value());
 }
 
 Napi::Value NativeJournal::Append(const Napi::CallbackInfo& info) {
   if (!CheckOpen(info.Env())) return info.Env().Undefined();
   Result<std::span<const uint8_t>> batch = ToBytes(info[0], "batch");
   if (!batch.ok()) return Throw(info.Env(), batch.status());
-  return Ticket(info.Env(), journal_->Append(batch.value()));
+  return WriteSequence(info.Env(), journal_->Append(batch.value()));
 }
 
 // Adds checksums to the batches in the first `length` bytes, then appends the batches.
@@ -288,7 +288,7 @@ Napi::Value NativeJournal::FinishAndAppend(const Napi::CallbackInfo& info) {
   Result<uint64_t> length = ToInteger(info[1], "length");
   if (!length.ok()) return Throw(info.Env(), length.status());
   if (length.value() > array.ByteLength()) return Throw(info.Env(), BadArgument("length must lie within batches"));
-  return Ticket(info.Env(), journal_->FinishAndAppend(std::span(array.Data(), length.value())));
+  return WriteSequence(info.Env(), journal_->FinishAndAppend(std::span(array.Data(), length.value())));
 }
 
 // (links, link, grant, validMillis, headroomBytes, onHandedBack). Returns false if the link cannot be lent now.
@@ -344,8 +344,8 @@ std::optional<FastPath::Progress> NativeJournal::Revoke() {
 
 Napi::Value NativeJournal::Report(Napi::Env env, const FastPath::Progress& progress) {
   // Unless JavaScript waits for a record of its own, the report is all that it needs to hear.
-  if (last_ticket_ <= delivered_ticket_)
-    delivered_ticket_ = std::max<uint64_t>(delivered_ticket_, progress.durable_ticket);
+  if (last_write_sequence_ <= delivered_write_sequence_)
+    delivered_write_sequence_ = std::max<uint64_t>(delivered_write_sequence_, progress.durable_write_sequence);
   return ToObject(env, progress);
 }
 
@@ -367,7 +367,7 @@ Napi::Value NativeJournal::SaveHardState(const Napi::CallbackInfo& info) {
   if (!sublog.ok()) return Throw(info.Env(), sublog.status());
   Result<HardState> state = ToHardState(info[1], info[2]);
   if (!state.ok()) return Throw(info.Env(), state.status());
-  return Ticket(info.Env(), journal_->SaveHardState(sublog.value(), state.value()));
+  return WriteSequence(info.Env(), journal_->SaveHardState(sublog.value(), state.value()));
 }
 
 Napi::Value NativeJournal::TruncateSuffix(const Napi::CallbackInfo& info) {
@@ -376,7 +376,7 @@ Napi::Value NativeJournal::TruncateSuffix(const Napi::CallbackInfo& info) {
   if (!sublog.ok()) return Throw(info.Env(), sublog.status());
   Result<uint64_t> from = ToInteger(info[1], "fromIndex");
   if (!from.ok()) return Throw(info.Env(), from.status());
-  return Ticket(info.Env(), journal_->TruncateSuffix(sublog.value(), from.value()));
+  return WriteSequence(info.Env(), journal_->TruncateSuffix(sublog.value(), from.value()));
 }
 
 Napi::Value NativeJournal::TruncatePrefix(const Napi::CallbackInfo& info) {
@@ -395,7 +395,7 @@ Napi::Value NativeJournal::SaveIndexTerm(const Napi::CallbackInfo& info, IndexTe
   if (!index.ok()) return Throw(info.Env(), index.status());
   Result<uint64_t> term = ToInteger(info[2], "term");
   if (!term.ok()) return Throw(info.Env(), term.status());
-  return Ticket(info.Env(), ((*journal_).*call)(sublog.value(), {index.value(), term.value()}));
+  return WriteSequence(info.Env(), ((*journal_).*call)(sublog.value(), {index.value(), term.value()}));
 }
 
 Napi::Value NativeJournal::Apply(const Napi::CallbackInfo& info) {
@@ -406,7 +406,7 @@ Napi::Value NativeJournal::Apply(const Napi::CallbackInfo& info) {
     if (!change.ok()) return Throw(info.Env(), change.status());
     changes.push_back(change.value());
   }
-  return Ticket(info.Env(), journal_->Apply(changes));
+  return WriteSequence(info.Env(), journal_->Apply(changes));
 }
 
 Napi::Value NativeJournal::Read(const Napi::CallbackInfo& info) {
@@ -496,7 +496,7 @@ Napi::Value NativeJournal::Repair(const Napi::CallbackInfo& info) {
   if (!CheckOpen(info.Env())) return info.Env().Undefined();
   Result<std::span<const uint8_t>> batch = ToBytes(info[0], "batch");
   if (!batch.ok()) return Throw(info.Env(), batch.status());
-  return Ticket(info.Env(), journal_->Repair(batch.value()));
+  return WriteSequence(info.Env(), journal_->Repair(batch.value()));
 }
 
 Napi::Value NativeJournal::Damage(const Napi::CallbackInfo& info) {

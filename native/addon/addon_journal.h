@@ -88,10 +88,10 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Status ReadWriteOptions(const Napi::Object& given);
 
   // The journal calls these listener methods from any thread, including the JavaScript thread.
-  void OnDurable(uint64_t ticket) override {
-    const bool is_taken = fast_path_.OnDurable(ticket);
-    durable_ticket_ = ticket;
-    if (is_taken && last_ticket_ <= delivered_ticket_) return;
+  void OnDurable(uint64_t write_sequence) override {
+    const bool is_taken = fast_path_.OnDurable(write_sequence);
+    durable_write_sequence_ = write_sequence;
+    if (is_taken && last_write_sequence_ <= delivered_write_sequence_) return;
     // If the JavaScript thread is in Drive(), its caller reports the ticket. Otherwise, wake the event loop.
     if (std::this_thread::get_id() != thread_ || !driving_) WakeUp();
   }
@@ -165,7 +165,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Napi::Value LimitBlocks(const Napi::CallbackInfo& info);
   Napi::Value Stats(const Napi::CallbackInfo& info);
 
-  Napi::Value Ticket(Napi::Env env, const Result<uint64_t>& ticket);
+  Napi::Value WriteSequence(Napi::Env env, const Result<uint64_t>& write_sequence);
   bool CheckOpen(Napi::Env env) {
     if (!usable_) Throw(env, Status(Code::kClosed, "the journal is not open"));
     return usable_;
@@ -214,8 +214,8 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   bool recovered_ = false;
   bool usable_ = false;
   bool referenced_ = false;
-  std::atomic<uint64_t> last_ticket_{0};  // Of the records that JavaScript has appended.
-  std::atomic<uint64_t> delivered_ticket_{0};
+  std::atomic<uint64_t> last_write_sequence_{0};  // Of the records that JavaScript has appended.
+  std::atomic<uint64_t> delivered_write_sequence_{0};
   bool failure_delivered_ = false;
   size_t pending_reads_ = 0;
 
@@ -228,7 +228,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   bool lacked_space_ = false;  // True if the last report to JavaScript said that the disk is full.
   Wake wake_;
   std::atomic<bool> wake_waits_{false};
-  std::atomic<uint64_t> durable_ticket_{0};
+  std::atomic<uint64_t> durable_write_sequence_{0};
   std::mutex mutex_;
   Status failure_;
   std::vector<AnsweredRead> answered_;

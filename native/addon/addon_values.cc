@@ -268,7 +268,7 @@ Napi::Object ToObject(Napi::Env env, const Inspection& inspection) {
     block["sequence"] = ToNumber(env, summary.header.sequence);
     block["durableThrough"] = ToNumber(env, summary.header.durable_through);
     block["records"] = ToNumber(env, summary.header.record_count);
-    block["bodyBytes"] = ToNumber(env, summary.header.content_bytes);
+    block["contentBytes"] = ToNumber(env, summary.header.content_bytes);
     block["blockBytes"] = ToNumber(env, summary.header.block_bytes);
     blocks[at] = block;
   }
@@ -389,7 +389,7 @@ Result<FastPath::Grant> ToGrant(const Napi::Value& value) {
                         .unfinished = {}};
   for (uint32_t at = 0; at < writes.As<Napi::Array>().Length(); ++at) {
     const Napi::Value write = writes.As<Napi::Array>().Get(at);
-    grant.unfinished.push_back({number(write, "ticket"), number(write, "tail")});
+    grant.unfinished.push_back({number(write, "writeSequence"), number(write, "tail")});
   }
   return status.ok() ? Result<FastPath::Grant>(std::move(grant)) : status;
 }
@@ -398,7 +398,7 @@ Napi::Object ToObject(Napi::Env env, const FastPath::Progress& progress) {
   Napi::Array writes = Napi::Array::New(env, progress.writes.size());
   for (uint32_t at = 0; at < progress.writes.size(); ++at) {
     Napi::Object write = Napi::Object::New(env);
-    write["ticket"] = ToNumber(env, progress.writes[at].ticket);
+    write["writeSequence"] = ToNumber(env, progress.writes[at].write_sequence);
     write["tail"] = ToNumber(env, progress.writes[at].tail);
     writes[at] = write;
   }
@@ -406,7 +406,7 @@ Napi::Object ToObject(Napi::Env env, const FastPath::Progress& progress) {
   if (!syncs.IsEmpty()) std::copy(progress.syncs_micros.begin(), progress.syncs_micros.end(), syncs.Data());
   Napi::Object object = Napi::Object::New(env);
   object["writes"] = writes;
-  object["durableTicket"] = ToNumber(env, progress.durable_ticket);
+  object["durableWriteSequence"] = ToNumber(env, progress.durable_write_sequence);
   object["acknowledged"] = ToNumber(env, progress.acknowledged);
   object["commit"] = ToNumber(env, progress.commit);
   object["round"] = ToNumber(env, progress.round);

@@ -22,13 +22,13 @@ inline constexpr uint64_t kMaxInteger = (uint64_t{1} << 53) - 1;
 inline constexpr uint8_t kBatchCommand = 1;
 inline constexpr uint8_t kBatchConfiguration = 2;
 inline constexpr uint8_t kBatchSynthetic = 5;
-inline constexpr uint8_t kBatchBody = 6;
+inline constexpr uint8_t kBatchOutOfLineValue = 6;
 inline constexpr uint8_t kBatchPlan = 7;
 inline constexpr uint8_t kBatchLastKind = 7;
 
 // Bulk batches hold bytes that only scribes need (src/wire/batch/bulk.ts). Their one entry begins with a place, which
 // has a checksum of its own. Such a batch that ends after the place is a stub.
-constexpr bool IsBulk(uint8_t kind) { return kind == kBatchBody || kind == kBatchPlan; }
+constexpr bool IsBulk(uint8_t kind) { return kind == kBatchOutOfLineValue || kind == kBatchPlan; }
 inline constexpr size_t kPlaceOffset = kBatchHeaderBytes + 4;
 inline constexpr size_t kPlaceBytes = 16;
 inline constexpr size_t kStubBytes = kPlaceOffset + kPlaceBytes + 4;

@@ -42,14 +42,14 @@ struct Log final : FastPath::Effects {
       tail = batch.value().last_index();
       batches = batches.subspan(batch.value().bytes());
     }
-    return ++ticket;
+    return ++write_sequence;
   }
   uint64_t SaveCommitHint(uint64_t index, uint64_t) override {
     REQUIRE(index <= tail);
-    return ++ticket;
+    return ++write_sequence;
   }
   void Reply(std::span<const uint8_t> frame) override { REQUIRE(test::DurableIn(frame) == durable); }
-  uint64_t tail = 4, durable = 4, ticket = 0;
+  uint64_t tail = 4, durable = 4, write_sequence = 0;
 };
 
 }  // namespace
@@ -70,10 +70,10 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     if ((first & 2) != 0 && frame.size() >= kBatch + kBatchHeaderBytes)
       (void)FinishBatch(std::span(frame).subspan(kBatch));
     if (!reply.Hold(frame, 0)) reply.Pass(frame);
-    const uint64_t before = log.ticket;
-    if (!rule.Take(frame, 0)) REQUIRE(log.ticket == before);
+    const uint64_t before = log.write_sequence;
+    if (!rule.Take(frame, 0)) REQUIRE(log.write_sequence == before);
     log.durable = log.tail;
-    rule.Durable(log.ticket, 1);
+    rule.Durable(log.write_sequence, 1);
   }
   return 0;
 }

@@ -166,7 +166,7 @@ Result<uint64_t> Journal::Take(RecordType type, uint64_t sublog, std::span<const
   // If the record began a new segment, older segments may be unneeded: the new one repeats the state of all sublogs.
   const bool begun = based_.insert(appended.value().payload.segment).second;
   if (begun || type == RecordType::kTruncatePrefix || type == RecordType::kTruncateSuffix) ReleaseDead();
-  return appended.value().ticket;
+  return appended.value().write_sequence;
 }
 
 Result<uint64_t> Journal::Append(std::span<const uint8_t> batch) {
@@ -207,13 +207,13 @@ Result<uint64_t> Journal::AppendAll(std::span<const uint8_t> batches, size_t hea
 }
 
 Result<uint64_t> Journal::AppendEach(std::span<const BatchHeader> headers, std::span<const uint8_t> batches) {
-  Result<uint64_t> ticket = 0;
+  Result<uint64_t> write_sequence = 0;
   for (const BatchHeader& header : headers) {
-    ticket = AppendParsed(header, batches.first(header.bytes()));
-    if (!ticket.ok()) return ticket;
+    write_sequence = AppendParsed(header, batches.first(header.bytes()));
+    if (!write_sequence.ok()) return write_sequence;
     batches = batches.subspan(header.bytes());
   }
-  return ticket;
+  return write_sequence;
 }
 
 Status Journal::Admit(size_t batches, size_t bytes) {

@@ -86,7 +86,7 @@ Result<uint64_t> Journal::Apply(std::span<const Change> changes) {
   }
   based_.insert(appended.value().payload.segment);
   ReleaseDead();
-  return appended.value().ticket;
+  return appended.value().write_sequence;
 }
 
 }  // namespace scriptorium

@@ -13,7 +13,7 @@ namespace {
 constexpr size_t kEntryLengthBytes = 4;
 constexpr uint32_t kHasSession = 0x8000'0000;
 constexpr size_t kSessionHeaderBytes = 24;
-constexpr uint32_t kHasBody = 0x4000'0000;
+constexpr uint32_t kHasOutOfLineValue = 0x4000'0000;
 constexpr size_t kMaxEntryBytes = 1 << 20;
 // The samples are for metrics, and must not pile up while nobody asks for them.
 constexpr size_t kMaxSyncSamples = 1 << 14;
@@ -33,8 +33,8 @@ bool HasEntries(std::span<const uint8_t> section, uint64_t wanted) {
   for (; !section.empty(); ++count) {
     if (section.size() < kEntryLengthBytes) return false;
     const uint32_t word = Load<uint32_t>(section.data());
-    const size_t head = (word & kHasSession ? kSessionHeaderBytes : 0) + (word & kHasBody ? kPlaceBytes : 0);
-    const size_t length = word & ~(kHasSession | kHasBody);
+    const size_t head = (word & kHasSession ? kSessionHeaderBytes : 0) + (word & kHasOutOfLineValue ? kPlaceBytes : 0);
+    const size_t length = word & ~(kHasSession | kHasOutOfLineValue);
     section = section.subspan(kEntryLengthBytes);
     if (length < head || length > kMaxEntryBytes + head || length > section.size()) return false;
     if (word & kHasSession) {
@@ -54,7 +54,7 @@ FastPath::FastPath(const Grant& grant, Effects& effects)
       state_(grant),
       unfinished_(grant.unfinished.begin(), grant.unfinished.end()),
       finished_{0, grant.durable},
-      reported_ticket_(unfinished_.empty() ? 0 : unfinished_.back().ticket) {}
+      reported_write_sequence_(unfinished_.empty() ? 0 : unfinished_.back().write_sequence) {}
 
 void FastPath::Renew(double until_millis, uint64_t headroom_bytes) {
   until_millis_ = until_millis;
@@ -68,10 +68,10 @@ bool FastPath::Take(std::span<const uint8_t> frame, double now_millis) {
   const std::optional<uint64_t> tail = TailAfter(batches);
   if (!tail) return false;
   if (!batches.empty()) {
-    const uint64_t ticket = effects_.Append(batches, headroom_bytes_);
-    if (ticket == 0) return false;
+    const uint64_t write_sequence = effects_.Append(batches, headroom_bytes_);
+    if (write_sequence == 0) return false;
     state_.tail = *tail;
-    unfinished_.push_back({ticket, *tail});
+    unfinished_.push_back({write_sequence, *tail});
     appended_bytes_ += batches.size();
   }
   heard_ = {Load<uint64_t>(&frame[kCommit]), Load<uint32_t>(&frame[kTimeout]), 0};
@@ -81,8 +81,8 @@ bool FastPath::Take(std::span<const uint8_t> frame, double now_millis) {
   if (const uint64_t commit = std::min(heard_->commit, *tail); commit > state_.commit) {
     state_.commit = commit;
     // An append that only confirms a read must not cause a write. A hint that finds no space is not missed.
-    const uint64_t ticket = batches.empty() && is_echo ? 0 : effects_.SaveCommitHint(commit, state_.term);
-    if (ticket != 0) unfinished_.push_back({ticket, *tail});
+    const uint64_t write_sequence = batches.empty() && is_echo ? 0 : effects_.SaveCommitHint(commit, state_.term);
+    if (write_sequence != 0) unfinished_.push_back({write_sequence, *tail});
   }
   if (batches.empty() || is_echo) Reply();
   return true;
@@ -118,10 +118,10 @@ std::optional<uint64_t> FastPath::TailAfter(std::span<const uint8_t> batches) co
   return tail;
 }
 
-void FastPath::Durable(uint64_t ticket, uint64_t fsync_micros) {
-  durable_ticket_ = ticket;
-  if (unfinished_.empty() || unfinished_.front().ticket > ticket) return;
-  for (; !unfinished_.empty() && unfinished_.front().ticket <= ticket; unfinished_.pop_front()) {
+void FastPath::Durable(uint64_t write_sequence, uint64_t fsync_micros) {
+  durable_write_sequence_ = write_sequence;
+  if (unfinished_.empty() || unfinished_.front().write_sequence > write_sequence) return;
+  for (; !unfinished_.empty() && unfinished_.front().write_sequence <= write_sequence; unfinished_.pop_front()) {
     finished_ = unfinished_.front();
   }
   state_.fsync_micros = fsync_micros;
@@ -152,15 +152,15 @@ void FastPath::Reply() {
 FastPath::Progress FastPath::Report(double now_millis) {
   std::vector<Write> writes;
   const auto report = [&](const Write& write) {
-    if (write.ticket <= reported_ticket_) return;
-    reported_ticket_ = write.ticket;
+    if (write.write_sequence <= reported_write_sequence_) return;
+    reported_write_sequence_ = write.write_sequence;
     writes.push_back(write);
   };
   report(finished_);
   for (const Write& write : unfinished_) report(write);
   if (heard_) heard_->silent_millis = now_millis - heard_at_millis_;
   return {.writes = std::move(writes),
-          .durable_ticket = durable_ticket_,
+          .durable_write_sequence = durable_write_sequence_,
           .acknowledged = state_.acknowledged,
           .commit = state_.commit,
           .round = state_.round,

@@ -18,7 +18,7 @@ class FastPath {
  public:
   // A record of the journal, and where the log ends once it is durable.
   struct Write {
-    uint64_t ticket;
+    uint64_t write_sequence;
     uint64_t tail;
   };
   // The entries from `durable` on, and the one at `commit`, are of `term`, and equal those of its leader.
@@ -38,7 +38,7 @@ class FastPath {
   // What has happened since the last report.
   struct Progress {
     std::vector<Write> writes;  // Of those that are durable, only the last one.
-    uint64_t durable_ticket, acknowledged, commit, round, fsync_micros, appended_bytes;
+    uint64_t durable_write_sequence, acknowledged, commit, round, fsync_micros, appended_bytes;
     std::optional<Heard> heard;
     std::vector<uint32_t> syncs_micros;
   };
@@ -59,8 +59,8 @@ class FastPath {
   void Renew(double until_millis, uint64_t headroom_bytes);
   // Takes an intact append of this leader that continues the log with commands, or is a heartbeat.
   bool Take(std::span<const uint8_t> frame, double now_millis);
-  // All records up to `ticket` are durable. The last block has taken `fsync_micros`.
-  void Durable(uint64_t ticket, uint64_t fsync_micros);
+  // All records up to `write_sequence` are durable. The last block has taken `fsync_micros`.
+  void Durable(uint64_t write_sequence, uint64_t fsync_micros);
   Progress Report(double now_millis);
 
  private:
@@ -72,12 +72,12 @@ class FastPath {
   Grant state_;
   std::deque<Write> unfinished_;
   Write finished_;
-  uint64_t durable_ticket_ = 0;
+  uint64_t durable_write_sequence_ = 0;
   double until_millis_ = 0;
   uint64_t headroom_bytes_ = 0;
 
   // Since the last report.
-  uint64_t reported_ticket_;
+  uint64_t reported_write_sequence_;
   uint64_t appended_bytes_ = 0;
   std::optional<Heard> heard_;
   double heard_at_millis_ = 0;

@@ -12,7 +12,7 @@ namespace {
 // A message that takes longer to arrive is left to the event loop, which counts its parts as heartbeats.
 constexpr int kMaxPartialMillis = 30;
 
-uint64_t TicketOrZero(const Result<uint64_t>& ticket) { return ticket.ok() ? ticket.value() : 0; }
+uint64_t WriteSequenceOrZero(const Result<uint64_t>& write_sequence) { return write_sequence.ok() ? write_sequence.value() : 0; }
 
 }  // namespace
 
@@ -33,7 +33,7 @@ Status FastPathThread::Grant(Journal& journal, std::shared_ptr<Connection> link,
     rule_.emplace(grant, static_cast<FastPath::Effects&>(*this));
     rule_->Renew(BootMillis() + valid_millis, headroom_bytes);
     // A write may have completed of which the owner has not heard yet.
-    rule_->Durable(durable_ticket_, journal.last_durable_micros());
+    rule_->Durable(durable_write_sequence_, journal.last_durable_micros());
   }
   Wake();
   return Status();
@@ -65,11 +65,11 @@ void FastPathThread::Stop() {
   close(wake_descriptor_);
 }
 
-bool FastPathThread::OnDurable(uint64_t ticket) {
+bool FastPathThread::OnDurable(uint64_t write_sequence) {
   const std::lock_guard lock(mutex_);
-  durable_ticket_ = ticket;
+  durable_write_sequence_ = write_sequence;
   if (!rule_) return false;
-  rule_->Durable(ticket, journal_->last_durable_micros());
+  rule_->Durable(write_sequence, journal_->last_durable_micros());
   return true;
 }
 
@@ -81,11 +81,11 @@ void FastPathThread::OnFailure() {
 }
 
 uint64_t FastPathThread::Append(std::span<const uint8_t> batches, uint64_t headroom_bytes) {
-  return TicketOrZero(journal_->AppendAll(batches, headroom_bytes));
+  return WriteSequenceOrZero(journal_->AppendAll(batches, headroom_bytes));
 }
 
 uint64_t FastPathThread::SaveCommitHint(uint64_t index, uint64_t term) {
-  return TicketOrZero(journal_->SaveCommitHint(0, {index, term}));
+  return WriteSequenceOrZero(journal_->SaveCommitHint(0, {index, term}));
 }
 
 // Only the event loop waits for a socket to take more.

@@ -43,7 +43,7 @@ class FastPathThread final : private FastPath::Effects {
   void Stop();
 
   // The journal's listener calls these. OnDurable() returns false if there is no grant.
-  bool OnDurable(uint64_t ticket);
+  bool OnDurable(uint64_t write_sequence);
   void OnFailure();
 
  private:
@@ -64,7 +64,7 @@ class FastPathThread final : private FastPath::Effects {
   std::optional<FastPath> rule_;
   std::shared_ptr<Connection> link_;
   std::optional<double> partial_since_millis_;
-  uint64_t durable_ticket_ = 0;
+  uint64_t durable_write_sequence_ = 0;
   bool is_handed_back_ = false;
   bool is_over_ = false;  // True once the journal has failed.
   bool is_stopping_ = false;

@@ -93,8 +93,8 @@ class Writer {
   Status Apply(std::vector<Change> changes) {
     const Bytes value(Below(5) * kMaxValueBytes / 4, static_cast<uint8_t>(++now));
     changes[0].value = value;
-    const Result<uint64_t> ticket = journal->Apply(changes);
-    if (!ticket.ok()) return ticket.status();
+    const Result<uint64_t> write_sequence = journal->Apply(changes);
+    if (!write_sequence.ok()) return write_sequence.status();
     held_[changes[0].sublog].value = value;
     for (const Change& change : changes) {
       Held& log = held_[change.sublog];
@@ -103,7 +103,7 @@ class Writer {
       for (; change.truncate_through && log.start < change.truncate_through->index; ++log.start)
         log.entries.erase(log.entries.begin());
     }
-    history.Appended(now, ticket.value(), Text());
+    history.Appended(now, write_sequence.value(), Text());
     return Status();
   }
   std::string Text() const { return held_[0].Text() + held_[1].Text() + held_[2].Text(); }

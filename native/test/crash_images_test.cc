@@ -105,13 +105,13 @@ class Enumeration {
       IndexTerm tail;
       journal.VisitSublog(sublog, [&](const Sublog& log) { tail = log.tail(); });
       const uint64_t at = clock();
-      Result<uint64_t> ticket = journal.Append(MakeBatch(sublog, tail.term + 1, tail.index + 1, 1, 3000));
-      CHECK_OK(ticket.status());
+      Result<uint64_t> write_sequence = journal.Append(MakeBatch(sublog, tail.term + 1, tail.index + 1, 1, 3000));
+      CHECK_OK(write_sequence.status());
       // What it holds with this record can be asked only when the record is durable, and that is told before.
       while (journal.Drive(true)) continue;
-      CHECK(ticker.durable >= ticket.value());  // Beyond it may be records that the journal added itself.
+      CHECK(ticker.durable >= write_sequence.value());  // Beyond it may be records that the journal added itself.
       holds = Describe(journal);
-      ticker.history.Appended(at, ticket.value(), holds);
+      ticker.history.Appended(at, write_sequence.value(), holds);
     }
     CHECK_OK(journal.Close());
     opened.value().reset();
@@ -128,10 +128,10 @@ class Enumeration {
 
   struct Ticker final : JournalListener {
     explicit Ticker(std::function<uint64_t()> given) : clock(std::move(given)) {}
-    void OnDurable(uint64_t ticket) override {
-      CHECK(ticket > durable);
-      durable = ticket;
-      history.Acknowledged(clock(), ticket);
+    void OnDurable(uint64_t write_sequence) override {
+      CHECK(write_sequence > durable);
+      durable = write_sequence;
+      history.Acknowledged(clock(), write_sequence);
     }
     void OnFailure(const Status& status) override { CHECK_OK(status); }
     std::function<uint64_t()> clock;

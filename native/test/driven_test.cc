@@ -29,10 +29,10 @@ TEST("S37 S38: in every write mode, many threads append over several segments, a
         for (uint64_t sublog = 0; sublog < kSublogs; ++sublog) {
           appenders.emplace_back([&, sublog] {
             for (uint64_t index = 1; index <= kBatches; ++index) {
-              Result<uint64_t> ticket = journal.Append(MakeBatch(sublog, 1, index, 1, 40 + 97 * (index % 60)));
-              CHECK_OK(ticket.status());
+              Result<uint64_t> write_sequence = journal.Append(MakeBatch(sublog, 1, index, 1, 40 + 97 * (index % 60)));
+              CHECK_OK(write_sequence.status());
               uint64_t seen = last;
-              while (seen < ticket.value() && !last.compare_exchange_weak(seen, ticket.value())) continue;
+              while (seen < write_sequence.value() && !last.compare_exchange_weak(seen, write_sequence.value())) continue;
             }
           });
         }
@@ -62,8 +62,8 @@ TEST("a driven journal seals itself when it is idle, and ends a linger, though n
   Result<std::unique_ptr<Journal>> opened = Journal::Open(PosixFileSystem(), options, durable);
   CHECK_OK(opened.status());
   Journal& journal = *opened.value();
-  Result<uint64_t> ticket = journal.Append(MakeBatch(0, 1, 1, 1, 100));
-  CHECK_OK(ticket.status());
+  Result<uint64_t> write_sequence = journal.Append(MakeBatch(0, 1, 1, 1, 100));
+  CHECK_OK(write_sequence.status());
   journal.Drive(false);
   CHECK_EQUAL(journal.stats().blocks, uint64_t{0});
   for (const uint64_t blocks : {1, 2}) {
@@ -74,7 +74,7 @@ TEST("a driven journal seals itself when it is idle, and ends a linger, though n
       journal.Drive(false);
     }
   }
-  CHECK_EQUAL(durable.durable.load(), ticket.value());
+  CHECK_EQUAL(durable.durable.load(), write_sequence.value());
 }
 
 TEST("recent blocks stay in memory only while somebody reads") {

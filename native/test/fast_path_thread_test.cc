@@ -34,9 +34,9 @@ class Scribe final : private JournalListener {
     journal->VisitSublog(0, [&](const Sublog& log) { tail = log.tail().index; });
     return tail;
   }
-  void Await(const Result<uint64_t>& ticket) {
-    CHECK_OK(ticket.status());
-    DriveUntil(*journal, [&] { return durable_ >= ticket.value(); });
+  void Await(const Result<uint64_t>& write_sequence) {
+    CHECK_OK(write_sequence.status());
+    DriveUntil(*journal, [&] { return durable_ >= write_sequence.value(); });
   }
 
   std::atomic<bool> is_handed_back{false};
@@ -44,9 +44,9 @@ class Scribe final : private JournalListener {
   std::unique_ptr<Journal> journal;
 
  private:
-  void OnDurable(uint64_t ticket) override {
-    fast_path.OnDurable(ticket);
-    durable_ = ticket;
+  void OnDurable(uint64_t write_sequence) override {
+    fast_path.OnDurable(write_sequence);
+    durable_ = write_sequence;
   }
   void OnFailure(const Status& status) override { Fail(__FILE__, __LINE__, status.message()); }
 
@@ -78,9 +78,9 @@ void Absorb(const FastPath::Progress& progress, FastPath::Grant* grant) {
   grant->unfinished.insert(grant->unfinished.end(), progress.writes.begin(), progress.writes.end());
   for (const FastPath::Write& write : grant->unfinished) {
     grant->tail = write.tail;
-    if (write.ticket <= progress.durable_ticket) grant->durable = write.tail;
+    if (write.write_sequence <= progress.durable_write_sequence) grant->durable = write.tail;
   }
-  std::erase_if(grant->unfinished, [&](const auto& write) { return write.ticket <= progress.durable_ticket; });
+  std::erase_if(grant->unfinished, [&](const auto& write) { return write.write_sequence <= progress.durable_write_sequence; });
   grant->acknowledged = progress.acknowledged;
   grant->commit = progress.commit;
 }

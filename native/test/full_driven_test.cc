@@ -144,9 +144,9 @@ TEST("S27: a full disk is known before it matters, so votes are kept; and again 
       disk.SetFull(true);
       Status status;
       while (status.ok()) {
-        const Result<uint64_t> ticket = journal->Append(Batches(*journal, 1));
-        status = ticket.status();
-        if (ticket.ok()) DriveUntil(*journal, durable, ticket.value());
+        const Result<uint64_t> write_sequence = journal->Append(Batches(*journal, 1));
+        status = write_sequence.status();
+        if (write_sequence.ok()) DriveUntil(*journal, durable, write_sequence.value());
       }
       CHECK_CODE(status, Code::kNoSpace);
       const Result<uint64_t> vote = journal->SaveHardState(0, {term, Incarnation(1)});
@@ -172,22 +172,22 @@ TEST("S27: a full disk keeps room for votes and for whatever frees space, howeve
     FullDisk disk(PosixFileSystem());
     Durable durable;
     auto journal = MustOpen(disk, scratch, setting, durable);
-    const auto keep = [&](const Result<uint64_t>& ticket) {
-      CHECK_OK(ticket.status());
+    const auto keep = [&](const Result<uint64_t>& write_sequence) {
+      CHECK_OK(write_sequence.status());
       if (journal->event_descriptor() >= 0) journal->Drive(false);
       CHECK_OK(journal->blocked_on_space());
-      DriveUntil(*journal, durable, ticket.value());
+      DriveUntil(*journal, durable, write_sequence.value());
     };
     disk.latch().Shut();
     keep(journal->Append(Batches(*journal, 1)));
     DriveUntil(*journal, [&] { return disk.latch().holds(); });
     disk.SetFull(true);
-    Result<uint64_t> ticket = journal->Append(Batches(*journal, 1));
-    for (; ticket.ok(); ticket = journal->Append(Batches(*journal, 1))) {
-      keep(ticket);
+    Result<uint64_t> write_sequence = journal->Append(Batches(*journal, 1));
+    for (; write_sequence.ok(); write_sequence = journal->Append(Batches(*journal, 1))) {
+      keep(write_sequence);
       CHECK(journal->stats().block_bytes < journal->stats().segment_bytes / 8 * 7);
     }
-    CHECK_CODE(ticket.status(), Code::kNoSpace);
+    CHECK_CODE(write_sequence.status(), Code::kNoSpace);
     Bytes many = Batches(*journal, kTooMany);
     CHECK_CODE(journal->FinishAndAppend(many).status(), Code::kNoSpace);
     const uint64_t tail = TailOf(*journal);
@@ -259,8 +259,8 @@ TEST(
     const auto append_to_full_disk = [&] {
       for (;;) {
         disk.SetFull(true);
-        Result<uint64_t> ticket = journal->Append(Batches(*journal, 1));
-        if (ticket.status().code() != Code::kNoSpace) return ticket;
+        Result<uint64_t> write_sequence = journal->Append(Batches(*journal, 1));
+        if (write_sequence.status().code() != Code::kNoSpace) return write_sequence;
         disk.SetFull(false);
         changed += 2;
         DriveUntil(*journal, [&] { return durable.spaces == changed; });

@@ -13,10 +13,10 @@ namespace {
 
 class Waiter final : public JournalListener {
  public:
-  void OnDurable(uint64_t ticket) override {
+  void OnDurable(uint64_t write_sequence) override {
     std::lock_guard lock(mutex_);
-    CHECK(ticket > durable_);
-    durable_ = ticket;
+    CHECK(write_sequence > durable_);
+    durable_ = write_sequence;
     changed_.notify_all();
   }
   void OnFailure(const Status&) override {
@@ -25,10 +25,10 @@ class Waiter final : public JournalListener {
     changed_.notify_all();
   }
   // False if the journal failed first.
-  bool WaitFor(uint64_t ticket) {
+  bool WaitFor(uint64_t write_sequence) {
     std::unique_lock lock(mutex_);
-    changed_.wait(lock, [&] { return durable_ >= ticket || failed_; });
-    return durable_ >= ticket;
+    changed_.wait(lock, [&] { return durable_ >= write_sequence || failed_; });
+    return durable_ >= write_sequence;
   }
 
  private:
@@ -66,10 +66,10 @@ TEST("S37: appenders, readers and a closing in many threads; each acknowledged b
       appenders.emplace_back([&, sublog] {
         std::vector<Bytes> answers(kBatches);
         for (uint64_t index = 1; index <= kBatches; ++index) {
-          Result<uint64_t> ticket = journal.Append(MakeBatch(sublog, 1, index, 1, 100 + 13 * (index % 50)));
-          CHECK_OK(ticket.status());
+          Result<uint64_t> write_sequence = journal.Append(MakeBatch(sublog, 1, index, 1, 100 + 13 * (index % 50)));
+          CHECK_OK(write_sequence.status());
           if (index % 5 == 0) {
-            CHECK(waiter.WaitFor(ticket.value()));
+            CHECK(waiter.WaitFor(write_sequence.value()));
             Result<ReadPlan> plan = journal.PlanRead(sublog, index, 1);
             CHECK_OK(plan.status());
             answers[index - 1].resize(plan.value().bytes);
@@ -104,9 +104,9 @@ TEST("an idle journal seals itself once, and what was acknowledged is known to b
   Waiter waiter;
   Result<std::unique_ptr<Journal>> journal = Journal::Open(disk, Threaded(), waiter);
   CHECK_OK(journal.status());
-  Result<uint64_t> ticket = journal.value()->Append(MakeBatch(0, 1, 1, 1, 100));
-  CHECK_OK(ticket.status());
-  CHECK(waiter.WaitFor(ticket.value()));
+  Result<uint64_t> write_sequence = journal.value()->Append(MakeBatch(0, 1, 1, 1, 100));
+  CHECK_OK(write_sequence.status());
+  CHECK(waiter.WaitFor(write_sequence.value()));
   while (journal.value()->stats().blocks < 2) std::this_thread::yield();
   CHECK_OK(journal.value()->Close());
   CHECK_EQUAL(journal.value()->stats().blocks, 2U);  // Closing had nothing to add.
@@ -124,8 +124,8 @@ TEST("R30: a disk that stops working ends all acknowledgements at once, and clos
     disk.Plan(disk.operations() + later, Fault::kCrash);
     uint64_t index = 1;
     for (;; ++index) {
-      Result<uint64_t> ticket = journal.Append(MakeBatch(0, 1, index, 1, 3000));
-      if (!ticket.ok() || !waiter.WaitFor(ticket.value())) break;
+      Result<uint64_t> write_sequence = journal.Append(MakeBatch(0, 1, index, 1, 3000));
+      if (!write_sequence.ok() || !waiter.WaitFor(write_sequence.value())) break;
       CHECK(index < 1000);
     }
     CHECK_CODE(journal.SaveHardState(0, {5, {}}).status(), Code::kJournalFailed);
@@ -190,9 +190,9 @@ TEST("S49: with threads of its own, a journal lets go of segments and moves live
     return segment;
   };
   for (uint64_t index = 1; index <= 300 || quiet_segment() == 1; ++index) {
-    Result<uint64_t> ticket = journal.Append(MakeBatch(0, 1, index, 1, 9000));
-    CHECK_OK(ticket.status());
-    CHECK(waiter.WaitFor(ticket.value()));
+    Result<uint64_t> write_sequence = journal.Append(MakeBatch(0, 1, index, 1, 9000));
+    CHECK_OK(write_sequence.status());
+    CHECK(waiter.WaitFor(write_sequence.value()));
     if (index % 10 == 0) CHECK_OK(journal.TruncatePrefix(0, {index, 1}).status());
   }
   done = true;

@@ -109,10 +109,10 @@ TEST("S23: a crash at any operation after a vote was acknowledged, and any secto
       disk.Plan(before + operation, Fault::kCrash);
       uint64_t acknowledged = 0;
       for (uint64_t term = 1; term <= 5 && recorder.failures == 0; ++term) {
-        Result<uint64_t> ticket = journal.value()->SaveHardState(0, {term, Incarnation(static_cast<uint8_t>(term))});
-        if (!ticket.ok()) break;
+        Result<uint64_t> write_sequence = journal.value()->SaveHardState(0, {term, Incarnation(static_cast<uint8_t>(term))});
+        if (!write_sequence.ok()) break;
         while (journal.value()->Drive(true)) continue;
-        if (recorder.durable >= ticket.value()) acknowledged = term;
+        if (recorder.durable >= write_sequence.value()) acknowledged = term;
       }
       ended = !disk.crashed();
       for (uint64_t seed = 0; seed < 8; ++seed) {
@@ -145,8 +145,8 @@ TEST(
       CHECK_OK(journal.status());
       Model lived;
       states.assign(1, "");
-      const auto took = [&](const Result<uint64_t>& ticket) {
-        if (ticket.ok()) states.push_back(lived.Describe());
+      const auto took = [&](const Result<uint64_t>& write_sequence) {
+        if (write_sequence.ok()) states.push_back(lived.Describe());
         journal.value()->Drive(false);
       };
       for (uint32_t index = 1; index <= 5; ++index) {

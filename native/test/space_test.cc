@@ -50,10 +50,10 @@ struct Fixture {
     CHECK_CODE(status, Code::kNoSpace);
   }
   Status Vote(uint64_t term) {
-    const Result<uint64_t> ticket = journal->SaveHardState(0, {term, Incarnation(static_cast<uint8_t>(term))});
+    const Result<uint64_t> write_sequence = journal->SaveHardState(0, {term, Incarnation(static_cast<uint8_t>(term))});
     Finish();
-    if (ticket.ok()) CHECK_EQUAL(recorder.durable, ticket.value());
-    return ticket.status();
+    if (write_sequence.ok()) CHECK_EQUAL(recorder.durable, write_sequence.value());
+    return write_sequence.status();
   }
 
   FaultFileSystem memory;

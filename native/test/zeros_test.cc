@@ -113,10 +113,10 @@ TEST("blocks pass zeros that are stuck, until one would lie under them: that one
   const auto append = [&](uint32_t bytes) {
     const Bytes batch = MakeBatch(0, 1, model.Tail(0) + 1, 1, bytes);
     model.Append(batch);
-    Result<uint64_t> ticket = journal.Append(batch);
-    CHECK_OK(ticket.status());
+    Result<uint64_t> write_sequence = journal.Append(batch);
+    CHECK_OK(write_sequence.status());
     journal.Drive(false);
-    return ticket.value();
+    return write_sequence.value();
   };
   for (int block = 0; block < 17; ++block) DriveUntil(journal, durable, append(512 << 10));
   disk.zeros_latch().Shut();
@@ -125,11 +125,11 @@ TEST("blocks pass zeros that are stuck, until one would lie under them: that one
     DriveUntil(journal, durable, append(kSmall));
   }
   DriveUntil(journal, durable, append(kSmall));
-  const uint64_t ticket = append(2 * ZeroFiller::kGapBytes);
+  const uint64_t write_sequence = append(2 * ZeroFiller::kGapBytes);
   while (journal.Drive(true)) continue;
-  CHECK(durable.durable < ticket);
+  CHECK(durable.durable < write_sequence);
   disk.zeros_latch().Open();
-  DriveUntil(journal, durable, ticket);
+  DriveUntil(journal, durable, write_sequence);
   CHECK_OK(journal.Close());
   Durable again;
   Result<std::unique_ptr<Journal>> reopened = Journal::Open(disk, options, again);

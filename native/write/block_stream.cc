@@ -116,8 +116,8 @@ size_t BlockStream::BeginSegment() {
 BlockStream::Appended BlockStream::Place(RecordType type, uint64_t sublog, std::span<const uint8_t> payload) {
   EnsureSpace(payload.size());
   Appended appended;
-  appended.ticket = next_ordinal_++;
-  const uint32_t offset = open_->Append(type, sublog, appended.ticket, payload);
+  appended.write_sequence = next_ordinal_++;
+  const uint32_t offset = open_->Append(type, sublog, appended.write_sequence, payload);
   appended.payload = {open_->position().segment, open_->position().offset + offset};
   waiting_bytes_ += RecordBytes(payload.size());
   if (type != RecordType::kFooter) segment_.footer.Note(type, sublog, payload, appended.payload.offset);

@@ -56,7 +56,7 @@ class BlockStream {
     SegmentProgress segment;
   };
   struct Appended {
-    uint64_t ticket;   // Number of the record. The journal reports this number when the record is durable.
+    uint64_t write_sequence;   // Number of the record. The journal reports this number when the record is durable.
     Position payload;  // Position of the record's payload on disk.
     size_t bytes;      // Size of the record, plus any records that were added first to begin a new segment.
   };

@@ -62,8 +62,8 @@ Result<GroupCommit::Appended> GroupCommit::Append(std::span<const NewRecord> rec
     appended = stream_.Append(records, wanted);
     pending_bytes_ += appended.bytes;
     if (type == RecordType::kRelease)
-      releases_.emplace_back(appended.ticket, Load<uint64_t>(records[0].payload.data()));
-    if (type == RecordType::kMovedBatch) last_move_ = appended.ticket;
+      releases_.emplace_back(appended.write_sequence, Load<uint64_t>(records[0].payload.data()));
+    if (type == RecordType::kMovedBatch) last_move_ = appended.write_sequence;
     // Wake the background thread if it must write this record, or if it sleeps until the journal is used again.
     wake = thread_waits_ && (sealed_ || options_.driven_by == DrivenBy::kThread);
     if (wake) thread_waits_ = false;
@@ -302,7 +302,7 @@ bool GroupCommit::Collect(bool wait) {
 }
 
 void GroupCommit::Publish() {
-  uint64_t ticket = 0;
+  uint64_t write_sequence = 0;
   size_t bytes = 0;
   std::vector<BlockStream::Block> finished;
   uint64_t last_ordinal = 0;
@@ -313,7 +313,7 @@ void GroupCommit::Publish() {
     durable_sequence_ = block.header.sequence;
     last_ordinal = block.block->last_ordinal();
     if (!block.only_seal) {
-      ticket = last_ordinal;
+      write_sequence = last_ordinal;
       told_sequence_ = block.header.sequence;
     }
     FinishSegment(block.header);
@@ -336,7 +336,7 @@ void GroupCommit::Publish() {
     }
   }
   in_flight_count_ = in_flight_.size();
-  if (ticket != 0) listener_.OnDurable(ticket);
+  if (write_sequence != 0) listener_.OnDurable(write_sequence);
 }
 
 // If `last` is the last block of a segment, writes a summary, so that the journal opens faster next time.

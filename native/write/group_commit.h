@@ -56,8 +56,8 @@ struct DamagedRange;
 class JournalListener {
  public:
   virtual ~JournalListener() = default;
-  // All records up to number `ticket` are durable.
-  virtual void OnDurable(uint64_t ticket) = 0;
+  // All records up to number `write_sequence` are durable.
+  virtual void OnDurable(uint64_t write_sequence) = 0;
   // The journal has failed, so no more records will become durable. Called at most once.
   virtual void OnFailure(const Status& status) = 0;
   // The journal has blocks to write, so the user of the journal must call Drive().

@@ -225,7 +225,7 @@ export interface WorkerStart {
 
 /** A record of the journal, and where the log ends once it is durable. */
 interface FastPathWrite {
-  readonly ticket: number;
+  readonly writeSequence: number;
   readonly tail: number;
 }
 
@@ -248,7 +248,7 @@ export interface FastPathGrant {
 export interface FastPathProgress extends Pick<FastPathGrant, 'acknowledged' | 'commit' | 'round' | 'fsyncMicros'> {
   /** Of those that are durable, only the last one. */
   readonly writes: readonly FastPathWrite[];
-  readonly durableTicket: number;
+  readonly durableWriteSequence: number;
   readonly appendedBytes: number;
   /** The last append, and how long ago it came; null if none has. */
   readonly heard: {

@@ -37,10 +37,10 @@ export const FIRST_TERM: Term = 1;
  */
 export type BatchKind = 'noop' | 'command' | 'configuration' | 'skip' | 'codeUpgrade' | 'synthetic' | BulkKind;
 
-/** Bulk batches hold what only scribes need. `body`: a part of a later command's body. `plan`: how to assemble a data blob. */
-export type BulkKind = 'body' | 'plan';
+/** Bulk batches hold what only scribes need. `outOfLineValue`: a part of a later command's body. `plan`: how to assemble a data blob. */
+export type BulkKind = 'outOfLineValue' | 'plan';
 
-export const isBulk = (kind: BatchKind): kind is BulkKind => kind === 'body' || kind === 'plan';
+export const isBulk = (kind: BatchKind): kind is BulkKind => kind === 'outOfLineValue' || kind === 'plan';
 
 /** `length` bytes of the data blob with the id `dataBlob`, from the byte `offset` on. */
 export interface DataBlobRange {

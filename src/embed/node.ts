@@ -8,11 +8,11 @@ import { systemClock } from '../base/clock.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { checkArgument, FUNCTION, integer, optionsCheck, SIGNAL } from '../base/options.ts';
-import { checkBody, checkBytes, checkCommand } from '../node/client/commands.ts';
+import { checkOutOfLineValue, checkBytes, checkCommand } from '../node/client/commands.ts';
 import {
   type Applied,
   type AppliedBatch,
-  type BodyOptions,
+  type OutOfLineOptions,
   type CallOptions,
   checkCallOptions,
   checkProposeOptions,
@@ -121,8 +121,8 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
     return this.#view.alarms;
   }
 
-  propose(command: Uint8Array, options?: BodyOptions): Promise<Applied> {
-    if (options?.body !== undefined) return this.#proposeWithBody(command, options);
+  propose(command: Uint8Array, options?: OutOfLineOptions): Promise<Applied> {
+    if (options?.outOfLineValue !== undefined) return this.#proposeWithOutOfLineValue(command, options);
     return this.#thread.caller.proposer.propose(command, options);
   }
 
@@ -138,9 +138,9 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
     return this.#thread.caller.read(query, options);
   }
 
-  async readRanges(ticket: Uint8Array, options?: CallOptions): Promise<readonly Uint8Array[]> {
-    checkBytes('a ticket', ticket);
-    return (await this.#thread.request('readRanges', new Uint8Array(ticket), options)).map(asBuffer);
+  async readRanges(readToken: Uint8Array, options?: CallOptions): Promise<readonly Uint8Array[]> {
+    checkBytes('a ticket', readToken);
+    return (await this.#thread.request('readRanges', new Uint8Array(readToken), options)).map(asBuffer);
   }
 
   onStop(end: () => void): () => void {
@@ -279,15 +279,15 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
     void this.stop({ drainMillis: 0 }).then(() => systemClock.soon(() => this.emit('error', error)));
   }
 
-  async #proposeWithBody(command: Uint8Array, { body, ...all }: BodyOptions): Promise<Applied> {
+  async #proposeWithOutOfLineValue(command: Uint8Array, { outOfLineValue, ...all }: OutOfLineOptions): Promise<Applied> {
     checkProposeOptions(all);
     checkCommand(command);
-    checkBody(body);
+    checkOutOfLineValue(outOfLineValue);
     const { evenIfFull = false, ...options } = all;
-    const input = { command: new Uint8Array(command), body: new Uint8Array(body), evenIfFull };
-    const { index, result } = await this.#thread.request('proposeBody', input, options, [
+    const input = { command: new Uint8Array(command), outOfLineValue: new Uint8Array(outOfLineValue), evenIfFull };
+    const { index, result } = await this.#thread.request('proposeOutOfLine', input, options, [
       input.command.buffer,
-      input.body.buffer,
+      input.outOfLineValue.buffer,
     ]);
     return { index, result: asBuffer(result) };
   }

@@ -28,9 +28,9 @@ export interface NodeStatus {
   readonly worker: WorkerStatus | null;
 }
 
-interface BodyInput {
+interface OutOfLineInput {
   readonly command: Uint8Array;
-  readonly body: Uint8Array;
+  readonly outOfLineValue: Uint8Array;
   readonly evenIfFull: boolean;
 }
 
@@ -51,14 +51,14 @@ export const REQUESTS = {
       forMillis: 30_000,
     }),
 
-  proposeBody: ({ withWorker }: RequestContext, { command, ...rest }: BodyInput) =>
+  proposeOutOfLine: ({ withWorker }: RequestContext, { command, ...rest }: OutOfLineInput) =>
     withWorker(async (worker, options) => {
       const { index, result } = await worker.propose(command, { ...options, ...rest });
       return { index, result: new Uint8Array(result) }; // a view would be cloned with all that is around it
     }),
 
-  readRanges: ({ withWorker }: RequestContext, ticket: Uint8Array) =>
-    withWorker((worker, options) => worker.readRanges(ticket, options)),
+  readRanges: ({ withWorker }: RequestContext, readToken: Uint8Array) =>
+    withWorker((worker, options) => worker.readRanges(readToken, options)),
 } satisfies Record<string, (context: RequestContext, input: never) => unknown>;
 
 export type Requests = typeof REQUESTS;

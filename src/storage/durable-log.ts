@@ -92,7 +92,7 @@ export class DurableLog extends Sublog {
       // Twice the user's limit leaves room for headers, which the journal also counts as bytes waiting for the disk.
       maxPendingBytes: maxPendingBytes * 2,
       onDamage: (range) => rest.onDamage?.(asUserSees(range)),
-      onDurable: (ticket) => commit.durable(ticket),
+      onDurable: (writeSequence) => commit.durable(writeSequence),
       onBlockedOnSpace: (shortage) => commit.rejectBlocked(shortage),
       onFailure: (error) => {
         commit.fail(error);

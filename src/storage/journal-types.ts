@@ -130,8 +130,8 @@ export interface JournalOptions extends Omit<DurableLogOptions, 'create' | 'maxP
   readonly isExtended?: boolean;
   /** Maximum bytes that wait for the disk. Further appends throw OVERLOADED. Default 64 MiB, from 8 MiB to 1 GiB. */
   readonly maxPendingBytes?: number;
-  /** Called when all records up to number `ticket` are durable. `micros`: duration of the newest disk write. */
-  readonly onDurable: (ticket: number, micros: number) => void;
+  /** Called when all records up to number `writeSequence` are durable. `micros`: duration of the newest disk write. */
+  readonly onDurable: (writeSequence: number, micros: number) => void;
   /** Called once if the journal fails. After that, no further record becomes durable (R30). */
   readonly onFailure: (error: ScriptoriumError) => void;
   /** Called when appended records wait for disk space (NO_SPACE). The records become durable once there is space. */

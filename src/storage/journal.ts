@@ -234,12 +234,12 @@ export class Journal {
     return translateErrors(() => this.#native.limitBlocks(limits));
   }
 
-  #written(ticket: number): number {
+  #written(writeSequence: number): number {
     if (!this.#flushing) {
       this.#flushing = true;
       process.nextTick(this.#flush);
     }
-    return ticket;
+    return writeSequence;
   }
 
   stats(): JournalStats {

@@ -115,10 +115,10 @@ export interface Appender extends AppendOwner {
   nextIndex: number;
 }
 
-/** Records that were passed to the journal in one call. `ticket` is the journal's number for the last record. */
+/** Records that were passed to the journal in one call. `writeSequence` is the journal's number for the last record. */
 interface Handed {
-  readonly ticket: number;
-  /** All appends before this queue position are durable once the journal record numbered `ticket` is durable. */
+  readonly writeSequence: number;
+  /** All appends before this queue position are durable once the journal record numbered `writeSequence` is durable. */
   readonly place: number;
   readonly bytes: number;
   /** Callback for records other than appends. It receives null when the record is durable, or an error on failure. */
@@ -212,10 +212,10 @@ export class TickCommit {
     }
   }
 
-  whenDurable(ticket: number, onDurable?: () => void): Promise<void> {
+  whenDurable(writeSequence: number, onDurable?: () => void): Promise<void> {
     return new Promise((resolve, reject) => {
       const settle = (error: ScriptoriumError | null): void => (error === null ? resolve() : reject(error));
-      this.#track({ ticket, place: 0, bytes: 0, settle, onDurable, next: null });
+      this.#track({ writeSequence, place: 0, bytes: 0, settle, onDurable, next: null });
     });
   }
 
@@ -225,7 +225,7 @@ export class TickCommit {
     this.#stage.close();
     try {
       const { bytes, byteLength } = this.#stage;
-      const ticket =
+      const writeSequence =
         attached === undefined
           ? this.#journal().finishAndAppend(bytes, byteLength)
           : this.#journal().apply({
@@ -234,7 +234,7 @@ export class TickCommit {
               value: attached.value,
             });
       this.#track({
-        ticket,
+        writeSequence,
         place,
         bytes: this.#stagedBytes,
         settle: null,
@@ -251,9 +251,9 @@ export class TickCommit {
     this.#current = null;
   }
 
-  durable(ticket: number): void {
+  durable(writeSequence: number): void {
     let handed = this.#oldest;
-    for (; handed !== null && handed.ticket <= ticket; handed = handed.next) {
+    for (; handed !== null && handed.writeSequence <= writeSequence; handed = handed.next) {
       this.#pendingBytes -= handed.bytes;
       this.#pending.resolveBefore(handed.place);
       handed.onDurable?.();

@@ -24,7 +24,7 @@ import { FRAME_HEADER_BYTES } from './frame.ts';
 import { DESCRIPTOR, descriptorOf, idOf, manifestOf, type ObjectId, VERIFICATION, type Verification } from './objects.ts';
 import { MAX_DATA_BLOB_BYTES, MAX_DATA_BLOBS, DATA_BLOB_CATALOG, DATA_BLOB_IDS } from './data-blob.ts';
 import type { Snapshot } from './snapshot.ts';
-import { MAC, RANGES } from './ticket.ts';
+import { MAC, RANGES } from './read-token.ts';
 
 /** A bundle or a verified snapshot that a scribe has. */
 export interface ListedObject {
@@ -92,7 +92,7 @@ export const BLOB_CALLS = {
   writeBlob: struct({ upload: u64, block: u32, ...PIECE }),
   completeBlob: struct({ upload: u64, descriptor: nullable(DESCRIPTOR) }),
   readBlob: struct({ id: BLOB_ID, block: u32, blocks: PIECE_BLOCKS }),
-  askTicketKey: struct({}),
+  askReadTokenKey: struct({}),
   readRanges: struct({ ranges: RANGES, mac: MAC }),
   markObjectVerified: struct({ id: HASH, verification: VERIFICATION }),
   discardObject: struct({ id: HASH }),
@@ -101,7 +101,7 @@ export const BLOB_CALLS = {
   /** Answered when the data blob is durable that the committed entry `plan` describes. */
   awaitDataBlob: struct({ dataBlob: u64, plan: ENTRY_ID }),
   /** Answered when the bodies up to this committed entry no longer need the log. */
-  keepBodies: struct({ through: ENTRY_ID }),
+  keepOutOfLineValues: struct({ through: ENTRY_ID }),
   /** A leader has a body of so many bytes, and asks how much room there is. */
   askSpace: struct({ bytes: u32 }),
   retainDataBlobs: struct({ catalog: DATA_BLOB_CATALOG }),
@@ -116,7 +116,7 @@ export const BLOB_CALLS = {
 export const BLOB_ANSWERS = {
   noted: struct({}),
   blobPiece: struct(PIECE),
-  ticketKey: struct({ key: bytes(u8) }),
+  readTokenKey: struct({ key: bytes(u8) }),
   objectList: struct({ objects: list(u16, LISTED_OBJECT) }),
   objectDescription: struct({ descriptor: DESCRIPTOR }),
   space: struct({ bytes: u64 }),

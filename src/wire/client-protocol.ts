@@ -4,10 +4,10 @@
  */
 
 import { MAX_SETTINGS_BYTES } from '../base/machine-settings.ts';
-import { MAX_BODY_BYTES, MAX_FRAME_BYTES } from '../core/limits.ts';
+import { MAX_OUT_OF_LINE_BYTES, MAX_FRAME_BYTES } from '../core/limits.ts';
 import type { Index } from '../core/types.ts';
 import { MAX_SECTION_BYTES } from './batch/batch.ts';
-import type { Body } from './batch/bulk.ts';
+import type { OutOfLineValue } from './batch/bulk.ts';
 import { countEntries } from './batch/entries.ts';
 import { BLOB_ANSWERS, BLOB_CALLS, PIECE } from './blob-protocol.ts';
 import { type ByteReader, badFrame } from './byte-reader.ts';
@@ -172,17 +172,17 @@ const CALLS = {
     queries: trailing(list(u8, bytes(u16)), undefined),
   }),
   /** Has no reply. The pieces of a body but the last come just before its proposal, with the same number. */
-  bodyPiece: struct(PIECE),
+  outOfLinePiece: struct(PIECE),
   /** Proposes one command with a body. The reply is that to `propose`. */
-  proposeBody: struct({
+  proposeOutOfLine: struct({
     deadlineMillis: u32,
     evenIfFull: flag,
-    bodyBytes: u32.refuse('a body beyond its limits', (length) => length === 0 || length > MAX_BODY_BYTES),
+    outOfLineBytes: u32.refuse('a body beyond its limits', (length) => length === 0 || length > MAX_OUT_OF_LINE_BYTES),
     section: rest.refuse('a body for other than one command', (section) => countEntries(section) !== 1),
     ...PIECE,
   }),
   /** To a worker, from a client that reaches no scribe: read with this ticket. The reply is the scribe's. */
-  passTicket: struct({ ticket: rest }),
+  passReadToken: struct({ readToken: rest }),
   ...BLOB_CALLS,
 };
 
@@ -244,17 +244,17 @@ export function encodeRequest(message: ClientRequest, memory?: Buffer): Uint8Arr
 }
 
 /** The frames of a proposal of one command with a body. `hasHeadroom`: before each piece, there is room for the whole proposal. */
-export function encodeWithBody(
+export function encodeWithOutOfLineValue(
   { request, deadlineMillis, evenIfFull, section }: Omit<ProposeRequest, 'kind' | 'count'>,
-  { length, pieces }: Body,
+  { length, pieces }: OutOfLineValue,
   hasHeadroom?: true,
 ): Uint8Array[] {
-  const last = { kind: 'proposeBody', deadlineMillis, evenIfFull, bodyBytes: length, section } as const;
+  const last = { kind: 'proposeOutOfLine', deadlineMillis, evenIfFull, outOfLineBytes: length, section } as const;
   return pieces.map((piece, position) =>
     encodeRequest({
       request,
       piece,
-      ...(position < pieces.length - 1 ? { kind: 'bodyPiece' } : last),
+      ...(position < pieces.length - 1 ? { kind: 'outOfLinePiece' } : last),
       ...(hasHeadroom && { hasHeadroom }),
     }),
   );
@@ -334,8 +334,8 @@ function start(type: number, request: number, payloadBytes: number, memory?: Buf
   return writer;
 }
 
-const { bodyPiece, proposeBody, writeBlob, blobPiece } = FRAME_TYPES;
-const WITH_PIECE: readonly number[] = [bodyPiece, proposeBody, writeBlob, blobPiece];
+const { outOfLinePiece, proposeOutOfLine, writeBlob, blobPiece } = FRAME_TYPES;
+const WITH_PIECE: readonly number[] = [outOfLinePiece, proposeOutOfLine, writeBlob, blobPiece];
 
 /** `after` has the piece that follows the head, if any. Whoever takes it must check it. */
 function openClientFrame(frame: Uint8Array): { type: number; head: ByteReader; after: object | null } {

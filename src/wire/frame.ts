@@ -89,8 +89,8 @@ export const FRAME_TYPES = {
   dataBlobList: 97,
   archived: 98,
   releaseDataBlobs: 119,
-  askTicketKey: 99,
-  ticketKey: 100,
+  askReadTokenKey: 99,
+  readTokenKey: 100,
   readRanges: 101,
   beginBlob: 104,
   writeBlob: 105,
@@ -98,12 +98,12 @@ export const FRAME_TYPES = {
   readBlob: 107,
   blobPiece: 108,
   awaitDataBlob: 109,
-  keepBodies: 110,
+  keepOutOfLineValues: 110,
   askSpace: 111,
   space: 112,
-  bodyPiece: 113,
-  proposeBody: 114,
-  passTicket: 115,
+  outOfLinePiece: 113,
+  proposeOutOfLine: 114,
+  passReadToken: 115,
 } as const;
 
 const KINDS = new Map<number, string>(Object.entries(FRAME_TYPES).map(([kind, type]) => [type, kind]));

@@ -89,12 +89,12 @@ export class ResultReader {
 }
 
 function endOfResult(section: Uint8Array, offset: number): number {
-  const body = offset + HEADER_BYTES;
-  if (body > section.length || section[offset]! > RESULT_STATUS.expired)
+  const payloadAt = offset + HEADER_BYTES;
+  if (payloadAt > section.length || section[offset]! > RESULT_STATUS.expired)
     throw badFrame('a result without a whole header');
   const length = u32At(section, offset + 1);
-  if (length > section.length - body) throw badFrame('a result leads past the end of its section');
-  return body + length;
+  if (length > section.length - payloadAt) throw badFrame('a result leads past the end of its section');
+  return payloadAt + length;
 }
 
 /** Limits encoded results to `maxBytes`. A result that does not fit is replaced by a failure without error text. */

@@ -45,7 +45,7 @@ describe('repair', () => {
       await opened.durable(opened.journal.append(makeBatch({ firstIndex: index, entryBytes: ENTRY_BYTES })));
     await opened.journal.close();
     ({ blocks } = await inspectDirectory(healthy));
-    batches = blocks.filter(({ bodyBytes }) => bodyBytes > ENTRY_BYTES);
+    batches = blocks.filter(({ contentBytes }) => contentBytes > ENTRY_BYTES);
     assert.equal(batches.length, BATCHES);
   });
 

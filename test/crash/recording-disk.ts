@@ -85,27 +85,27 @@ function read(offset: number, length: number): void {
 /** Does what the request of so many bytes asks for: how many bytes of `answer` to send, or an error; null for nothing. */
 function serve(kind: number, bytes: number): number | null {
   const node = request.readBigUInt64LE(16);
-  const body = OUT_HEADER_BYTES;
+  const payloadAt = OUT_HEADER_BYTES;
   switch (kind) {
     case REQUEST.lookup: {
       const found = NODES[request.toString('utf8', IN_HEADER_BYTES, bytes - 1)];
       if (found === undefined) return NOT_FOUND;
-      answer.fill(0, body, body + 40);
-      answer.writeBigUInt64LE(found, body);
-      answer.writeBigUInt64LE(3600n, body + 16);
-      answer.writeBigUInt64LE(3600n, body + 24);
-      putAttributes(found, body + 40);
+      answer.fill(0, payloadAt, payloadAt + 40);
+      answer.writeBigUInt64LE(found, payloadAt);
+      answer.writeBigUInt64LE(3600n, payloadAt + 16);
+      answer.writeBigUInt64LE(3600n, payloadAt + 24);
+      putAttributes(found, payloadAt + 40);
       return 128;
     }
     case REQUEST.getAttributes:
     case REQUEST.setAttributes:
-      answer.fill(0, body, body + 16);
-      answer.writeBigUInt64LE(3600n, body);
-      putAttributes(node, body + 16);
+      answer.fill(0, payloadAt, payloadAt + 16);
+      answer.writeBigUInt64LE(3600n, payloadAt);
+      putAttributes(node, payloadAt + 16);
       return 104;
     case REQUEST.open:
-      answer.fill(0, body, body + 16);
-      answer.writeUInt32LE(node === MARKS ? 1 : 2, body + 8); // marks come at once, the disk's pages stay known
+      answer.fill(0, payloadAt, payloadAt + 16);
+      answer.writeUInt32LE(node === MARKS ? 1 : 2, payloadAt + 8); // marks come at once, the disk's pages stay known
       return 16;
     case REQUEST.read: {
       const length = request.readUInt32LE(IN_HEADER_BYTES + 16);
@@ -118,8 +118,8 @@ function serve(kind: number, bytes: number): number | null {
       const given = request.subarray(start, start + length);
       if (node === MARKS) note(KIND.mark, 0n, given);
       else write(Number(request.readBigUInt64LE(IN_HEADER_BYTES + 8)), given);
-      answer.fill(0, body, body + 8);
-      answer.writeUInt32LE(length, body);
+      answer.fill(0, payloadAt, payloadAt + 8);
+      answer.writeUInt32LE(length, payloadAt);
       return 8;
     }
     case REQUEST.sync:

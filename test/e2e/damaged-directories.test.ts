@@ -108,7 +108,7 @@ describe('a cluster one of whose scribes lost its directory', () => {
     let position: { readonly file: string; readonly offset: number } | undefined;
     const flip = ({ segments, blocks }: Inspection): void => {
       // One that holds something: under load, seals stand between them.
-      const holding = blocks.filter(({ bodyBytes }) => bodyBytes > 100);
+      const holding = blocks.filter(({ contentBytes }) => contentBytes > 100);
       const block = holding[holding.length >> 1]!;
       const file = join(directoryOf('b'), segments.find(({ number }) => number === block.segment)!.name);
       alter(file, block.offset + 100, 1, (bytes) => {
@@ -133,7 +133,7 @@ describe('a cluster one of whose scribes lost its directory', () => {
 
     // It failed while a block of many sectors was written: the first got there, the rest and what follows did not.
     const { segments, blocks } = await inspect(directoryOf('c'));
-    const block = blocks.findLast(({ bodyBytes }) => bodyBytes > SECTOR_BYTES)!;
+    const block = blocks.findLast(({ contentBytes }) => contentBytes > SECTOR_BYTES)!;
     const last = blocks.at(-1)!;
     const file = join(directoryOf('c'), segments.find(({ number }) => number === block.segment)!.name);
     const from = block.offset + SECTOR_BYTES;
@@ -176,7 +176,7 @@ describe('a cluster whose disks rot', () => {
   /** The file and offset of a byte in the middle of the value of the `position`th long batch. */
   const placeIn = async (id: string, position: number): Promise<Place> => {
     const { segments, blocks } = await inspect(directoryOf(id));
-    const block = blocks.filter(({ bodyBytes }) => bodyBytes > VALUE_BYTES)[position]!;
+    const block = blocks.filter(({ contentBytes }) => contentBytes > VALUE_BYTES)[position]!;
     const { name } = segments.find(({ number }) => number === block.segment)!;
     return { file: join(directoryOf(id), name), offset: block.offset + (VALUE_BYTES >> 1) };
   };

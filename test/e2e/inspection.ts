@@ -6,7 +6,7 @@ import { scriptorium } from '../../src/tools/cluster/command.ts';
 interface Block {
   readonly segment: number;
   readonly offset: number;
-  readonly bodyBytes: number;
+  readonly contentBytes: number;
   readonly blockBytes: number;
 }
 

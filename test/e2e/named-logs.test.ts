@@ -160,10 +160,10 @@ test("with a client's certificate, data blobs are read from the scribes with a t
       const { security, release } = await openSecurity(tls);
       await withConnection(cluster.scribes[0]!.address, { clusterId: ANY_CLUSTER, security }, async (scribe) => {
         for (const call of [
-          { kind: 'askTicketKey' },
+          { kind: 'askReadTokenKey' },
           { kind: 'readBlob', id: 1, block: 0, blocks: 1 },
           { kind: 'readRanges', ranges: [{ dataBlob: 1, offset: 0, length: 1 }], mac: new Uint8Array(32) },
-          { kind: 'keepBodies', through: { index: 1, term: 1 } },
+          { kind: 'keepOutOfLineValues', through: { index: 1, term: 1 } },
         ] as const)
           await assert.rejects(scribe.call(call), { code: 'FORBIDDEN' });
       }).finally(release);

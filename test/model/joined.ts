@@ -13,7 +13,7 @@ export class Joined {
   last: number | null = null;
   /** Of the row that was taken last: how many rounds it took to come to it, or to say the last of what was said in it. */
   depth = 0;
-  readonly bodies: Tuples;
+  readonly localStates: Tuples;
   readonly #said: Said;
   readonly #slots: number;
   #sets: Int32Array;
@@ -30,12 +30,12 @@ export class Joined {
   constructor(slots: number, said: Said) {
     this.#slots = slots;
     this.#said = said;
-    this.bodies = new Tuples(slots);
+    this.localStates = new Tuples(slots);
     this.#sets = new Int32Array(slots << 12);
   }
 
   get count(): number {
-    return this.bodies.count;
+    return this.localStates.count;
   }
 
   /** How often a row was taken once more. */
@@ -45,8 +45,8 @@ export class Joined {
 
   /** `state`: the bodies, then the sets of what they have said. True when the row is new. */
   add(state: Int32Array): boolean {
-    const { count } = this.bodies;
-    const row = this.bodies.enter(state);
+    const { count } = this.localStates;
+    const row = this.localStates.enter(state);
     const isNew = row === count;
     if (isNew && row === this.#waits.length) this.#grow();
     let grown = isNew;
@@ -74,7 +74,7 @@ export class Joined {
     this.#length--;
     this.#waits[row] = 0;
     this.#taken++;
-    this.bodies.read(row, into);
+    this.localStates.read(row, into);
     for (let slot = 0; slot < this.#slots; slot++)
       into[this.#slots + slot] = this.#sets[row * this.#slots + slot] as number;
     return row;

@@ -24,11 +24,11 @@ for (const scope of [...CLOSED, ...CLOSED_IN_SOAK, ...DIRECTED].filter(({ name }
     depth: Number(values.depth),
     ...(values.trace ? { progress } : {}),
   };
-  const { states, superfluous, rows, depth, closed, bodies, cut, violation, lines } = explore(scope, cores, limits);
+  const { states, superfluous, rows, depth, closed, localStates, cut, violation, lines } = explore(scope, cores, limits);
   const seconds = Number(process.hrtime.bigint() - started) / 1e9;
   const how = closed ? 'closed' : 'not closed';
   console.log(
-    `${scope.name}: ${states} states, depth ${depth}, ${how}; ${superfluous} superfluous, ${rows} rows; ${bodies} bodies, ${cut} cut; ${seconds.toFixed(1)} s`,
+    `${scope.name}: ${states} states, depth ${depth}, ${how}; ${superfluous} superfluous, ${rows} rows; ${localStates} bodies, ${cut} cut; ${seconds.toFixed(1)} s`,
   );
   if (violation === null) continue;
   console.log(`${violation.message}\n${lines.join('\n')}`);

@@ -3,7 +3,7 @@
  * it says. The machines run once for each body and event, and what comes of one set of letters at one body is gathered once.
  */
 import { Violation } from '../sim/violation.ts';
-import type { Bodies, Outcome, Part } from './bodies.ts';
+import type { LocalStates, Outcome, Part } from './local-states.ts';
 import type { Letter } from './letters.ts';
 import { Pairs } from './pairs.ts';
 import { type Said, SILENCE } from './said.ts';
@@ -89,7 +89,7 @@ function isProbing({ core: { _state, _election, _leadership } }: WorkerPart, rou
 }
 
 export class MoveTable {
-  readonly bodies: Bodies;
+  readonly localStates: LocalStates;
   readonly said: Said;
   readonly #violations: Violation[] = [];
   readonly #own: Moves[] = [];
@@ -100,36 +100,36 @@ export class MoveTable {
   readonly #withoutMoot = new Pairs();
   readonly #kept = new Pairs();
 
-  constructor(bodies: Bodies, said: Said) {
-    this.bodies = bodies;
+  constructor(localStates: LocalStates, said: Said) {
+    this.localStates = localStates;
     this.said = said;
   }
 
-  violation(body: number): Violation {
-    return this.#violations[-1 - body] as Violation;
+  violation(localState: number): Violation {
+    return this.#violations[-1 - localState] as Violation;
   }
 
   /** What the letters of a set that are meant for this body's slot make of it. */
-  hears(body: number, set: number): Hearing {
-    const subset = this.said.to(set, this.bodies.slot(body));
+  hears(localState: number, set: number): Hearing {
+    const subset = this.said.to(set, this.localStates.slot(localState));
     if (subset === SILENCE) return NOTHING_HEARD;
-    let at = this.#byPair.get(body, subset);
+    let at = this.#byPair.get(localState, subset);
     if (at === -1) {
       at = this.#hearings.length;
-      this.#hearings.push(this.#gather(body, subset));
-      this.#byPair.put(body, subset, at);
+      this.#hearings.push(this.#gather(localState, subset));
+      this.#byPair.put(localState, subset, at);
     }
     return this.#hearings[at] as Hearing;
   }
 
   /** A set without what can do nothing to `hearer` any more. */
   kept(hearer: number, set: number): number {
-    if (this.said.to(set, this.bodies.slot(hearer)) === SILENCE) return set;
+    if (this.said.to(set, this.localStates.slot(hearer)) === SILENCE) return set;
     let kept = this.#kept.get(hearer, set);
     if (kept === -1) {
       const { post } = this.said;
-      const part = this.bodies.part(hearer);
-      const slot = this.bodies.slot(hearer);
+      const part = this.localStates.part(hearer);
+      const slot = this.localStates.slot(hearer);
       kept = this.said.enter(
         this.said.letters(set).filter((letter) => post.at(letter).toSlot !== slot || !isSpent(part, post.at(letter))),
       );
@@ -138,51 +138,51 @@ export class MoveTable {
     return kept;
   }
 
-  /** A set without the questions whose answers nobody in `body` waits for any more. */
-  withoutMoot(body: number, set: number): number {
-    let remaining = this.#withoutMoot.get(body, set);
+  /** A set without the questions whose answers nobody in `localState` waits for any more. */
+  withoutMoot(localState: number, set: number): number {
+    let remaining = this.#withoutMoot.get(localState, set);
     if (remaining === -1) {
-      const part = this.bodies.part(body);
+      const part = this.localStates.part(localState);
       remaining = this.said.enter(this.said.letters(set).filter((letter) => !isMoot(part, this.said.post.at(letter))));
-      this.#withoutMoot.put(body, set, remaining);
+      this.#withoutMoot.put(localState, set, remaining);
     }
     return remaining;
   }
 
-  own(body: number): Moves {
-    this.#own[body] ??= this.#movesOf(this.bodies.own(body));
-    return this.#own[body];
+  own(localState: number): Moves {
+    this.#own[localState] ??= this.#movesOf(this.localStates.own(localState));
+    return this.#own[localState];
   }
 
-  crashes(body: number): Moves {
-    this.#crashes[body] ??= this.#movesOf(this.bodies.crashed(body));
-    return this.#crashes[body];
+  crashes(localState: number): Moves {
+    this.#crashes[localState] ??= this.#movesOf(this.localStates.crashed(localState));
+    return this.#crashes[localState];
   }
 
   /** A client reads at a worker when `floor` has been shown. */
-  reads(body: number, floor: number): Moves {
-    const name = `${body} ${floor}`;
+  reads(localState: number, floor: number): Moves {
+    const name = `${localState} ${floor}`;
     let moves = this.#reads.get(name);
     if (moves === undefined) {
-      moves = this.#movesOf(this.bodies.read(body, floor));
+      moves = this.#movesOf(this.localStates.read(localState, floor));
       this.#reads.set(name, moves);
     }
     return moves;
   }
 
-  #gather(body: number, subset: number): Hearing {
-    const { bodies, said } = this;
+  #gather(localState: number, subset: number): Hearing {
+    const { localStates, said } = this;
     const moves: Outcome[] = [];
     const counts: Outcome[] = [];
     const decisions: Outcome[] = [];
     let answers = SILENCE;
     for (const letter of said.letters(subset)) {
       const isAnswer = said.post.isAnswer(letter);
-      for (const outcome of bodies.deliver(body, letter)) {
+      for (const outcome of localStates.deliver(localState, letter)) {
         if (outcome instanceof Violation) moves.push(outcome);
-        else if (outcome.body === body) answers = said.union(answers, said.enter(outcome.letters));
+        else if (outcome.localState === localState) answers = said.union(answers, said.enter(outcome.letters));
         else if (!isAnswer) moves.push(outcome);
-        else if (outcome.letters.length === 0 && bodies.countsOn(body, outcome.body)) counts.push(outcome);
+        else if (outcome.letters.length === 0 && localStates.countsOn(localState, outcome.localState)) counts.push(outcome);
         else decisions.push(outcome);
       }
     }
@@ -200,7 +200,7 @@ export class MoveTable {
   }
 
   #moveOf(outcome: Outcome): [number, number] {
-    if (!(outcome instanceof Violation)) return [outcome.body, this.said.enter(outcome.letters)];
+    if (!(outcome instanceof Violation)) return [outcome.localState, this.said.enter(outcome.letters)];
     this.#violations.push(outcome);
     return [-this.#violations.length, SILENCE];
   }

@@ -6,7 +6,7 @@
  */
 import { commits, elects } from '../sim/agreement.ts';
 import { demand } from '../sim/violation.ts';
-import type { Bodies } from './bodies.ts';
+import type { LocalStates } from './local-states.ts';
 import { nameOf } from './names.ts';
 import type { ScribePart } from './scribe-part.ts';
 import type { Setting } from './setting.ts';
@@ -16,7 +16,7 @@ import type { Leadership, WorkerPart } from './worker-part.ts';
 
 export class Promises {
   readonly #setting: Setting;
-  readonly #bodies: Bodies;
+  readonly #localStates: LocalStates;
   /** Pairs of logs known to agree: wherever both have an entry of one term at one index, it is the same. */
   readonly #matching = new Map<number, boolean>();
   /** The node that `init` wrote, chosen from the start. */
@@ -29,9 +29,9 @@ export class Promises {
   readonly #seen: Tuples;
   readonly #view: Int32Array;
 
-  constructor(setting: Setting, bodies: Bodies, first: number) {
+  constructor(setting: Setting, localStates: LocalStates, first: number) {
     this.#setting = setting;
-    this.#bodies = bodies;
+    this.#localStates = localStates;
     this.#first = first;
     this.#seen = new Tuples(setting.slots);
     this.#view = new Int32Array(setting.slots);
@@ -40,8 +40,8 @@ export class Promises {
   /** `state`: a body for each slot, and what does not matter here. Most differ from an earlier one only in what no promise is about. */
   check(state: ArrayLike<number>): void {
     for (let slot = 0; slot < this.#setting.slots; slot++) {
-      const body = state[slot] as number;
-      this.#view[slot] = this.#views[body] ?? this.#viewOf(body);
+      const localState = state[slot] as number;
+      this.#view[slot] = this.#views[localState] ?? this.#viewOf(localState);
     }
     const { count } = this.#seen;
     if (this.#seen.enter(this.#view) === count) this.checkAll(state);
@@ -58,8 +58,8 @@ export class Promises {
     return views;
   }
 
-  #viewOf(body: number): number {
-    const part = this.#bodies.part(body);
+  #viewOf(localState: number): number {
+    const part = this.#localStates.part(localState);
     const own =
       part.kind === 'scribe'
         ? [part.tip, part.disk, part.core.commit, part.accepted, part.votes, part.acknowledged]
@@ -67,7 +67,7 @@ export class Promises {
     const text = textOf(own, { now: 0, durableWrite: 0, nameOf: this.#setting.nameOf });
     const view = this.#viewsByText.get(text) ?? this.#viewsByText.size;
     this.#viewsByText.set(text, view);
-    this.#views[body] = view;
+    this.#views[localState] = view;
     return view;
   }
 
@@ -76,7 +76,7 @@ export class Promises {
     const scribes: ScribePart[] = [];
     const workers: WorkerPart[] = [];
     for (let slot = 0; slot < this.#setting.slots; slot++) {
-      const part = this.#bodies.part(state[slot] as number);
+      const part = this.#localStates.part(state[slot] as number);
       if (slot < count) scribes.push(part as ScribePart);
       else workers.push(part as WorkerPart);
     }

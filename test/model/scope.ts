@@ -4,7 +4,7 @@ import type { WorkerOptions } from '../../src/core/effects.ts';
 import type { Quorums } from '../../src/core/types.ts';
 import type { Cores } from '../sim/cores.ts';
 import { Violation } from '../sim/violation.ts';
-import { Bodies, type Outcome } from './bodies.ts';
+import { LocalStates, type Outcome } from './local-states.ts';
 import { MoveTable } from './moves.ts';
 import { type Cast, nameOf } from './names.ts';
 import { Promises } from './promises.ts';
@@ -64,19 +64,19 @@ class Explain {
   #describe(state: readonly number[], only?: number): string[] {
     return state
       .slice(0, this.#setting.slots)
-      .flatMap((body, slot) =>
-        only === undefined || only === slot ? [`    ${nameOf(this.#setting.cast, slot)}: ${this.#part(body)}`] : [],
+      .flatMap((localState, slot) =>
+        only === undefined || only === slot ? [`    ${nameOf(this.#setting.cast, slot)}: ${this.#part(localState)}`] : [],
       );
   }
 
-  #part(body: number): string {
+  #part(localState: number): string {
     const { nodes } = this.#setting;
     const log = (tip: number): string =>
       nodes
         .path(tip)
         .map(({ index, term }) => `${index}@${term}`)
         .join(' ');
-    const part = this.#table.bodies.part(body);
+    const part = this.#table.localStates.part(localState);
     if (part.kind === 'scribe') {
       const { disk, pending, core } = part;
       return `[T${disk.term} ${disk.votedFor ?? '-'}] ${log(disk.tip)} +${pending.length}, commit ${core.commit.index}`;
@@ -87,43 +87,43 @@ class Explain {
 
   #steps(state: readonly number[]): Step[] {
     const { bounds, slots } = this.#setting;
-    const { bodies } = this.#table;
+    const { localStates } = this.#table;
     const mayCrash = crashesOf(this.#table, state, slots) < bounds.crashes;
     const floor = shownIn(this.#setting, this.#table, state);
     const steps: Step[] = [];
-    for (const [slot, body] of state.slice(0, slots).entries()) {
-      const outcomes: Outcome[] = [...bodies.own(body), ...bodies.read(body, floor)];
-      if (mayCrash) outcomes.push(...bodies.crashed(body));
-      outcomes.push(...this.#heard(state, slot, body), ...this.#counted(state, slot, body, floor, [], new Set([body])));
+    for (const [slot, localState] of state.slice(0, slots).entries()) {
+      const outcomes: Outcome[] = [...localStates.own(localState), ...localStates.read(localState, floor)];
+      if (mayCrash) outcomes.push(...localStates.crashed(localState));
+      outcomes.push(...this.#heard(state, slot, localState), ...this.#counted(state, slot, localState, floor, [], new Set([localState])));
       for (const outcome of outcomes) steps.push(this.#step(state, slot, outcome));
     }
     return steps;
   }
 
-  #heard(state: readonly number[], slot: number, body: number): Outcome[] {
-    const { bodies, said } = this.#table;
+  #heard(state: readonly number[], slot: number, localState: number): Outcome[] {
+    const { localStates, said } = this.#table;
     const others = state.slice(this.#setting.slots).filter((_, other) => other !== slot);
-    return others.flatMap((set) => said.letters(said.to(set, slot)).flatMap((letter) => bodies.deliver(body, letter)));
+    return others.flatMap((set) => said.letters(said.to(set, slot)).flatMap((letter) => localStates.deliver(localState, letter)));
   }
 
   /** What comes of several answers, counted in one go. */
   #counted(
     state: readonly number[],
     slot: number,
-    body: number,
+    localState: number,
     floor: number,
     told: string[],
     seen: Set<number>,
   ): Outcome[] {
-    const { bodies } = this.#table;
-    const own = bodies.leads(body) ? [...bodies.own(body), ...bodies.read(body, floor)] : [];
-    return [...own, ...this.#heard(state, slot, body)].flatMap((outcome) => {
+    const { localStates } = this.#table;
+    const own = localStates.leads(localState) ? [...localStates.own(localState), ...localStates.read(localState, floor)] : [];
+    return [...own, ...this.#heard(state, slot, localState)].flatMap((outcome) => {
       if (outcome instanceof Violation) return told.length > 0 ? [outcome] : [];
       const what = [...told, outcome.what];
-      const isCount = outcome.letters.length === 0 && bodies.countsOn(body, outcome.body);
+      const isCount = outcome.letters.length === 0 && localStates.countsOn(localState, outcome.localState);
       if (!isCount) return told.length > 0 ? [{ ...outcome, what: what.join(', ') }] : [];
-      if (seen.size === seen.add(outcome.body).size) return [];
-      return this.#counted(state, slot, outcome.body, floor, what, seen);
+      if (seen.size === seen.add(outcome.localState).size) return [];
+      return this.#counted(state, slot, outcome.localState, floor, what, seen);
     });
   }
 
@@ -132,7 +132,7 @@ class Explain {
     const { said } = this.#table;
     const after = [...state];
     const place = this.#setting.slots + slot;
-    after[slot] = outcome.body;
+    after[slot] = outcome.localState;
     after[place] = said.union(after[place] as number, said.enter(outcome.letters));
     return { slot, what: outcome.what, state: this.#checked(after) };
   }
@@ -169,7 +169,7 @@ export interface Scope {
 
 export interface Explored extends Found {
   readonly name: string;
-  readonly bodies: number;
+  readonly localStates: number;
   /** Events not followed because they led out of the bounds. */
   readonly cut: number;
   /** Everything the promises look at in each state, as a text. */
@@ -203,16 +203,16 @@ export function explore(scope: Scope, cores: Cores, limits: Limits): Explored {
   const stage = new Stage(setting, members);
   scope.direct?.(stage);
   setting.bounds = boundsFrom(stage, more);
-  const bodies = new Bodies(setting, members, scope.alike ?? members);
-  const table = new MoveTable(bodies, new Said(setting.letters, bodies.exchanges));
-  const promises = new Promises(setting, bodies, stage.first);
+  const localStates = new LocalStates(setting, members, scope.alike ?? members);
+  const table = new MoveTable(localStates, new Said(setting.letters, localStates.exchanges));
+  const promises = new Promises(setting, localStates, stage.first);
   const search = new Search(setting, table, promises, { plain: limits.plain === true, joined: scope.joined === true });
   const start = stage.enter(table);
   const found = search.run(start, limits);
   const explain = new Explain(setting, table, search, promises);
   const way = (): string[] => (scope.joined === true ? [NO_WAY] : explain.lines(start, found.path));
   const lines = found.violation === null ? [] : way();
-  return { ...found, name: scope.name, bodies: bodies.count, cut: bodies.cut, lines, views: () => promises.views() };
+  return { ...found, name: scope.name, localStates: localStates.count, cut: localStates.cut, lines, views: () => promises.views() };
 }
 
 function boundsFrom({ parts, setting }: Stage, more: Bounds): Bounds {

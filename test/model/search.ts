@@ -83,7 +83,7 @@ export class Search {
     this.#setting = setting;
     this.#table = table;
     this.#promises = promises;
-    this.#sources = table.bodies.exchanges.map(({ slots }) => slots.map((_, slot) => slots.indexOf(slot)));
+    this.#sources = table.localStates.exchanges.map(({ slots }) => slots.map((_, slot) => slots.indexOf(slot)));
     this.#slots = setting.slots;
     this.#frontier = joined ? new Joined(this.#slots, table.said) : new Visited(this.#slots, table.said, plain);
     this.#recent = new Recent(2 * this.#slots);
@@ -116,10 +116,10 @@ export class Search {
       if (!(error instanceof Violation)) throw error;
       violation = error;
     }
-    const { count, superfluous, bodies } = frontier;
+    const { count, superfluous, localStates } = frontier;
     const closed = at === -1 && violation === null;
     const path = violation === null ? [] : frontier.path(at);
-    return { states: count, superfluous, rows: bodies.count, steps: this.steps, depth, closed, violation, path };
+    return { states: count, superfluous, rows: localStates.count, steps: this.steps, depth, closed, violation, path };
   }
 
   /** What was said in different states may be answered in one now. */
@@ -136,23 +136,23 @@ export class Search {
     const mayCrash = crashesOf(table, state, slots) < bounds.crashes;
     const floor = bounds.reads > 0 ? shownIn(this.#setting, table, state) : 0;
     for (let slot = 0; slot < slots; slot++) {
-      const body = state[slot] as number;
-      this.#goAll(from, slot, table.own(body));
+      const localState = state[slot] as number;
+      this.#goAll(from, slot, table.own(localState));
       for (let other = 0; other < slots; other++) {
         if (other === slot) continue;
-        const { moves, counts, decisions, answers } = table.hears(body, state[slots + other] as number);
+        const { moves, counts, decisions, answers } = table.hears(localState, state[slots + other] as number);
         this.#goAll(from, slot, moves);
         this.#goAll(from, slot, decisions);
         if (this.#plain) {
           this.#goAll(from, slot, counts);
-          this.#go(from, slot, body, answers);
+          this.#go(from, slot, localState, answers);
         }
       }
-      if (mayCrash && (bounds.crashing ?? table.bodies.kind(body)) === table.bodies.kind(body))
-        this.#goAll(from, slot, table.crashes(body));
+      if (mayCrash && (bounds.crashing ?? table.localStates.kind(localState)) === table.localStates.kind(localState))
+        this.#goAll(from, slot, table.crashes(localState));
       if (slot < cast.scribes) continue;
-      if (!this.#plain) this.#count(from, slot, body, floor);
-      if (bounds.reads > 0) this.#goAll(from, slot, table.reads(body, floor));
+      if (!this.#plain) this.#count(from, slot, localState, floor);
+      if (bounds.reads > 0) this.#goAll(from, slot, table.reads(localState, floor));
     }
   }
 
@@ -160,16 +160,16 @@ export class Search {
    * Answers are counted in one go, when the last one decides: what was said may as well be heard later, and to count it
    * is to say and to show nothing. What a leader has counted also tells in whatever else it does next.
    */
-  #count(from: number, slot: number, body: number, floor: number, counted = new Set([body])): void {
+  #count(from: number, slot: number, localState: number, floor: number, counted = new Set([localState])): void {
     const slots = this.#slots;
     const table = this.#table;
     for (let other = 0; other < slots; other++) {
       if (other === slot) continue;
-      const { counts } = table.hears(body, this.#state[slots + other] as number);
+      const { counts } = table.hears(localState, this.#state[slots + other] as number);
       for (let at = 0; at < counts.length; at += 2) {
         const next = counts[at] as number;
         if (counted.size === counted.add(next).size) continue;
-        const isLeader = table.bodies.leads(next);
+        const isLeader = table.localStates.leads(next);
         for (let another = 0; another < slots; another++) {
           if (another === slot) continue;
           const { moves, decisions } = table.hears(next, this.#state[slots + another] as number);
@@ -187,16 +187,16 @@ export class Search {
 
   #goAll(from: number, slot: number, moves: Moves): void {
     for (let at = 0; at < moves.length; at += 2) {
-      const body = moves[at] as number;
-      if (body < 0) throw this.#table.violation(body);
-      this.#go(from, slot, body, moves[at + 1] as number);
+      const localState = moves[at] as number;
+      if (localState < 0) throw this.#table.violation(localState);
+      this.#go(from, slot, localState, moves[at + 1] as number);
     }
   }
 
-  #go(from: number, slot: number, body: number, letters: number): void {
+  #go(from: number, slot: number, localState: number, letters: number): void {
     this.steps++;
     this.#next.set(this.#state);
-    this.#next[slot] = body;
+    this.#next[slot] = localState;
     const place = this.#slots + slot;
     this.#next[place] = this.#table.said.union(this.#next[place] as number, letters);
     this.#meet(from, slot);
@@ -234,12 +234,12 @@ export class Search {
   #saidBy(state: Int32Array, slot: number): number {
     const table = this.#table;
     const slots = this.#slots;
-    const body = state[slot] as number;
+    const localState = state[slot] as number;
     let all = state[slots + slot] as number;
     for (let other = 0; other < slots; other++) {
-      if (other !== slot) all = table.said.union(all, table.hears(body, state[slots + other] as number).answers);
+      if (other !== slot) all = table.said.union(all, table.hears(localState, state[slots + other] as number).answers);
     }
-    all = table.withoutMoot(body, all);
+    all = table.withoutMoot(localState, all);
     for (let other = 0; other < slots; other++) if (other !== slot) all = table.kept(state[other] as number, all);
     return all;
   }
@@ -277,14 +277,14 @@ export class Search {
 
   /** Whether what this exchange makes of it, then in `#candidate`, is less than the least so far. */
   #isLess(exchange: number): boolean {
-    const { bodies, said } = this.#table;
+    const { localStates, said } = this.#table;
     const sources = this.#sources[exchange] as readonly number[];
     const slots = this.#slots;
     let order = 0;
     for (let column = 0; column < 2 * slots; column++) {
       const value =
         column < slots
-          ? bodies.renamed(this.#next[sources[column] as number] as number, exchange)
+          ? localStates.renamed(this.#next[sources[column] as number] as number, exchange)
           : said.renamed(this.#next[slots + (sources[column - slots] as number)] as number, exchange);
       if (order === 0) order = value - (this.#canonical[column] as number);
       if (order > 0) return false;
@@ -301,16 +301,16 @@ export class Search {
   }
 }
 
-export function crashesOf({ bodies }: MoveTable, state: ArrayLike<number>, slots: number): number {
+export function crashesOf({ localStates }: MoveTable, state: ArrayLike<number>, slots: number): number {
   let crashes = 0;
-  for (let slot = 0; slot < slots; slot++) crashes += bodies.part(state[slot] as number).restarts;
+  for (let slot = 0; slot < slots; slot++) crashes += localStates.part(state[slot] as number).restarts;
   return crashes;
 }
 
-export function shownIn({ cast, slots }: Setting, { bodies }: MoveTable, state: ArrayLike<number>): number {
+export function shownIn({ cast, slots }: Setting, { localStates }: MoveTable, state: ArrayLike<number>): number {
   let shown = 0;
   for (let slot = cast.scribes; slot < slots; slot++) {
-    const part = bodies.part(state[slot] as number);
+    const part = localStates.part(state[slot] as number);
     if (part.kind === 'worker') shown = Math.max(shown, part.shown);
   }
   return shown;

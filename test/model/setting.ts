@@ -24,7 +24,7 @@ export interface Bounds {
   /** Commands and reads that clients ask for. */
   readonly commands: number;
   readonly reads: number;
-  /** Which states are left out because others cover them (`bodies.ts`): more only where no log is ever cut. */
+  /** Which states are left out because others cover them (`localStates.ts`): more only where no log is ever cut. */
   readonly covering: 'none' | 'some' | 'more';
 }
 

@@ -3,7 +3,7 @@
  * whose disk completes, who crashes. What is not delivered stays under way.
  */
 import type { MembershipChange } from '../../src/core/membership.ts';
-import type { Part } from './bodies.ts';
+import type { Part } from './local-states.ts';
 import type { MoveTable } from './moves.ts';
 import { crashScribe, flush, lapse, newScribe, readDone, receive, type ScribePart } from './scribe-part.ts';
 import type { Setting } from './setting.ts';
@@ -144,14 +144,14 @@ export class Stage {
   }
 
   /** Start exploring from here: what was counted until now does not count against the bounds. */
-  enter({ bodies, said }: MoveTable): number[] {
+  enter({ localStates, said }: MoveTable): number[] {
     const start = this.parts.map((part, slot) => {
       if (part.kind === 'worker') {
         part.ticks = 0;
         part.commands = 0;
         part.reads = 0;
       }
-      return bodies.enter(slot, part);
+      return localStates.enter(slot, part);
     });
     return [...start, ...this.sent.map((letters) => said.enter(letters))];
   }

@@ -19,7 +19,7 @@ export class Visited {
   readonly #said: Said;
   readonly #plain: boolean;
   readonly #slots: number;
-  readonly bodies: Tuples;
+  readonly localStates: Tuples;
   /** By row of bodies: the newest state that has them; and by state: the one before it with the same bodies. */
   #heads = new Int32Array(1 << 12).fill(-1);
   #before = new Int32Array(1 << 12);
@@ -33,14 +33,14 @@ export class Visited {
     this.#plain = plain;
     this.#slots = slots;
     this.#said = said;
-    this.bodies = new Tuples(slots);
+    this.localStates = new Tuples(slots);
     this.#sets = new Int32Array(slots << 12);
   }
 
   /** `state`: the bodies, then the sets of what they have said. True when no other state had these bodies. */
   add(state: Int32Array, from: number): boolean {
-    const { count } = this.bodies;
-    const row = this.bodies.enter(state);
+    const { count } = this.localStates;
+    const row = this.localStates.enter(state);
     while (row >= this.#heads.length) this.#heads = larger(this.#heads, 1, -1);
     let after = -1;
     for (let at = this.#heads[row] as number; at !== -1; at = this.#before[at] as number) {
@@ -103,7 +103,7 @@ export class Visited {
   /** False when it is superfluous. */
   #read(at: number, into: Int32Array): boolean {
     const row = this.#rows[at] as number;
-    this.bodies.read(row < 0 ? -1 - row : row, into);
+    this.localStates.read(row < 0 ? -1 - row : row, into);
     for (let slot = 0; slot < this.#slots; slot++)
       into[this.#slots + slot] = this.#sets[at * this.#slots + slot] as number;
     return row >= 0;

@@ -32,7 +32,7 @@ import { demand, Violation } from './violation.ts';
 
 interface Repair {
   readonly node: LogNode;
-  readonly ticket: number;
+  readonly writeSequence: number;
   /** Whom it is told to. */
   readonly repaired: () => void;
 }
@@ -43,7 +43,7 @@ export class EngineDisk implements ScribeDisk {
   readonly #name: string;
   readonly #engine: NativeDisk;
   /** Handed over and not durable, with the engine's ticket. */
-  #pending: { readonly record: DiskRecord; readonly ticket: number }[] = [];
+  #pending: { readonly record: DiskRecord; readonly writeSequence: number }[] = [];
   /** Handed over and not durable. */
   #repairing: Repair[] = [];
   #recovered: Recovered;
@@ -113,7 +113,7 @@ export class EngineDisk implements ScribeDisk {
 
   write(record: DiskRecord): boolean {
     try {
-      this.#pending.push({ record, ticket: this.#take(record) });
+      this.#pending.push({ record, writeSequence: this.#take(record) });
       return true;
     } catch (error) {
       if (isNoSpace(error)) return false;
@@ -169,9 +169,9 @@ export class EngineDisk implements ScribeDisk {
 
   complete(write: number, replayed: (record: DiskRecord) => void): number {
     const durable = this.#engine.complete(write);
-    const later = this.#pending.findIndex(({ ticket }) => ticket > durable);
+    const later = this.#pending.findIndex(({ writeSequence }) => writeSequence > durable);
     const last = this.#replay(later < 0 ? this.#pending.length : later, replayed);
-    const repaired = this.#repairing.filter(({ ticket }) => ticket <= durable);
+    const repaired = this.#repairing.filter(({ writeSequence }) => writeSequence <= durable);
     this.#repairing = this.#repairing.slice(repaired.length);
     for (const repair of repaired) this.#repaired(repair);
     return last;
@@ -242,8 +242,8 @@ export class EngineDisk implements ScribeDisk {
 
   repair(node: LogNode, later: (run: () => void) => void, repaired: () => void): boolean {
     try {
-      const ticket = this.#engine.repair(node.batch.bytes);
-      const repair = { node, ticket, repaired };
+      const writeSequence = this.#engine.repair(node.batch.bytes);
+      const repair = { node, writeSequence, repaired };
       if (this.#bug === 'early') later(() => this.#repaired(repair));
       else this.#repairing.push(repair);
       return true;

@@ -33,7 +33,7 @@ export interface ScribeSite {
 const MAX_DISK_MILLIS = 300;
 
 /** Numbers the records and repairs that a scribe's disk takes, and says up to which number all of them are durable. */
-class Tickets {
+class WriteSequences {
   /** The last ticket up to which everything is durable. */
   through = 0;
   /** Those after `through`, oldest first. `record` is null for a repair. */
@@ -44,8 +44,8 @@ class Tickets {
     return this.through + this.#open.length;
   }
 
-  done(ticket: number): void {
-    const one = this.#open[ticket - this.through - 1];
+  done(writeSequence: number): void {
+    const one = this.#open[writeSequence - this.through - 1];
     if (one !== undefined) one.isDone = true;
     this.#advance();
   }
@@ -71,7 +71,7 @@ export class ScribeHost extends Host implements LogStore {
   readonly #checks: ScribeChecks;
   /** Records that the machine made and the disk has not taken yet. */
   readonly #made = new Map<Persist, DiskRecord>();
-  readonly #tickets = new Tickets();
+  readonly #writeSequences = new WriteSequences();
   #records = 0;
   #reportedAt = 0;
   /** Events that the machine was given; the last of them is still being carried out. */
@@ -212,7 +212,7 @@ export class ScribeHost extends Host implements LogStore {
       throw Object.assign(new Error('the simulated disk is full'), { code: 'NO_SPACE' });
     }
     this.#made.delete(persist);
-    return this.#tickets.take(record.number);
+    return this.#writeSequences.take(record.number);
   }
 
   /** A moved batch in the place of a damaged one; it counts when it is durable, and a crash before that loses it. */
@@ -222,14 +222,14 @@ export class ScribeHost extends Host implements LogStore {
       this.world.schedule.after(this.#diskDelay(), () => {
         if (this.alive) run();
       });
-    const ticket = this.#tickets.take(null);
+    const writeSequence = this.#writeSequences.take(null);
     const isTaken = this.#disk.repair(node, later, () => {
       this.world.reach('damage repaired');
-      this.#tickets.done(ticket);
+      this.#writeSequences.done(writeSequence);
       this.#report();
     });
-    if (isTaken) return ticket;
-    this.#tickets.done(ticket);
+    if (isTaken) return writeSequence;
+    this.#writeSequences.done(writeSequence);
     this.world.reach('repair refused');
     throw Object.assign(new Error('the simulated disk refuses the repair'), { code: 'BAD_OPTION' });
   }
@@ -312,7 +312,7 @@ export class ScribeHost extends Host implements LogStore {
       this.world.trace(
         () => `${this.site} disk durable through record ${record}, tail ${describeId(idOf(this.#disk.image.tip))}`,
       );
-      this.#tickets.recordsDone(record);
+      this.#writeSequences.recordsDone(record);
       this.#report();
     }
     this.#flush();
@@ -320,11 +320,11 @@ export class ScribeHost extends Host implements LogStore {
 
   /** Tells the driver, a little later, through which ticket everything is durable. */
   #report(): void {
-    const ticket = this.#tickets.through;
+    const writeSequence = this.#writeSequences.through;
     this.#reportedAt = Math.max(this.#reportedAt, this.world.schedule.now + this.random.next() * 0.5);
     this.world.schedule.at(this.#reportedAt, () =>
       this.whenRunning(() => {
-        this.#driver.durable(ticket, 1);
+        this.#driver.durable(writeSequence, 1);
         this.settle();
       }),
     );

@@ -17,7 +17,7 @@ export interface FastPathEffects {
 interface Rule {
   renew(untilMillis: number, headroomBytes: number): void;
   take(effects: FastPathEffects, frame: Uint8Array, nowMillis: number): boolean;
-  durable(effects: FastPathEffects, ticket: number, fsyncMicros: number): void;
+  durable(effects: FastPathEffects, writeSequence: number, fsyncMicros: number): void;
   report(nowMillis: number): FastPathProgress;
 }
 
@@ -70,8 +70,8 @@ export class SteppedFastPath {
   }
 
   /** Returns false if there is no grant. */
-  durable(ticket: number, fsyncMicros: number): boolean {
-    this.#granted?.rule.durable(this.#granted.effects, ticket, fsyncMicros);
+  durable(writeSequence: number, fsyncMicros: number): boolean {
+    this.#granted?.rule.durable(this.#granted.effects, writeSequence, fsyncMicros);
     return this.#granted !== null;
   }
 }

@@ -35,13 +35,13 @@ async function stored() {
   return { files, open, path: files.folder.pathOf(blobFileName(ID)) };
 }
 
-const BODIES = randomBytes(9 * BLOB_BLOCK_BYTES);
-const bodiesFrom = (block: number, blocks: number) =>
-  BODIES.subarray(block * BLOB_BLOCK_BYTES, (block + blocks) * BLOB_BLOCK_BYTES);
+const VALUES = randomBytes(9 * BLOB_BLOCK_BYTES);
+const valuesFrom = (block: number, blocks: number) =>
+  VALUES.subarray(block * BLOB_BLOCK_BYTES, (block + blocks) * BLOB_BLOCK_BYTES);
 
 /** Has three blocks of data blob 60 lie in a segment of their own, as the journal would. */
 async function addRun(files: BlobFiles, segment: number, block: number, position = 1000): Promise<void> {
-  const [piece] = encodePieces([bodiesFrom(block, 3)]);
+  const [piece] = encodePieces([valuesFrom(block, 3)]);
   toggleSalt(pieceIn(piece!).sums, 60, block);
   writeFileSync(files.kept.pathsOf(segment)[0], Buffer.concat([Buffer.alloc(position), piece!]));
   await files.kept.hold(segment);
@@ -110,7 +110,7 @@ test('a data blob is read across segments, wherever the journal has put them, an
   await files.kept.save();
   renameSync(...files.kept.pathsOf(5));
   const again = await open();
-  assert.deepEqual(await read(again, 60, 1, 7), bodiesFrom(1, 7));
+  assert.deepEqual(await read(again, 60, 1, 7), valuesFrom(1, 7));
   await again.close();
   renameSync(files.kept.pathsOf(6)[0], files.kept.pathsOf(5)[1]);
   await assert.rejects(read(again, 60, 0, 1), { code: 'CORRUPT' }, 'sound blocks in the place of others');
@@ -135,8 +135,8 @@ test('a segment goes when its data blobs have files of their own, and such a dat
     [5, 6, 7].map((segment) => existsSync(files.kept.pathsOf(segment)[1])),
     [false, false, true],
   );
-  await files.store(60, piecesOf(bodiesFrom(0, 3))); // a slower, shorter copy
-  assert.deepEqual(await read(await open(), 60, 0, 9), BODIES);
+  await files.store(60, piecesOf(valuesFrom(0, 3))); // a slower, shorter copy
+  assert.deepEqual(await read(await open(), 60, 0, 9), VALUES);
 });
 
 for (const loss of ['damaged', 'gone'])
@@ -191,7 +191,7 @@ test('a body that the log has elsewhere than its index says is read there, also 
   writeFileSync(files.kept.pathsOf(5)[0], '');
   await addRun(files, 6, 0);
   await files.kept.save();
-  assert.deepEqual(await read(await open(), 60, 0, 3), bodiesFrom(0, 3));
+  assert.deepEqual(await read(await open(), 60, 0, 3), valuesFrom(0, 3));
 });
 
 test('a segment that only stays because its index was damaged is not compacted', async () => {

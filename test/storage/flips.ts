@@ -73,14 +73,14 @@ export class Victim {
     const directory = join(folder, 'healthy');
     const opened = await freshJournal(directory);
     const written: Written[] = [];
-    let ticket = opened.journal.saveHardState(0, { term: 1, votedFor: 'ab'.repeat(16) });
+    let writeSequence = opened.journal.saveHardState(0, { term: 1, votedFor: 'ab'.repeat(16) });
     for (let index = 1; index <= batches; index++) {
       for (const sublog of SUBLOGS) {
         const bytes = makeBatch({ sublog, firstIndex: index, entryBytes: entryBytes + index });
-        ticket = opened.journal.append(bytes);
+        writeSequence = opened.journal.append(bytes);
         written.push({ sublog, firstIndex: index, bytes: Buffer.from(bytes) });
       }
-      await opened.durable(ticket);
+      await opened.durable(writeSequence);
     }
     await opened.durable(opened.journal.saveCommitHint(0, { index: batches, term: 1 }));
     const state = describe(opened);

@@ -14,8 +14,8 @@ if (mode === 'hold') {
 } else {
   let durable = 0;
   for (let index = opened.journal.sublog(0).tail.index + 1; ; index += 8) {
-    const tickets = Array.from({ length: 8 }, (_, at) => opened.journal.append(makeBatch({ firstIndex: index + at })));
-    await opened.durable(tickets[3] as number);
+    const writeSequences = Array.from({ length: 8 }, (_, at) => opened.journal.append(makeBatch({ firstIndex: index + at })));
+    await opened.durable(writeSequences[3] as number);
     durable = index + 3;
     process.stdout.write(`${durable}\n`);
     if (mode === 'exit' && durable > 100) process.exit(0);

@@ -8,15 +8,15 @@ import { makeBatch, TestJournal } from './temporary.ts';
 const { directory, end } = workerData as { directory: string; end: 'exit' | 'throw' | 'leave' };
 const opened = await TestJournal.open(directory);
 let index = opened.journal.sublog(0).tail.index;
-let ticket = 0;
+let writeSequence = 0;
 for (let round = 0; round < 20; round++) {
   for (let count = 0; count < 16; count++) {
     index += 1;
-    ticket = opened.journal.append(makeBatch({ firstIndex: index, entryBytes: 3000 }));
+    writeSequence = opened.journal.append(makeBatch({ firstIndex: index, entryBytes: 3000 }));
     void opened.journal.read(0, 1, 1 << 20).catch(() => {});
   }
   if (round % 4 === 0) {
-    await opened.durable(ticket);
+    await opened.durable(writeSequence);
     parentPort?.postMessage(index);
   }
 }

@@ -45,10 +45,10 @@ test('S54: a detached or empty buffer, and what is no buffer, are refused', asyn
 test('S54: reads whose results nobody keeps fill no memory that was given back', async () => {
   const directory = temporaryDirectory();
   const opened = await freshJournal(directory);
-  let ticket = 0;
+  let writeSequence = 0;
   for (let index = 1; index <= 50; index++)
-    ticket = opened.journal.append(makeBatch({ firstIndex: index, entryBytes: 20_000 }));
-  await opened.durable(ticket);
+    writeSequence = opened.journal.append(makeBatch({ firstIndex: index, entryBytes: 20_000 }));
+  await opened.durable(writeSequence);
   for (let round = 0; round < 20; round++) {
     for (let index = 1; index <= 50; index++) void opened.journal.read(0, index, 1);
     collectGarbage();

@@ -20,16 +20,16 @@ test('what was appended is durable, read back byte for byte, and there again aft
   const first = await freshJournal(directory, { genesis: [genesis], hardState: { sublog: 0, term: 1 } });
   assert.deepEqual(first.journal.identity, IDENTITY);
   const batches = [genesis];
-  let ticket = 0;
+  let writeSequence = 0;
   for (let index = 2; index < 200; index += 2) {
     const batch = makeBatch({ firstIndex: index, count: 2, term: index < 100 ? 1 : 3, entryBytes: index });
     batches.push(batch);
-    ticket = first.journal.append(batch);
+    writeSequence = first.journal.append(batch);
   }
-  await first.durable(ticket);
-  ticket = first.journal.saveHardState(0, { term: 4, votedFor: 'ab'.repeat(16) });
-  ticket = first.journal.saveCommitHint(0, { index: 150, term: 3 });
-  await first.durable(ticket);
+  await first.durable(writeSequence);
+  writeSequence = first.journal.saveHardState(0, { term: 4, votedFor: 'ab'.repeat(16) });
+  writeSequence = first.journal.saveCommitHint(0, { index: 150, term: 3 });
+  await first.durable(writeSequence);
   const before = first.journal.sublog(0);
   assert.deepEqual(Buffer.concat([await first.journal.read(0, 1, 1 << 24)]), Buffer.concat(batches));
   await first.journal.close();
@@ -126,10 +126,10 @@ test('many segments are filled, and all of them are read back', async (context) 
   const directory = temporaryDirectory();
   const first = await freshJournal(directory);
   const entryBytes = 3 * 1024 * 1024;
-  let ticket = 0;
+  let writeSequence = 0;
   for (let index = 1; index <= 14; index++) {
-    ticket = first.journal.append(makeBatch({ firstIndex: index, entryBytes }));
-    await first.durable(ticket);
+    writeSequence = first.journal.append(makeBatch({ firstIndex: index, entryBytes }));
+    await first.durable(writeSequence);
   }
   assert.ok(first.journal.stats().segments >= 3);
   await first.journal.close();

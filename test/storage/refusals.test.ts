@@ -185,9 +185,9 @@ async function damagedDirectory(): Promise<{ directory: string; offset: number }
 async function soundDirectory(): Promise<string> {
   const directory = temporaryDirectory();
   const opened = await freshJournal(directory);
-  let ticket = 0;
-  for (let index = 1; index <= BATCHES; index++) ticket = opened.journal.append(batchAt(index));
-  await opened.durable(ticket);
+  let writeSequence = 0;
+  for (let index = 1; index <= BATCHES; index++) writeSequence = opened.journal.append(batchAt(index));
+  await opened.durable(writeSequence);
   await opened.journal.close();
   return directory;
 }

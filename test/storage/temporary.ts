@@ -49,7 +49,7 @@ export function makeBatch(shape: BatchShape): Uint8Array {
 
 interface Progress {
   durable: number;
-  waiters: { ticket: number; done: () => void }[];
+  waiters: { writeSequence: number; done: () => void }[];
 }
 
 /** An open journal whose durability can be awaited. */
@@ -72,10 +72,10 @@ export class TestJournal {
     });
     const journal = await Journal.open({
       directory,
-      onDurable: (ticket) => {
-        progress.durable = ticket;
-        for (const waiter of progress.waiters) if (waiter.ticket <= ticket) waiter.done();
-        progress.waiters = progress.waiters.filter((waiter) => waiter.ticket > ticket);
+      onDurable: (writeSequence) => {
+        progress.durable = writeSequence;
+        for (const waiter of progress.waiters) if (waiter.writeSequence <= writeSequence) waiter.done();
+        progress.waiters = progress.waiters.filter((waiter) => waiter.writeSequence > writeSequence);
       },
       onFailure: failed,
       ...options,
@@ -84,10 +84,10 @@ export class TestJournal {
   }
 
   /** Resolves when the record with this ticket is durable. */
-  durable(ticket: number): Promise<void> {
-    if (ticket <= this.#progress.durable) return Promise.resolve();
+  durable(writeSequence: number): Promise<void> {
+    if (writeSequence <= this.#progress.durable) return Promise.resolve();
     return new Promise((done) => {
-      this.#progress.waiters.push({ ticket, done });
+      this.#progress.waiters.push({ writeSequence, done });
     });
   }
 }

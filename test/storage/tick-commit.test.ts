@@ -8,12 +8,12 @@ import { type Appender, TickCommit } from '../../src/storage/tick-commit.ts';
 /** Takes everything, or throws what `refusal` is. */
 class PlayedJournal {
   refusal: ScriptoriumError | null = null;
-  tickets = 0;
+  lastWriteSequence = 0;
 
   finishAndAppend(): number {
     if (this.refusal !== null) throw this.refusal;
-    this.tickets += 1;
-    return this.tickets;
+    this.lastWriteSequence += 1;
+    return this.lastWriteSequence;
   }
 
   flush(): void {}
@@ -39,7 +39,7 @@ test('S27: what the journal refuses was not executed, and its indexes are given 
   journal.refusal = null;
   const next = commit.append(log, entry);
   await endOfTurn();
-  commit.durable(journal.tickets);
+  commit.durable(journal.lastWriteSequence);
   assert.deepEqual([await first, await next], [1, 2]);
   assert.deepEqual(durable.at(-1), 2);
   assert.equal(commit.pendingBytes, 0);
@@ -49,13 +49,13 @@ test('S27: nobody is kept waiting for room: what was handed over is unknown, and
   const { journal, commit, log, durable } = play();
   const handed = [commit.append(log, entry), commit.append(log, entry)];
   await endOfTurn();
-  const waiting = commit.whenDurable(journal.tickets);
+  const waiting = commit.whenDurable(journal.lastWriteSequence);
   commit.rejectBlocked(new ScriptoriumError('NO_SPACE', 'the disk is full'));
   for (const each of [...handed, waiting]) await assert.rejects(each, { code: 'NO_SPACE', outcome: 'unknown' });
   assert.ok(commit.pendingBytes > 0);
   const next = commit.append(log, entry);
   await endOfTurn();
-  commit.durable(journal.tickets);
+  commit.durable(journal.lastWriteSequence);
   assert.equal(await next, 3);
   assert.deepEqual(durable, [1, 2, 3]);
   assert.equal(commit.pendingBytes, 0);
@@ -65,7 +65,7 @@ test('S24: after a failure what was handed over is unknown, what was not is not 
   const { journal, commit, log, durable } = play();
   const handed = commit.append(log, entry);
   await endOfTurn();
-  const waiting = commit.whenDurable(journal.tickets);
+  const waiting = commit.whenDurable(journal.lastWriteSequence);
   const failure = new ScriptoriumError('JOURNAL_FAILED', 'fdatasync: input/output error');
   journal.refusal = failure;
   const begun = commit.append(log, entry);

@@ -73,7 +73,7 @@ const section = fc.array(bytes, { minLength: 1, maxLength: 6 }).map((entries) =>
 
 /** What one batch holds, apart from where it stands. */
 const content = fc.oneof(
-  { weight: 4, arbitrary: section.map((body) => ({ kind: 'command', body }) as const) },
+  { weight: 4, arbitrary: section.map((entries) => ({ kind: 'command', entries }) as const) },
   { weight: 1, arbitrary: fc.constant({ kind: 'noop' } as const) },
   { weight: 1, arbitrary: configuration.map((value) => ({ kind: 'configuration', value }) as const) },
 );
@@ -83,7 +83,7 @@ function build(what: Content, term: number, firstIndex: number, timestampMillis:
   const place = { term, firstIndex, timestampMillis };
   if (what.kind === 'noop') return encodeNoopBatch(place);
   if (what.kind === 'configuration') return encodeConfigurationBatch(place, what.value);
-  return encodeBatch({ ...place, kind: 'command', count: what.body.count, section: what.body.section });
+  return encodeBatch({ ...place, kind: 'command', count: what.entries.count, section: what.entries.section });
 }
 
 /** Batches that follow `prev` in a log, with terms that rise now and then. */
@@ -269,8 +269,8 @@ const descriptor = record({
 const piece = bytes.filter(({ length }) => length > 0);
 
 export const clientRequest: fc.Arbitrary<ClientRequest> = fc.oneof(
-  fc.tuple(integer, u32, fc.boolean(), section).map(([request, deadlineMillis, evenIfFull, body]): ClientRequest => {
-    return { kind: 'propose', request, deadlineMillis, evenIfFull, ...body };
+  fc.tuple(integer, u32, fc.boolean(), section).map(([request, deadlineMillis, evenIfFull, entries]): ClientRequest => {
+    return { kind: 'propose', request, deadlineMillis, evenIfFull, ...entries };
   }),
   record({ kind: fc.constant('query' as const), request: integer, deadlineMillis: u32, query: bytes }),
   record({ kind: fc.constant('status' as const), request: integer }),

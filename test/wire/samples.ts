@@ -62,22 +62,22 @@ const archive = { url: 's3://bucket/prefix', keyId: '0123456789abcdef', retentio
 const SYNTHETIC_NAMES = { batch: 'filler', request: 'fill' } as const;
 
 /** One batch of each kind. */
-function bulk(kind: 'body' | 'plan', length: number, content: Uint8Array) {
+function bulk(kind: 'outOfLineValue' | 'plan', length: number, content: Uint8Array) {
   const withHeadroom = Buffer.concat([Buffer.alloc(BULK_HEADROOM_BYTES), content]).subarray(BULK_HEADROOM_BYTES);
-  if (kind === 'body') toggleSalt(pieceIn(withHeadroom).sums, 42, 0);
+  if (kind === 'outOfLineValue') toggleSalt(pieceIn(withHeadroom).sums, 42, 0);
   return encodeBulkInPlace(kind, place(7, 42), { dataBlob: 42, offset: 0, length }, withHeadroom);
 }
 
-const BODY = bulk('body', 4096, [...encodePieces([Buffer.from('a photo')])][0]!);
+const OUT_OF_LINE_VALUE = bulk('outOfLineValue', 4096, [...encodePieces([Buffer.from('a photo')])][0]!);
 const head = new EntryWriter();
 head.append(Buffer.from('PUT a'));
 head.addPlace(0)({ dataBlob: 42, offset: 0, length: 7 });
 
 export const BATCHES = {
-  body: BODY,
-  stub: BODY.stub!,
+  outOfLineValue: OUT_OF_LINE_VALUE,
+  stub: OUT_OF_LINE_VALUE.stub!,
   plan: bulk('plan', samplePlan().length, samplePlan()),
-  'command-with-body': encodeBatch({ ...place(7, 43), kind: 'command', count: 1, section: head.take().section }),
+  'command-with-out-of-line-value': encodeBatch({ ...place(7, 43), kind: 'command', count: 1, section: head.take().section }),
   noop: encodeNoopBatch(place(7, 41)),
   [SYNTHETIC_NAMES.batch]: encodeBatch({
     ...place(7, 42),
@@ -252,18 +252,19 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   beginBlob: { kind: 'beginBlob', request: 6, upload: 3, blob: { kind: 'dataBlob', id: 41, size: 7 } },
   writeBlob: { kind: 'writeBlob', request: 6, upload: 3, block: 1, piece: PIECE },
   completeBlob: { kind: 'completeBlob', request: 7, upload: 3, descriptor: BUNDLE },
-  bodyPiece: { kind: 'bodyPiece', request: 1, piece: PIECE },
-  proposeBody: {
-    kind: 'proposeBody',
+  outOfLinePiece: { kind: 'outOfLinePiece', request: 1, piece: PIECE },
+  proposeOutOfLine: {
+    kind: 'proposeOutOfLine',
     request: 1,
     deadlineMillis: 5000,
     evenIfFull: false,
-    bodyBytes: 7,
+    outOfLineBytes: 7,
     section: entries('PUT a').section,
     piece: PIECE,
   },
-  passTicket: { kind: 'passTicket', request: 6, ticket: Buffer.from('a ticket') },
-  keepBodies: { kind: 'keepBodies', request: 6, through: { index: 77, term: 7 } },
+  // The golden file has the bytes of this text.
+  passReadToken: { kind: 'passReadToken', request: 6, readToken: Buffer.from('a ticket') },
+  keepOutOfLineValues: { kind: 'keepOutOfLineValues', request: 6, through: { index: 77, term: 7 } },
   askSpace: { kind: 'askSpace', request: 6, bytes: 70_000 },
   markObjectVerified: { kind: 'markObjectVerified', request: 7, id: OBJECT_ID, verification: VERIFICATION },
   discardObject: { kind: 'discardObject', request: 7, id: OBJECT_ID },
@@ -272,7 +273,7 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   retainDataBlobs: { kind: 'retainDataBlobs', request: 6, catalog: CATALOG },
   archived: { kind: 'archived', request: 6, report: { url: archive.url, index: 77 } },
   listDataBlobs: { kind: 'listDataBlobs', request: 6 },
-  askTicketKey: { kind: 'askTicketKey', request: 6 },
+  askReadTokenKey: { kind: 'askReadTokenKey', request: 6 },
   readRanges: {
     kind: 'readRanges',
     request: 6,
@@ -302,7 +303,7 @@ const CHANGES: Readonly<Record<string, MembershipChange>> = {
 };
 
 export const REPLIES: { readonly [K in ClientReply['kind']]: Extract<ClientReply, { kind: K }> } = {
-  ticketKey: { kind: 'ticketKey', request: 6, key: Buffer.alloc(32, 0xcd) },
+  readTokenKey: { kind: 'readTokenKey', request: 6, key: Buffer.alloc(32, 0xcd) },
   noted: { kind: 'noted', request: 6 },
   dataBlobList: {
     kind: 'dataBlobList',

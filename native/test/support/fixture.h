@@ -62,10 +62,10 @@ inline Id128 Incarnation(uint8_t byte) {
 
 class Recorder final : public JournalListener {
  public:
-  void OnDurable(uint64_t ticket) override {
+  void OnDurable(uint64_t write_sequence) override {
     // Acknowledgements are in order and never follow a failure.
-    if (ticket <= durable || failures > 0) std::abort();
-    durable = ticket;
+    if (write_sequence <= durable || failures > 0) std::abort();
+    durable = write_sequence;
   }
   void OnFailure(const Status& status) override {
     ++failures;

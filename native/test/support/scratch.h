@@ -51,7 +51,7 @@ inline void FormatScratch(const Scratch& scratch) {
 
 class Durable final : public JournalListener {
  public:
-  void OnDurable(uint64_t ticket) override { durable = ticket; }
+  void OnDurable(uint64_t write_sequence) override { durable = write_sequence; }
   void OnFailure(const Status& status) override {
     if (status.code() != may_fail) Fail(__FILE__, __LINE__, status.message());
     ++failures;
@@ -78,8 +78,8 @@ void DriveUntil(Journal& journal, Done done) {
   }
 }
 
-inline void DriveUntil(Journal& journal, const Durable& durable, uint64_t ticket) {
-  DriveUntil(journal, [&] { return durable.durable >= ticket; });
+inline void DriveUntil(Journal& journal, const Durable& durable, uint64_t write_sequence) {
+  DriveUntil(journal, [&] { return durable.durable >= write_sequence; });
 }
 
 inline bool RingIsHere() {

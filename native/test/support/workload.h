@@ -24,21 +24,21 @@ class History {
     states_.push_back(std::move(state));
   }
   // One record was appended, after which the journal holds this.
-  void Appended(uint64_t now, uint64_t ticket, std::string state) {
-    appended_.push_back({now, ticket});
+  void Appended(uint64_t now, uint64_t write_sequence, std::string state) {
+    appended_.push_back({now, write_sequence});
     states_.push_back(std::move(state));
   }
-  void Acknowledged(uint64_t now, uint64_t ticket) { acknowledged_.push_back({now, ticket}); }
+  void Acknowledged(uint64_t now, uint64_t write_sequence) { acknowledged_.push_back({now, write_sequence}); }
 
   bool formatted() const { return formatted_; }
   bool FormattedAt(uint64_t now) const { return formatted_ && formatted_at_ <= now; }
   const std::vector<std::string>& states() const { return states_; }
   // The first and the last of the states that a crash at `now` may leave.
   size_t FirstAt(uint64_t now) const {
-    uint64_t ticket = 0;
-    for (const Event& event : acknowledged_) ticket = event.at <= now ? event.ticket : ticket;
+    uint64_t write_sequence = 0;
+    for (const Event& event : acknowledged_) write_sequence = event.at <= now ? event.write_sequence : write_sequence;
     size_t count = 0;
-    while (count < appended_.size() && appended_[count].ticket <= ticket) ++count;
+    while (count < appended_.size() && appended_[count].write_sequence <= write_sequence) ++count;
     return count;
   }
   size_t LastAt(uint64_t now) const {
@@ -61,7 +61,7 @@ class History {
  private:
   struct Event {
     uint64_t at;
-    uint64_t ticket;
+    uint64_t write_sequence;
   };
   bool formatted_ = false;
   uint64_t formatted_at_ = 0;
@@ -115,11 +115,11 @@ class Workload final : private JournalListener {
   const Status& failure() const { return failure_; }
 
  private:
-  void OnDurable(uint64_t ticket) override {
+  void OnDurable(uint64_t write_sequence) override {
     // Acknowledgements are in order and never follow a failure, whatever completes late.
-    CHECK(ticket > durable_ && failures_ == 0);
-    durable_ = ticket;
-    history_.Acknowledged(clock_(), ticket);
+    CHECK(write_sequence > durable_ && failures_ == 0);
+    durable_ = write_sequence;
+    history_.Acknowledged(clock_(), write_sequence);
   }
   void OnFailure(const Status& status) override {
     ++failures_;
@@ -133,17 +133,17 @@ class Workload final : private JournalListener {
   }
   // Takes one record into the model if the journal took it.
   Status Note(const std::function<Result<uint64_t>()>& append, const std::function<void()>& change) {
-    Result<uint64_t> ticket = append();
-    if (ticket.status().code() == Code::kNoSpace && failures_ == 0) {
+    Result<uint64_t> write_sequence = append();
+    if (write_sequence.status().code() == Code::kNoSpace && failures_ == 0) {
       ++refusals_;
       // Blocks that found no room are written again until they find some, or it is too much to ask.
       for (int tries = 0; tries < kTimeout && !journal_->blocked_on_space().ok(); ++tries) (void)Flush();
-      ticket = append();
-      if (ticket.status().code() == Code::kNoSpace) return failure_;
+      write_sequence = append();
+      if (write_sequence.status().code() == Code::kNoSpace) return failure_;
     }
-    if (!ticket.ok()) return ticket.status();
+    if (!write_sequence.ok()) return write_sequence.status();
     change();
-    history_.Appended(clock_(), ticket.value(), model_.Describe());
+    history_.Appended(clock_(), write_sequence.value(), model_.Describe());
     // Every record is a block of its own, several of which are on their way at a time.
     if (options_.mode == WriteMode::kRing) journal_->Drive(false);
     return failure_;

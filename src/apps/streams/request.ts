@@ -1,5 +1,5 @@
 /** Reads the parts of a request. Each function throws a `Refusal` if its part is malformed. */
-import { MAX_BODY_RECORDS } from '../logs/format/body.ts';
+import { MAX_OUT_OF_LINE_RECORDS } from '../logs/format/out-of-line.ts';
 import { JSON_TYPE, splitMessages } from '../logs/format/json.ts';
 import { EXPIRY, mediaTypeOf, type Producer, type Settings, TEXT } from '../logs/format/streams.ts';
 import type { Retention } from '../logs/format/tiers.ts';
@@ -50,9 +50,9 @@ export function contentTypeIn(exchange: Exchange): string | undefined {
 export function recordsIn({ body }: Exchange, mediaType: string): readonly Uint8Array[] {
   if (body.length === 0) return [];
   if (mediaType !== JSON_TYPE) return [body];
-  const messages = splitMessages(body, MAX_BODY_RECORDS);
+  const messages = splitMessages(body, MAX_OUT_OF_LINE_RECORDS);
   if (messages === null) throw malformed('the body is no JSON in UTF-8');
-  if (messages.length > MAX_BODY_RECORDS) throw new Refusal(413, `a body has at most ${MAX_BODY_RECORDS} messages`);
+  if (messages.length > MAX_OUT_OF_LINE_RECORDS) throw new Refusal(413, `a body has at most ${MAX_OUT_OF_LINE_RECORDS} messages`);
   return messages;
 }
 

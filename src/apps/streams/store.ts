@@ -8,7 +8,7 @@ import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { LogService } from '../../node/client/log-service.ts';
 import { PageFetcher } from '../logs/client/page-fetcher.ts';
 import { Sender } from '../logs/client/sender.ts';
-import { isInBody } from '../logs/format/body.ts';
+import { isOutOfLine } from '../logs/format/out-of-line.ts';
 import { type Answer, STATUS } from '../logs/format/operations.ts';
 import type { Page } from '../logs/format/queries.ts';
 import {
@@ -58,7 +58,7 @@ export class StreamStore {
   }
 
   async apply(operation: StreamOperation, waiter: Waiter): Promise<Answer> {
-    const records = 'records' in operation && !isInBody(operation.records) ? operation.records : [];
+    const records = 'records' in operation && !isOutOfLine(operation.records) ? operation.records : [];
     const bytes = records.reduce((sum, { length }) => sum + length + OVERHEAD_BYTES.record, OVERHEAD_BYTES.operation);
     if (this.#pendingBytes + bytes > MAX_PENDING_BYTES) throw busy('too many writes wait for the cluster');
     this.#pendingBytes += bytes;

@@ -171,7 +171,7 @@ export interface TcpCounts {
 interface Addon {
   readonly NativeJournal: new (
     options: object,
-    onDurable: (ticket: number, micros: number) => void,
+    onDurable: (writeSequence: number, micros: number) => void,
     onFailure: (error: NativeError) => void,
     onDamage: (range: DamagedRange) => void,
     onSpace: (shortage: NativeError | null) => void,

@@ -224,7 +224,7 @@ export interface InspectedBlock {
   /** How many records it holds. */
   readonly records: number;
   /** The size of its records. */
-  readonly bodyBytes: number;
+  readonly contentBytes: number;
   /** Its size on the disk, with header and padding. */
   readonly blockBytes: number;
 }

@@ -148,7 +148,7 @@ export class ScribeCore {
   }
 
   /** The state from which a fast path goes on. `unfinished`: the writes that are not durable yet. */
-  grant(leader: Readonly<Leader>, unfinished: readonly { write: number; ticket: number }[]): FastPathGrant {
+  grant(leader: Readonly<Leader>, unfinished: readonly { write: number; writeSequence: number }[]): FastPathGrant {
     return {
       term: leader.term,
       incarnation: leader.identity.incarnation,
@@ -160,7 +160,7 @@ export class ScribeCore {
       fsyncMicros: this.#fsyncMicros,
       leaseMillis: leader.leaseMillis,
       maxLeaseMillis: this.#maxLeaseMillis,
-      unfinished: unfinished.map(({ write, ticket }) => ({ ticket, tail: this.#log.tailAfter(write) })),
+      unfinished: unfinished.map(({ write, writeSequence }) => ({ writeSequence, tail: this.#log.tailAfter(write) })),
     };
   }
 

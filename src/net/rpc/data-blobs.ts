@@ -7,12 +7,12 @@ import { BLOB_BLOCK_BYTES, encodePieces, MAX_PIECE_BLOCKS, sizeOf } from '../../
 import type { BlobCall, ListedDataBlob } from '../../wire/blob-protocol.ts';
 import { blocksTouchedBy, deadBy, MAX_DATA_BLOB_BYTES, NO_CATALOG, type DataBlobCatalog, rangesIn } from '../../wire/data-blob.ts';
 import { MAX_PLAN_BYTES, walkPlan } from '../../wire/data-blob-plan.ts';
-import { blocksOf, TICKET } from '../../wire/ticket.ts';
+import { blocksOf, READ_TOKEN } from '../../wire/read-token.ts';
 import type { Access } from '../security.ts';
 import { Batcher } from './batcher.ts';
 import { type BlobHolder, type BlobSource, readPiece, writeBlob } from './blobs.ts';
 import { ask, askAny, askQuorum, failure, type Gathered, type Peer, Peers, withPeers } from './peers.ts';
-import { ReadWindow, redeem, TicketIssuer } from './tickets.ts';
+import { ReadWindow, redeem, ReadTokenIssuer } from './read-tokens.ts';
 
 /** Writes data blobs to the scribes, and reads ranges of them. */
 export interface DataBlobStore {
@@ -39,7 +39,7 @@ export interface DataBlobStore {
    * blocks of BLOB_BLOCK_BYTES that they touch. Null if no scribe takes tickets now. Rejects with TOO_LARGE unless these are 1 to
    * 768 blocks, and no range is empty.
    */
-  ticketFor(ranges: readonly DataBlobRange[]): Promise<Uint8Array | null>;
+  readTokenFor(ranges: readonly DataBlobRange[]): Promise<Uint8Array | null>;
   /**
    * Tells the scribes the committed truth as of log index `index`: they delete data blobs with id <= `through` that are neither `live` nor `open`,
    * and fetch those of `live` that they lack. Resolves when a quorum has heard it; the others learn it from these.
@@ -106,7 +106,7 @@ class ScribeDataBlobs implements DataBlobStore {
   /** Reads have links of their own, so that they do not wait behind a data blob that is being sent. */
   readonly #reads: Peers;
   readonly #window = new ReadWindow();
-  readonly #tickets = new TicketIssuer();
+  readonly #tokenIssuer = new ReadTokenIssuer();
   readonly #gathered = new Batcher<GatheredRead[]>({
     maxBytes: () => GATHERED_BLOCKS.all * BLOB_BLOCK_BYTES,
     create: () => [],
@@ -167,8 +167,8 @@ class ScribeDataBlobs implements DataBlobStore {
     return rangesIn(parts.length === 1 ? parts[0]! : Buffer.concat(parts), [range])[0]!;
   }
 
-  async ticketFor(ranges: readonly DataBlobRange[]): Promise<Uint8Array | null> {
-    return await this.#tickets.issue(this.#current(this.#reads).scribes, ranges);
+  async readTokenFor(ranges: readonly DataBlobRange[]): Promise<Uint8Array | null> {
+    return await this.#tokenIssuer.issue(this.#current(this.#reads).scribes, ranges);
   }
 
   async retain(catalog: DataBlobCatalog): Promise<void> {
@@ -190,11 +190,11 @@ class ScribeDataBlobs implements DataBlobStore {
 
   #readRanges(ranges: readonly DataBlobRange[]): Promise<readonly Uint8Array[]> {
     return this.#window.run(blocksOf(ranges), async () => {
-      const encoded = await this.ticketFor(ranges);
+      const encoded = await this.readTokenFor(ranges);
       if (encoded === null) return [];
-      const ticket = TICKET.decode(encoded);
-      const scribes = this.#reads.at(ticket.scribes.map(({ address }) => address));
-      return rangesIn(await askAny(scribes, 'ranges of data blobs', 1, (scribe) => redeem(ticket, scribe)), ranges);
+      const readToken = READ_TOKEN.decode(encoded);
+      const scribes = this.#reads.at(readToken.scribes.map(({ address }) => address));
+      return rangesIn(await askAny(scribes, 'ranges of data blobs', 1, (scribe) => redeem(readToken, scribe)), ranges);
     });
   }
 
@@ -214,9 +214,9 @@ class ScribeDataBlobs implements DataBlobStore {
 }
 
 /** Resolves when a quorum no longer needs its log for the bodies up to this committed entry. Rejects with the scribes' errors. */
-export async function keepBodies(scribes: readonly BlobHolder[], quorum: number, through: EntryId): Promise<void> {
+export async function keepOutOfLineValues(scribes: readonly BlobHolder[], quorum: number, through: EntryId): Promise<void> {
   const { answers, failed } = await askQuorum(scribes, quorum, (scribe) =>
-    ask(scribe, { kind: 'keepBodies', through }, 'noted'),
+    ask(scribe, { kind: 'keepOutOfLineValues', through }, 'noted'),
   );
   if (answers.length < quorum)
     throw failure(

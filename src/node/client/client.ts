@@ -15,17 +15,17 @@ import { type Answer, type Connection, DEFAULT_RESPONSE_TIMEOUT_MILLIS } from '.
 import { CLUSTER_ID, WORKER_ADDRESSES, ZONE } from '../../net/rpc/option-rules.ts';
 import { ask } from '../../net/rpc/peers.ts';
 import { connectTo, firstCluster, isScribe, statusOver } from '../../net/rpc/status-queries.ts';
-import { TicketReader } from '../../net/rpc/tickets.ts';
+import { TokenReader } from '../../net/rpc/read-tokens.ts';
 import { type Access, openSecurity, type SharingSecurity, TLS } from '../../net/security.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 import { EntryWriter } from '../../wire/batch/entries.ts';
 import { checked, pieceIn } from '../../wire/blob.ts';
-import { type ClientRequest, encodeRequest, encodeWithBody, PROPOSAL_HEAD_BYTES } from '../../wire/client-protocol.ts';
+import { type ClientRequest, encodeRequest, encodeWithOutOfLineValue, PROPOSAL_HEAD_BYTES } from '../../wire/client-protocol.ts';
 import { ANY_CLUSTER } from '../../wire/handshake.ts';
 import { rangesIn } from '../../wire/data-blob.ts';
 import { splitResults } from '../../wire/results.ts';
 import { causeOf } from '../../wire/thrown-error.ts';
-import { blocksOf, TICKET } from '../../wire/ticket.ts';
+import { blocksOf, READ_TOKEN } from '../../wire/read-token.ts';
 import type { ClientSecurity } from './by-secret.ts';
 import { Backoff, type Call, Calls } from './calls.ts';
 import { checkBytes, checkChange, checkQuery } from './commands.ts';
@@ -34,7 +34,7 @@ import { LeaderFinder } from './leader-finder.ts';
 import {
   type Applied,
   type AppliedBatch,
-  type BodyOptions,
+  type OutOfLineOptions,
   type CallOptions,
   checkCallOptions,
   type LogService,
@@ -129,7 +129,7 @@ export class Client implements LogService {
   );
   readonly #finder: LeaderFinder;
   readonly #near: NearWorker | null;
-  readonly #tickets: TicketReader;
+  readonly #tokenReader: TokenReader;
   readonly #releaseSecurity: () => void;
   readonly #backoff = new Backoff();
   /** Calls with different deadlines or signals share frames too. Synthetic load has a kind of frame of its own. */
@@ -147,7 +147,7 @@ export class Client implements LogService {
     const { zone, responseTimeoutMillis = DEFAULT_RESPONSE_TIMEOUT_MILLIS } = options;
     const addresses = (): readonly string[] => this.#finder.addresses;
     this.#near = zone === undefined ? null : new NearWorker({ zone, access, responseTimeoutMillis, addresses });
-    this.#tickets = new TicketReader(inZone(access, zone));
+    this.#tokenReader = new TokenReader(inZone(access, zone));
     this.#finder = new LeaderFinder(options.workers, {
       transport,
       access,
@@ -187,7 +187,7 @@ export class Client implements LogService {
     }
   }
 
-  propose(command: Uint8Array, options?: BodyOptions): Promise<Applied> {
+  propose(command: Uint8Array, options?: OutOfLineOptions): Promise<Applied> {
     return this.#proposer.propose(command, options);
   }
 
@@ -235,19 +235,19 @@ export class Client implements LogService {
     return answer.result;
   }
 
-  async readRanges(ticket: Uint8Array, options: CallOptions = {}): Promise<readonly Uint8Array[]> {
+  async readRanges(readToken: Uint8Array, options: CallOptions = {}): Promise<readonly Uint8Array[]> {
     this.#checkOpen();
-    checkBytes('a ticket', ticket);
-    const decoded = TICKET.decode(ticket);
+    checkBytes('a ticket', readToken);
+    const decoded = READ_TOKEN.decode(readToken);
     const piece = await this.#calls.start<Uint8Array>(options, (call) => {
-      call.onEnd(() => systemClock.now() >= call.deadlineAt && this.#tickets.abort());
+      call.onEnd(() => systemClock.now() >= call.deadlineAt && this.#tokenReader.abort());
       const throughWorker = async (error: unknown): Promise<Uint8Array> => {
-        if (!this.#tickets.isCutOff || call.settled) throw error;
+        if (!this.#tokenReader.isCutOff || call.settled) throw error;
         const connection = this.#near?.connection() ?? (await this.#finder.connection());
-        const answer = await ask(connection, { kind: 'passTicket', ticket }, 'blobPiece');
+        const answer = await ask(connection, { kind: 'passReadToken', readToken }, 'blobPiece');
         return checked(pieceIn(answer.piece, blocksOf(decoded.ranges)), 'the reply of a worker').data;
       };
-      this.#tickets
+      this.#tokenReader
         .read(decoded, () => !call.settled)
         .catch(throughWorker)
         .then(
@@ -295,7 +295,7 @@ export class Client implements LogService {
     this.#synthetic.flush();
     this.#calls.rejectAll('the client was closed');
     this.#near?.close();
-    this.#tickets.close();
+    this.#tokenReader.close();
     await this.#finder.close();
     this.#releaseSecurity();
   }
@@ -340,7 +340,7 @@ export class Client implements LogService {
     const { call, commands } = outgoing;
     const frames = call.isSynthetic ? this.#syntheticFrames : this.#commandFrames;
     // A command with a body has frames of its own.
-    const bytes = commands.body === undefined ? commands.bytes : MAX_FRAME_FILL_BYTES;
+    const bytes = commands.outOfLineValue === undefined ? commands.bytes : MAX_FRAME_FILL_BYTES;
     frames.batchFor(bytes, call.evenIfFull ? EVEN_IF_FULL : UNLESS_FULL).push(outgoing);
   }
 
@@ -354,16 +354,16 @@ export class Client implements LogService {
       const memory = framePool.take(frame.reduce((bytes, { commands }) => bytes + commands.bytes, PROPOSAL_HEAD_BYTES));
       const { commands } = frame[0]!;
       const build = proposalOf(frame, memory);
-      const { body, isBodyLent } = commands;
+      const { outOfLineValue, isOutOfLineValueLent } = commands;
       const encode = (request: number) =>
-        body === undefined
+        outOfLineValue === undefined
           ? encodeRequest(build(request), memory)
-          : encodeWithBody(build(request), body, !isBodyLent || undefined);
-      commands.isBodyLent = true;
+          : encodeWithOutOfLineValue(build(request), outOfLineValue, !isOutOfLineValueLent || undefined);
+      commands.isOutOfLineValueLent = true;
       const answer = await this.#exchange(connection, encode, frame);
       // Only an answer shows that the link has sent it.
       framePool.give(memory);
-      commands.isBodyLent = isBodyLent;
+      commands.isOutOfLineValueLent = isOutOfLineValueLent;
       settle(frame, answer);
     } catch (error) {
       const pause = this.#backoff.next();

@@ -3,7 +3,7 @@
 import { types } from 'node:util';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { ANYTHING, optionsCheck } from '../../base/options.ts';
-import { MAX_BODY_BYTES, MAX_ENTRY_BYTES } from '../../core/limits.ts';
+import { MAX_OUT_OF_LINE_BYTES, MAX_ENTRY_BYTES } from '../../core/limits.ts';
 import type { MembershipChange } from '../../core/membership.ts';
 import { MAX_SECTION_BYTES } from '../../wire/batch/batch.ts';
 import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
@@ -19,12 +19,12 @@ export function checkCommand(command: Uint8Array): void {
 }
 
 /** Throws BAD_OPTION or TOO_LARGE. */
-export function checkBody(body: unknown): asserts body is Uint8Array {
-  checkBytes('a body', body);
-  const { length } = body as Uint8Array;
+export function checkOutOfLineValue(value: unknown): asserts value is Uint8Array {
+  checkBytes('a body', value);
+  const { length } = value as Uint8Array;
   if (length === 0) throw new ScriptoriumError('BAD_OPTION', 'a body must have at least one byte');
-  if (length > MAX_BODY_BYTES)
-    throw new ScriptoriumError('TOO_LARGE', `a body has ${length} bytes, the bound is ${MAX_BODY_BYTES}; split it`);
+  if (length > MAX_OUT_OF_LINE_BYTES)
+    throw new ScriptoriumError('TOO_LARGE', `a body has ${length} bytes, the bound is ${MAX_OUT_OF_LINE_BYTES}; split it`);
 }
 
 /** Checks the commands of a call and returns their encoded size in bytes. Throws BAD_OPTION or TOO_LARGE. */

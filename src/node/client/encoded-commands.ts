@@ -2,7 +2,7 @@
 import { BufferPool } from '../../base/buffer-pool.ts';
 import { assert } from '../../core/assert.ts';
 import { MAX_SECTION_BYTES } from '../../wire/batch/batch.ts';
-import { BODY_PIECE_BYTES, type Body } from '../../wire/batch/bulk.ts';
+import { OUT_OF_LINE_PIECE_BYTES, type OutOfLineValue } from '../../wire/batch/bulk.ts';
 import { checkEncodedSize, countEncoded } from '../../wire/batch/encoded-records.ts';
 import { ENTRY_HEADER_BYTES, type EntryWriter } from '../../wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES, type SessionHeader } from '../../wire/batch/session-header.ts';
@@ -12,7 +12,7 @@ import { PROPOSAL_HEAD_BYTES } from '../../wire/client-protocol.ts';
 import { checkCommands } from './commands.ts';
 
 const pool = new BufferPool(8 * 1024 * 1024);
-const bodyPool = new BufferPool(24 * 1024 * 1024);
+const outOfLinePool = new BufferPool(24 * 1024 * 1024);
 const RELEASED = Buffer.alloc(0);
 
 export class EncodedCommands {
@@ -21,10 +21,10 @@ export class EncodedCommands {
   #end: number;
   count: number;
   /** Of its one command. Each piece has room for the proposal in front of it, so that it is sent from where it is. */
-  body: Body | undefined;
+  outOfLineValue: OutOfLineValue | undefined;
   /** True while a link may read the pieces. They are then neither written to nor reused. */
-  isBodyLent = false;
-  #bodyMemory: Buffer[] | null = null;
+  isOutOfLineValueLent = false;
+  #outOfLineMemory: Buffer[] | null = null;
 
   /** Takes the size to begin with, which grows as needed; or the `section` and `count` of another, to which nothing is added. */
   constructor(from: number | Buffer, count = 0) {
@@ -75,15 +75,15 @@ export class EncodedCommands {
   }
 
   /** `bytes` must have been checked. */
-  addBody(bytes: Uint8Array): void {
+  addOutOfLineValue(bytes: Uint8Array): void {
     const headroom = PROPOSAL_HEAD_BYTES + this.bytes;
     const memory: Buffer[] = [];
     const allocate = (length: number): Uint8Array => {
-      memory.push(bodyPool.take(headroom + length));
+      memory.push(outOfLinePool.take(headroom + length));
       return memory.at(-1)!.subarray(headroom, headroom + length);
     };
-    this.body = { length: bytes.length, pieces: [...encodePieces([bytes], BODY_PIECE_BYTES, allocate)] };
-    this.#bodyMemory = memory;
+    this.outOfLineValue = { length: bytes.length, pieces: [...encodePieces([bytes], OUT_OF_LINE_PIECE_BYTES, allocate)] };
+    this.#outOfLineMemory = memory;
   }
 
   writeTo(writer: EntryWriter, session: SessionHeader | null): void {
@@ -95,8 +95,8 @@ export class EncodedCommands {
   release(): void {
     if (this.#isPooled) pool.give(this.#buffer);
     this.#buffer = RELEASED;
-    if (this.#bodyMemory !== null && !this.isBodyLent)
-      for (const buffer of this.#bodyMemory.splice(0)) bodyPool.give(buffer);
+    if (this.#outOfLineMemory !== null && !this.isOutOfLineValueLent)
+      for (const buffer of this.#outOfLineMemory.splice(0)) outOfLinePool.give(buffer);
   }
 
   #grow(bytes: number): void {

@@ -5,12 +5,12 @@ import type { CallOptions, ProposeOptions } from '../../net/rpc/call-options.ts'
 export type { CallOptions, ProposeOptions };
 
 /** Options of `propose`. */
-export interface BodyOptions extends ProposeOptions {
+export interface OutOfLineOptions extends ProposeOptions {
   /**
    * How named logs send large records: 1 byte to 17 MiB that are stored on the scribes beside the command, and that the state
    * machine never sees. Pass it on if you wrap a `LogService`. A state machine of your own takes none: the call gets BAD_OPTION.
    */
-  readonly body?: Uint8Array;
+  readonly outOfLineValue?: Uint8Array;
 }
 
 /** The log index of a committed command, and the result that the state machine returned for it. */
@@ -40,7 +40,7 @@ export interface LogService {
    * `executed` if only the result was dropped; MEMORY_FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, ABORTED, BAD_OPTION, CLOSED. The error's `outcome` says whether the command took effect.
    */
-  propose(command: Uint8Array, options?: BodyOptions): Promise<Applied>;
+  propose(command: Uint8Array, options?: OutOfLineOptions): Promise<Applied>;
   /**
    * Appends commands of at most 4 MiB in total, in order and with no others between them.
    * @example const { results } = await client.proposeBatch([Buffer.from('add 1'), Buffer.from('add 2')]);
@@ -71,7 +71,7 @@ export interface LogService {
    * @throws UNREACHABLE if the worker reaches none either; FORBIDDEN if the ticket has expired; RANGE_GONE, CORRUPT, IO_ERROR,
    * OVERLOADED or CONNECTION_LOST if no scribe delivers all ranges; BAD_FRAME if this is no ticket; DEADLINE_BEFORE_SEND, BAD_OPTION, CLOSED.
    */
-  readRanges?(ticket: Uint8Array, options?: CallOptions): Promise<readonly Uint8Array[]>;
+  readRanges?(readToken: Uint8Array, options?: CallOptions): Promise<readonly Uint8Array[]>;
   /**
    * For a loop that should finish before an embedded node stops. `stop` calls `end`, and goes on serving calls until the returned
    * function is called, or `drainMillis` have passed. Call that function also if the loop ends by itself.

@@ -10,12 +10,12 @@ import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES } from '../../wire/batch/session-header.ts';
 import { ResultReader } from '../../wire/results.ts';
 import type { Call, Calls } from './calls.ts';
-import { checkBody, checkCommand } from './commands.ts';
+import { checkOutOfLineValue, checkCommand } from './commands.ts';
 import { EncodedCommands } from './encoded-commands.ts';
 import {
   type Applied,
   type AppliedBatch,
-  type BodyOptions,
+  type OutOfLineOptions,
   type CallOptions,
   checkProposeOptions,
   type ProposeOptions,
@@ -69,9 +69,9 @@ export class Proposer {
     this.#send = send;
   }
 
-  propose(command: Uint8Array, options: BodyOptions = NO_OPTIONS): Promise<Applied> {
+  propose(command: Uint8Array, options: OutOfLineOptions = NO_OPTIONS): Promise<Applied> {
     try {
-      if (options?.body !== undefined && !this.#isSynthetic) return this.#proposeWithBody(command, options);
+      if (options?.outOfLineValue !== undefined && !this.#isSynthetic) return this.#proposeWithOutOfLineValue(command, options);
       if (options !== NO_OPTIONS) checkProposeOptions(options);
       checkCommand(command);
     } catch (refusal) {
@@ -80,14 +80,14 @@ export class Proposer {
     return this.#batcher.batchFor(ENTRY_HEADER_BYTES + command.length, options).add(command);
   }
 
-  #proposeWithBody(command: Uint8Array, { body, ...options }: BodyOptions): Promise<Applied> {
+  #proposeWithOutOfLineValue(command: Uint8Array, { outOfLineValue, ...options }: OutOfLineOptions): Promise<Applied> {
     checkProposeOptions(options);
     checkCommand(command);
-    checkBody(body);
+    checkOutOfLineValue(outOfLineValue);
     this.flush();
     const alone = new SharedCall(ENTRY_HEADER_BYTES + command.length);
     const applied = alone.add(command);
-    alone.commands.addBody(body);
+    alone.commands.addOutOfLineValue(outOfLineValue);
     this.#startShared(alone, options);
     return applied;
   }

@@ -9,7 +9,9 @@ import type { EntryContext, StateMachine } from './contract.ts';
 export interface BuiltInEntryContext extends EntryContext {
   /**
    * Where the command's body lies, if it was proposed with one: in the open data blob, on a quorum of scribes. A service reads it with
-   * `DataBlobStore.read`, or lets a client do so with `DataBlobStore.ticketFor`.
+   * `DataBlobStore.read`, or lets a client do so with `DataBlobStore.readTokenFor`.
+   *
+   * This field keeps the name `body`, because the bundles that are stored in existing logs read it by that name.
    */
   readonly body?: DataBlobRange | undefined;
 }

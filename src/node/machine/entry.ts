@@ -14,8 +14,8 @@ export class Entry implements BuiltInEntryContext {
   #state: number | null = null;
   #stream = 0;
 
-  constructor(index: number, term: number, timestampMillis: number, body?: BuiltInEntryContext['body']) {
-    this.body = body;
+  constructor(index: number, term: number, timestampMillis: number, outOfLineValue?: BuiltInEntryContext['body']) {
+    this.body = outOfLineValue;
     this.index = index;
     this.term = term;
     this.timestampMillis = timestampMillis;

@@ -6,7 +6,7 @@
 import { crc32 } from 'node:zlib';
 import { assert } from '../../core/assert.ts';
 import { MAX_BATCH_RESULTS_BYTES } from '../../core/limits.ts';
-import { bodyAt, commandStart, ENTRY_HEADER_BYTES, entryLength, sessionHeaderAt } from '../../wire/batch/entries.ts';
+import { outOfLineValueAt, commandStart, ENTRY_HEADER_BYTES, entryLength, sessionHeaderAt } from '../../wire/batch/entries.ts';
 import type { SessionHeader } from '../../wire/batch/session-header.ts';
 import { ByteReader } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
@@ -218,7 +218,7 @@ export class Runner {
       const callStart = index;
       for (const callEnd = index + (header?.count ?? 1); index < callEnd; index++) {
         const start = commandStart(section, offset);
-        const body = bodyAt(section, offset);
+        const outOfLineValue = outOfLineValueAt(section, offset);
         offset += ENTRY_HEADER_BYTES + entryLength(section, offset);
         if (verdict !== 'apply') continue;
         if (skipped?.includes(index) === true) this.#skip(new Entry(index, term, timestampMillis));
@@ -226,7 +226,7 @@ export class Runner {
           this.#apply(
             run,
             new Uint8Array(buffer, byteOffset + start, offset - start),
-            new Entry(index, term, timestampMillis, body),
+            new Entry(index, term, timestampMillis, outOfLineValue),
           );
       }
       if (header === null) continue;

@@ -63,9 +63,9 @@ export class ScribeDriver {
   readonly #timer: WakeTimer;
   readonly #space: SpaceQueue<Persist>;
   readonly #events = new EventQueue<ScribeEvent>((event) => this.#handle(event));
-  /** Unfinished writes, oldest first. Each has a number from the scribe (`write`) and from the log store (`ticket`). */
-  #tickets: { write: number; ticket: number }[] = [];
-  #repairs: { ticket: number; batch: Batch }[] = [];
+  /** Unfinished writes, oldest first. Each has a number from the scribe (`write`) and from the log store (`writeSequence`). */
+  #unfinished: { write: number; writeSequence: number }[] = [];
+  #repairs: { writeSequence: number; batch: Batch }[] = [];
   #written = 0;
   #stopped = false;
   /** How long the present grant lasts without a renewal; null if there is none. */
@@ -120,7 +120,7 @@ export class ScribeDriver {
     if (leader === null || link == null) return;
     const millis = leader.leaderTimeoutMillis;
     try {
-      if (!fastPath!.store.grantFastPath(link, this.#core.grant(leader, this.#tickets), millis, this.#revoke)) return;
+      if (!fastPath!.store.grantFastPath(link, this.#core.grant(leader, this.#unfinished), millis, this.#revoke)) return;
     } catch (error) {
       if (!isScriptoriumError(error) || !SHORTAGES.includes(error.code)) throw error;
       this.#whyNoFastPath = `the thread of the fast path cannot start: ${error.message}`;
@@ -152,8 +152,8 @@ export class ScribeDriver {
 
   #absorb(progress: FastPathProgress | null): void {
     if (progress === null) return; // the journal is closed
-    for (const { ticket } of progress.writes) this.#tickets.push({ write: ++this.#written, ticket });
-    this.#core.absorb(progress, this.#finish(progress.durableTicket), this.#options.clock.now());
+    for (const { writeSequence } of progress.writes) this.#unfinished.push({ write: ++this.#written, writeSequence });
+    this.#core.absorb(progress, this.#finish(progress.durableWriteSequence), this.#options.clock.now());
     for (const micros of progress.syncsMicros) this.#options.fastPath!.synced(micros);
   }
 
@@ -164,21 +164,21 @@ export class ScribeDriver {
     }
   }
 
-  durable(ticket: number, fsyncMicros: number): void {
-    this.#repairsDurable(ticket);
+  durable(writeSequence: number, fsyncMicros: number): void {
+    this.#repairsDurable(writeSequence);
     this.#renew(); // a fast path has heard of it first
-    const write = this.#finish(ticket);
+    const write = this.#finish(writeSequence);
     if (write > 0) this.step({ kind: 'durable', write, fsyncMicros });
   }
 
-  /** Forgets the writes up to `ticket`. Returns the number of the last of them; 0 if there is none. */
-  #finish(ticket: number): number {
-    const done = this.#tickets.findLastIndex((one) => one.ticket <= ticket) + 1;
-    return this.#tickets.splice(0, done).at(-1)?.write ?? 0;
+  /** Forgets the writes up to `writeSequence`. Returns the number of the last of them; 0 if there is none. */
+  #finish(writeSequence: number): number {
+    const done = this.#unfinished.findLastIndex((one) => one.writeSequence <= writeSequence) + 1;
+    return this.#unfinished.splice(0, done).at(-1)?.write ?? 0;
   }
 
-  #repairsDurable(ticket: number): void {
-    for (let next = this.#repairs[0]; next !== undefined && next.ticket <= ticket; next = this.#repairs[0]) {
+  #repairsDurable(writeSequence: number): void {
+    for (let next = this.#repairs[0]; next !== undefined && next.writeSequence <= writeSequence; next = this.#repairs[0]) {
       const { batch } = next;
       this.#repairs.shift();
       const range = { from: batch.firstIndex, to: lastIndex(batch) };
@@ -233,7 +233,7 @@ export class ScribeDriver {
   /** Write one record to the log store. Returns false if the disk is full or too many files are open. */
   #persist(persist: Persist): boolean {
     try {
-      this.#tickets.push({ write: this.#written + 1, ticket: this.#store.write(persist) });
+      this.#unfinished.push({ write: this.#written + 1, writeSequence: this.#store.write(persist) });
     } catch (error) {
       if (isScriptoriumError(error) && SHORTAGES.includes(error.code)) return false;
       throw error;
@@ -244,8 +244,8 @@ export class ScribeDriver {
 
   #repair(batch: Batch): void {
     try {
-      const ticket = this.#store.repair(batch);
-      this.#repairs.push({ ticket, batch });
+      const writeSequence = this.#store.repair(batch);
+      this.#repairs.push({ writeSequence, batch });
     } catch (error) {
       if (!isScriptoriumError(error) || !REFUSED_REPAIR.has(error.code)) throw error;
       if (this.#isHealed(batch)) this.step({ kind: 'repaired', batch });

@@ -17,8 +17,8 @@ import type { ScribeMetrics } from './metrics.ts';
 export interface JournalListener {
   /** True while the native fast path stores this log's appends. The log then counts the durations of the fsyncs itself. */
   readonly isOnFastPath: boolean;
-  /** All records up to the number `ticket` are durable. The newest write took `micros`. */
-  durable(ticket: number, micros: number): void;
+  /** All records up to the number `writeSequence` are durable. The newest write took `micros`. */
+  durable(writeSequence: number, micros: number): void;
   /** These entries of this log cannot be read from the disk. */
   damaged(range: IndexRange): void;
   /** No further record will become durable. The log must acknowledge nothing from now on (R30). */
@@ -43,7 +43,7 @@ type JournalCallbacks = Required<
 /** Returns the callbacks with which a scribe opens its journal. */
 export function routeJournalEvents(routes: JournalRoutes): JournalCallbacks {
   return {
-    onDurable: (ticket, micros) => durable(routes, ticket, micros),
+    onDurable: (writeSequence, micros) => durable(routes, writeSequence, micros),
     onDamage: (range) => damaged(routes, range),
     onSpace: (shortage) => spaceChanged(routes, shortage),
     onWaiting: (reason) => routes.logger.warn({ reason }, 'waiting for the disk before the log is read'),
@@ -51,11 +51,11 @@ export function routeJournalEvents(routes: JournalRoutes): JournalCallbacks {
   };
 }
 
-function durable({ logs, metrics }: JournalRoutes, ticket: number, micros: number): void {
+function durable({ logs, metrics }: JournalRoutes, writeSequence: number, micros: number): void {
   let isCountedByFastPath = false;
   for (const log of logs.values()) isCountedByFastPath ||= log.isOnFastPath;
   if (!isCountedByFastPath) metrics.syncs.record(micros);
-  for (const log of logs.values()) log.durable(ticket, micros);
+  for (const log of logs.values()) log.durable(writeSequence, micros);
 }
 
 function damaged({ logs, metrics, logger }: JournalRoutes, range: DamagedRange): void {

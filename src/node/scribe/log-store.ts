@@ -139,7 +139,7 @@ export class JournalStore implements LogStore {
   readonly sizes: LogSizes;
   headroomBytes = 0;
   /** The record that has last moved the start of the log. */
-  startTicket = 0;
+  startWriteSequence = 0;
   readonly #journal: SharedJournal;
   readonly #sublog: number;
 
@@ -172,14 +172,14 @@ export class JournalStore implements LogStore {
   }
 
   write(persist: Persist): number {
-    const ticket = this.#write(persist);
+    const writeSequence = this.#write(persist);
     if (persist.kind === 'append') this.sizes.appended(lastIndex(persist.batch), persist.batch.bytes.length);
     else if (persist.kind === 'truncateSuffix') this.sizes.truncatedFrom(persist.from);
     else if (persist.kind === 'truncatePrefix') {
       this.sizes.droppedThrough(persist.through.index);
-      this.startTicket = ticket;
+      this.startWriteSequence = writeSequence;
     }
-    return ticket;
+    return writeSequence;
   }
 
   #write(persist: Persist): number {

@@ -162,9 +162,9 @@ export class ScribeLog implements HostedLog {
     return this.#driver.core.commit.index;
   }
 
-  durable(ticket: number, micros: number): void {
-    this.#driver.durable(ticket, micros);
-    this.#logStart.durable(ticket);
+  durable(writeSequence: number, micros: number): void {
+    this.#driver.durable(writeSequence, micros);
+    this.#logStart.durable(writeSequence);
   }
 
   damaged(range: IndexRange): void {

@@ -26,7 +26,7 @@ export type BuiltInServiceFactory = (worker: BuiltInContext) => BuiltInService;
 export interface BuiltInService extends Service {
   /**
    * Sees each batch of the log that this worker learns to be committed while the service runs. Writes wait for it, so it must
-   * be quick. It must not ask the worker to do anything, and must copy the bytes that it keeps. A batch of the kind `body` or `plan`
+   * be quick. It must not ask the worker to do anything, and must copy the bytes that it keeps. A batch of the kind `outOfLineValue` or `plan`
    * may be a stub, which lacks its content.
    */
   batchCommitted?(batch: Batch): void;
@@ -36,7 +36,7 @@ export interface BuiltInService extends Service {
    * For the service that has `liveDataBlobs`: lets commands have a body. Without it, they are refused with BAD_OPTION. Bodies stay on
    * the scribes until the service calls `DataBlobStore.retain` with a catalog by which their data blob is dead.
    */
-  readonly bodies?: BodyPolicy;
+  readonly outOfLineValues?: OutOfLinePolicy;
   /** For the one service that keeps the archive: what other services get from `worker.coldTier`. */
   coldTier?(): ColdTier | null;
 }
@@ -110,12 +110,12 @@ export interface BuiltInContext extends WorkerContext {
 }
 
 /** How a leader treats the bodies of commands. */
-export interface BodyPolicy extends DataBlobLimits {
+export interface OutOfLinePolicy extends DataBlobLimits {
   /**
    * Sees a command and the consecutive parts of its body before they enter the log, which is the last look that any code has at a
    * body. They are valid only during the call. What it throws is the caller's answer: BAD_OPTION, not executed.
    */
-  check?(command: Uint8Array, body: readonly Uint8Array[]): void;
+  check?(command: Uint8Array, outOfLineValue: readonly Uint8Array[]): void;
 }
 
 /** The data blobs that a state needs. */

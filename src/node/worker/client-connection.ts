@@ -12,14 +12,14 @@ import type { Link, LinkHandlers } from '../../net/links/transport/transport.ts'
 import type { Connection } from '../../net/rpc/connection.ts';
 import type { Usage } from '../../net/rpc/probes.ts';
 import { answerRequests } from '../../net/rpc/serve.ts';
-import type { Body } from '../../wire/batch/bulk.ts';
+import type { OutOfLineValue } from '../../wire/batch/bulk.ts';
 import type { EntryWriter } from '../../wire/batch/entries.ts';
 import {
   type ClientReply,
   type ClientRequest,
   encodeReply,
   encodeRequest,
-  encodeWithBody,
+  encodeWithOutOfLineValue,
   MAX_RESULTS_BYTES,
   type Settings,
   type DryRunResult,
@@ -30,7 +30,7 @@ import { fitResults } from '../../wire/results.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { codeOfThrown } from '../../wire/thrown-error.ts';
 import type { OfferedCode } from '../machine/code.ts';
-import { BodyReceiver } from './proposals/body-receiver.ts';
+import { OutOfLineReceiver } from './proposals/out-of-line-receiver.ts';
 import type { Proposal, Settlement } from './proposals/proposals.ts';
 
 /** Most unanswered queries of a link, and most other requests. Queries may wait for long, and must not keep those out. */
@@ -43,7 +43,7 @@ const SMALL_RESULTS_BYTES = 64 * 1024;
 /** The requests of a `Client` that only the leader can serve. Every worker serves reads. */
 const RELAYED: ReadonlySet<ClientRequest['kind']> = new Set([
   'propose',
-  'proposeBody',
+  'proposeOutOfLine',
   'proposeSynthetic',
   'changeMembers',
 ]);
@@ -55,8 +55,8 @@ export interface ClientBackend {
   propose(proposal: Proposal): void;
   /** `closed` is aborted when the link has closed. */
   read(query: Uint8Array, timeoutMillis: number, closed: AbortSignal): Promise<Uint8Array>;
-  /** See `TicketReader.read`. */
-  readTicket(ticket: Uint8Array, isWanted: () => boolean): Promise<Uint8Array>;
+  /** See `TokenReader.read`. */
+  readWithToken(readToken: Uint8Array, isWanted: () => boolean): Promise<Uint8Array>;
   /** Resolves when the membership change is committed and complete. */
   changeMembers(change: MembershipChange): Promise<void>;
   /** Resolves when the order to skip a log entry is committed. */
@@ -84,7 +84,7 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
   /** How many of the unanswered requests are queries. */
   let queries = 0;
   const closing = new AbortController();
-  const bodies = new BodyReceiver();
+  const valueReceiver = new OutOfLineReceiver();
   let unwatch = (): void => {};
   /** The leader that this client cannot reach. */
   let unreached: string | null = null;
@@ -118,12 +118,12 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
     fitResults(results, count, isCrowded() ? SMALL_RESULTS_BYTES : MAX_RESULTS_BYTES);
 
   /** The leader sees this worker's certificate. `answerRequests` has checked the client's, by the leader's own table. */
-  const relay = (leader: Connection, message: ClientRequest, body: Body | undefined): void => {
+  const relay = (leader: Connection, message: ClientRequest, outOfLineValue: OutOfLineValue | undefined): void => {
     const { request } = message;
     leader
       .request((number) =>
-        message.kind === 'proposeBody'
-          ? encodeWithBody({ ...message, request: number }, body!)
+        message.kind === 'proposeOutOfLine'
+          ? encodeWithOutOfLineValue({ ...message, request: number }, outOfLineValue!)
           : encodeRequest({ ...message, request: number }),
       )
       .then((reply) => (reply.kind === 'proposed' ? { ...reply, results: fitted(reply.results, reply.count) } : reply))
@@ -154,19 +154,19 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
       unreached = message.leader;
       return;
     }
-    if (message.kind === 'bodyPiece') {
-      bodies.add(message.piece);
+    if (message.kind === 'outOfLinePiece') {
+      valueReceiver.add(message.piece);
       return;
     }
-    const body = message.kind === 'proposeBody' ? bodies.finish(message.bodyBytes, message.piece) : undefined;
+    const outOfLineValue = message.kind === 'proposeOutOfLine' ? valueReceiver.finish(message.outOfLineBytes, message.piece) : undefined;
     const leader = unreached !== null && RELAYED.has(message.kind) ? (backend.relayTo?.(unreached) ?? null) : null;
     outstanding++;
     if ((message.kind === 'query' ? queries + 1 : outstanding - queries) > MAX_OUTSTANDING) {
       refuse(request, new ScriptoriumError('OVERLOADED', `${MAX_OUTSTANDING} requests are unanswered on this link`));
-    } else if (body instanceof ScriptoriumError) {
-      refuse(request, body);
+    } else if (outOfLineValue instanceof ScriptoriumError) {
+      refuse(request, outOfLineValue);
     } else if (leader !== null) {
-      relay(leader, message, body);
+      relay(leader, message, outOfLineValue);
     } else if (message.kind === 'status' || message.kind === 'usage') {
       answer({ kind: 'statusReply', request, status: backend[message.kind]() });
     } else if (message.kind === 'measureLinks') {
@@ -179,9 +179,9 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
       });
     } else if (message.kind === 'query') {
       read(request, new Uint8Array(message.query), message.deadlineMillis);
-    } else if (message.kind === 'passTicket') {
+    } else if (message.kind === 'passReadToken') {
       backend
-        .readTicket(new Uint8Array(message.ticket), () => !closing.signal.aborted && !isCrowded())
+        .readWithToken(new Uint8Array(message.readToken), () => !closing.signal.aborted && !isCrowded())
         .then(
           // The head of this reply takes the place of the scribe's.
           (piece) => answer({ kind: 'blobPiece', request, piece, hasHeadroom: true }),
@@ -223,7 +223,7 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
       refuse(request, new ScriptoriumError('SNAPSHOT_REFUSED', 'this is a worker; scribes store the snapshots'));
     } else {
       const { section, deadlineMillis, evenIfFull } = message;
-      const count = message.kind === 'proposeBody' ? 1 : message.count;
+      const count = message.kind === 'proposeOutOfLine' ? 1 : message.count;
       const settle = (settlement: Settlement): void => {
         if (settlement.kind === 'failed') refuse(request, settlement.error);
         else {
@@ -236,7 +236,7 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
       backend.propose({
         count,
         bytes: section.length,
-        body,
+        outOfLineValue,
         evenIfFull,
         isSynthetic: message.kind === 'proposeSynthetic',
         timeoutMillis: deadlineMillis / 2,
@@ -248,7 +248,7 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
 
   return answerRequests(link, protocol, handle, () => {
     unwatch();
-    bodies.release();
+    valueReceiver.release();
     closing.abort();
   });
 }

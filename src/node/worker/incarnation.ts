@@ -12,11 +12,11 @@ import { hostAndPort } from '../../net/address.ts';
 import { Links } from '../../net/links/links.ts';
 import { measureLinks } from '../../net/rpc/probes.ts';
 import { advertisedBy } from '../../net/rpc/server-options.ts';
-import { TicketReader } from '../../net/rpc/tickets.ts';
+import { TokenReader } from '../../net/rpc/read-tokens.ts';
 import { processTimes } from '../../net/status/threads.ts';
 import { MAX_WORKERS_TOLD } from '../../wire/client-protocol.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
-import { TICKET } from '../../wire/ticket.ts';
+import { READ_TOKEN } from '../../wire/read-token.ts';
 import { AdminCommands } from './apply/admin-commands.ts';
 import { BackgroundJobs } from './background-jobs.ts';
 import { changeMembers } from './change-members.ts';
@@ -42,7 +42,7 @@ export class WorkerIncarnation {
   readonly #links: Links;
   readonly #memory = new BatchMemory(() => this.#links.isAllSent);
   readonly #relay: LeaderRelay;
-  readonly #tickets: TicketReader;
+  readonly #tokenReader: TokenReader;
   readonly #clocks: ScribeClocks;
   readonly #peers = new Map<PeerKey, Peer>();
   /** Clients that subscribed to the list of workers. */
@@ -62,7 +62,7 @@ export class WorkerIncarnation {
     this.#options = options;
     this.#contacts = options.scribes;
     this.#relay = new LeaderRelay(options.access);
-    this.#tickets = new TicketReader(options.access);
+    this.#tokenReader = new TokenReader(options.access);
     this.#clocks = new ScribeClocks(systemClock, options.loggedClock, options.alarms);
     this.host = host;
     const incarnation = randomHex(16);
@@ -164,13 +164,13 @@ export class WorkerIncarnation {
     await (this.#jobs?.stateHashWriter?.retire() ?? this.#driver?.transferLeadership());
   }
 
-  /** See `TicketReader.read`. A client may have made the ticket up, so only this cluster's scribes are dialled. */
-  async readTicket(ticket: Uint8Array, isWanted: () => boolean): Promise<Uint8Array> {
-    const { ranges, scribes } = TICKET.decode(ticket);
+  /** See `TokenReader.read`. A client may have made the ticket up, so only this cluster's scribes are dialled. */
+  async readWithToken(readToken: Uint8Array, isWanted: () => boolean): Promise<Uint8Array> {
+    const { ranges, scribes } = READ_TOKEN.decode(readToken);
     const known = scribes.filter(({ address }) => this.#members?.voterAddresses.includes(address));
     if (known.length === 0)
       throw new ScriptoriumError('FORBIDDEN', 'the ticket is for other scribes; ask for a new one');
-    return await this.#tickets.read({ ranges, scribes: known }, isWanted);
+    return await this.#tokenReader.read({ ranges, scribes: known }, isWanted);
   }
 
   async stop(): Promise<void> {
@@ -178,7 +178,7 @@ export class WorkerIncarnation {
     this.#ending.abort(new ScriptoriumError('CLOSED', 'the worker stopped or restarted'));
     this.#search.stop();
     this.#relay.close();
-    this.#tickets.close();
+    this.#tokenReader.close();
     const jobsEnded = this.#jobs?.stop();
     this.#driver?.stop();
     await this.#links.close();
@@ -318,7 +318,7 @@ export class WorkerIncarnation {
       },
       propose: (proposal) => this.propose(proposal),
       read: (query, timeoutMillis, signal) => this.read(query, timeoutMillis, signal),
-      readTicket: (ticket, isWanted) => this.readTicket(ticket, isWanted),
+      readWithToken: (readToken, isWanted) => this.readWithToken(readToken, isWanted),
       changeMembers: (change) =>
         this.#driver === null || this.#members === null
           ? Promise.reject(this.#notBegun())

@@ -23,14 +23,14 @@ import type { Settings } from '../../wire/client-protocol.ts';
 import type { ObjectId } from '../../wire/objects.ts';
 import { rangesIn } from '../../wire/data-blob.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
-import { TICKET } from '../../wire/ticket.ts';
+import { READ_TOKEN } from '../../wire/read-token.ts';
 import { Backoff, type Call, Calls, mayPass } from '../client/calls.ts';
 import { checkBytes, checkQuery } from '../client/commands.ts';
 import type { EncodedCommands } from '../client/encoded-commands.ts';
 import type {
   Applied,
   AppliedBatch,
-  BodyOptions,
+  OutOfLineOptions,
   CallOptions,
   LogService,
   ProposeOptions,
@@ -245,7 +245,7 @@ export class WorkerNode implements LogService {
     return this.#current?.jobs?.services.metrics() ?? [];
   }
 
-  propose(command: Uint8Array, options?: BodyOptions): Promise<Applied> {
+  propose(command: Uint8Array, options?: OutOfLineOptions): Promise<Applied> {
     return this.#proposer.propose(command, options);
   }
 
@@ -311,15 +311,15 @@ export class WorkerNode implements LogService {
     });
   }
 
-  async readRanges(ticket: Uint8Array, options: CallOptions = {}): Promise<readonly Uint8Array[]> {
+  async readRanges(readToken: Uint8Array, options: CallOptions = {}): Promise<readonly Uint8Array[]> {
     this.#checkRunning();
-    checkBytes('a ticket', ticket);
-    const { ranges } = TICKET.decode(ticket);
+    checkBytes('a ticket', readToken);
+    const { ranges } = READ_TOKEN.decode(readToken);
     return await this.#calls.start<readonly Uint8Array[]>(options, (call) => {
       if (this.#current === null)
         throw new ScriptoriumError('UNREACHABLE', 'the state machine is being rebuilt; retry');
       this.#current
-        .readTicket(ticket, () => !call.settled)
+        .readWithToken(readToken, () => !call.settled)
         .then(
           (piece) => call.resolve(rangesIn(piece, ranges)),
           (error: unknown) => call.reject(error),

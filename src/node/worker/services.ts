@@ -12,7 +12,7 @@ import { Peers } from '../../net/rpc/peers.ts';
 import { isFull, memoryFull } from '../../net/status/memory-full.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
 import type { SnapshotsStatus } from '../../net/status/status.ts';
-import { BODY_PIECE_BYTES, type Body } from '../../wire/batch/bulk.ts';
+import { OUT_OF_LINE_PIECE_BYTES, type OutOfLineValue } from '../../wire/batch/bulk.ts';
 import { EntryWriter, iterateEntries } from '../../wire/batch/entries.ts';
 import { deadBy, type DataBlobCatalog } from '../../wire/data-blob.ts';
 import { checkChange, checkQuery } from '../client/commands.ts';
@@ -21,7 +21,7 @@ import type { Reports } from '../machine/tasks.ts';
 import { BARRIER } from './apply/applier.ts';
 import type { BuiltInContext, ColdTier, LiveDataBlobs } from './built-in-service.ts';
 import { Admission } from './proposals/admission.ts';
-import { BodySpace } from './proposals/body-space.ts';
+import { OutOfLineSpace } from './proposals/out-of-line-space.ts';
 import type { Proposal } from './proposals/proposals.ts';
 import type { RunningWorker } from './running-worker.ts';
 import type { Caller } from './service.ts';
@@ -36,7 +36,7 @@ const FINITE = rule('a finite number', Number.isFinite);
 
 export class Services {
   readonly #admission: Admission;
-  readonly #bodySpace: BodySpace;
+  readonly #outOfLineSpace: OutOfLineSpace;
   readonly #worker: RunningWorker;
   readonly #snapshots: Snapshots;
   readonly #scheduler: SnapshotScheduler;
@@ -64,15 +64,15 @@ export class Services {
       clock: systemClock,
       outcomes: options.metrics.proposals,
       // A worker that does not lead holds nothing back, so that clients hear at once where the leader is.
-      admit: (bytes, bodyBytes) =>
+      admit: (bytes, outOfLineBytes) =>
         driver.core.role !== 'leader' || worker.signal.aborted
           ? null
-          : (this.#whyNotAdmitted(bytes) ?? (bodyBytes > 0 ? this.#bodySpace.admit(bodyBytes) : null)),
-      isFullFor: (bodyBytes) => this.#bodySpace.isFullFor(bodyBytes),
+          : (this.#whyNotAdmitted(bytes) ?? (outOfLineBytes > 0 ? this.#outOfLineSpace.admit(outOfLineBytes) : null)),
+      isFullFor: (outOfLineBytes) => this.#outOfLineSpace.isFullFor(outOfLineBytes),
       propose: (proposal) => driver.propose(proposal),
     });
     const scribes = new Peers(options.access, worker.signal);
-    this.#bodySpace = new BodySpace({
+    this.#outOfLineSpace = new OutOfLineSpace({
       voters: () => {
         scribes.keepOnly(worker.members.voterAddresses);
         return {
@@ -103,8 +103,8 @@ export class Services {
     for (const service of this.#running)
       if (before.includes(service)) service.changed();
       else service.start();
-    if (driver.core.role === 'leader' && this.#running.some((service) => service.mayHave('bodies')))
-      this.#bodySpace.prepare();
+    if (driver.core.role === 'leader' && this.#running.some((service) => service.mayHave('outOfLineValues')))
+      this.#outOfLineSpace.prepare();
     this.#admission.resume();
   }
 
@@ -118,13 +118,13 @@ export class Services {
   /** Refuses a proposal, has it wait for a service, or passes it to the driver. Synthetic load never reaches the state. */
   propose(proposal: Proposal): void {
     const { options, driver, host } = this.#worker;
-    const { isSynthetic = false, evenIfFull, body } = proposal;
+    const { isSynthetic = false, evenIfFull, outOfLineValue } = proposal;
     const refusal =
       (isSynthetic ? null : host.commandRefusal) ??
       (evenIfFull ? null : this.#whyFull(isSynthetic)) ??
-      (body === undefined ? null : this.#whyNoBody(proposal, body));
+      (outOfLineValue === undefined ? null : this.#whyNoOutOfLineValue(proposal, outOfLineValue));
     if (refusal !== null) options.metrics.proposals.fail(proposal, refusal);
-    else if ((evenIfFull && body === undefined) || isSynthetic) driver.propose(proposal);
+    else if ((evenIfFull && outOfLineValue === undefined) || isSynthetic) driver.propose(proposal);
     // A command that waited for the end of an election would enter the log unasked if this worker wins.
     else if (driver.core.awaitsLeader && this.#whyNotAdmitted(proposal.bytes) !== null)
       options.metrics.proposals.fail(proposal, driver.notLeader());
@@ -175,7 +175,7 @@ export class Services {
   async stop(): Promise<void> {
     this.#alarmChecks.stop();
     const stopping = this.#running.map((service) => service.stop());
-    this.#bodySpace.stop();
+    this.#outOfLineSpace.stop();
     this.#admission.resume(); // the driver, which stops next, answers what was held
     await Promise.all(stopping);
   }
@@ -184,26 +184,26 @@ export class Services {
     for (const service of this.#running) service.checkAlarms(this.#admission.isHolding);
   }
 
-  #whyNoBody(proposal: Proposal, { length, pieces }: Body): ScriptoriumError | null {
+  #whyNoOutOfLineValue(proposal: Proposal, { length, pieces }: OutOfLineValue): ScriptoriumError | null {
     const { driver } = this.#worker;
     if (driver.core.role !== 'leader') return driver.notLeader();
-    const owner = this.#dataBlobOwners.find((service) => service.mayHave('bodies'));
+    const owner = this.#dataBlobOwners.find((service) => service.mayHave('outOfLineValues'));
     if (owner?.hooks === null) return owner.unavailable;
-    const policy = owner?.hooks.bodies;
+    const policy = owner?.hooks.outOfLineValues;
     // A new leader may not have come to the entry yet that deploys such a state machine.
     if (policy === undefined && driver.appliedTerm < driver.core.term)
       return new ScriptoriumError('NO_LEADER', 'the leader is still applying the log; retry');
     try {
       if (policy === undefined) throw new Error('this cluster runs no named logs, and only they take bodies');
-      checkArgument('bodies.dataBlobBytes', policy.dataBlobBytes, integer(1));
-      checkArgument('bodies.dataBlobMillis', policy.dataBlobMillis, integer(1, 3_600_000));
+      checkArgument('outOfLineValues.dataBlobBytes', policy.dataBlobBytes, integer(1));
+      checkArgument('outOfLineValues.dataBlobMillis', policy.dataBlobMillis, integer(1, 3_600_000));
       driver.proposals.dataBlobLimits = policy;
       const writer = new EntryWriter(proposal.bytes);
       proposal.write(writer);
       const [command] = iterateEntries(writer.take().section);
       policy.check?.(
         command!,
-        pieces.map((piece, at) => piece.subarray(0, Math.min(BODY_PIECE_BYTES, length - at * BODY_PIECE_BYTES))),
+        pieces.map((piece, at) => piece.subarray(0, Math.min(OUT_OF_LINE_PIECE_BYTES, length - at * OUT_OF_LINE_PIECE_BYTES))),
       );
       return null;
     } catch (error) {
@@ -300,7 +300,7 @@ export class Services {
         await store.retain(catalog);
       },
       read: (id, offset, length) => store.read(id, offset, length),
-      ticketFor: (ranges) => store.ticketFor(ranges),
+      readTokenFor: (ranges) => store.readTokenFor(ranges),
       close: () => store.close(),
     };
   }
@@ -371,7 +371,7 @@ export class Services {
             access: options.access,
             members: this.#worker.members,
             configuration,
-            lastBody: () => driver.tally.lastBody,
+            lastOutOfLineEntry: () => driver.tally.lastOutOfLineEntry,
             propose: (proposal) => driver.propose(proposal),
           },
           until,

@@ -7,7 +7,7 @@ import { type Batch, type Configuration, type EntryId, type Index, lastIndex } f
 import { readBlob, writeBlob } from '../../net/rpc/blobs.ts';
 import { readBatchAt, readClusterLog } from '../../net/rpc/log-reader.ts';
 import { listObjects, readBundles, storageOf } from '../../net/rpc/objects.ts';
-import { findDataBlobs, keepBodies, listDataBlobs, listDataBlobsOfAll, type DataBlobList } from '../../net/rpc/data-blobs.ts';
+import { findDataBlobs, keepOutOfLineValues, listDataBlobs, listDataBlobsOfAll, type DataBlobList } from '../../net/rpc/data-blobs.ts';
 import { ask, failure, type Peer, Peers } from '../../net/rpc/peers.ts';
 import { readSnapshot } from '../../net/rpc/snapshots.ts';
 import type { Access } from '../../net/security.ts';
@@ -26,7 +26,7 @@ export interface KnownScribes {
   readonly members: { readonly memberAddresses: readonly string[]; readonly voterAddresses: readonly string[] };
   configuration(): Configuration;
   /** The last committed entry with a body; null if none is known. */
-  lastBody(): EntryId | null;
+  lastOutOfLineEntry(): EntryId | null;
   /** Only a worker can. */
   propose?(proposal: Proposal): void;
 }
@@ -157,8 +157,8 @@ export class HistoryOnScribes implements StoredHistory {
   async #listDataBlobs(): Promise<{ readonly answers: readonly DataBlobList[]; readonly enough: number }> {
     const holders = this.#voters;
     const { quorum } = storageOf(this.#known.configuration());
-    const lastBody = this.#known.lastBody();
-    if (lastBody !== null) await keepBodies(holders, quorum, lastBody);
+    const lastOutOfLineEntry = this.#known.lastOutOfLineEntry();
+    if (lastOutOfLineEntry !== null) await keepOutOfLineValues(holders, quorum, lastOutOfLineEntry);
     const enough = holders.length - quorum + 1;
     const { answers, failed } = await listDataBlobs(holders, enough);
     if (answers.length >= enough) return { answers, enough };

@@ -59,17 +59,17 @@ export function reply(unique: bigint, bytes: number): void {
 
 /** Answers the kernel's first request, in which both sides say what they can do. */
 function begin(): number {
-  const body = OUT_HEADER_BYTES;
-  answer.fill(0, body, body + 64);
-  answer.writeUInt32LE(7, body);
-  answer.writeUInt32LE(31, body + 4);
-  answer.writeUInt32LE(request.readUInt32LE(IN_HEADER_BYTES + 8), body + 8);
-  answer.writeUInt32LE((1 << 5) | (1 << 22), body + 12); // transfers of more than a page, and of how many
-  answer.writeUInt16LE(16, body + 16);
-  answer.writeUInt16LE(12, body + 18);
-  answer.writeUInt32LE(MAX_TRANSFER_BYTES, body + 20);
-  answer.writeUInt32LE(1, body + 24);
-  answer.writeUInt16LE(MAX_TRANSFER_BYTES / PAGE_BYTES, body + 28);
+  const payloadAt = OUT_HEADER_BYTES;
+  answer.fill(0, payloadAt, payloadAt + 64);
+  answer.writeUInt32LE(7, payloadAt);
+  answer.writeUInt32LE(31, payloadAt + 4);
+  answer.writeUInt32LE(request.readUInt32LE(IN_HEADER_BYTES + 8), payloadAt + 8);
+  answer.writeUInt32LE((1 << 5) | (1 << 22), payloadAt + 12); // transfers of more than a page, and of how many
+  answer.writeUInt16LE(16, payloadAt + 16);
+  answer.writeUInt16LE(12, payloadAt + 18);
+  answer.writeUInt32LE(MAX_TRANSFER_BYTES, payloadAt + 20);
+  answer.writeUInt32LE(1, payloadAt + 24);
+  answer.writeUInt16LE(MAX_TRANSFER_BYTES / PAGE_BYTES, payloadAt + 28);
   return 64;
 }
 

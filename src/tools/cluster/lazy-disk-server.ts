@@ -249,23 +249,23 @@ function putNames(file: File, offset: number, max: number, at: number): number {
 function serve(kind: number): number | null {
   const node = request.readBigUInt64LE(16);
   const given = IN_HEADER_BYTES;
-  const body = OUT_HEADER_BYTES;
+  const payloadAt = OUT_HEADER_BYTES;
   const offset = (): number => Number(request.readBigUInt64LE(given + 8));
   switch (kind) {
     case REQUEST.lookup:
-      putEntry(child(node, textAt(given)), body);
+      putEntry(child(node, textAt(given)), payloadAt);
       return ENTRY_BYTES;
     case REQUEST.setAttributes:
     case REQUEST.getAttributes:
       if (kind === REQUEST.setAttributes && (request.readUInt32LE(given) & SIZE_CHANGES) !== 0)
         truncate(fileOf(node), Number(request.readBigUInt64LE(given + 16)));
-      answer.fill(0, body, body + 16);
-      putAttributes(node, body + 16);
+      answer.fill(0, payloadAt, payloadAt + 16);
+      putAttributes(node, payloadAt + 16);
       return 104;
     case REQUEST.makeDirectory: {
       const path = child(node, textAt(given + 8));
       mkdirSync(real(path), request.readUInt32LE(given));
-      putEntry(path, body);
+      putEntry(path, payloadAt);
       return ENTRY_BYTES;
     }
     case REQUEST.unlink:
@@ -290,25 +290,25 @@ function serve(kind: number): number | null {
       linkSync(real(file.path), real(path));
       numbers.set(path, numberOf(file.path));
       file.path = path;
-      putEntry(path, body);
+      putEntry(path, payloadAt);
       return ENTRY_BYTES;
     }
     case REQUEST.create: {
       const path = child(node, textAt(given + 16));
       closeSync(openSync(real(path), 'a', request.readUInt32LE(given + 4) & 0o777));
-      putEntry(path, body);
-      putOpened(body + ENTRY_BYTES);
+      putEntry(path, payloadAt);
+      putOpened(payloadAt + ENTRY_BYTES);
       return ENTRY_BYTES + OPEN_BYTES;
     }
     case REQUEST.open:
     case REQUEST.openDirectory:
-      putOpened(body);
+      putOpened(payloadAt);
       return OPEN_BYTES;
     case REQUEST.read:
       if (!hasPower(fileOf(node))) return IO_ERROR;
-      return read(fileOf(node), offset(), request.readUInt32LE(given + 16), body);
+      return read(fileOf(node), offset(), request.readUInt32LE(given + 16), payloadAt);
     case REQUEST.readDirectory:
-      return putNames(fileOf(node), offset(), request.readUInt32LE(given + 16), body);
+      return putNames(fileOf(node), offset(), request.readUInt32LE(given + 16), payloadAt);
     case REQUEST.write: {
       if (!hasPower(fileOf(node))) return IO_ERROR;
       if (conditionOf(fileOf(node)) === 'full') return NO_SPACE;
@@ -317,8 +317,8 @@ function serve(kind: number): number | null {
       const bytes = Buffer.from(request.subarray(start, start + length));
       if (fileOf(node).path === CONTROL) obey(bytes.toString());
       else fileOf(node).unsynced.push({ offset: offset(), bytes });
-      answer.fill(0, body, body + 8);
-      answer.writeUInt32LE(length, body);
+      answer.fill(0, payloadAt, payloadAt + 8);
+      answer.writeUInt32LE(length, payloadAt);
       return 8;
     }
     case REQUEST.allocate: {
@@ -330,10 +330,10 @@ function serve(kind: number): number | null {
       return 0;
     }
     case REQUEST.statistics:
-      answer.fill(0, body, body + 80);
-      for (let at = 0; at < 40; at += 8) answer.writeBigUInt64LE(2n ** 24n, body + at);
-      for (const at of [40, 48]) answer.writeUInt32LE(PAGE_BYTES, body + at);
-      answer.writeUInt32LE(255, body + 44);
+      answer.fill(0, payloadAt, payloadAt + 80);
+      for (let at = 0; at < 40; at += 8) answer.writeBigUInt64LE(2n ** 24n, payloadAt + at);
+      for (const at of [40, 48]) answer.writeUInt32LE(PAGE_BYTES, payloadAt + at);
+      answer.writeUInt32LE(255, payloadAt + 44);
       return 80;
     case REQUEST.sync:
       return trySync(fileOf(node), request.readBigUInt64LE(8));

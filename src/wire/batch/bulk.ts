@@ -18,10 +18,10 @@ const CHECKSUM_OFFSET = ENTRY_HEADER_BYTES + PLACE_BYTES;
 /** What the entry section of a bulk batch has before the content. */
 export const BULK_HEAD_BYTES = CHECKSUM_OFFSET + 4;
 /** A body travels and is logged in pieces of this size. With its checksums and all headers, a piece stays below 1 MiB. */
-export const BODY_PIECE_BYTES = 255 * BLOB_BLOCK_BYTES;
+export const OUT_OF_LINE_PIECE_BYTES = 255 * BLOB_BLOCK_BYTES;
 
-/** The body of a command, as encoded pieces of BODY_PIECE_BYTES. */
-export interface Body {
+/** The body of a command, as encoded pieces of OUT_OF_LINE_PIECE_BYTES. */
+export interface OutOfLineValue {
   readonly length: number;
   readonly pieces: readonly Uint8Array[];
 }

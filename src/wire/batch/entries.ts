@@ -19,7 +19,7 @@ import {
 
 export const ENTRY_HEADER_BYTES = 4;
 const HAS_SESSION = 0x8000_0000;
-const HAS_BODY = 0x4000_0000;
+const HAS_OUT_OF_LINE_VALUE = 0x4000_0000;
 export const PLACE_BYTES = 16;
 const MAX_UNUSED_BYTES = 4096;
 const NO_BYTES: Buffer = Buffer.alloc(0);
@@ -89,7 +89,7 @@ export class EntryWriter {
     const entry = this.#headroomBytes + offset;
     const start = commandStart(this.#bytes, entry);
     this.#bytes.copyWithin(start + PLACE_BYTES, start, end);
-    putU32(this.#bytes, entry, u32At(this.#bytes, entry) + HAS_BODY + PLACE_BYTES);
+    putU32(this.#bytes, entry, u32At(this.#bytes, entry) + HAS_OUT_OF_LINE_VALUE + PLACE_BYTES);
     return (place) => putPlace(this.#bytes, start, place);
   }
 
@@ -125,8 +125,8 @@ export function putPlace(bytes: Uint8Array, at: number, { dataBlob, offset, leng
 }
 
 /** Where the body of the entry at `offset` lies; undefined if it has none. */
-export function bodyAt(section: Uint8Array, offset: number): DataBlobRange | undefined {
-  if (!hasBody(section, offset)) return undefined;
+export function outOfLineValueAt(section: Uint8Array, offset: number): DataBlobRange | undefined {
+  if (!hasOutOfLineValue(section, offset)) return undefined;
   const at = commandStart(section, offset) - PLACE_BYTES;
   const dataBlob = u32At(section, at) + u32At(section, at + 4) * 2 ** 32;
   return { dataBlob, offset: u32At(section, at + 8), length: u32At(section, at + 12) };
@@ -139,14 +139,14 @@ export function encodeEntry(entry: Uint8Array): Uint8Array {
 }
 
 /** Counts the log entries in an encoded list. Returns -1 if the list is malformed or an entry is too large (N05). */
-export function countEntries(section: Uint8Array, allowsBodies = false): number {
+export function countEntries(section: Uint8Array, allowsOutOfLineValues = false): number {
   let offset = 0;
   let count = 0;
   /** Value of `count` after the last entry of the current call. */
   let callEnd = 0;
   while (offset < section.length) {
     const length = entryLength(section, offset);
-    if (length < 0 || (!allowsBodies && hasBody(section, offset))) return -1;
+    if (length < 0 || (!allowsOutOfLineValues && hasOutOfLineValue(section, offset))) return -1;
     if (hasSessionHeader(section, offset)) {
       const inCall = countInCall(section, offset + ENTRY_HEADER_BYTES);
       if (inCall === 0 || count < callEnd) return -1;
@@ -163,9 +163,9 @@ export const sessionHeaderAt = (section: Uint8Array, offset: number): SessionHea
   hasSessionHeader(section, offset) ? readSessionHeader(section, offset + ENTRY_HEADER_BYTES) : null;
 
 const hasSessionHeader = (section: Uint8Array, offset: number): boolean => section[offset + 3]! >= 0x80;
-const hasBody = (section: Uint8Array, offset: number): boolean => (section[offset + 3]! & 0x40) !== 0;
+const hasOutOfLineValue = (section: Uint8Array, offset: number): boolean => (section[offset + 3]! & 0x40) !== 0;
 const headBytesAt = (section: Uint8Array, offset: number): number =>
-  (hasSessionHeader(section, offset) ? SESSION_HEADER_BYTES : 0) + (hasBody(section, offset) ? PLACE_BYTES : 0);
+  (hasSessionHeader(section, offset) ? SESSION_HEADER_BYTES : 0) + (hasOutOfLineValue(section, offset) ? PLACE_BYTES : 0);
 
 /** Offset of the command in the entry at `offset`, after the length, the session header and the place. */
 export const commandStart = (section: Uint8Array, offset: number): number =>
@@ -190,7 +190,7 @@ export function* iterateEntries(section: Uint8Array): Generator<Uint8Array, void
 export function entryLength(section: Uint8Array, offset: number): number {
   if (section.length - offset < ENTRY_HEADER_BYTES) return -1;
   const head = headBytesAt(section, offset);
-  const length = u32At(section, offset) & ~(HAS_SESSION | HAS_BODY);
+  const length = u32At(section, offset) & ~(HAS_SESSION | HAS_OUT_OF_LINE_VALUE);
   const fits = length >= head && length <= MAX_ENTRY_BYTES + head;
   return fits && length <= section.length - offset - ENTRY_HEADER_BYTES ? length : -1;
 }

@@ -38,8 +38,8 @@ export class FlushedLogs {
       return () => this.#timers.delete(timer);
     };
     const service: Partial<LogService> = {
-      propose: async (command, { body } = {}) => {
-        const place = body && this.dataBlobs.place(this.#machine, ++this.index, body);
+      propose: async (command, { outOfLineValue } = {}) => {
+        const place = outOfLineValue && this.dataBlobs.place(this.#machine, ++this.index, outOfLineValue);
         if (place?.offset === 0) systemClock.setTimer(1000, () => this.#closeDataBlob());
         const result = this.#machine.apply(command, new Entry(++this.index, 1, this.now, place)) as Uint8Array;
         this.dataBlobs.log.set(this.index, Buffer.from(command));

@@ -39,7 +39,7 @@ export class LocalLogs {
     const service: Partial<LogService> = {
       propose: async (command, options) => {
         if (this.isFull && options?.evenIfFull !== true) throw new ScriptoriumError('MEMORY_FULL', 'full');
-        const result = this.apply(command, options?.body);
+        const result = this.apply(command, options?.outOfLineValue);
         return { index: this.index, result };
       },
       proposeBatch: async (commands) => ({
@@ -77,9 +77,9 @@ export class LocalLogs {
     return new LogServer({ ...host, alarms: new Alarms(silentLogger) } as LogHost);
   }
 
-  apply(command: Uint8Array, body?: Uint8Array): Uint8Array {
-    if (body !== undefined) this.server.bodies.check?.(command, [body.subarray(0, 5), body.subarray(5)]);
-    const place = body && this.dataBlobs.place(this.#machine, ++this.index, body);
+  apply(command: Uint8Array, outOfLineValue?: Uint8Array): Uint8Array {
+    if (outOfLineValue !== undefined) this.server.outOfLineValues.check?.(command, [outOfLineValue.subarray(0, 5), outOfLineValue.subarray(5)]);
+    const place = outOfLineValue && this.dataBlobs.place(this.#machine, ++this.index, outOfLineValue);
     const context = new Entry(++this.index, 1, this.now, place);
     try {
       return this.#machine.apply(command, context) as Uint8Array;

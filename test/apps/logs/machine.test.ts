@@ -133,11 +133,11 @@ test('the extents that a body makes of a tail do not depend on when the state wa
 
 test('a body is refused unless it has just the records that its append says', () => {
   const record = Buffer.concat([Buffer.of(1), Buffer.alloc(11), Buffer.from('x')]);
-  const append = (body: Uint8Array, isJson = false, count = 1) => {
+  const append = (outOfLineValue: Uint8Array, isJson = false, count = 1) => {
     const records = { offset: 0, isJson, runs: [{ count, bytes: 13 * count }] };
     return new LocalLogs().apply(
       encodeOperation({ kind: OPERATION.append, log: 'a', fence: 0, at: 0, cursor: null, records }),
-      body,
+      outOfLineValue,
     );
   };
   append(record);

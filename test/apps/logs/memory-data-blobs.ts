@@ -7,7 +7,7 @@ import type { DataBlobStore } from '../../../src/net/rpc/data-blobs.ts';
 import type { BuiltInStateMachine } from '../../../src/node/machine/built-in-contract.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
 import { type Copy, MAX_PLAN_BYTES, walkPlan } from '../../../src/wire/data-blob-plan.ts';
-import { fitsTicket, RANGES } from '../../../src/wire/ticket.ts';
+import { fitsReadToken, RANGES } from '../../../src/wire/read-token.ts';
 
 export class MemoryDataBlobs implements DataBlobStore {
   readonly stored = new Map<number, Buffer>();
@@ -16,7 +16,7 @@ export class MemoryDataBlobs implements DataBlobStore {
   /** Bytes of data blobs and plans that the scribes were sent. */
   sentBytes = 0;
   calls = 0;
-  ticketsRead = 0;
+  readTokensUsed = 0;
   /** Awaited before each call, and also after a write. It may throw, or take its time. */
   disturb: (call: 'write' | 'read' | 'retain') => Promise<void> | void = () => {};
   #retain = (): void => {};
@@ -28,11 +28,11 @@ export class MemoryDataBlobs implements DataBlobStore {
   }
 
   /** Gives a body its place as a leader does, at the entry `index`. */
-  place(machine: BuiltInStateMachine, index: number, body: Uint8Array): DataBlobRange {
+  place(machine: BuiltInStateMachine, index: number, value: Uint8Array): DataBlobRange {
     if (this.#open === 0 || this.stored.get(this.#open)!.length > 100_000) this.open(machine, index, index);
     const before = this.stored.get(this.#open)!;
-    this.stored.set(this.#open, Buffer.concat([before, body]));
-    return { dataBlob: this.#open, offset: before.length, length: body.length };
+    this.stored.set(this.#open, Buffer.concat([before, value]));
+    return { dataBlob: this.#open, offset: before.length, length: value.length };
   }
 
   open(machine: BuiltInStateMachine, index: number, dataBlob: number): void {
@@ -84,15 +84,15 @@ export class MemoryDataBlobs implements DataBlobStore {
     return Buffer.from(dataBlob.subarray(offset, offset + length));
   }
 
-  async ticketFor(ranges: readonly DataBlobRange[]): Promise<Uint8Array> {
-    assert.ok(fitsTicket(ranges));
+  async readTokenFor(ranges: readonly DataBlobRange[]): Promise<Uint8Array> {
+    assert.ok(fitsReadToken(ranges));
     return RANGES.encode(ranges);
   }
 
   /** The client's end of a ticket. */
-  readonly readRanges = (ticket: Uint8Array): Promise<Uint8Array[]> => {
-    this.ticketsRead++;
-    return Promise.all(RANGES.decode(ticket).map(({ dataBlob, offset, length }) => this.read(dataBlob, offset, length)));
+  readonly readRanges = (readToken: Uint8Array): Promise<Uint8Array[]> => {
+    this.readTokensUsed++;
+    return Promise.all(RANGES.decode(readToken).map(({ dataBlob, offset, length }) => this.read(dataBlob, offset, length)));
   };
 
   async retain({ index, through, live, open }: Parameters<DataBlobStore['retain']>[0]): Promise<void> {

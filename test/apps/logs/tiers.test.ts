@@ -391,11 +391,11 @@ describe('eviction', () => {
       id: at + 1,
       bytes: 4000,
       usedBytes: 4000 * share,
-      hasBodies: false,
+      hasOutOfLineValues: false,
     }));
     assert.deepEqual(new Victims(flushing).choose(dataBlobs, 0), [1, 2, 3]);
     assert.deepEqual(new Victims(flushing).choose(dataBlobs, 2), [3]);
-    assert.deepEqual(new Victims(flushing).choose([{ id: 1, bytes: 4000, usedBytes: 100, hasBodies: false }], 2), [1]);
+    assert.deepEqual(new Victims(flushing).choose([{ id: 1, bytes: 4000, usedBytes: 100, hasOutOfLineValues: false }], 2), [1]);
   });
 
   test('tails are flushed while a trim waits for the archive', async (context) => {
@@ -471,13 +471,13 @@ describe('a reader with tickets', () => {
       const forked = world.logs.log(await fork(world, 'a', 10));
       await forked.append(Buffer.from('own'));
       await log.truncatePrefix(2);
-      const before = world.dataBlobs.ticketsRead;
+      const before = world.dataBlobs.readTokensUsed;
       assert.deepEqual(await readAll(forked), [
         ...records.slice(0, 10),
         { index: 11, timestampMillis: world.now, text: 'own' },
       ]);
       assert.deepEqual(await readAll(log), records.slice(2));
-      assert.ok(world.dataBlobs.ticketsRead >= before + 2);
+      assert.ok(world.dataBlobs.readTokensUsed >= before + 2);
     });
 
   test('gets no larger a first page than a worker would send', async (context) => {
@@ -485,13 +485,13 @@ describe('a reader with tickets', () => {
     const read = context.mock.method(world.dataBlobs, 'read');
     await log.read().next();
     const bytes = read.mock.calls.reduce((sum, call) => sum + call.arguments[2], 0);
-    assert.ok(world.dataBlobs.ticketsRead > 0 && bytes <= 2 ** 20, `${bytes} bytes`);
+    assert.ok(world.dataBlobs.readTokensUsed > 0 && bytes <= 2 ** 20, `${bytes} bytes`);
   });
 
   test('is not sent to the scribes for a part of an extent', async (context) => {
     const { world, log } = await written(context, 15_000);
     for (const from of [1, 2, 3, 4]) await readAll(log, { from, limit: 1 });
-    assert.equal(world.dataBlobs.ticketsRead, 0);
+    assert.equal(world.dataBlobs.readTokensUsed, 0);
   });
 
   test('asks the worker when the scribes fail, and the scribes again after a while', async (context) => {
@@ -501,11 +501,11 @@ describe('a reader with tickets', () => {
       throw new ScriptoriumError('FORBIDDEN', 'a fault');
     };
     assert.deepEqual(await readAll(log), records);
-    const tried = world.dataBlobs.ticketsRead;
-    assert.deepEqual([await readAll(log), world.dataBlobs.ticketsRead], [records, tried]);
+    const tried = world.dataBlobs.readTokensUsed;
+    assert.deepEqual([await readAll(log), world.dataBlobs.readTokensUsed], [records, tried]);
     await world.pass(2000);
     assert.deepEqual(await readAll(log), records);
-    assert.ok(world.dataBlobs.ticketsRead > tried);
+    assert.ok(world.dataBlobs.readTokensUsed > tried);
   });
 
   test('is told of a trim that has deleted the data blobs of its ticket', async (context) => {

@@ -285,7 +285,7 @@ test('JSON is what JSON.parse takes, however deep it is', () => {
   assert.equal(isJson(Uint8Array.of(0x22, 0xff, 0x22)), false);
 });
 
-for (const [way, hasTickets, waitMillis] of [
+for (const [way, hasReadTokens, waitMillis] of [
   ['from the scribes', true, 0],
   ['from the worker', false, 0],
   ['live', true, 1000],
@@ -300,7 +300,7 @@ for (const [way, hasTickets, waitMillis] of [
     let parts = 0;
     const store = new StreamStore({
       ...service,
-      ...(hasTickets && { readRanges: dataBlobs.readRanges }),
+      ...(hasReadTokens && { readRanges: dataBlobs.readRanges }),
       read(query, options) {
         if (query[0] === QUERY.part) parts++;
         return service.read(query, options);
@@ -309,7 +309,7 @@ for (const [way, hasTickets, waitMillis] of [
     const pages = Array.from({ length: 5 }, () => store.page('s', 1, 1, waitMillis, { isAborted: false }));
     await turn();
     // The worker is asked for one part after the other, and the scribes for both at once.
-    assert.deepEqual([parts, dataBlobs.ticketsRead], way === 'from the scribes' ? [0, 4] : [2, 0]);
+    assert.deepEqual([parts, dataBlobs.readTokensUsed], way === 'from the scribes' ? [0, 4] : [2, 0]);
     release();
     for (const { records } of await Promise.all(pages)) assert.ok(record.equals(records[0]!.bytes));
   });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { at, Bench, batch, sent } from './bench.ts';
 
-const STUB = { ...batch(2, 1, 'body'), place: { dataBlob: 2, offset: 0, length: 4096 } };
+const STUB = { ...batch(2, 1, 'outOfLineValue'), place: { dataBlob: 2, offset: 0, length: 4096 } };
 const WHOLE = { ...STUB, bytes: new Uint8Array(99), stub: STUB };
 
 function grant(bench: Bench, tailOfB = at(2, 1)): void {

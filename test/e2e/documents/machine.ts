@@ -19,11 +19,11 @@ export default function documents(): BuiltInStateMachine {
   return {
     requiredServices: ['documents'],
     /** A command is `{ put: name }` with a body, or `{ remove: name }`. */
-    apply(command, { index, body }) {
+    apply(command, { index, body: outOfLineValue }) {
       const { put, remove } = decode(command);
       if (put === undefined) stored.delete(remove);
-      else if (body === undefined) throw new Error('a document needs a body');
-      else stored.set(put, body);
+      else if (outOfLineValue === undefined) throw new Error('a document needs a body');
+      else stored.set(put, outOfLineValue);
       dataBlobs.index = index;
       return undefined;
     },

@@ -6,7 +6,7 @@ import type { BuiltInServiceFactory } from '../../../src/node/worker/built-in-se
 import { decode, encode } from './machine.ts';
 
 /** One ticket is for 3 MiB at most. */
-const TICKET_BYTES = 2 ** 21;
+const READ_TOKEN_BYTES = 2 ** 21;
 const MAX_DOCUMENT_BYTES = 10 * 2 ** 20;
 const NOTHING = new Uint8Array(0);
 
@@ -14,7 +14,7 @@ export const documentService: BuiltInServiceFactory = (worker) => {
   const store = worker.openDataBlobs();
   const liveDataBlobs = async (index?: number) => decode(await worker.readApplied(NOTHING, index));
   return {
-    bodies: {
+    outOfLineValues: {
       dataBlobBytes: 2 ** 23,
       dataBlobMillis: 2000,
       check(_command, parts) {
@@ -27,14 +27,14 @@ export const documentService: BuiltInServiceFactory = (worker) => {
     async read(query, { timeoutMillis }) {
       const place: DataBlobRange | null = query.length === 0 ? null : decode(await worker.read(query, timeoutMillis));
       if (place === null) return encode([]);
-      const tickets: string[] = [];
-      for (let done = 0; done < place.length; done += TICKET_BYTES) {
-        const length = Math.min(TICKET_BYTES, place.length - done);
-        const ticket = await store.ticketFor([{ dataBlob: place.dataBlob, offset: place.offset + done, length }]);
-        if (ticket === null) throw new ScriptoriumError('UNREACHABLE', 'no scribe takes tickets now');
-        tickets.push(Buffer.from(ticket).toString('base64'));
+      const readTokens: string[] = [];
+      for (let done = 0; done < place.length; done += READ_TOKEN_BYTES) {
+        const length = Math.min(READ_TOKEN_BYTES, place.length - done);
+        const readToken = await store.readTokenFor([{ dataBlob: place.dataBlob, offset: place.offset + done, length }]);
+        if (readToken === null) throw new ScriptoriumError('UNREACHABLE', 'no scribe takes tickets now');
+        readTokens.push(Buffer.from(readToken).toString('base64'));
       }
-      return encode(tickets);
+      return encode(readTokens);
     },
     stop: () => store.close(),
   };
@@ -42,7 +42,7 @@ export const documentService: BuiltInServiceFactory = (worker) => {
 
 /** Rejects with RANGE_GONE if the document is replaced or deleted meanwhile. */
 export async function readDocument(client: Client, name: string): Promise<Uint8Array | undefined> {
-  const tickets: string[] = decode(await client.read(encode(name)));
-  const parts = await Promise.all(tickets.map((ticket) => client.readRanges(Buffer.from(ticket, 'base64'))));
+  const readTokens: string[] = decode(await client.read(encode(name)));
+  const parts = await Promise.all(readTokens.map((readToken) => client.readRanges(Buffer.from(readToken, 'base64'))));
   return parts.length === 0 ? undefined : Buffer.concat(parts.flat());
 }

@@ -69,8 +69,8 @@ function frame(random: Random, first: number, payload: Buffer, isMasked: boolean
   const second = (isMasked ? 128 : 0) + (width === 0 ? payload.length : width === 2 ? 126 : 127);
   const at = random.integer(0, 1000);
   const mask = isMasked && random.chance(0.5) ? NOISE.subarray(at, at + 4) : Buffer.alloc(isMasked ? 4 : 0);
-  const body = mask.some(Boolean) ? payload.map((byte, index) => byte ^ mask[index % 4]!) : payload;
-  return Buffer.concat([Buffer.from([first, second]), length.subarray(8 - width), mask, body]);
+  const masked = mask.some(Boolean) ? payload.map((byte, index) => byte ^ mask[index % 4]!) : payload;
+  return Buffer.concat([Buffer.from([first, second]), length.subarray(8 - width), mask, masked]);
 }
 
 /** Mostly valid frames. It ends with zeros, because `ws` reports some faults later than others. */

@@ -12,18 +12,18 @@ import { temporaryDirectory } from '../../harness/temporary.ts';
 import { freshJournal, IDENTITY, TestJournal } from '../../storage/temporary.ts';
 
 /** Each body has a data blob of its own, whose id is its index. */
-function bodyAt(index: number): Uint8Array {
+function outOfLineValueAt(index: number): Uint8Array {
   const pieces = encodePieces([Buffer.alloc(BLOB_BLOCK_BYTES, index)]);
   const content = Buffer.concat([Buffer.alloc(BULK_HEADROOM_BYTES), ...pieces]).subarray(BULK_HEADROOM_BYTES);
   toggleSalt(pieceIn(content).sums, index, 0);
   const at = { term: 1, firstIndex: index, timestampMillis: 1 };
-  return encodeBulkInPlace('body', at, { dataBlob: index, offset: 0, length: BLOB_BLOCK_BYTES }, content).bytes;
+  return encodeBulkInPlace('outOfLineValue', at, { dataBlob: index, offset: 0, length: BLOB_BLOCK_BYTES }, content).bytes;
 }
 
-async function threeBodies(context: TestContext) {
+async function threeValues(context: TestContext) {
   const directory = temporaryDirectory();
   const { journal: writer } = await freshJournal(directory);
-  for (const index of [1, 2, 3]) writer.append(bodyAt(index));
+  for (const index of [1, 2, 3]) writer.append(outOfLineValueAt(index));
   await writer.close(); // or reads would come from its memory
   const opened = await TestJournal.open(directory);
   const { journal } = opened;
@@ -44,7 +44,7 @@ async function threeBodies(context: TestContext) {
 }
 
 test('bodies that the start of the log skips are not taken, though the journal still has them', async (context) => {
-  const { scanner, files } = await threeBodies(context);
+  const { scanner, files } = await threeValues(context);
   await scanner.scan(1);
   scanner.skipTo(2);
   await scanner.scan();
@@ -52,7 +52,7 @@ test('bodies that the start of the log skips are not taken, though the journal s
 });
 
 test('a body with a damaged stub needs the log until it is repaired, and is kept then', async (context) => {
-  const { opened, journal, files, scanner, saved } = await threeBodies(context);
+  const { opened, journal, files, scanner, saved } = await threeValues(context);
   const { segment, position } = journal.findBulk(0, 2, 2)!;
   const [path] = files.kept.pathsOf(segment);
   const bytes = readFileSync(path).subarray(0, position + STUB_BYTES);
@@ -60,7 +60,7 @@ test('a body with a damaged stub needs the log until it is repaired, and is kept
   await scanner.scan();
   await assert.rejects(scanner.keep(), { code: 'CORRUPT' });
   assert.deepEqual([scanner.needsLog(3), await saved()], [true, [1, 3]]);
-  await opened.durable(journal.repair(bodyAt(2)));
+  await opened.durable(journal.repair(outOfLineValueAt(2)));
   await scanner.keep();
   assert.deepEqual([scanner.needsLog(3), await saved()], [false, [1, 2, 3]]);
   const { data } = pieceIn(await files.read([{ id: 2, block: 0, blocks: 1 }]).finally(() => files.close()));
@@ -68,7 +68,7 @@ test('a body with a damaged stub needs the log until it is repaired, and is kept
 });
 
 test('bodies need the log while their index cannot be saved, which is tried again', async (context) => {
-  const { directory, scanner, saved } = await threeBodies(context);
+  const { directory, scanner, saved } = await threeValues(context);
   const obstacle = join(directory, 'blobs', '0000000000000001.index');
   mkdirSync(obstacle, { recursive: true });
   await scanner.scan();

@@ -24,10 +24,10 @@ import type { Quorums } from '../../../src/index.ts';
 import type { DataBlobStore } from '../../../src/net/rpc/data-blobs.ts';
 import { awaitReplicated, openDataBlobStore, dataBlobsOnNoScribe } from '../../../src/net/rpc/data-blobs.ts';
 import { ask, Peer, withPeers } from '../../../src/net/rpc/peers.ts';
-import { TicketReader } from '../../../src/net/rpc/tickets.ts';
+import { TokenReader } from '../../../src/net/rpc/read-tokens.ts';
 import type { DataBlobsStatus } from '../../../src/net/status/status.ts';
 import { Client } from '../../../src/node/client/client.ts';
-import { TicketKeys } from '../../../src/node/scribe/blobs/ticket-keys.ts';
+import { ReadTokenKeys } from '../../../src/node/scribe/blobs/read-token-keys.ts';
 import type { BuiltInServiceFactory } from '../../../src/node/worker/built-in-service.ts';
 import { HistoryOnScribes } from '../../../src/node/worker/stored-history.ts';
 import { exportSnapshot } from '../../../src/ops/operator/archive/export.ts';
@@ -43,7 +43,7 @@ import { until } from '../../../src/tools/cluster/until.ts';
 import { BLOB_BLOCK_BYTES, blocksIn, checked, pieceIn } from '../../../src/wire/blob.ts';
 import { NO_CATALOG } from '../../../src/wire/data-blob.ts';
 import { DataBlobPlan } from '../../../src/wire/data-blob-plan.ts';
-import { macOf, RANGES, TICKET } from '../../../src/wire/ticket.ts';
+import { macOf, RANGES, READ_TOKEN } from '../../../src/wire/read-token.ts';
 import { createRig } from '../../harness/cluster.ts';
 
 /** All clusters share one event loop, whose delays must not cost a leader its place. */
@@ -274,7 +274,7 @@ describe('data blobs on scribes', { concurrency: true }, () => {
     const { cluster, contacts, slowDown } = await startScribes(context);
     await slowDown(1);
     const members = { memberAddresses: contacts.scribes, voterAddresses: contacts.scribes };
-    const known = { access: contacts, members, configuration: () => cluster, lastBody: () => null };
+    const known = { access: contacts, members, configuration: () => cluster, lastOutOfLineEntry: () => null };
     const ending = new AbortController();
     context.after(() => ending.abort());
     const history = new HistoryOnScribes(known, ending.signal);
@@ -340,21 +340,21 @@ async function startReader(context: TestContext) {
   await store.write(2, [SMALL]);
   await shows({ held: 2 });
   const client = await scribes.startWorker();
-  const ticketFor = async (ranges: readonly DataBlobRange[], from = store) => (await from.ticketFor(ranges))!;
-  const read = (ticket: Uint8Array) => client.readRanges(ticket, { deadlineMillis: 60_000 });
+  const readTokenFor = async (ranges: readonly DataBlobRange[], from = store) => (await from.readTokenFor(ranges))!;
+  const read = (readToken: Uint8Array) => client.readRanges(readToken, { deadlineMillis: 60_000 });
   // On a busy machine, a link takes longer than a read waits for it.
   for (const number of all) {
-    const ticket = await ticketFor([ALL_OF_SMALL], on([number]));
-    await until('a link', () => read(ticket).catch(() => undefined));
+    const readToken = await readTokenFor([ALL_OF_SMALL], on([number]));
+    await until('a link', () => read(readToken).catch(() => undefined));
   }
-  return { ...scribes, store, client, ticketFor, read };
+  return { ...scribes, store, client, readTokenFor, read };
 }
 
 const ALL_OF_SMALL = { dataBlob: 2, offset: 0, length: SMALL.length };
 
 describe('tickets', { concurrency: true }, () => {
   test('a client reads many ranges at once, with more tickets than a link takes, and while a scribe stops', async (context) => {
-    const { ticketFor, read, nodes } = await startReader(context);
+    const { readTokenFor, read, nodes } = await startReader(context);
     const readAt = async (offset: number): Promise<void> => {
       const ranges = [
         { dataBlob: 1, offset, length: 1 + (offset % 900_000) },
@@ -363,7 +363,7 @@ describe('tickets', { concurrency: true }, () => {
         { dataBlob: 2, offset: BLOB_BLOCK_BYTES - 1, length: 2 },
         { dataBlob: 2, offset: BLOB_BLOCK_BYTES, length: BLOB_BLOCK_BYTES },
       ];
-      const found = await read(await ticketFor(ranges));
+      const found = await read(await readTokenFor(ranges));
       for (const [position, { dataBlob, offset, length }] of ranges.entries())
         same(found[position]!, (dataBlob === 1 ? LARGE : SMALL).subarray(offset, offset + length));
     };
@@ -372,16 +372,16 @@ describe('tickets', { concurrency: true }, () => {
   });
 
   test('a ticket is good for its own ranges and scribes only, and not after a restart', async (context) => {
-    const { ticketFor, read, on, nodes, start, contacts } = await startReader(context);
+    const { readTokenFor, read, on, nodes, start, contacts } = await startReader(context);
     const range = { dataBlob: 1, offset: 10, length: 10 };
-    const { scribes } = TICKET.decode(await ticketFor([range], on([0])));
+    const { scribes } = READ_TOKEN.decode(await readTokenFor([range], on([0])));
     for (const ranges of [
       [{ ...range, dataBlob: 2 }],
       [{ ...range, offset: 11 }],
       [{ ...range, length: 11 }],
       [range, range],
     ])
-      await assert.rejects(read(TICKET.encode({ ranges, scribes })), { code: 'FORBIDDEN', outcome: 'not-executed' });
+      await assert.rejects(read(READ_TOKEN.encode({ ranges, scribes })), { code: 'FORBIDDEN', outcome: 'not-executed' });
     const call = { kind: 'readRanges', ranges: [range], mac: scribes[0]!.mac } as const;
     const askAt = (number: number) =>
       withPeers(contacts, [nodes[number]!.address], undefined, ([scribe]) => scribe!.call(call));
@@ -393,38 +393,38 @@ describe('tickets', { concurrency: true }, () => {
   });
 
   test('wrong ranges are refused, and are no damage', async (context) => {
-    const { store, ticketFor, read, nodes } = await startReader(context);
+    const { store, readTokenFor, read, nodes } = await startReader(context);
     for (const ranges of [[], [{ dataBlob: 1, offset: 0, length: 0 }], [{ dataBlob: 1, offset: 1, length: 3 * 2 ** 20 }]])
-      await assert.rejects(store.ticketFor(ranges), { code: 'TOO_LARGE' });
-    await assert.rejects(read(await ticketFor([{ ...ALL_OF_SMALL, offset: BLOB_BLOCK_BYTES }])), { code: 'CORRUPT' });
-    await assert.rejects(read(await ticketFor([ALL_OF_SMALL, { ...ALL_OF_SMALL, dataBlob: 3 }])), { code: 'RANGE_GONE' });
+      await assert.rejects(store.readTokenFor(ranges), { code: 'TOO_LARGE' });
+    await assert.rejects(read(await readTokenFor([{ ...ALL_OF_SMALL, offset: BLOB_BLOCK_BYTES }])), { code: 'CORRUPT' });
+    await assert.rejects(read(await readTokenFor([ALL_OF_SMALL, { ...ALL_OF_SMALL, dataBlob: 3 }])), { code: 'RANGE_GONE' });
     await assert.rejects(read(Buffer.from('no ticket')), { code: 'BAD_FRAME' });
     for (const node of nodes) assert.equal(node.status().dataBlobs.damaged + node.status().dataBlobs.repaired, 0);
   });
 
   test('a damaged or removed copy is passed over, and repaired', async (context) => {
-    const { ticketFor, read, flip, fileOf, nodes, on, shows } = await startReader(context);
+    const { readTokenFor, read, flip, fileOf, nodes, on, shows } = await startReader(context);
     const ranges = [{ dataBlob: 1, offset: 5, length: 100_000 }];
-    const tickets = await Promise.all([0, 1, 2].map((number) => ticketFor(ranges, on([number]))));
+    const readTokens = await Promise.all([0, 1, 2].map((number) => readTokenFor(ranges, on([number]))));
     flip(0, 1, 3);
     rmSync(fileOf(1, 1));
-    const scribes = tickets.flatMap((ticket) => TICKET.decode(ticket).scribes);
-    const reads = await Promise.allSettled([TICKET.encode({ ranges, scribes }), ...tickets].map(read));
+    const scribes = readTokens.flatMap((readToken) => READ_TOKEN.decode(readToken).scribes);
+    const reads = await Promise.allSettled([READ_TOKEN.encode({ ranges, scribes }), ...readTokens].map(read));
     assert.deepEqual(reads[0], { status: 'fulfilled', value: [LARGE.subarray(5, 100_005)] });
     // A removed file is still read while it is open, as it is for a second after the scrubber has been there.
     await until('the removal to be noticed', async () => {
-      await read(tickets[1]!).catch(() => {});
+      await read(readTokens[1]!).catch(() => {});
       return nodes[1]!.status().dataBlobs.repaired || undefined;
     });
     await shows({ repaired: 1, damaged: 0 }, [0, 1]);
-    for (const ticket of tickets) same((await read(ticket))[0]!, LARGE.subarray(5, 100_005));
+    for (const readToken of readTokens) same((await read(readToken))[0]!, LARGE.subarray(5, 100_005));
   });
 
   test('a reply has nothing of an earlier one, and the client notices any change of what it uses', async (context) => {
-    const { ticketFor, read, contacts, on } = await startReader(context);
+    const { readTokenFor, read, contacts, on } = await startReader(context);
     const ranges = [ALL_OF_SMALL];
-    await read(await ticketFor([{ ...ALL_OF_SMALL, dataBlob: 1 }], on([0])));
-    const { address, mac } = TICKET.decode(await ticketFor(ranges, on([0]))).scribes[0]!;
+    await read(await readTokenFor([{ ...ALL_OF_SMALL, dataBlob: 1 }], on([0])));
+    const { address, mac } = READ_TOKEN.decode(await readTokenFor(ranges, on([0]))).scribes[0]!;
     const { piece } = await withPeers(contacts, [address], undefined, ([scribe]) =>
       ask(scribe!, { kind: 'readRanges', ranges, mac }, 'blobPiece'),
     );
@@ -443,7 +443,7 @@ describe('tickets', { concurrency: true }, () => {
     await once(silent, 'listening');
     context.after(() => void silent.close());
     const address = `127.0.0.1:${(silent.address() as AddressInfo).port}`;
-    const reader = new TicketReader({ clusterId: 'c1'.repeat(16) });
+    const reader = new TokenReader({ clusterId: 'c1'.repeat(16) });
     context.after(() => reader.close());
     const read = () =>
       reader.read({ ranges: [ALL_OF_SMALL], scribes: [{ address, mac: new Uint8Array(32) }] }, () => true);
@@ -452,8 +452,8 @@ describe('tickets', { concurrency: true }, () => {
   });
 
   test('a read that misses its deadline ends the link, so that no late answer takes the bandwidth', async (context) => {
-    const { ticketFor, on, read, client } = await startReader(context);
-    const { ranges, scribes } = TICKET.decode(await ticketFor([ALL_OF_SMALL], on([0])));
+    const { readTokenFor, on, read, client } = await startReader(context);
+    const { ranges, scribes } = READ_TOKEN.decode(await readTokenFor([ALL_OF_SMALL], on([0])));
     const toScribe = connect(Number(scribes[0]!.address.split(':')[1]), '127.0.0.1').on('error', () => {});
     const proxy = createServer().listen(0, '127.0.0.1');
     context.after(() => void [proxy.close(), toScribe.destroy()]);
@@ -465,16 +465,16 @@ describe('tickets', { concurrency: true }, () => {
     );
     await once(proxy, 'listening');
     const address = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
-    const ticket = TICKET.encode({ ranges, scribes: [{ ...scribes[0]!, address }] });
-    await until('a link', () => read(ticket).catch(() => undefined));
+    const readToken = READ_TOKEN.encode({ ranges, scribes: [{ ...scribes[0]!, address }] });
+    await until('a link', () => read(readToken).catch(() => undefined));
     toScribe.unpipe();
-    await assert.rejects(client.readRanges(ticket, { deadlineMillis: 50 }), { code: 'DEADLINE_BEFORE_SEND' });
-    await assert.rejects(read(ticket), { code: 'FORBIDDEN' }); // of the worker, which dials only its own scribes
+    await assert.rejects(client.readRanges(readToken, { deadlineMillis: 50 }), { code: 'DEADLINE_BEFORE_SEND' });
+    await assert.rejects(read(readToken), { code: 'FORBIDDEN' }); // of the worker, which dials only its own scribes
   });
 
   test('a key is accepted for 30 to 60 s after it was given out', () => {
     let now = 0;
-    const keys = new TicketKeys({ now: () => now });
+    const keys = new ReadTokenKeys({ now: () => now });
     const signAt = (millis: number): Uint8Array => {
       now = millis;
       return macOf(keys.current(), RANGES.encode([ALL_OF_SMALL]));
@@ -548,14 +548,14 @@ describe('data blobs that scribes make from their log', { concurrency: true }, (
 
   test('show in the status while their bodies cannot be kept, which is tried again', async (context) => {
     const { contacts, nodes, startWorker, pathOf } = await startScribes(context, 1);
-    const bodies = { dataBlobBytes: 2 ** 20, dataBlobMillis: 60_000 };
-    const client = await startWorker(() => ({ bodies, liveDataBlobs: async () => NO_CATALOG }));
+    const outOfLineValues = { dataBlobBytes: 2 ** 20, dataBlobMillis: 60_000 };
+    const client = await startWorker(() => ({ outOfLineValues, liveDataBlobs: async () => NO_CATALOG }));
     await client.ready({ deadlineMillis: 60_000 });
-    await client.propose(Buffer.from('x'), { body: SMALL });
+    await client.propose(Buffer.from('x'), { outOfLineValue: SMALL });
     const alarm = () => nodes[0]!.status().alarms?.find(({ code }) => code === 'failing-compaction');
     const obstacle = pathOf('s0/blobs/0000000000000001.index');
     mkdirSync(obstacle, { recursive: true });
-    await assert.rejects(takeSnapshot(contacts), /keep the bodies/);
+    await assert.rejects(takeSnapshot(contacts), /keep the outOfLineValues/);
     assert.match(await until('the error', () => alarm()?.detail), /is a directory/);
     rmSync(obstacle, { recursive: true });
     await until('its end', () => alarm() === undefined || undefined);

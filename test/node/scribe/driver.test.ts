@@ -16,7 +16,7 @@ const LEADER: PeerKey = 'worker:v1';
 const OTHER: PeerKey = 'scribe:b';
 
 class Store implements LogStore {
-  tickets = 0;
+  lastWriteSequence = 0;
   lost: IndexRange[] = [];
   /** What the next call throws, if anything. */
   refusal: ScriptoriumError | null = null;
@@ -42,7 +42,7 @@ class Store implements LogStore {
 
   #take(): number {
     if (this.refusal !== null) throw this.refusal;
-    return ++this.tickets;
+    return ++this.lastWriteSequence;
   }
 }
 
@@ -99,7 +99,7 @@ describe('a driven scribe with entries 1 to 4 of term 1', () => {
   test('R3: entries are acknowledged when the store has said that they are durable, not when it took them', () => {
     append(batch(5, 1));
     assert.ok(!acknowledged().includes(5));
-    driver.durable(store.tickets, 1);
+    driver.durable(store.lastWriteSequence, 1);
     assert.equal(acknowledged().at(-1), 5);
   });
 
@@ -119,7 +119,7 @@ describe('a driven scribe with entries 1 to 4 of term 1', () => {
     offer(batch(3, 1));
     assert.deepEqual(driver.core.damaged, [{ from: 3, to: 3 }]);
     store.lost = [];
-    driver.durable(store.tickets, 1);
+    driver.durable(store.lastWriteSequence, 1);
     assert.deepEqual(driver.core.damaged, []);
   });
 

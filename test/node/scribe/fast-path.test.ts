@@ -27,10 +27,10 @@ const WORKERS = ['a', 'b'].map((name) => {
 type Worker = (typeof WORKERS)[number];
 
 class Store extends JournalStore {
-  ticket = 0;
+  writeSequence = 0;
   override write(persist: Persist): number {
-    this.ticket = super.write(persist);
-    return this.ticket;
+    this.writeSequence = super.write(persist);
+    return this.writeSequence;
   }
 }
 
@@ -104,8 +104,8 @@ class Scribe {
     this.driver.step({ kind: 'message', from, message });
   }
 
-  durable(ticket: number, fsyncMicros: number): void {
-    if (!this.#fastPath.durable(ticket, fsyncMicros)) this.driver.durable(ticket, fsyncMicros);
+  durable(writeSequence: number, fsyncMicros: number): void {
+    if (!this.#fastPath.durable(writeSequence, fsyncMicros)) this.driver.durable(writeSequence, fsyncMicros);
   }
 
   /** What it has said since the last call. */
@@ -218,7 +218,7 @@ test('R3, R4, R14, R22: a scribe with a fast path says, stores and promises what
       for (const one of both) one.durable(unsynced[count - 1]!, round);
       unsynced = unsynced.slice(count);
     } else append(round);
-    unsynced.push(plain.store.ticket);
+    unsynced.push(plain.store.writeSequence);
     assert.deepEqual(fast.said(), plain.said(), `round ${round}`);
     if (rarely(6)) assert.deepEqual(fast.state(), plain.state(), `round ${round}`);
   }
@@ -238,7 +238,7 @@ test('a scribe whose fast path cannot start goes on without it, and says why unt
     const leader = { term: 2, incarnation: peer.identity.incarnation, leaseMillis: 0, leaderTimeoutMillis: 300 };
     const rest = { commit: prev.index, round: 0, echo: false };
     scribe.receive(key, encodeMessage({ kind: 'append', ...leader, ...rest, prev, batches }));
-    scribe.durable(scribe.store.ticket, 1);
+    scribe.durable(scribe.store.writeSequence, 1);
   };
   const refused = context.mock.method(journal, 'grantFastPath', () => {
     throw new ScriptoriumError('RESOURCE_EXHAUSTED', 'no further thread');

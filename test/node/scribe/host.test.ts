@@ -17,7 +17,7 @@ function recordingLog(name: string, calls: string[], more: Partial<HostedLog> = 
   return {
     isOnFastPath: false,
     commitIndex: 0,
-    durable: (ticket) => void calls.push(`${name} durable ${ticket}`),
+    durable: (writeSequence) => void calls.push(`${name} durable ${writeSequence}`),
     damaged: ({ from, to }) => void calls.push(`${name} damaged ${from}-${to}`),
     journalFailed: () => void calls.push(`${name} journalFailed`),
     acceptAt: () => Promise.reject(new Error('this log takes no connections')),

@@ -252,16 +252,16 @@ test('commands wait behind a body until the scribes say that it does not fit', (
   const admission = new Admission({
     clock: new ManualClock(),
     outcomes: new Outcomes(),
-    admit: (_bytes, bodyBytes) => (bodyBytes > 0 ? 'no room' : null),
+    admit: (_bytes, outOfLineBytes) => (outOfLineBytes > 0 ? 'no room' : null),
     isFullFor: () => isFull,
     propose: (proposal) => proposal.settle({ kind: 'applied', firstIndex: 1, results: BYTE }),
   });
   const proposeBoth = (): void => {
-    for (const body of [{ length: 1, pieces: [] }, undefined])
+    for (const outOfLineValue of [{ length: 1, pieces: [] }, undefined])
       admission.propose({
         count: 0,
         bytes: 60,
-        body,
+        outOfLineValue,
         evenIfFull: false,
         timeoutMillis: 900,
         write() {},

@@ -56,7 +56,7 @@ describe('the scheduler of snapshots', () => {
     const snapshots = { status: { failures: 0, logBytes: BOUND }, order };
     const scheduler = new SnapshotScheduler({ driver, host: { copy: null }, ...around } as never, snapshots as never);
     context.after(() => scheduler.stop());
-    const commit = async (kind: 'bodies' | 'commands', bytes: number): Promise<void> => {
+    const commit = async (kind: 'outOfLineValues' | 'commands', bytes: number): Promise<void> => {
       driver.committedBytes += bytes;
       if (kind === 'commands') driver.tally.replayBytes += bytes;
       context.mock.timers.tick(1000);
@@ -67,7 +67,7 @@ describe('the scheduler of snapshots', () => {
 
   test('takes the first one early for commands, but not for bodies', async (context) => {
     const { commit, order } = lead(context);
-    await commit('bodies', BOUND / 2);
+    await commit('outOfLineValues', BOUND / 2);
     assert.equal(order.callCount(), 0);
     await commit('commands', BOUND / 4);
     assert.equal(order.callCount(), 1);
@@ -75,7 +75,7 @@ describe('the scheduler of snapshots', () => {
 
   for (const [kind, freeBounds] of [
     ['commands', 2],
-    ['bodies', 32],
+    ['outOfLineValues', 32],
   ] as const)
     test(`slows down ${kind} beyond ${freeBounds} times the bound of the log`, async (context) => {
       const { commit, limit, alarms } = lead(context);

@@ -23,7 +23,7 @@ test('a lost data blob is not written again from a copy that may be short', asyn
   });
   const scribes = addresses.map((address) => ({ scribeId: address, storageUuid: address, address }));
   const members = { memberAddresses: addresses, voterAddresses: addresses };
-  const known = { access: { clusterId }, members, configuration: () => ({ scribes }), lastBody: () => null };
+  const known = { access: { clusterId }, members, configuration: () => ({ scribes }), lastOutOfLineEntry: () => null };
   const archive = new Archive(openStore(temporaryDirectory()), clusterId);
   const repair = new ArchiveRepair(archive, new HistoryOnScribes(known, signal), () => [], signal);
   await assert.rejects(repair.dataBlob(7), { code: 'RANGE_GONE', message: /where it ends/ });

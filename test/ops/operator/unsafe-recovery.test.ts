@@ -65,7 +65,7 @@ async function twoOfFive(entries = ENTRIES, entryBytes = ENTRY_BYTES): Promise<L
 /** Turns a bit in the middle of this entry. */
 async function flip(directory: string, index: number): Promise<void> {
   const { blocks, segments } = await inspectDirectory(directory, 100);
-  const block = blocks.filter(({ bodyBytes }) => bodyBytes > ENTRY_BYTES)[index - 2]!;
+  const block = blocks.filter(({ contentBytes }) => contentBytes > ENTRY_BYTES)[index - 2]!;
   const { name } = segments.find(({ number }) => number === block.segment)!;
   alter(join(directory, name), block.offset + (ENTRY_BYTES >> 1), 1, (bytes) => {
     bytes[0]! ^= 0x10;

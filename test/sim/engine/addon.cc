@@ -76,7 +76,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
   void Finalize(Napi::BasicEnv env) override { Napi::MemoryManagement::AdjustExternalMemory(env, -kMemory); }
 
  private:
-  void OnDurable(uint64_t ticket) override { durable_ = ticket; }
+  void OnDurable(uint64_t write_sequence) override { durable_ = write_sequence; }
   void OnFailure(const Status& status) override { failure_ = status; }
   void OnDamage(const DamagedRange& range) override { found_.push_back(range); }
 
@@ -121,7 +121,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     }
   }
 
-  Napi::Value Ticket(Napi::Env env, const Result<uint64_t>& taken) {
+  Napi::Value WriteSequence(Napi::Env env, const Result<uint64_t>& taken) {
     return taken.ok() ? ToNumber(env, taken.value()) : Throw(env, taken.status());
   }
 
@@ -137,19 +137,19 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
   Napi::Value Append(const Napi::CallbackInfo& info) {
     Result<std::vector<uint8_t>> batch = ToSealedBatch(info[0]);
     if (!batch.ok()) return Throw(info.Env(), batch.status());
-    return Ticket(info.Env(), journal_->Append(batch.value()));
+    return WriteSequence(info.Env(), journal_->Append(batch.value()));
   }
 
   Napi::Value SaveHardState(const Napi::CallbackInfo& info) {
     Result<HardState> state = addon::ToHardState(info[0], info[1]);
     if (!state.ok()) return Throw(info.Env(), state.status());
-    return Ticket(info.Env(), journal_->SaveHardState(0, state.value()));
+    return WriteSequence(info.Env(), journal_->SaveHardState(0, state.value()));
   }
 
   Napi::Value TruncateSuffix(const Napi::CallbackInfo& info) {
     Result<uint64_t> from = ToInteger(info[0], "from");
     if (!from.ok()) return Throw(info.Env(), from.status());
-    return Ticket(info.Env(), journal_->TruncateSuffix(0, from.value()));
+    return WriteSequence(info.Env(), journal_->TruncateSuffix(0, from.value()));
   }
 
   Napi::Value TruncatePrefix(const Napi::CallbackInfo& info) { return SaveIndexTerm(info, &Journal::TruncatePrefix); }
@@ -159,7 +159,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     Result<uint64_t> index = ToInteger(info[0], "index");
     Result<uint64_t> term = ToInteger(info[1], "term");
     if (!index.ok() || !term.ok()) return Throw(info.Env(), index.ok() ? term.status() : index.status());
-    return Ticket(info.Env(), (journal_.get()->*save)(0, {index.value(), term.value()}));
+    return WriteSequence(info.Env(), (journal_.get()->*save)(0, {index.value(), term.value()}));
   }
 
   // Has the engine hand over what it may; the writes that left since the last time.
@@ -211,7 +211,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
   Napi::Value Repair(const Napi::CallbackInfo& info) {
     Result<std::vector<uint8_t>> batch = ToSealedBatch(info[0]);
     if (!batch.ok()) return Throw(info.Env(), batch.status());
-    return Ticket(info.Env(), journal_->Repair(batch.value()));
+    return WriteSequence(info.Env(), journal_->Repair(batch.value()));
   }
 
   // All that is known to be damaged.

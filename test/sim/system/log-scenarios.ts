@@ -19,14 +19,14 @@ interface LogStage extends Scene {
   readonly early: readonly number[];
 }
 
-async function begin(world: World, hasBodies = false): Promise<LogStage> {
+async function begin(world: World, hasOutOfLineValues = false): Promise<LogStage> {
   const random = world.random.fork();
   const flushing = { flushBytes: random.pick([64, 256]) * KIBIBYTE, flushMillis: random.pick([500, 2000]) };
   const cluster = new Cluster(world, NO_LEDGER, random.integer(1, 4));
   cluster.workerOptions = { machine: cluster.operator.load('logs.js').NAMED_LOGS, flushing };
   await cluster.format();
   cluster.startAll();
-  const workload = new LogWorkload(cluster, hasBodies);
+  const workload = new LogWorkload(cluster, hasOutOfLineValues);
   await workload.write();
   await workload.demandWrites(100 * KIBIBYTE, PROGRESS);
   const client = await cluster.connect('catalog');
@@ -127,7 +127,7 @@ const keptOn = (cluster: Cluster, scribe: Scribe) =>
   [...cluster.diskOf(scribe).kept.files.values()].filter(({ bytes }) => bytes.length > 0);
 
 /** Large appends among small ones, while servers fail, the log is dropped, and a scribe is replaced. */
-export async function bodies(world: World): Promise<void> {
+export async function outOfLineValues(world: World): Promise<void> {
   const stage = await begin(world, true);
   const { cluster, random, workload } = stage;
   for (let round = 0; round < 4; round++) {
@@ -181,7 +181,7 @@ export async function keptSegments(world: World): Promise<void> {
   const rewritten = dataBlobsOn(cluster, unlucky).length;
   demand(
     rewritten === 0 && keptOn(cluster, unlucky).length > 0,
-    'bodies-written-again',
+    'out-of-line-values-written-again',
     () => `${rewritten} data blobs have files`,
   );
 
@@ -252,7 +252,7 @@ export async function bulkLogs(world: World): Promise<void> {
 const SCATTERED = { logs: 600, records: 3, recordBytes: 15 * KIBIBYTE };
 
 /** A busy client scatters small appends over so many logs that they travel in bodies. Servers fail while these are merged. */
-export async function scatteredBodies(world: World): Promise<void> {
+export async function scatteredOutOfLineValues(world: World): Promise<void> {
   const cluster = new Cluster(world, NO_LEDGER, 2);
   cluster.workerOptions = { retainLogBytes: 0, machine: cluster.operator.load('logs.js').NAMED_LOGS };
   await cluster.format();
@@ -263,8 +263,8 @@ export async function scatteredBodies(world: World): Promise<void> {
   const recordOf = (log: string, index: number): Buffer => Buffer.alloc(SCATTERED.recordBytes, `${log}#${index};`);
   for (let index = 1; index <= SCATTERED.records; index++)
     await Promise.all(names.map((log) => logs.log(log).append(recordOf(log, index))));
-  const hasBodies = () => cluster.scribes.some((scribe) => cluster.diskOf(scribe).kept.files.size > 0);
-  demand(await world.until(5000, hasBodies), 'no-bodies', () => 'no scribe has marked a segment');
+  const hasOutOfLineValues = () => cluster.scribes.some((scribe) => cluster.diskOf(scribe).kept.files.size > 0);
+  demand(await world.until(5000, hasOutOfLineValues), 'no-out-of-line-values', () => 'no scribe has marked a segment');
   await snapshot(scene);
   await cutPowerWhileFlushing(scene);
   await disturb(scene);

@@ -13,7 +13,7 @@ import type { World } from './world.ts';
 const RECOVERY_MILLIS = 90_000;
 const MAX_RECORD_BYTES = 3000;
 /** An append with such a record has a body. */
-const BODY_BYTES = 20_000;
+const OUT_OF_LINE_BYTES = 20_000;
 const KEPT_BYTES = 30_000;
 const KEPT_MILLIS = 5000;
 /** A record counts so many bytes more than it has. */
@@ -29,7 +29,7 @@ export const KEPT_FOR_GOOD = 'keeps0-1#';
 
 interface Model {
   readonly name: string;
-  readonly hasBodies: boolean;
+  readonly hasOutOfLineValues: boolean;
   /** The last index that was sent, and that was acknowledged. */
   sent: number;
   acknowledged: number;
@@ -41,9 +41,9 @@ interface Model {
   deletion: 'none' | 'sent' | 'acknowledged';
 }
 
-function recordOf({ name, hasBodies }: Model, index: number): Buffer {
+function recordOf({ name, hasOutOfLineValues }: Model, index: number): Buffer {
   const text = `${name}#${index};`;
-  const bulk = hasBodies && index % 4 === 0 ? BODY_BYTES : 0;
+  const bulk = hasOutOfLineValues && index % 4 === 0 ? OUT_OF_LINE_BYTES : 0;
   return Buffer.alloc(text.length + bulk + ((index * 7919) % MAX_RECORD_BYTES), text);
 }
 
@@ -70,10 +70,10 @@ export class LogWorkload {
   readonly #models: Model[] = [];
   readonly #resting = new AbortController();
   readonly #writers: Promise<void>[] = [];
-  readonly #hasBodies: boolean;
+  readonly #hasOutOfLineValues: boolean;
 
-  constructor(cluster: Cluster, hasBodies = false) {
-    this.#hasBodies = hasBodies;
+  constructor(cluster: Cluster, hasOutOfLineValues = false) {
+    this.#hasOutOfLineValues = hasOutOfLineValues;
     this.#cluster = cluster;
     this.#world = cluster.world;
   }
@@ -149,7 +149,7 @@ export class LogWorkload {
       const name = `${prefix}-${lifetime}`;
       const model: Model = {
         name,
-        hasBodies: this.#hasBodies,
+        hasOutOfLineValues: this.#hasOutOfLineValues,
         sent: 0,
         acknowledged: 0,
         mayBeGone: 0,

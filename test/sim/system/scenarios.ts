@@ -12,7 +12,7 @@ import { epochs, heldRestore } from './epoch-scenarios.ts';
 import { healthy } from './healthy-scenario.ts';
 import { copiedCluster, oldArchive, rivalWriters, slowLog } from './history-scenarios.ts';
 import { POISON, sourceOf } from './ledger.ts';
-import { bodies, bulkLogs, keptSegments, lostDataBlobs, namedLogs, scatteredBodies } from './log-scenarios.ts';
+import { outOfLineValues, bulkLogs, keptSegments, lostDataBlobs, namedLogs, scatteredOutOfLineValues } from './log-scenarios.ts';
 import { grownNode, mislistedNode, wipedNode } from './node-scenarios.ts';
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
 import {
@@ -526,9 +526,9 @@ export const SCENARIOS = {
   namedLogs,
   lostDataBlobs,
   bulkLogs,
-  bodies,
+  outOfLineValues,
   keptSegments,
-  scatteredBodies,
+  scatteredOutOfLineValues,
   lostSegments,
   archive,
   archiveGaps,

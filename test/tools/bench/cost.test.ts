@@ -86,7 +86,7 @@ describe('the cost of a write', { timeout: 600_000 }, () => {
     assert.ok(larger.length <= blocks.length / 10, `${larger.length} of ${blocks.length} blocks are larger`);
     // After a pause of some milliseconds, a seal says that all blocks before it are durable. That does not count here. But
     // the commit index travels with the next command, and must not take a block of its own.
-    const empty = blocks.filter(({ bodyBytes }) => bodyBytes > SEAL_BYTES && bodyBytes < command(0).length);
+    const empty = blocks.filter(({ contentBytes }) => contentBytes > SEAL_BYTES && contentBytes < command(0).length);
     assert.ok(empty.length <= blocks.length / 10, `${empty.length} of ${blocks.length} blocks hold no command`);
   });
 });

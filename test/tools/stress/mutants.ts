@@ -58,7 +58,7 @@ const BUGS: readonly ServerMutant[] = [
     patches: [],
     rule: {
       find: 'appended_bytes_ += batches.size();',
-      replace: 'appended_bytes_ += batches.size(), Durable(ticket, 0);',
+      replace: 'appended_bytes_ += batches.size(), Durable(write_sequence, 0);',
     },
     faults: ['power-loss'],
   },

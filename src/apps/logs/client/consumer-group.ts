@@ -8,7 +8,7 @@ import type { Semaphore } from '../../../base/concurrency.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { checkArgument, FUNCTION, integer, matching, optionsCheck, rule, SIGNAL } from '../../../base/options.ts';
 import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
-import { MAX_STORED_BYTES } from '../format/body.ts';
+import { MAX_STORED_BYTES } from '../format/out-of-line.ts';
 import { type DeadLetter, encodeDeadLetter } from '../format/dead-letter.ts';
 import {
   FROM_END,

@@ -7,16 +7,16 @@ import { systemClock } from '../../../base/clock.ts';
 import { Semaphore } from '../../../base/concurrency.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
 import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
-import { MAX_STORED_BYTES } from '../format/body.ts';
+import { MAX_STORED_BYTES } from '../format/out-of-line.ts';
 import { logIdAt } from '../format/epochs.ts';
 import {
-  decodeTicketedPage,
+  decodeReadTokenPage,
   isLong,
-  MAX_TICKETED_BYTES,
+  MAX_READ_TOKEN_PAGE_BYTES,
   PAGE_BYTES,
   PART_BYTES,
   recordsOf,
-  type TicketedPage,
+  type ReadTokenPage,
 } from '../format/flushed-page.ts';
 import {
   decodePage,
@@ -54,17 +54,17 @@ export class PageFetcher {
   /** `ask` sends a query to a worker. */
   forReader(ask: Ask, signal?: AbortSignal): FetchPage {
     const options = { ...this.#options, ...(signal && { signal }) };
-    let ticketBytes = PAGE_BYTES;
+    let readTokenBytes = PAGE_BYTES;
     let askedAt = Number.NEGATIVE_INFINITY;
     return async (query) => {
       const now = systemClock.now();
-      ticketBytes = now - askedAt < QUICK_MILLIS ? Math.min(2 * ticketBytes, MAX_TICKETED_BYTES) : PAGE_BYTES;
+      readTokenBytes = now - askedAt < QUICK_MILLIS ? Math.min(2 * readTokenBytes, MAX_READ_TOKEN_PAGE_BYTES) : PAGE_BYTES;
       askedAt = now;
-      const answer = await ask(encodeRead(now < this.#pausedUntil ? query : { ticketBytes, ...query }));
-      const ticketed = decodeTicketedPage(answer);
-      if (ticketed === null) return await this.fromWorker(ask, query, answer);
-      const fetch = () => this.#fromScribes(ticketed, query.limit, options);
-      const page = await (ticketed.extents.some(isLong) ? this.#longReads.run(1, fetch, signal) : fetch());
+      const answer = await ask(encodeRead(now < this.#pausedUntil ? query : { readTokenBytes, ...query }));
+      const tokenPage = decodeReadTokenPage(answer);
+      if (tokenPage === null) return await this.fromWorker(ask, query, answer);
+      const fetch = () => this.#fromScribes(tokenPage, query.limit, options);
+      const page = await (tokenPage.extents.some(isLong) ? this.#longReads.run(1, fetch, signal) : fetch());
       return page ?? (await this.fromWorker(ask, query));
     };
   }
@@ -78,10 +78,10 @@ export class PageFetcher {
   }
 
   /** Null if they do not deliver. */
-  async #fromScribes(page: TicketedPage, limit: number, options: CallOptions): Promise<Page | null> {
+  async #fromScribes(page: ReadTokenPage, limit: number, options: CallOptions): Promise<Page | null> {
     const since = systemClock.now();
     try {
-      const ranges = await Promise.all(page.tickets.map((ticket) => this.#service.readRanges!(ticket, options)));
+      const ranges = await Promise.all(page.readTokens.map((readToken) => this.#service.readRanges!(readToken, options)));
       return assemble(page, ranges.flat(), limit);
     } catch (error) {
       options.signal?.throwIfAborted();
@@ -112,7 +112,7 @@ export async function readPage(ask: Ask, query: ReadQuery): Promise<Page> {
 }
 
 /** `ranges`: the bytes of the extents that are in data blobs; a long one has several. Throws CORRUPT if they are not. */
-function assemble({ extents, head, tail }: TicketedPage, ranges: Uint8Array[], limit: number): Page {
+function assemble({ extents, head, tail }: ReadTokenPage, ranges: Uint8Array[], limit: number): Page {
   const { start, ...log } = decodePageHead(head);
   const runs = extents.map((extent) =>
     recordsOf(

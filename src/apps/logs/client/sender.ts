@@ -9,7 +9,7 @@ import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
 import { Batcher } from '../../../net/rpc/batcher.ts';
 import type { LogService, ProposeOptions } from '../../../node/client/log-service.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
-import { bodyBytesOf, isInBody, MAX_RECORD_BYTES, MAX_STORED_BYTES, tooLarge, writeToBody } from '../format/body.ts';
+import { outOfLineBytesOf, isOutOfLine, MAX_RECORD_BYTES, MAX_STORED_BYTES, tooLarge, writeOutOfLine } from '../format/out-of-line.ts';
 import { GROUP_STATUS, isGroupKind } from '../format/groups.ts';
 import { isJson } from '../format/json.ts';
 import {
@@ -22,7 +22,7 @@ import {
   STATUS,
 } from '../format/operations.ts';
 import { STREAM_STATUS } from '../format/streams.ts';
-import { BodyChoice } from './body-choice.ts';
+import { OutOfLineChoice } from './out-of-line-choice.ts';
 
 /** Options of `NamedLogs`. */
 export interface LogsOptions {
@@ -43,9 +43,9 @@ interface Pooled {
   readonly writer: ByteWriter;
 }
 
-/** Encoded operations, one after the other, and who waits for each. Large appends have their records in `body`. */
+/** Encoded operations, one after the other, and who waits for each. Large appends have their records in `outOfLineValue`. */
 interface Command extends Pooled {
-  body: Pooled | null;
+  outOfLineValue: Pooled | null;
   readonly callers: Waiting[];
 }
 
@@ -57,7 +57,7 @@ const pool = new BufferPool(8 * MAX_ENTRY_BYTES);
 /** Of operations and body together. The body then travels in one piece. */
 const MAX_COMMAND_BYTES = 1_040_000;
 /** What an append takes to say where its records are, if it is small enough to share a command. */
-const BODY_RECORDS_BYTES = 14;
+const OUT_OF_LINE_RECORDS_BYTES = 14;
 const MAX_PLAIN_LOGS = 65_536;
 
 function writerFor(expectedBytes: number): Pooled {
@@ -73,11 +73,11 @@ export class Sender {
   /** Logs that were no JSON streams at the last large append. The state machine cannot check a body, so for others, this does. */
   readonly #plainLogs = new Set<string>();
   #lastBytes = 256;
-  readonly #bodies = new BodyChoice();
+  readonly #outOfLineChoice = new OutOfLineChoice();
   readonly #batcher = new Batcher<Command>({
     maxBytes: () => MAX_COMMAND_BYTES,
     maxItems: MAX_OPERATIONS,
-    create: () => ({ body: null, callers: [], ...writerFor(this.#lastBytes) }),
+    create: () => ({ outOfLineValue: null, callers: [], ...writerFor(this.#lastBytes) }),
     send: (command, options) => void this.#propose(command, options),
   });
 
@@ -106,11 +106,11 @@ export class Sender {
   #addOperation(operation: Operation, waiting: Waiting): void {
     const isAppend = 'records' in operation;
     const bytes =
-      isAppend && !isInBody(operation.records)
-        ? bodyBytesOf(operation.records, isGroupKind(operation.kind) ? MAX_STORED_BYTES : MAX_RECORD_BYTES)
+      isAppend && !isOutOfLine(operation.records)
+        ? outOfLineBytesOf(operation.records, isGroupKind(operation.kind) ? MAX_STORED_BYTES : MAX_RECORD_BYTES)
         : 0;
-    if (isAppend && this.#bodies.takes(operation.log, bytes)) {
-      this.#addWithBody(operation, operation.records as readonly Uint8Array[], bytes, waiting);
+    if (isAppend && this.#outOfLineChoice.takes(operation.log, bytes)) {
+      this.#addOutOfLine(operation, operation.records as readonly Uint8Array[], bytes, waiting);
       return;
     }
     const encoded = encodeOperation(operation, SCRATCH);
@@ -120,7 +120,7 @@ export class Sender {
     command.callers.push(waiting);
   }
 
-  #addWithBody(
+  #addOutOfLine(
     operation: Extract<Operation, { records: unknown }>,
     records: readonly Uint8Array[],
     bytes: number,
@@ -128,12 +128,12 @@ export class Sender {
   ): void {
     const { kind, log } = operation;
     // This also throws before the body has records that no operation names.
-    const headBytes = encodeOperation({ ...operation, records: [] }, SCRATCH).length + BODY_RECORDS_BYTES;
+    const headBytes = encodeOperation({ ...operation, records: [] }, SCRATCH).length + OUT_OF_LINE_RECORDS_BYTES;
     const isTakenForPlain = kind === OPERATION.append ? this.#plainLogs.has(log) : !isGroupKind(kind);
     const command = this.#batcher.batchFor(headBytes + bytes, this.#appendOptions);
-    command.body ??= writerFor(Math.max(bytes, MAX_COMMAND_BYTES));
-    const inBody = writeToBody(command.body.writer, records, !isTakenForPlain && records.every(isJson));
-    command.writer.raw(encodeOperation({ ...operation, records: inBody }, SCRATCH));
+    command.outOfLineValue ??= writerFor(Math.max(bytes, MAX_COMMAND_BYTES));
+    const outOfLineRecords = writeOutOfLine(command.outOfLineValue.writer, records, !isTakenForPlain && records.every(isJson));
+    command.writer.raw(encodeOperation({ ...operation, records: outOfLineRecords }, SCRATCH));
     const resolve = (answer: Answer): void => {
       if (this.#plainLogs.size >= MAX_PLAIN_LOGS) this.#plainLogs.clear();
       if (answer.details !== undefined) this.#plainLogs.add(log);
@@ -145,15 +145,15 @@ export class Sender {
     command.callers.push(kind === OPERATION.append ? { resolve, reject: waiting.reject } : waiting);
   }
 
-  async #propose({ memory, writer, body, callers }: Command, options: ProposeOptions): Promise<void> {
+  async #propose({ memory, writer, outOfLineValue, callers }: Command, options: ProposeOptions): Promise<void> {
     try {
       const applied = this.#service.propose(
         writer.written(),
-        body === null ? options : { body: body.writer.written(), ...options },
+        outOfLineValue === null ? options : { outOfLineValue: outOfLineValue.writer.written(), ...options },
       );
-      if (body !== null) pool.give(body.memory);
+      if (outOfLineValue !== null) pool.give(outOfLineValue.memory);
       this.#lastBytes = writer.length;
-      this.#bodies.sent(writer.length + (body?.writer.length ?? 0));
+      this.#outOfLineChoice.sent(writer.length + (outOfLineValue?.writer.length ?? 0));
       const { result } = await applied;
       pool.give(memory);
       const answers = decodeAnswers(result, callers.length);

@@ -14,7 +14,7 @@ import { EXTENTS, type Extent } from './tiers.ts';
 /** A page ends with the record that reaches this size at the latest, so it has 3 MiB at most. */
 export const PAGE_BYTES = 1024 * 1024;
 /** A quick reader asks for tickets to so much at a time. */
-export const MAX_TICKETED_BYTES = 4 * PAGE_BYTES;
+export const MAX_READ_TOKEN_PAGE_BYTES = 4 * PAGE_BYTES;
 /** A longer record is in no page. Its reader asks for it in parts of this size, or with several tickets. */
 export const PART_BYTES = 2 * PAGE_BYTES;
 export const isLong = ({ count, bytes }: Extent): boolean => count === 1 && bytes > PART_BYTES;
@@ -48,19 +48,19 @@ export function decodeFlushedPage(answer: Uint8Array): FlushedPage | null {
 const { bytes, list, rest, struct, u8, u32 } = codec;
 
 /** The ranges of the tickets, one after the other, are the extents that are not in memory. */
-const TICKETED_PAGE = struct({ tickets: list(u8, bytes(u32)), extents: EXTENTS, head: bytes(u32), tail: rest });
-export type TicketedPage = codec.ValueOf<typeof TICKETED_PAGE>;
+const READ_TOKEN_PAGE = struct({ readTokens: list(u8, bytes(u32)), extents: EXTENTS, head: bytes(u32), tail: rest });
+export type ReadTokenPage = codec.ValueOf<typeof READ_TOKEN_PAGE>;
 
-export function encodeTicketedPage(page: TicketedPage): Uint8Array {
+export function encodeReadTokenPage(page: ReadTokenPage): Uint8Array {
   const writer = new ByteWriter(1024 + page.tail.length);
   writer.raw(MARK);
-  TICKETED_PAGE.write(writer, page);
+  READ_TOKEN_PAGE.write(writer, page);
   return writer.written();
 }
 
 /** Returns null if a worker's answer is a page already. */
-export const decodeTicketedPage = (answer: Uint8Array): TicketedPage | null =>
-  namesExtents(answer) ? TICKETED_PAGE.decode(answer.subarray(MARK.length)) : null;
+export const decodeReadTokenPage = (answer: Uint8Array): ReadTokenPage | null =>
+  namesExtents(answer) ? READ_TOKEN_PAGE.decode(answer.subarray(MARK.length)) : null;
 
 /** The `count` records of an extent, out of its bytes. Throws CORRUPT if these are not what the state machine noted. */
 export function recordsOf(extent: Extent, bytes: Uint8Array): Uint8Array {

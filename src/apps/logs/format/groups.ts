@@ -4,7 +4,7 @@ import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
 import type { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import * as codec from '../../../wire/codec.ts';
-import { RECORDS } from './body.ts';
+import { RECORDS } from './out-of-line.ts';
 import { NAME, NAME_FIELD, NAME_OR_NOTHING_FIELD, readFields } from './names.ts';
 
 const { custom, repeated, struct, tagged, trailing, u32, u64, u8, union } = codec;

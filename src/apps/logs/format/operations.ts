@@ -15,7 +15,7 @@
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
-import { type BodyRecords, endOf, isInBody, type NewRecords, RECORDS } from './body.ts';
+import { type OutOfLineRecords, endOf, isOutOfLine, type NewRecords, RECORDS } from './out-of-line.ts';
 import { RECORD_ID, type RecordId } from './epochs.ts';
 import {
   encodeGroupOperation,
@@ -156,22 +156,23 @@ export function encodeOperation(operation: Operation, memory: number | Buffer = 
 }
 
 /** Decodes a whole command, so that a malformed one throws before it changes anything. Records are views of it. */
-export function decodeCommand(command: Uint8Array, bodyBytes = 0): readonly Operation[] {
+export function decodeCommand(command: Uint8Array, outOfLineBytes = 0): readonly Operation[] {
   const reader = new ByteReader(command);
   const operations: Operation[] = [];
   while (reader.offset < command.length) {
     if (operations.length === MAX_OPERATIONS) throw new Error(`a command has at most ${MAX_OPERATIONS} operations`);
     const operation = readOperation(reader);
-    const inBody = bodyRecordsOf(operation);
-    if (inBody !== null && (bodyBytes === 0 || endOf(inBody) > bodyBytes))
+    const outOfLineRecords = outOfLineRecordsOf(operation);
+    if (outOfLineRecords !== null && (outOfLineBytes === 0 || endOf(outOfLineRecords) > outOfLineBytes))
+      // This text becomes the command's replicated result, so it keeps its wording.
       throw new Error('an append names more than its body has');
     operations.push(operation);
   }
   return operations;
 }
 
-export const bodyRecordsOf = (operation: Operation): BodyRecords | null =>
-  'records' in operation && isInBody(operation.records) ? operation.records : null;
+export const outOfLineRecordsOf = (operation: Operation): OutOfLineRecords | null =>
+  'records' in operation && isOutOfLine(operation.records) ? operation.records : null;
 
 export function encodeAnswers(answers: readonly Answer[]): Uint8Array {
   const writer = new ByteWriter(ANSWER_BYTES * answers.length);

@@ -40,7 +40,7 @@ export interface ReadQuery {
   /** How long a worker may wait until the page has a record. */
   readonly waitMillis: number;
   /** The worker may answer with tickets for about so many bytes. Absent if it must send the records itself. */
-  readonly ticketBytes?: number;
+  readonly readTokenBytes?: number;
 }
 
 /** What `read` and `follow` yield. */
@@ -81,7 +81,7 @@ export interface LogStatus {
   readonly cursors: ReadonlyMap<string, number>;
 }
 
-export function encodeRead({ log, from, sinceMillis, limit, waitMillis, ticketBytes }: ReadQuery): Uint8Array {
+export function encodeRead({ log, from, sinceMillis, limit, waitMillis, readTokenBytes }: ReadQuery): Uint8Array {
   const writer = new ByteWriter(256);
   writer.u8(QUERY.read);
   writer.ascii(log);
@@ -89,7 +89,7 @@ export function encodeRead({ log, from, sinceMillis, limit, waitMillis, ticketBy
   writer.u64(sinceMillis);
   writer.u32(limit);
   writer.u32(waitMillis);
-  if (ticketBytes !== undefined) writer.u32(ticketBytes);
+  if (readTokenBytes !== undefined) writer.u32(readTokenBytes);
   return writer.written();
 }
 
@@ -99,7 +99,7 @@ export function decodeRead(query: Uint8Array): ReadQuery {
   const from = reader.u64();
   const sinceMillis = reader.u64();
   const read = { log, from, sinceMillis, limit: reader.u32(), waitMillis: reader.u32() };
-  return reader.isAtEnd ? read : { ticketBytes: reader.u32(), ...read };
+  return reader.isAtEnd ? read : { readTokenBytes: reader.u32(), ...read };
 }
 
 /** A page without its records. `start`: the index of the first one. */
@@ -166,7 +166,7 @@ export const LOG_STATUS: codec.Codec<LogStatus> = struct({
 export const LIST_QUERY = tagged(QUERY.list, struct({ prefix: NAME_OR_NOTHING_FIELD, after: NAME_OR_NOTHING_FIELD }));
 
 /** `usedBytes`: those of the extents that lie in the data blob. What forks share counts for each of them. */
-const DATA_BLOB_USAGE = struct({ id: u64, bytes: u32, usedBytes: u64, hasBodies: flag });
+const DATA_BLOB_USAGE = struct({ id: u64, bytes: u32, usedBytes: u64, hasOutOfLineValues: flag });
 export type DataBlobUsage = codec.ValueOf<typeof DATA_BLOB_USAGE>;
 
 /** Which data blobs the named logs need. */
@@ -177,7 +177,7 @@ export const CATALOG = struct({
   through: u64,
   /** The data blobs that a leader may be writing, and the one that bodies go to, or 0. */
   writing: list(u32, u64),
-  bodyDataBlob: u64,
+  outOfLineDataBlob: u64,
   /** Bytes of the records of all logs, and of those among them that are in memory. */
   storedBytes: u64,
   tailBytes: u64,
@@ -191,7 +191,7 @@ export const encodeCatalogQuery = (): Uint8Array => Uint8Array.of(QUERY.catalog)
 /** `live` has the ids of `dataBlobs`. */
 export function decodeCatalog(answer: Uint8Array): Catalog & DataBlobCatalog {
   const catalog = CATALOG.decode(answer);
-  const open = [...catalog.writing, catalog.bodyDataBlob].filter((id) => id !== 0);
+  const open = [...catalog.writing, catalog.outOfLineDataBlob].filter((id) => id !== 0);
   return { ...catalog, open, live: catalog.dataBlobs.map(({ id }) => id) };
 }
 

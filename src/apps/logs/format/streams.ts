@@ -6,7 +6,7 @@
 import type { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import * as codec from '../../../wire/codec.ts';
-import { type NewRecords, RECORDS } from './body.ts';
+import { type NewRecords, RECORDS } from './out-of-line.ts';
 import { EPOCHS, logIdAt } from './epochs.ts';
 import { NAME, NAME_FIELD, NAME_OR_NOTHING, NAMES, readFields } from './names.ts';
 import { RETENTION } from './tiers.ts';

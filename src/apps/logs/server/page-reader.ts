@@ -19,7 +19,7 @@ import { decodePageHead, encodeRead, type PartQuery, type ReadQuery } from '../f
 import { RECORD_HEADER_BYTES, recordAfter, recordTime } from '../format/records.ts';
 import type { Extent } from '../format/tiers.ts';
 import type { Ask, LogHost } from './host.ts';
-import { ticketedPage } from './ticketed-page.ts';
+import { readTokenPage } from './read-token-page.ts';
 
 /** Pages that are being put together from data blobs. Further readers wait, and hold nothing meanwhile. */
 const MAX_FLUSHED_READS = 16;
@@ -39,13 +39,13 @@ export class PageReader {
     this.#barrier = barrier;
   }
 
-  /** Resolves with an encoded `Page` or `TicketedPage`, at once even if it is empty. `ask` puts the questions to the state machine. */
+  /** Resolves with an encoded `Page` or `ReadTokenPage`, at once even if it is empty. `ask` puts the questions to the state machine. */
   async page(query: ReadQuery, ask: Ask): Promise<Uint8Array> {
     let answer: Uint8Array | null = await ask(encodeRead(query));
     if (!namesExtents(answer)) return answer;
-    const ticketed =
-      query.ticketBytes === undefined ? null : await ticketedPage(this.#dataBlobs, decodeFlushedPage(answer)!, query);
-    if (ticketed !== null) return ticketed;
+    const tokenPage =
+      query.readTokenBytes === undefined ? null : await readTokenPage(this.#dataBlobs, decodeFlushedPage(answer)!, query);
+    if (tokenPage !== null) return tokenPage;
     if (!this.#reading.isFree) answer = null;
     return await this.#reading.run(1, async () =>
       this.#resolve(answer ?? (await ask(encodeRead(query))), query, ask, (flushed) => this.#assemble(flushed, query)),

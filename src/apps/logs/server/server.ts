@@ -3,15 +3,15 @@
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { ServiceMetric, ServiceStatus } from '../../../net/status/services.ts';
 import type {
-  BodyPolicy,
+  OutOfLinePolicy,
   BuiltInService,
   BuiltInServiceFactory,
   LiveDataBlobs,
 } from '../../../node/worker/built-in-service.ts';
 import type { Caller } from '../../../node/worker/service.ts';
-import { checkBody, MIN_BODY_BYTES } from '../format/body.ts';
+import { checkOutOfLineValue, MIN_OUT_OF_LINE_BYTES } from '../format/out-of-line.ts';
 import { GROUP_QUERY, OFFER_QUERY } from '../format/groups.ts';
-import { bodyRecordsOf, decodeCommand } from '../format/operations.ts';
+import { outOfLineRecordsOf, decodeCommand } from '../format/operations.ts';
 import { namesExtents } from '../format/flushed-page.ts';
 import {
   CHANGES_QUERY,
@@ -32,7 +32,7 @@ import { PageReader } from './page-reader.ts';
 import { type LogsStatus, logsMetrics, logsStatus, updateLogsAlarms } from './status.ts';
 import { groupSummary, LogSummary, storageStats } from './summary.ts';
 import { Flusher } from './tiers/flusher.ts';
-import { bodyDataBlobBytesOf } from './tiers/flush-thresholds.ts';
+import { outOfLineDataBlobBytesOf } from './tiers/flush-thresholds.ts';
 import { Waiters } from './waiters.ts';
 import { WaitingConsumers } from './waiting-consumers.ts';
 
@@ -44,7 +44,7 @@ export const logsServiceWith =
     new LogServer(logHost(worker, flushing));
 
 export class LogServer implements BuiltInService {
-  readonly bodies: BodyPolicy;
+  readonly outOfLineValues: OutOfLinePolicy;
   readonly #host: LogHost;
   readonly #pages: PageReader;
   readonly #flusher: Flusher;
@@ -58,14 +58,14 @@ export class LogServer implements BuiltInService {
 
   constructor(host: LogHost) {
     this.#host = host;
-    this.bodies = {
-      dataBlobBytes: bodyDataBlobBytesOf(host.flushing),
+    this.outOfLineValues = {
+      dataBlobBytes: outOfLineDataBlobBytesOf(host.flushing),
       dataBlobMillis: host.flushing.flushMillis,
-      check: (command, body) => {
-        const appends = decodeCommand(command, Number.POSITIVE_INFINITY).flatMap((it) => bodyRecordsOf(it) ?? []);
-        checkBody(appends, body);
+      check: (command, outOfLineValue) => {
+        const appends = decodeCommand(command, Number.POSITIVE_INFINITY).flatMap((it) => outOfLineRecordsOf(it) ?? []);
+        checkOutOfLineValue(appends, outOfLineValue);
         for (const { runs } of appends)
-          for (const { bytes } of runs) if (bytes < MIN_BODY_BYTES) this.#flusher.expectSmall(1);
+          for (const { bytes } of runs) if (bytes < MIN_OUT_OF_LINE_BYTES) this.#flusher.expectSmall(1);
       },
     };
     this.#pages = new PageReader(host.dataBlobs, host.barrier);
@@ -223,8 +223,8 @@ class WaitingPages {
   }
 
   #page(query: ReadQuery): Promise<Uint8Array> {
-    const { log, from, sinceMillis, limit, ticketBytes } = query;
-    const place = `${from} ${sinceMillis} ${limit} ${ticketBytes}`;
+    const { log, from, sinceMillis, limit, readTokenBytes } = query;
+    const place = `${from} ${sinceMillis} ${limit} ${readTokenBytes}`;
     const pages = this.#underWay.get(log) ?? new Map<string, Promise<Uint8Array>>();
     const shared = pages.get(place);
     if (shared !== undefined) return shared;

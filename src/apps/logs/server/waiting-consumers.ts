@@ -29,7 +29,7 @@ export class WaitingConsumers {
   readonly #clock: Clocks;
   /** By log, and by id of the group. */
   readonly #queues = new Map<string, Map<number, Queue>>();
-  #lastTicket = 0;
+  #lastWaiter = 0;
 
   constructor(host: LogHost, waiters: Waiters) {
     this.#host = host;
@@ -44,16 +44,16 @@ export class WaitingConsumers {
     const first = OFFER.decode(answer);
     if (first === null || query.waitMillis === 0) return answer;
     // It waits for a name that no log can have, so that only its queue wakes it.
-    const ticket = `consumer ${++this.#lastTicket}`;
+    const waitName = `consumer ${++this.#lastWaiter}`;
     let outcome = null as Outcome | null;
     const wake = (given: Outcome): void => {
       outcome = given;
-      this.#waiters.changed(ticket);
+      this.#waiters.changed(waitName);
     };
     const consumer = { max: query.max, wake };
     const queue = this.#queueOf(query);
     queue.join(consumer);
-    const wait = { logs: [ticket], millis: query.waitMillis, caller, attempt: async () => outcome !== null };
+    const wait = { logs: [waitName], millis: query.waitMillis, caller, attempt: async () => outcome !== null };
     await this.#waiters.until({ ...wait, isFinal: (isWoken) => isWoken }).finally(() => queue.leave(consumer));
     if (outcome === null) return OFFER.encode({ ...first, ready: 0, exhausted: [] });
     if ('error' in outcome) throw outcome.error;

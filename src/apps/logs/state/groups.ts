@@ -3,7 +3,7 @@
 import type { EntryContext } from '../../../node/machine/contract.ts';
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
-import type { NewRecords } from '../format/body.ts';
+import type { NewRecords } from '../format/out-of-line.ts';
 import { encodeDeadLetter } from '../format/dead-letter.ts';
 import {
   FROM_END,

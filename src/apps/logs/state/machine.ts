@@ -38,10 +38,10 @@ export default function createNamedLogs(): BuiltInStateMachine {
 export function namedLogsOf(table: LogTable): BuiltInStateMachine {
   return {
     apply(command, context) {
-      const { index, body } = context;
-      const operations = decodeCommand(command, body?.length);
-      if (body !== undefined) table.ledger.noteBody(body, index);
-      table.ledger.source = { index, command, body };
+      const { index, body: outOfLineValue } = context;
+      const operations = decodeCommand(command, outOfLineValue?.length);
+      if (outOfLineValue !== undefined) table.ledger.noteOutOfLineValue(outOfLineValue, index);
+      table.ledger.source = { index, command, outOfLineValue };
       const answers = operations.map((operation) => table.apply(operation, context));
       table.ledger.source = null;
       return encodeAnswers(answers);

@@ -5,7 +5,7 @@
  */
 import type { ByteReader } from '../../../wire/byte-reader.ts';
 import type { ByteWriter } from '../../../wire/byte-writer.ts';
-import { type BodyRecords, MAX_RUN_BYTES } from '../format/body.ts';
+import { type OutOfLineRecords, MAX_RUN_BYTES } from '../format/out-of-line.ts';
 import { countOf, joined, RECORD_HEADER_BYTES, recordTime } from '../format/records.ts';
 import { type Cut, EXTENTS, type Extent, IN_MEMORY, KEEP_ALL, RETENTION } from '../format/tiers.ts';
 import { Extents } from './tiers/extents.ts';
@@ -54,8 +54,8 @@ export class Records {
   }
 
   /** Appends records that lie in the body of the command that is being applied. */
-  appendBody({ offset, runs }: BodyRecords, oldestMillis: number): void {
-    const { dataBlob, offset: start } = this.#ledger.source!.body!;
+  appendOutOfLine({ offset, runs }: OutOfLineRecords, oldestMillis: number): void {
+    const { dataBlob, offset: start } = this.#ledger.source!.outOfLineValue!;
     const { extents, tail } = this;
     let firstIndex = tail.nextIndex;
     let at = start + offset;

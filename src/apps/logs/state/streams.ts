@@ -1,7 +1,7 @@
 /** The rules of Durable Streams, over the logs of a table. */
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
-import { isInBody, isNone, type NewRecords } from '../format/body.ts';
+import { isOutOfLine, isNone, type NewRecords } from '../format/out-of-line.ts';
 import { EPOCHS, type Epoch, epochsBefore, type Lineage, logIdAt } from '../format/epochs.ts';
 import { isJson, JSON_TYPE } from '../format/json.ts';
 import { NAME } from '../format/names.ts';
@@ -132,7 +132,7 @@ export class Streams {
   /** The answer if records that do not come by this protocol would break its rules. */
   refusal({ id, isClosed }: Log, records: NewRecords): Answer | null {
     if (isClosed) return { status: STREAM_STATUS.closed, value: 0 };
-    const isSound = !this.isJson(id) || (isInBody(records) ? records.isJson : records.every(isJson));
+    const isSound = !this.isJson(id) || (isOutOfLine(records) ? records.isJson : records.every(isJson));
     return isSound ? null : { status: STREAM_STATUS.notJson, value: 0 };
   }
 

@@ -5,7 +5,7 @@ import type { BuiltInEntryContext } from '../../../node/machine/built-in-contrac
 import type { EntryContext } from '../../../node/machine/contract.ts';
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
-import { isInBody, type NewRecords } from '../format/body.ts';
+import { isOutOfLine, type NewRecords } from '../format/out-of-line.ts';
 import { EPOCHS, type Epoch, epochsBefore, type Lineage, logIdAt, NO_EPOCHS, type RecordId } from '../format/epochs.ts';
 import { isGroupOperation } from '../format/groups.ts';
 import {
@@ -132,7 +132,7 @@ export class LogTable {
 
   /** See `BuiltInStateMachine.dataBlobOpened`. */
   dataBlobOpened(dataBlob: number, { index }: EntryContext): void {
-    if (this.ledger.openForBodies(dataBlob, index)) this.#changed ??= new Set();
+    if (this.ledger.openForOutOfLineValues(dataBlob, index)) this.#changed ??= new Set();
   }
 
   /** See `StateMachine.clusterRestored`. Only a release ends a hold, so a held cluster can be restored or recovered in turn. */
@@ -250,14 +250,14 @@ export class LogTable {
     const log = existing ?? this.#open(name);
     this.#store(log, records, timestampMillis);
     if (cursor !== null) this.#moveCursor(log, cursor);
-    const wasCheckNeedless = isInBody(records) && records.isJson && !this.streams.isJson(log.id);
+    const wasCheckNeedless = isOutOfLine(records) && records.isJson && !this.streams.isJson(log.id);
     return wasCheckNeedless
       ? { status: STATUS.done, value: nextIndex, details: [1] }
       : { status: STATUS.done, value: nextIndex };
   }
 
   #store(log: Log, records: NewRecords, timestampMillis: number): void {
-    if (isInBody(records)) log.records.appendBody(records, timestampMillis);
+    if (isOutOfLine(records)) log.records.appendOutOfLine(records, timestampMillis);
     else for (const record of records) log.records.append(record, timestampMillis);
     this.streams.renew(log, timestampMillis);
   }

@@ -101,20 +101,20 @@ export interface Check {
   /** Milliseconds since 1970, after which the check says nothing. */
   readonly horizon: number;
   /** JSON, in which a string may hold any bytes. */
-  readonly body: Uint8Array;
+  readonly payload: Uint8Array;
 }
 
 const HORIZON_BYTES = 6;
 
-export function encodeCheck({ horizon, body }: Check): Buffer {
+export function encodeCheck({ horizon, payload }: Check): Buffer {
   const header = Buffer.alloc(HORIZON_BYTES);
   header.writeUIntLE(horizon, 0, HORIZON_BYTES);
-  return Buffer.concat([header, body]);
+  return Buffer.concat([header, payload]);
 }
 
 export function decodeCheck(hashes: Uint8Array): Check {
   const horizon = hashes.subarray(0, HORIZON_BYTES).reduceRight((sum, byte) => sum * 256 + byte, 0);
-  return { horizon, body: hashes.subarray(HORIZON_BYTES) };
+  return { horizon, payload: hashes.subarray(HORIZON_BYTES) };
 }
 
 export interface Step {
@@ -130,18 +130,18 @@ export interface Step {
 /** The check without its probes of these keys, which are Latin-1. */
 export function without(check: Check, keys: ReadonlySet<string>): Check {
   if (keys.size === 0) return check;
-  const body: { probes: [key: string][]; digests: string[] } = JSON.parse(Buffer.from(check.body).toString('latin1'));
-  if (!Array.isArray(body.probes)) return check; // Lua writes an empty list as an object
-  const isKept = body.probes.map(([key]) => !keys.has(key));
-  const [probes, digests] = [body.probes, body.digests].map((list) => list.filter((_, position) => isKept[position]));
-  return { ...check, body: Buffer.from(JSON.stringify({ ...body, probes, digests }), 'latin1') };
+  const parsed: { probes: [key: string][]; digests: string[] } = JSON.parse(Buffer.from(check.payload).toString('latin1'));
+  if (!Array.isArray(parsed.probes)) return check; // Lua writes an empty list as an object
+  const isKept = parsed.probes.map(([key]) => !keys.has(key));
+  const [probes, digests] = [parsed.probes, parsed.digests].map((list) => list.filter((_, position) => isKept[position]));
+  return { ...check, payload: Buffer.from(JSON.stringify({ ...parsed, probes, digests }), 'latin1') };
 }
 
 /** `from`: the `next` of the last step, or empty to begin. Rejects if the server refuses or is gone. */
 export async function takeStep(control: Control, from: Uint8Array): Promise<Step> {
   const reply = await control.retry(command('EVAL_RO', STEP_SCRIPT, '0', from));
-  const [offset, horizon, body, next, millis] = reply as [number, number, string, string, number];
-  return { offset, check: { horizon, body: Buffer.from(body, 'latin1') }, next: Buffer.from(next, 'latin1'), millis };
+  const [offset, horizon, payload, next, millis] = reply as [number, number, string, string, number];
+  return { offset, check: { horizon, payload: Buffer.from(payload, 'latin1') }, next: Buffer.from(next, 'latin1'), millis };
 }
 
 /** Steps take at most this part of a server's time, and their checks at most so much of the log. */
@@ -166,7 +166,7 @@ export function logStateHashes(
           const step = await takeStep(control, from).catch(reject);
           if (step === undefined) return null;
           const { offset, check, next, millis } = step;
-          const pauseMillis = Math.max(millis / TIME_SHARE, check.body.length / BYTES_PER_MILLI);
+          const pauseMillis = Math.max(millis / TIME_SHARE, check.payload.length / BYTES_PER_MILLI);
           goOn = () => idleClock.setTimer(pauseMillis, next.length > 0 ? () => stepFrom(next) : resolve);
           const stateHash = (): Uint8Array | null => {
             const bytes = encodeCheck(without(check, unrepaired()));
@@ -208,6 +208,6 @@ export const isOutdated = ({ horizon }: Check): boolean => systemClock.wallMilli
  * The server must have executed the effects before the check, and no others. Resolves with what differs; with null if nothing
  * does, or if it is too late to tell. Rejects if the server refuses or is gone.
  */
-export async function verify(control: Control, { horizon, body }: Check): Promise<string | null> {
-  return (await control.retry(command('EVAL_RO', VERIFY_SCRIPT, '0', `${horizon}`, body))) as string | null;
+export async function verify(control: Control, { horizon, payload }: Check): Promise<string | null> {
+  return (await control.retry(command('EVAL_RO', VERIFY_SCRIPT, '0', `${horizon}`, payload))) as string | null;
 }

@@ -1,6 +1,6 @@
 /** How records travel through a pipe. No form of input makes the reader hold more than one record's worth of it. */
 import { isUtf8 } from 'node:buffer';
-import { MAX_RECORD_BYTES } from '../../../apps/logs/format/body.ts';
+import { MAX_RECORD_BYTES } from '../../../apps/logs/format/out-of-line.ts';
 import type { LogRecord } from '../../../apps/logs/format/queries.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 

@@ -222,7 +222,7 @@ export class DataBlobKeeper {
   }
 
   /** Measures how many bytes of bodies the log may still bring. A leader has `bytes` waiting; 0 if it only wants to know. */
-  async spaceForBodies(bytes: number): Promise<number> {
+  async spaceForOutOfLineValues(bytes: number): Promise<number> {
     const headroom = this.#count >= MAX_DATA_BLOBS ? 0 : (await this.#options.headroomBytes()) - this.#promisedBytes;
     this.#lastSize = Math.max(this.#lastSize, bytes);
     if (bytes > 0) this.#isFull = headroom < this.#lastSize;

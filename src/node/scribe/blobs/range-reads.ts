@@ -37,7 +37,7 @@ export class RangeReads {
 
   /** Rejects with RANGE_GONE, CORRUPT, IO_ERROR, UNREACHABLE, or the receiver's error. */
   async serve(ranges: readonly BlockRange[], receiver: RangeReceiver): Promise<null> {
-    await this.#awaitBodies(ranges);
+    await this.#awaitOutOfLineValues(ranges);
     const blocks = blocksOfAll(ranges);
     const read = async (): Promise<void> => {
       receiver.checkReady();
@@ -50,7 +50,7 @@ export class RangeReads {
   }
 
   /** A reader may hear that a body is committed before this scribe does. It must not be told then that the body is not here. */
-  async #awaitBodies(ranges: readonly BlockRange[]): Promise<void> {
+  async #awaitOutOfLineValues(ranges: readonly BlockRange[]): Promise<void> {
     const scanner = this.#scanner;
     const mayCome = ({ id, block, blocks }: BlockRange): boolean =>
       typeof id === 'number' && (this.#files.find(id)?.blocks ?? 0) < block + blocks && scanner.mayBring(id);

@@ -101,8 +101,8 @@ export class BlobService {
       case 'readRanges':
         keys.check(call.ranges, call.mac);
         return await reads.serve(call.ranges.map(blocksTouchedBy), receiver);
-      case 'askTicketKey':
-        return { kind: 'ticketKey', key: keys.current() };
+      case 'askReadTokenKey':
+        return { kind: 'readTokenKey', key: keys.current() };
       case 'listObjects':
         return { kind: 'objectList', objects: this.#listObjects() };
       case 'describeObject': {
@@ -120,7 +120,7 @@ export class BlobService {
         return { kind: 'dataBlobList', catalog: files.catalog, dataBlobs: listed };
       }
       case 'askSpace':
-        return { kind: 'space', bytes: await dataBlobs.spaceForBodies(call.bytes) };
+        return { kind: 'space', bytes: await dataBlobs.spaceForOutOfLineValues(call.bytes) };
       default:
         await this.#change(call);
         return { kind: 'noted' };
@@ -148,7 +148,7 @@ export class BlobService {
         return labels.unverified.some(({ id }) => id === call.id) ? labels.drop(call.id) : undefined;
       case 'awaitDataBlob':
         return await scanner.reach(call.plan).then(() => assembler.assembled(call.dataBlob));
-      case 'keepBodies':
+      case 'keepOutOfLineValues':
         return await scanner.reach(call.through).then(() => scanner.keep());
       case 'retainDataBlobs': {
         if (!dataBlobs.hear(call.catalog)) return;

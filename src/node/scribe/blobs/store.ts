@@ -18,7 +18,7 @@ import { ObjectKeeper, type ObjectKeeperOptions } from './object-keeper.ts';
 import { type KeeperOptions, DataBlobKeeper } from './data-blob-keeper.ts';
 import { RangeReads } from './range-reads.ts';
 import { BlobRepair, type RepairOptions } from './repair.ts';
-import { TicketKeys } from './ticket-keys.ts';
+import { ReadTokenKeys } from './read-token-keys.ts';
 
 /** The journal gives a segment up on a thread of its own, and tells nobody. */
 const COMPACTION_MILLIS = 1000;
@@ -44,7 +44,7 @@ export class BlobStore {
   readonly assembler: DataBlobAssembler;
   readonly scanner: BulkScanner;
   readonly reads: RangeReads;
-  readonly keys = new TicketKeys(systemClock);
+  readonly keys = new ReadTokenKeys(systemClock);
   readonly repair: BlobRepair;
   readonly #compaction: PeriodicTask;
   #compacting: Promise<void> = Promise.resolve();

@@ -88,7 +88,7 @@ export class LogStart {
   /** When this process has first seen each snapshot verified. By the time of day, one wrong clock would drop history. */
   #knownSince = new Map<VerifiedSnapshot['id'], number>();
   #isJournalBehind = false;
-  #durableTicket = 0;
+  #durableWriteSequence = 0;
   #isKeeping = false;
   /** Set while the log's start is planned just after the bodies before this snapshot were kept, as far as they could be. */
   #keptFor: Kept | null = null;
@@ -125,8 +125,8 @@ export class LogStart {
   }
 
   /** Call this when journal records have become durable, with the last one's ticket if it is known. */
-  durable(ticket = 0): void {
-    this.#durableTicket = Math.max(this.#durableTicket, ticket);
+  durable(writeSequence = 0): void {
+    this.#durableWriteSequence = Math.max(this.#durableWriteSequence, writeSequence);
     const { position } = this.#parts.log.sizes;
     if (position - this.#measuredAt >= MEASURE_SEGMENTS * this.#segmentBytes) {
       this.#measuredAt = position;
@@ -160,7 +160,7 @@ export class LogStart {
       if (!start.isReached) this.#parts.blobs().missed();
     }
     const after = this.#facts(disk);
-    this.#isJournalBehind = after.logStart < this.#toldIndex || this.#durableTicket < log.startTicket;
+    this.#isJournalBehind = after.logStart < this.#toldIndex || this.#durableWriteSequence < log.startWriteSequence;
     if (!this.#isJournalBehind) for (const { verified } of snapshotsToDrop(after)) store.drop(verified.id);
   }
 

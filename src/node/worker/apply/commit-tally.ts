@@ -12,7 +12,7 @@ export class CommitTally {
   /** No later entry has changed the state. */
   lastChange: Index;
   /** The last entry with a part of a body; null if there was none. */
-  lastBody: EntryId | null = null;
+  lastOutOfLineEntry: EntryId | null = null;
   /** Sees each batch in the middle of the driver's step. It must copy the bytes that it keeps. */
   watch: (batch: Batch) => void = () => {};
   /** For the newest data blobs of bodies, the last entry with one. */
@@ -37,9 +37,9 @@ export class CommitTally {
     // A no-op closes the open data blob, if there is one.
     if ((kind !== 'synthetic' && kind !== 'configuration') || batch.note?.kind === 'mark')
       this.lastChange = lastIndex(batch);
-    if (kind === 'body' || kind === 'noop') this.#openDataBlob = batch.place?.dataBlob ?? 0;
-    if (kind === 'body' && this.#openDataBlob !== 0) {
-      this.lastBody = { index: batch.firstIndex, term: batch.term };
+    if (kind === 'outOfLineValue' || kind === 'noop') this.#openDataBlob = batch.place?.dataBlob ?? 0;
+    if (kind === 'outOfLineValue' && this.#openDataBlob !== 0) {
+      this.lastOutOfLineEntry = { index: batch.firstIndex, term: batch.term };
       this.#dataBlobEnds.set(this.#openDataBlob, batch.firstIndex);
       if (this.#dataBlobEnds.size > REMEMBERED_DATA_BLOBS) this.#dataBlobEnds.delete(this.#dataBlobEnds.keys().next().value!);
     }

@@ -19,9 +19,9 @@ export interface AdmissionParts {
   readonly clock: Clock;
   readonly outcomes: Outcomes;
   /** Null if commands of so many bytes may pass now, with a body of that length or none; else why not. */
-  admit(bytes: number, bodyBytes: number): string | null;
+  admit(bytes: number, outOfLineBytes: number): string | null;
   /** Such a body is not held: all commands would wait behind it, also those that fit. */
-  isFullFor(bodyBytes: number): boolean;
+  isFullFor(outOfLineBytes: number): boolean;
   propose(proposal: Proposal): void;
 }
 
@@ -79,13 +79,13 @@ export class Admission {
     }
   }
 
-  #admits({ bytes, body }: Proposal): boolean {
-    this.#why = this.#parts.admit(bytes, body?.length ?? 0);
+  #admits({ bytes, outOfLineValue }: Proposal): boolean {
+    this.#why = this.#parts.admit(bytes, outOfLineValue?.length ?? 0);
     return this.#why === null;
   }
 
-  #cannotFit({ body }: Proposal): boolean {
-    return body !== undefined && this.#parts.isFullFor(body.length);
+  #cannotFit({ outOfLineValue }: Proposal): boolean {
+    return outOfLineValue !== undefined && this.#parts.isFullFor(outOfLineValue.length);
   }
 
   #hold(original: Proposal): void {
@@ -113,19 +113,19 @@ export class Admission {
   }
 }
 
-const bytesOf = ({ bytes, body }: Proposal): number => bytes + (body?.length ?? 0);
+const bytesOf = ({ bytes, outOfLineValue }: Proposal): number => bytes + (outOfLineValue?.length ?? 0);
 
 /** The memory of a proposal's entries is only lent. */
 function copyOf(proposal: Proposal): Proposal {
   const writer = new EntryWriter(proposal.bytes);
   proposal.write(writer);
   const { count, section } = writer.take();
-  const { body } = proposal;
+  const { outOfLineValue } = proposal;
   return {
     count,
     bytes: section.length,
     evenIfFull: proposal.evenIfFull,
-    body: body && { length: body.length, pieces: body.pieces.map((piece) => Buffer.from(piece)) },
+    outOfLineValue: outOfLineValue && { length: outOfLineValue.length, pieces: outOfLineValue.pieces.map((piece) => Buffer.from(piece)) },
     timeoutMillis: 0,
     write: (target) => target.appendSection(section, count),
     settle: (settlement) => proposal.settle(settlement),

@@ -1,6 +1,6 @@
 /** A proposal that a program makes by calling its own worker. The same object is proposed again after a refusal. */
 
-import type { Body } from '../../../wire/batch/bulk.ts';
+import type { OutOfLineValue } from '../../../wire/batch/bulk.ts';
 import type { EntryWriter } from '../../../wire/batch/entries.ts';
 import type { Call } from '../../client/calls.ts';
 import type { EncodedCommands } from '../../client/encoded-commands.ts';
@@ -31,8 +31,8 @@ export class OwnProposal implements Proposal {
     return this.commands.bytes;
   }
 
-  get body(): Body | undefined {
-    return this.commands.body;
+  get outOfLineValue(): OutOfLineValue | undefined {
+    return this.commands.outOfLineValue;
   }
 
   get evenIfFull(): boolean {

@@ -12,7 +12,7 @@ import {
   encodeBatchInPlace,
   encodeBulkInPlace,
 } from '../../../wire/batch/batch.ts';
-import type { Body } from '../../../wire/batch/bulk.ts';
+import type { OutOfLineValue } from '../../../wire/batch/bulk.ts';
 import { EntryWriter, PLACE_BYTES } from '../../../wire/batch/entries.ts';
 import { blocksIn, pieceIn, sizeOf, toggleSalt } from '../../../wire/blob.ts';
 import { emptyResults, splitResults } from '../../../wire/results.ts';
@@ -27,7 +27,7 @@ const MAX_SMALL_BATCHES = 8;
 const SYNTHETIC_SHARE = 1 / 2;
 
 /** Commands share a batch until their bodies have so many bytes. The first of them waits for the bodies of all. */
-const ENOUGH_BODY_BYTES = 1024 * 1024;
+const ENOUGH_OUT_OF_LINE_BYTES = 1024 * 1024;
 
 export type Settlement =
   /** The proposal was applied. `results` are the results of its entries, encoded as in wire/results.ts. */
@@ -43,7 +43,7 @@ export interface Proposal {
   /** True if no state machine is to see the entries. */
   readonly isSynthetic?: boolean;
   /** The body of its one entry. Its memory is lent like that of the entry. */
-  readonly body?: Body | undefined;
+  readonly outOfLineValue?: OutOfLineValue | undefined;
   /** True once its caller has given up. */
   readonly isWithdrawn?: boolean;
   /** How long the proposal may wait for a leader, in milliseconds. */
@@ -86,7 +86,7 @@ interface Bulk {
 interface Forming {
   /** The pieces of bodies that are still to be logged, before the commands. */
   readonly pieces: Bulk[];
-  bodyBytes: number;
+  outOfLineBytes: number;
   /** True once its first piece is in the log. */
   isBegun: boolean;
   readonly isSynthetic: boolean;
@@ -157,7 +157,7 @@ export class Proposals {
   get waiting(): 'none' | 'some' | 'full' {
     const first = this.#forming[0];
     if (first === undefined) return 'none';
-    if (first.isBegun || first.bodyBytes >= ENOUGH_BODY_BYTES / 2) return 'full';
+    if (first.isBegun || first.outOfLineBytes >= ENOUGH_OUT_OF_LINE_BYTES / 2) return 'full';
     return this.#forming.length > 1 || first.writer.byteLength + this.#lastBytes > this.#size.limitBytes
       ? 'full'
       : 'some';
@@ -174,10 +174,10 @@ export class Proposals {
   }
 
   add(proposal: Proposal, clock: Pick<Clock, 'now'>): void {
-    const { body, isSynthetic = false } = proposal;
-    const bytes = proposal.bytes + (body === undefined ? 0 : PLACE_BYTES);
+    const { outOfLineValue, isSynthetic = false } = proposal;
+    const bytes = proposal.bytes + (outOfLineValue === undefined ? 0 : PLACE_BYTES);
     const bound = this.#limits.maxQueuedBytes * (isSynthetic ? SYNTHETIC_SHARE : 1);
-    if (this.#queuedBytes + bytes + (body?.length ?? 0) > bound) {
+    if (this.#queuedBytes + bytes + (outOfLineValue?.length ?? 0) > bound) {
       const queued = `${this.#queuedBytes} bytes are queued, the bound is ${bound}; slow down and retry`;
       this.#outcomes.fail(proposal, new ScriptoriumError('OVERLOADED', queued));
       return;
@@ -186,11 +186,11 @@ export class Proposals {
     while (!isSynthetic && end > 0 && (this.#forming[end - 1] as Forming).isSynthetic) end--;
     let forming = end === 0 ? undefined : this.#forming[end - 1];
     const fits = forming?.isSynthetic === isSynthetic && forming.writer.byteLength + bytes <= this.#size.limitBytes;
-    if (forming === undefined || !fits || forming.isBegun || forming.bodyBytes >= ENOUGH_BODY_BYTES) {
+    if (forming === undefined || !fits || forming.isBegun || forming.outOfLineBytes >= ENOUGH_OUT_OF_LINE_BYTES) {
       const buffer = this.#memory?.forBatch();
       forming = {
         pieces: [],
-        bodyBytes: 0,
+        outOfLineBytes: 0,
         isBegun: false,
         isSynthetic,
         writer: new EntryWriter(this.#typicalBytes, BATCH_HEADROOM_BYTES, buffer?.allocate),
@@ -202,17 +202,17 @@ export class Proposals {
     }
     const offset = forming.writer.byteLength;
     proposal.write(forming.writer);
-    if (body !== undefined) this.#addBody(forming, body, forming.writer.addPlace(offset));
+    if (outOfLineValue !== undefined) this.#addOutOfLineValue(forming, outOfLineValue, forming.writer.addPlace(offset));
     forming.proposals.push(proposal);
     this.#queuedBytes += bytes;
     this.#lastBytes = bytes;
   }
 
-  #addBody(forming: Forming, { length, pieces }: Body, fillIn: (place: DataBlobRange) => void): void {
+  #addOutOfLineValue(forming: Forming, { length, pieces }: OutOfLineValue, fillIn: (place: DataBlobRange) => void): void {
     const copies = pieces.map((piece) => this.#copy(piece));
     copies[0]!.placed = (place) => fillIn({ ...place, length });
     forming.pieces.push(...copies);
-    forming.bodyBytes += sizeOf(pieces);
+    forming.outOfLineBytes += sizeOf(pieces);
     this.#queuedBytes += sizeOf(pieces);
   }
 
@@ -227,7 +227,7 @@ export class Proposals {
   /** The batch that closes the open data blob. The caller must append it, as it must that of `sealPlan`. */
   sealDataBlob(at: BatchPlace, now: number): Batch {
     this.#dataBlob.close();
-    return this.#sealBulk('body', at, { dataBlob: 0, offset: 0, length: 0 }, this.#copy(new Uint8Array(0)), now);
+    return this.#sealBulk('outOfLineValue', at, { dataBlob: 0, offset: 0, length: 0 }, this.#copy(new Uint8Array(0)), now);
   }
 
   sealPlan(dataBlob: number, plan: Uint8Array, settle: Proposal['settle'], at: BatchPlace, now: number): Batch {
@@ -244,7 +244,7 @@ export class Proposals {
     toggleSalt(sums, place.dataBlob, blocksIn(place.offset));
     bulk.placed?.(place);
     this.#queuedBytes -= bulk.content.length;
-    return this.#sealBulk('body', at, place, bulk, now);
+    return this.#sealBulk('outOfLineValue', at, place, bulk, now);
   }
 
   #sealBulk(

@@ -28,7 +28,7 @@ const RETRY_MILLIS = { min: 1000, max: 300_000 };
 /** While a snapshot is taken, the log may grow freely by this many times the size at which one is taken. */
 const FREE_GROWTH = 2;
 /** Bodies count little towards that: a snapshot frees only dead ones, and they cannot fill the disks. */
-const BODY_WEIGHT = 1 / 16;
+const OUT_OF_LINE_WEIGHT = 1 / 16;
 const THROTTLE_MILLIS = 100;
 /** Writes never get slower than this part of their free rate: clients must not take a slow leader for a dead one. */
 const SLOWEST = 1 / 32;
@@ -172,7 +172,7 @@ export class SnapshotScheduler {
     const poll = (): void => {
       const grown = driver.committedBytes - before;
       const replayed = driver.tally.replayBytes - replayBefore;
-      const excess = (replayed + BODY_WEIGHT * (grown - replayed)) / logBytes - FREE_GROWTH;
+      const excess = (replayed + OUT_OF_LINE_WEIGHT * (grown - replayed)) / logBytes - FREE_GROWTH;
       if (freeRate === null && excess > 0) {
         freeRate = (1000 * grown) / (systemClock.now() - since);
         alarms.raise(SLOWED_WRITES, 'the log grows faster than a snapshot can be taken; writes are slowed down');

@@ -40,7 +40,7 @@ export async function repairArchive(
   const scrubber = new Scrubber({
     archive,
     scribes: new HistoryOnScribes(
-      { access: contacts, members, configuration: () => configuration, lastBody: () => null },
+      { access: contacts, members, configuration: () => configuration, lastOutOfLineEntry: () => null },
       signal,
     ),
     signal,

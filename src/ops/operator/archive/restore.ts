@@ -265,7 +265,7 @@ class Copy {
     let done = 0;
     for await (const batches of route.log(start, this.#last, (ids) => this.#copyDataBlobs(ids))) {
       for (const { codeUpgrade } of batches) await this.#copyBundle(codeUpgrade?.to);
-      if (this.#isCold) for (const batch of batches) await this.#gatherBody(batch);
+      if (this.#isCold) for (const batch of batches) await this.#gatherOutOfLineValue(batch);
       const last = batches.at(-1)!;
       if (last.term > this.#last.term) scribes.enterTerm(last.term);
       await scribes.append(batches.map((batch) => withMembers(batch, cluster)));
@@ -277,8 +277,8 @@ class Copy {
   }
 
   /** Scribes ignore the bodies of cold data blobs, and the old archive has those of its last data blobs only in the log. */
-  async #gatherBody({ kind, place, bytes }: Batch): Promise<void> {
-    if (kind !== 'body' || place === undefined || place.length === 0) return;
+  async #gatherOutOfLineValue({ kind, place, bytes }: Batch): Promise<void> {
+    if (kind !== 'outOfLineValue' || place === undefined || place.length === 0) return;
     if (place.dataBlob !== this.#open?.id) await this.#putOpenDataBlob();
     // If the snapshot needs any bodies before this one, the data blob has come with it.
     this.#open ??= { id: place.dataBlob, parts: [Buffer.alloc(place.offset)] };

@@ -14,6 +14,7 @@ import { Peers, type StatusWatch } from '../../../net/rpc/peers.ts';
 import { listSnapshots, readSnapshot } from '../../../net/rpc/snapshots.ts';
 import { askEach, type FoundScribe, workerIn } from '../../../net/rpc/status-queries.ts';
 import { type Access, openSecurity, TLS } from '../../../net/security.ts';
+import type { BuiltInEntryContext } from '../../../node/machine/built-in-contract.ts';
 import { CrashLocation } from '../../../node/machine/crash-location.ts';
 import { machinePieces, Runner } from '../../../node/machine/runner.ts';
 import { machineBatch } from '../../../node/machine/tasks.ts';
@@ -31,7 +32,7 @@ export interface CommittedCommand {
   /** The bytes that were proposed. */
   readonly command: Uint8Array;
   /** Where its body lies, if it has one. Only the cluster's own service can give out those bytes. */
-  readonly body?: DataBlobRange | undefined;
+  readonly outOfLineValue?: DataBlobRange | undefined;
 }
 
 /** The state after the entry `index`. It stands for all commands up to there. */
@@ -394,13 +395,13 @@ class CommandReader {
   }
 
   #newRunner(): Runner {
-    const apply = (command: Uint8Array, place: Omit<CommittedCommand, 'command'>): undefined => {
+    const apply = (command: Uint8Array, place: BuiltInEntryContext): undefined => {
       if (place.index >= this.#from && place.timestampMillis >= this.#sinceMillis)
         this.#commands.push({
           index: place.index,
           term: place.term,
           timestampMillis: place.timestampMillis,
-          ...(place.body && { body: place.body }),
+          ...(place.body && { outOfLineValue: place.body }),
           command: new Uint8Array(command),
         });
     };

@@ -22,7 +22,7 @@ export interface ScribeLocation {
 
 export class NewScribes {
   readonly #journals: readonly OfflineJournal[];
-  #tickets: readonly number[] = [];
+  #writeSequences: readonly number[] = [];
   #unsynced = { bytes: 0, batches: 0 };
 
   private constructor(journals: readonly OfflineJournal[]) {
@@ -66,7 +66,7 @@ export class NewScribes {
 
   /** Must come before the entries of that term. */
   enterTerm(term: number): void {
-    this.#tickets = this.#journals.map(({ journal }) =>
+    this.#writeSequences = this.#journals.map(({ journal }) =>
       journal.saveHardState(CLUSTER_SUBLOG, { term, votedFor: null }),
     );
   }
@@ -89,7 +89,7 @@ export class NewScribes {
 
   async append(batches: Iterable<Batch>): Promise<void> {
     for (const { bytes } of batches) {
-      this.#tickets = this.#journals.map(({ journal }) => journal.append(bytes));
+      this.#writeSequences = this.#journals.map(({ journal }) => journal.append(bytes));
       this.#unsynced.bytes += bytes.length;
       if (++this.#unsynced.batches >= MAX_UNSYNCED.batches || this.#unsynced.bytes >= MAX_UNSYNCED.bytes)
         await this.#sync();
@@ -97,7 +97,7 @@ export class NewScribes {
   }
 
   async #sync(): Promise<void> {
-    for (const [position, ticket] of this.#tickets.entries()) await this.#journals[position]!.durable(ticket);
+    for (const [position, writeSequence] of this.#writeSequences.entries()) await this.#journals[position]!.durable(writeSequence);
     this.#unsynced = { bytes: 0, batches: 0 };
   }
 }

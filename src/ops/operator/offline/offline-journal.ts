@@ -34,7 +34,7 @@ export class OfflineJournal {
       directory,
       allowBuffered,
       scrubBytesPerSecond: 0,
-      onDurable: (ticket) => progress.moveTo(ticket),
+      onDurable: (writeSequence) => progress.moveTo(writeSequence),
       onFailure: (error) => progress.end(error),
     });
     return new OfflineJournal(journal, directory, progress);
@@ -54,8 +54,8 @@ export class OfflineJournal {
     }
   }
 
-  durable(ticket: number): Promise<void> {
-    return this.#progress.reach(ticket);
+  durable(writeSequence: number): Promise<void> {
+    return this.#progress.reach(writeSequence);
   }
 
   /**
@@ -101,8 +101,8 @@ class Progress {
   #failure: ScriptoriumError | null = null;
   #wake = (): void => {};
 
-  moveTo(ticket: number): void {
-    this.#reached = ticket;
+  moveTo(writeSequence: number): void {
+    this.#reached = writeSequence;
     this.#wake();
   }
 
@@ -111,8 +111,8 @@ class Progress {
     this.#wake();
   }
 
-  async reach(ticket: number): Promise<void> {
-    while (this.#reached < ticket && this.#failure === null)
+  async reach(writeSequence: number): Promise<void> {
+    while (this.#reached < writeSequence && this.#failure === null)
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });

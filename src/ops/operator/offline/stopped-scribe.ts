@@ -92,7 +92,7 @@ export class StoppedScribe {
     const after = (index: number) => entries.findBulk(index + 1, end)?.index;
     for (let index = after(0); index !== undefined; index = after(index)) {
       const bulk = await bulkAt(entries, index);
-      if (typeof bulk === 'string' || bulk.kind !== 'body' || bulk.run.blocks === 0) continue;
+      if (typeof bulk === 'string' || bulk.kind !== 'outOfLineValue' || bulk.run.blocks === 0) continue;
       files.addRun(bulk.run);
     }
     return files;

@@ -117,7 +117,7 @@ export class SurvivingHistory {
       this.millis = batch.timestampMillis;
       this.#termEnds.set(term, this.last.index);
       if (configuration !== undefined) this.configuration = { id: firstOf(batch), configuration };
-      if (kind === 'body' && place?.offset === 0) this.#loggedDataBlobs.add(place.dataBlob);
+      if (kind === 'outOfLineValue' && place?.offset === 0) this.#loggedDataBlobs.add(place.dataBlob);
     }
     return batches;
   }

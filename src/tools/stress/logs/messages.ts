@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 
 const MAX_TEXT_BYTES = 1024;
 /** One message in 64 is so much longer, and travels as a body. */
-const BODY_BYTES = 16 * 1024;
+const OUT_OF_LINE_BYTES = 16 * 1024;
 
 export interface Message {
   readonly producer: number;
@@ -17,6 +17,6 @@ export function messageOf(log: string, producer: number, number: number): Messag
   return {
     producer,
     number,
-    text: ''.padEnd((hash.readUInt16LE() % MAX_TEXT_BYTES) + (hash[2]! < 4 ? BODY_BYTES : 0), hash.toString('base64')),
+    text: ''.padEnd((hash.readUInt16LE() % MAX_TEXT_BYTES) + (hash[2]! < 4 ? OUT_OF_LINE_BYTES : 0), hash.toString('base64')),
   };
 }

@@ -70,7 +70,7 @@ export class Disk {
     this.#end = { ...batch.place, position: batch.place.position + batch.bytes.length };
   }
 
-  writeBody({ place, bytes }: StoredBatch): void {
+  writeOutOfLineValue({ place, bytes }: StoredBatch): void {
     const name = segmentName(place!.segment);
     const file = this.segments.files.get(name) ?? { bytes: Buffer.alloc(SEGMENT_BYTES), syncedBytes: SEGMENT_BYTES };
     this.segments.files.set(name, file);

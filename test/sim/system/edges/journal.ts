@@ -13,12 +13,12 @@ const SCRUB_MILLIS = 5000;
 const SPACE_MILLIS = 500;
 const MAX_PENDING_BYTES = 64 * 1024 * 1024;
 const CONFIGURATION = 2;
-const BODY = 6;
+const OUT_OF_LINE_VALUE = 6;
 const PLAN = 7;
-const isBulk = ({ bytes }: StoredBatch): boolean => bytes[5] === BODY || bytes[5] === PLAN;
+const isBulk = ({ bytes }: StoredBatch): boolean => bytes[5] === OUT_OF_LINE_VALUE || bytes[5] === PLAN;
 
 interface Listeners {
-  durable(ticket: number, micros: number): void;
+  durable(writeSequence: number, micros: number): void;
   damage(range: DamagedRange): void;
   space(shortage: Error | null): void;
 }
@@ -95,7 +95,7 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
   /** The last record that does not come from the fast path, and the last that the listener was told of. */
   #awaited = 0;
   #announced = 0;
-  #ticket = 0;
+  #writeSequence = 0;
   #repaired = 0;
   #isWriting = false;
   #isClosed = false;
@@ -142,7 +142,7 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
       this.#append(parse(rest.subarray(0, end)));
       rest = rest.subarray(end);
     }
-    return this.#ticket;
+    return this.#writeSequence;
   }
 
   grantFastPath(
@@ -186,7 +186,7 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
     append();
     this.#awaited = awaited;
     this.#owner.after(0, () => this.flush());
-    return this.#ticket;
+    return this.#writeSequence;
   }
 
   admits(batches: number, bytes: number): boolean {
@@ -215,9 +215,9 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
   repair(encoded: Uint8Array): number {
     this.#admit(encoded.length);
     const batch = parse(encoded);
-    const ticket = this.#take({ sublog: batch.sublog, batch, change: (log) => log.repair(batch) });
+    const writeSequence = this.#take({ sublog: batch.sublog, batch, change: (log) => log.repair(batch) });
     this.#repaired++;
-    return ticket;
+    return writeSequence;
   }
 
   async read(
@@ -258,16 +258,16 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
     this.#isWriting = true;
     const { schedule } = this.#owner.world;
     const count = this.#pending.length;
-    const ticket = this.#ticket;
+    const writeSequence = this.#writeSequence;
     const begunAt = schedule.now;
     void this.#access().then(() => {
       this.#persist(count);
       this.#isWriting = false;
       this.#checkSpace();
       const micros = Math.round((schedule.now - begunAt) * 1000);
-      if (!this.#fastPath.durable(ticket, micros) || this.#awaited > this.#announced) {
-        this.#announced = ticket;
-        this.#listeners.durable(ticket, micros);
+      if (!this.#fastPath.durable(writeSequence, micros) || this.#awaited > this.#announced) {
+        this.#announced = writeSequence;
+        this.#listeners.durable(writeSequence, micros);
       }
       this.flush();
     });
@@ -326,8 +326,8 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
     if (record.batch !== null) this.#disk.place(record.batch);
     this.#pending.push(record);
     this.#disk.pendingBytes += record.batch?.bytes.length ?? 0;
-    this.#awaited = ++this.#ticket;
-    return this.#ticket;
+    this.#awaited = ++this.#writeSequence;
+    return this.#writeSequence;
   }
 
   #persist(count: number): void {
@@ -335,7 +335,7 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
       change(this.#disk.durable.of(sublog));
       if (batch === null) continue;
       batch.isDurable = true;
-      if (batch.bytes[5] === BODY) this.#disk.writeBody(batch);
+      if (batch.bytes[5] === OUT_OF_LINE_VALUE) this.#disk.writeOutOfLineValue(batch);
       this.#disk.pendingBytes -= batch.bytes.length;
     }
     if (this.#disk.segments.files.size > 0) this.#disk.release(this.#pending.flatMap(({ batch }) => batch ?? []));

@@ -27,4 +27,4 @@ export const maxTailBytesOf = ({ flushBytes }: FlushThresholds): number => 2 * f
 /** The pause between two sweeps that compact, and after a failure. */
 export const tickMillisOf = ({ flushMillis }: FlushThresholds): number => Math.ceil(flushMillis / 10);
 /** Bodies take no memory while their data blob fills, so it can be larger. */
-export const bodyDataBlobBytesOf = ({ flushBytes }: FlushThresholds): number => 4 * flushBytes;
+export const outOfLineDataBlobBytesOf = ({ flushBytes }: FlushThresholds): number => 4 * flushBytes;

@@ -202,7 +202,7 @@ export class Flusher {
     if (isDone) this.#flushAt = NEVER;
   }
 
-  #beginCompactionIfDue({ dataBlobs, bodyDataBlob }: Catalog): void {
+  #beginCompactionIfDue({ dataBlobs, outOfLineDataBlob }: Catalog): void {
     const { next, dueMillis, hasFailed } = this.#compacting;
     if (next !== null || systemClock.now() < this.#compactAt) return;
     if (!this.#hasChanged && !hasFailed && this.#host.loggedMillis() < dueMillis) return;
@@ -210,7 +210,7 @@ export class Flusher {
     this.#compacting = newSweep(
       false,
       this.#victims.choose(
-        dataBlobs.filter(({ id }) => id !== bodyDataBlob),
+        dataBlobs.filter(({ id }) => id !== outOfLineDataBlob),
         this.#host.coldTier()?.through ?? 0,
       ),
     );
@@ -354,7 +354,7 @@ export class Victims {
 
 /** The data blobs that take more than `factor` times what is used of them, if all together do. */
 function wasteful(dataBlobs: readonly DataBlobUsage[], factor: number): readonly DataBlobUsage[] {
-  const excessOf = ({ bytes, usedBytes, hasBodies }: DataBlobUsage): number =>
-    bytes * (hasBodies ? SEGMENT_FACTOR : 1) - factor * Math.min(bytes, usedBytes);
+  const excessOf = ({ bytes, usedBytes, hasOutOfLineValues }: DataBlobUsage): number =>
+    bytes * (hasOutOfLineValues ? SEGMENT_FACTOR : 1) - factor * Math.min(bytes, usedBytes);
   return dataBlobs.reduce((sum, dataBlob) => sum + excessOf(dataBlob), 0) > 0 ? dataBlobs.filter((dataBlob) => excessOf(dataBlob) > 0) : [];
 }

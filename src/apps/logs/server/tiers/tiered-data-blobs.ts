@@ -49,9 +49,9 @@ export class TieredDataBlobs implements DataBlobStore {
   }
 
   /** Clients do not read the archive. */
-  async ticketFor(ranges: readonly DataBlobRange[]): Promise<Uint8Array | null> {
+  async readTokenFor(ranges: readonly DataBlobRange[]): Promise<Uint8Array | null> {
     const coldThrough = this.#cold()?.through ?? 0;
-    return ranges.some(({ dataBlob }) => dataBlob <= coldThrough) ? null : await this.#scribes.ticketFor(ranges);
+    return ranges.some(({ dataBlob }) => dataBlob <= coldThrough) ? null : await this.#scribes.readTokenFor(ranges);
   }
 
   /** While the archive fails, one read at a time waits for it. More would take the turns of those who read from the scribes. */

@@ -21,13 +21,13 @@ export class Ledger {
   index = 0;
   /** No part of the state. Null while the records that come are not those of a command. */
   source: Source | null = null;
-  readonly #dataBlobs = new Map<number, { bytes: number; usedBytes: number; readonly hasBodies: boolean }>();
+  readonly #dataBlobs = new Map<number, { bytes: number; usedBytes: number; readonly hasOutOfLineValues: boolean }>();
   #lastDataBlob = 0;
   /** The data blobs that can still be committed, each with the number of those that were opened since. */
   readonly #writing = new Map<number, number>();
   /** The data blob that bodies go to, or 0; and where the last body in it ends. */
-  #bodyDataBlob = 0;
-  #bodyBytes = 0;
+  #outOfLineDataBlob = 0;
+  #outOfLineBytes = 0;
 
   /** Forks and dead letters copy records, and the leader's throttle does not see that coming. So they have this bound. */
   get admitsCopies(): boolean {
@@ -43,15 +43,15 @@ export class Ledger {
       index,
       through: this.#lastDataBlob,
       writing: [...this.#writing.keys()],
-      bodyDataBlob: this.#bodyDataBlob,
+      outOfLineDataBlob: this.#outOfLineDataBlob,
       storedBytes,
       tailBytes,
       dataBlobs,
     };
   }
 
-  hasBodies(id: number): boolean {
-    return this.#dataBlobs.get(id)?.hasBodies === true;
+  hasOutOfLineValues(id: number): boolean {
+    return this.#dataBlobs.get(id)?.hasOutOfLineValues === true;
   }
 
   /** Gives out the index of this entry as the id of a data blob; null if it has done so already. */
@@ -63,21 +63,21 @@ export class Ledger {
   }
 
   /** See `BuiltInStateMachine.dataBlobOpened`. Returns whether anything has changed. */
-  openForBodies(id: number, index: number): boolean {
-    if (id === this.#bodyDataBlob) return false;
-    this.#bodyDataBlob = id;
-    this.#bodyBytes = 0;
+  openForOutOfLineValues(id: number, index: number): boolean {
+    if (id === this.#outOfLineDataBlob) return false;
+    this.#outOfLineDataBlob = id;
+    this.#outOfLineBytes = 0;
     this.index = index;
     if (id !== 0) this.#opened(id);
     return true;
   }
 
   /** A body takes space in its data blob, whatever becomes of its command. */
-  noteBody({ dataBlob, offset, length }: DataBlobRange, index: number): void {
-    this.openForBodies(dataBlob, index); // other code may have run when it was opened
-    this.#bodyBytes = offset + length;
+  noteOutOfLineValue({ dataBlob, offset, length }: DataBlobRange, index: number): void {
+    this.openForOutOfLineValues(dataBlob, index); // other code may have run when it was opened
+    this.#outOfLineBytes = offset + length;
     const known = this.#dataBlobs.get(dataBlob);
-    if (known !== undefined) known.bytes = this.#bodyBytes;
+    if (known !== undefined) known.bytes = this.#outOfLineBytes;
   }
 
   #opened(id: number): void {
@@ -91,7 +91,7 @@ export class Ledger {
   commit(id: number, bytes: number, fill: () => void): boolean {
     if (!this.#writing.delete(id)) return false;
     // It counts as used while it is filled, lest it be forgotten halfway.
-    this.#dataBlobs.set(id, { bytes, usedBytes: 1, hasBodies: false });
+    this.#dataBlobs.set(id, { bytes, usedBytes: 1, hasOutOfLineValues: false });
     fill();
     this.use(id, -1);
     return true;
@@ -103,8 +103,8 @@ export class Ledger {
       this.tailBytes += bytes;
       return;
     }
-    if (id === this.#bodyDataBlob && !this.#dataBlobs.has(id))
-      this.#dataBlobs.set(id, { bytes: this.#bodyBytes, usedBytes: 0, hasBodies: true });
+    if (id === this.#outOfLineDataBlob && !this.#dataBlobs.has(id))
+      this.#dataBlobs.set(id, { bytes: this.#outOfLineBytes, usedBytes: 0, hasOutOfLineValues: true });
     const dataBlob = this.#dataBlobs.get(id);
     if (dataBlob === undefined) throw new Error(`an extent of a named log lies in the unknown data blob ${id}`);
     dataBlob.usedBytes += bytes;
@@ -113,20 +113,20 @@ export class Ledger {
 
   /** What is used is not written: the logs count it again as they are restored. */
   write(writer: ByteWriter): void {
-    for (const number of [this.index, this.#lastDataBlob, this.#bodyDataBlob, this.#writing.size, ...[...this.#writing].flat()])
+    for (const number of [this.index, this.#lastDataBlob, this.#outOfLineDataBlob, this.#writing.size, ...[...this.#writing].flat()])
       writer.u64(number);
     writer.u32(this.#dataBlobs.size);
-    for (const [id, { bytes, hasBodies }] of this.#dataBlobs) {
+    for (const [id, { bytes, hasOutOfLineValues }] of this.#dataBlobs) {
       writer.u64(id);
       writer.u32(bytes);
-      writer.u8(Number(hasBodies));
+      writer.u8(Number(hasOutOfLineValues));
     }
   }
 
   restore(reader: ByteReader): void {
-    [this.index, this.#lastDataBlob, this.#bodyDataBlob] = [reader.u64(), reader.u64(), reader.u64()];
+    [this.index, this.#lastDataBlob, this.#outOfLineDataBlob] = [reader.u64(), reader.u64(), reader.u64()];
     for (let left = reader.u64(); left > 0; left--) this.#writing.set(reader.u64(), reader.u64());
     for (let left = reader.u32(); left > 0; left--)
-      this.#dataBlobs.set(reader.u64(), { bytes: reader.u32(), usedBytes: 0, hasBodies: reader.flag() });
+      this.#dataBlobs.set(reader.u64(), { bytes: reader.u32(), usedBytes: 0, hasOutOfLineValues: reader.flag() });
   }
 }

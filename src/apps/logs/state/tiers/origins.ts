@@ -16,7 +16,7 @@ const FIELDS = 3;
 export interface Source {
   readonly index: number;
   readonly command: Uint8Array;
-  readonly body: DataBlobRange | undefined;
+  readonly outOfLineValue: DataBlobRange | undefined;
 }
 
 /** Whether a record is worth naming, and is a view of the command. Events and dead letters may be neither. */

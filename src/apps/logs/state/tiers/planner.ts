@@ -3,7 +3,7 @@
  * behind the query.
  */
 import { keepShape } from '../../../../base/keep-shape.ts';
-import { MIN_BODY_BYTES } from '../../format/body.ts';
+import { MIN_OUT_OF_LINE_BYTES } from '../../format/out-of-line.ts';
 import { recordsOf } from '../../format/flushed-page.ts';
 import { emptyPlan, MAX_PLANNED, type Plan, type PlanQuery, SWEEP_START, type Trim } from '../../format/plans.ts';
 import { countOf, joined, recordTime } from '../../format/records.ts';
@@ -137,8 +137,8 @@ class Planner {
   #mayMerge(dataBlob: number, bytes: number): boolean {
     if (dataBlob === IN_MEMORY || bytes >= this.#extentBytes / 2) return false;
     return (
-      bytes < MIN_BODY_BYTES ||
-      !this.#ledger.hasBodies(dataBlob) ||
+      bytes < MIN_OUT_OF_LINE_BYTES ||
+      !this.#ledger.hasOutOfLineValues(dataBlob) ||
       this.#ledger.extents >= MAX_EXTENTS ||
       this.#victims.has(dataBlob)
     );

@@ -14,24 +14,24 @@ const MAC_BYTES = 32;
 
 export const blocksOf = (ranges: readonly DataBlobRange[]): number => blocksOfAll(ranges.map(blocksTouchedBy));
 
-export const fitsTicket = (ranges: readonly DataBlobRange[]): boolean =>
+export const fitsReadToken = (ranges: readonly DataBlobRange[]): boolean =>
   ranges.length > 0 &&
   ranges.every(({ offset, length }) => length > 0 && offset + length <= MAX_DATA_BLOB_BYTES) &&
   blocksOf(ranges) <= MAX_PIECE_BLOCKS;
 
 export const RANGES: Codec<readonly DataBlobRange[]> = list(u16, DATA_BLOB_RANGE, MAX_PIECE_BLOCKS).refuse(
   'ranges beyond the limits of a ticket',
-  (ranges) => !fitsTicket(ranges),
+  (ranges) => !fitsReadToken(ranges),
 );
 export const MAC = bytes(u8).refuse('a MAC of another length', ({ length }) => length !== MAC_BYTES);
 
 /** While the members change, both the old and the new ones vote. */
-export const TICKET = struct({
+export const READ_TOKEN = struct({
   ranges: RANGES,
   scribes: list(u8, struct({ address: ADDRESS, mac: MAC }), 2 * MAX_SCRIBES),
 });
 
-export type Ticket = ValueOf<typeof TICKET>;
+export type ReadToken = ValueOf<typeof READ_TOKEN>;
 
 export const macOf = (key: Uint8Array, encodedRanges: Uint8Array): Uint8Array =>
   createHmac('sha256', key).update(encodedRanges).digest();

@@ -64,14 +64,14 @@ test('the bodies of commands outlast the log and all servers, and go when they a
   const start = (id: string) => rig.startWorker(id, { machine: DOCUMENTS, services: { documents: documentService } });
   const workers = [await start('w1'), await start('w2')];
   await using client = await Client.connect({ workers: workers.map(({ address }) => address) });
-  const bodies = [1, 4096, MIB + 1, 10 * MIB].map((bytes) => randomBytes(bytes));
+  const values = [1, 4096, MIB + 1, 10 * MIB].map((bytes) => randomBytes(bytes));
   const callers = [client, ...workers, client];
-  await Promise.all(bodies.map((body, at) => callers[at]!.propose(encode({ put: `${at}` }), { body, ...LONG })));
+  await Promise.all(values.map((value, at) => callers[at]!.propose(encode({ put: `${at}` }), { outOfLineValue: value, ...LONG })));
   for (const [bytes, code] of [
     [10 * MIB + 1, 'BAD_OPTION'],
     [17 * MIB + 1, 'TOO_LARGE'],
   ] as const)
-    await assert.rejects(client.propose(encode({ put: '0' }), { body: Buffer.alloc(bytes), ...LONG }), {
+    await assert.rejects(client.propose(encode({ put: '0' }), { outOfLineValue: Buffer.alloc(bytes), ...LONG }), {
       code,
       outcome: 'not-executed',
     });
@@ -80,8 +80,8 @@ test('the bodies of commands outlast the log and all servers, and go when they a
   await rig.stopAll();
   await Promise.all([rig.startScribe(0), rig.startScribe(1), start('w1')]);
   await client.ready(LONG);
-  for (const [at, body] of bodies.entries()) {
-    assert.ok(body.equals((await readDocument(client, `${at}`))!));
+  for (const [at, value] of values.entries()) {
+    assert.ok(value.equals((await readDocument(client, `${at}`))!));
     await client.propose(encode({ remove: `${at}` }), LONG);
   }
   await until('the data blobs to go', () => rig.scribes.every((it) => it.status().dataBlobs.held === 0) || undefined);
@@ -92,10 +92,10 @@ test('a catalog that forgets the open data blob, or is malformed, is refused', a
   const documents: BuiltInServiceFactory = ({ openDataBlobs, readApplied }) => {
     store = openDataBlobs();
     const liveDataBlobs = async () => decode(await readApplied(Buffer.alloc(0)));
-    return { bodies: { dataBlobBytes: MIB, dataBlobMillis: 600_000 }, liveDataBlobs, stop: () => store.close() };
+    return { outOfLineValues: { dataBlobBytes: MIB, dataBlobMillis: 600_000 }, liveDataBlobs, stop: () => store.close() };
   };
   const worker = await (await startRig(context)).startWorker('w', { machine: DOCUMENTS, services: { documents } });
-  await worker.propose(encode({ put: 'a' }), { body: Buffer.from('a'), ...LONG });
+  await worker.propose(encode({ put: 'a' }), { outOfLineValue: Buffer.from('a'), ...LONG });
   const catalog = decode(await worker.read(Buffer.alloc(0)));
   await store.retain(catalog);
   for (const slip of [{ live: [], open: [] }, { live: [{ dataBlob: 5 }] }, { through: 0 }, { open: undefined }])

@@ -25,9 +25,9 @@ import {
 export type Part = ScribePart | WorkerPart;
 
 /** What an event leads to within the bounds. */
-export type Outcome = { readonly body: number; readonly letters: readonly number[]; readonly what: string } | Violation;
+export type Outcome = { readonly localState: number; readonly letters: readonly number[]; readonly what: string } | Violation;
 
-interface Body {
+interface LocalState {
   readonly slot: number;
   readonly part: Part;
   readonly received: Map<number, readonly Outcome[]>;
@@ -87,13 +87,13 @@ function live(part: ScribePart): ScribePart {
   return part;
 }
 
-export class Bodies {
+export class LocalStates {
   /** Events that led out of the bounds. */
   cut = 0;
   readonly exchanges: readonly Exchange[];
   readonly #setting: Setting;
   readonly #members: number;
-  readonly #all: Body[] = [];
+  readonly #all: LocalState[] = [];
   readonly #byText = new Map<string, number>();
   readonly #shells: string[] = [];
   /** By body and exchange: what the exchange makes of it. */
@@ -116,16 +116,16 @@ export class Bodies {
     return this.#all.length;
   }
 
-  part(body: number): Part {
-    return this.#at(body).part;
+  part(localState: number): Part {
+    return this.#at(localState).part;
   }
 
-  slot(body: number): number {
-    return this.#at(body).slot;
+  slot(localState: number): number {
+    return this.#at(localState).slot;
   }
 
-  renamed(body: number, exchange: number): number {
-    return this.#renamed.get(body, exchange);
+  renamed(localState: number, exchange: number): number {
+    return this.#renamed.get(localState, exchange);
   }
 
   /** The exchange that does `first`, then `second`. */
@@ -133,8 +133,8 @@ export class Bodies {
     return (this.#composed[second] as readonly number[])[first] as number;
   }
 
-  #at(body: number): Body {
-    return this.#all[body] as Body;
+  #at(localState: number): LocalState {
+    return this.#all[localState] as LocalState;
   }
 
   enter(slot: number, part: Part): number {
@@ -143,9 +143,9 @@ export class Bodies {
     const orbit = this.exchanges.map(({ slots, rename }, at) =>
       at === 0 ? this.#add(slot, part) : this.#add(slots[slot] as number, copy(part, rename)),
     );
-    for (const [first, body] of orbit.entries()) {
+    for (const [first, localState] of orbit.entries()) {
       for (const [second, row] of this.#composed.entries())
-        this.#renamed.put(body, second, orbit[row[first] as number] as number);
+        this.#renamed.put(localState, second, orbit[row[first] as number] as number);
     }
     return orbit[0] as number;
   }
@@ -188,36 +188,36 @@ export class Bodies {
     return outcomes;
   }
 
-  /** Whether `next` differs from `body` in nothing but the answers counted so far: to its probe, its request for votes, or as a leader. */
-  countsOn(body: number, next: number): boolean {
-    return this.#shellOf(body) === this.#shellOf(next);
+  /** Whether `next` differs from `localState` in nothing but the answers counted so far: to its probe, its request for votes, or as a leader. */
+  countsOn(localState: number, next: number): boolean {
+    return this.#shellOf(localState) === this.#shellOf(next);
   }
 
   /** `leader`: a process in that slot has led. */
-  kind(body: number): 'scribe' | 'leader' | 'learner' {
-    const { part } = this.#at(body);
+  kind(localState: number): 'scribe' | 'leader' | 'learner' {
+    const { part } = this.#at(localState);
     if (part.kind === 'scribe') return 'scribe';
     return part.leaderships.length > 0 ? 'leader' : 'learner';
   }
 
-  leads(body: number): boolean {
-    const { part } = this.#at(body);
+  leads(localState: number): boolean {
+    const { part } = this.#at(localState);
     return part.kind === 'worker' && part.core._leadership !== null;
   }
 
-  #shellOf(body: number): string {
-    const { slot, part } = this.#at(body);
-    this.#shells[body] ??= part.kind === 'scribe' ? `${body}` : this.#textOf(slot, withoutCount(part));
-    return this.#shells[body];
+  #shellOf(localState: number): string {
+    const { slot, part } = this.#at(localState);
+    this.#shells[localState] ??= part.kind === 'scribe' ? `${localState}` : this.#textOf(slot, withoutCount(part));
+    return this.#shells[localState];
   }
 
   /** What happens in the slot without a letter, crashes and reads aside. */
-  own(body: number): readonly Outcome[] {
-    const entry = this.#at(body);
+  own(localState: number): readonly Outcome[] {
+    const entry = this.#at(localState);
     const { slot, part } = entry;
     const setting = this.#setting;
     entry.own ??= this.#outcomes(
-      body,
+      localState,
       part.kind === 'scribe'
         ? {
             'its disk completes': () => flush(setting, slot, part),
@@ -230,8 +230,8 @@ export class Bodies {
     return entry.own;
   }
 
-  crashed(body: number): readonly Outcome[] {
-    const entry = this.#at(body);
+  crashed(localState: number): readonly Outcome[] {
+    const entry = this.#at(localState);
     const { slot, part } = entry;
     const setting = this.#setting;
     if (entry.crashed !== null) return entry.crashed;
@@ -242,16 +242,16 @@ export class Bodies {
         ways[`crashes with ${kept} of ${part.pending.length} writes done, and starts`] = () =>
           crashScribe(setting, slot, part, kept);
     }
-    entry.crashed = this.#outcomes(body, ways);
+    entry.crashed = this.#outcomes(localState, ways);
     return entry.crashed;
   }
 
   /** A client reads at a worker when `floor` has been shown. */
-  read(body: number, floor: number): readonly Outcome[] {
-    const { read: known, part } = this.#at(body);
+  read(localState: number, floor: number): readonly Outcome[] {
+    const { read: known, part } = this.#at(localState);
     let outcomes = known.get(floor);
     if (outcomes === undefined) {
-      outcomes = this.#outcomesOf(body, `is asked for a read, ${floor} shown before`, () =>
+      outcomes = this.#outcomesOf(localState, `is asked for a read, ${floor} shown before`, () =>
         part.kind === 'worker' ? read(this.#setting, part, floor) : null,
       );
       known.set(floor, outcomes);
@@ -259,15 +259,15 @@ export class Bodies {
     return outcomes;
   }
 
-  #outcomes(body: number, events: Readonly<Record<string, () => Part | null>>): readonly Outcome[] {
-    return Object.entries(events).flatMap(([what, event]) => this.#outcomesOf(body, what, event));
+  #outcomes(localState: number, events: Readonly<Record<string, () => Part | null>>): readonly Outcome[] {
+    return Object.entries(events).flatMap(([what, event]) => this.#outcomesOf(localState, what, event));
   }
 
-  #outcomesOf(body: number, what: string, event: () => Part | readonly Part[] | null): readonly Outcome[] {
+  #outcomesOf(localState: number, what: string, event: () => Part | readonly Part[] | null): readonly Outcome[] {
     try {
       const parts = event() ?? [];
       const outcomes =
-        'kind' in parts ? [this.#outcome(body, what, parts)] : parts.map((part) => this.#outcome(body, what, part));
+        'kind' in parts ? [this.#outcome(localState, what, parts)] : parts.map((part) => this.#outcome(localState, what, part));
       return outcomes.filter((outcome) => outcome !== null);
     } catch (error) {
       if (error instanceof Violation) return [error];
@@ -275,15 +275,15 @@ export class Bodies {
     }
   }
 
-  #outcome(body: number, what: string, part: Part): Outcome | null {
+  #outcome(localState: number, what: string, part: Part): Outcome | null {
     if (this.#isBeyond(part)) {
       this.cut++;
       return null;
     }
     const letters = part.sent;
     part.sent = [];
-    const next = this.enter(this.slot(body), part);
-    return next === body && letters.length === 0 ? null : { body: next, letters, what };
+    const next = this.enter(this.slot(localState), part);
+    return next === localState && letters.length === 0 ? null : { localState: next, letters, what };
   }
 
   #isBeyond(part: Part): boolean {

@@ -2,7 +2,7 @@
  * Decides which appends travel in a body. A tail gathers a log's small records into one extent, and serves its followers from
  * memory. But if a busy client scatters them over so many logs that each is flushed alone, the tails only cost time.
  */
-import { MIN_BODY_BYTES } from '../format/body.ts';
+import { MIN_OUT_OF_LINE_BYTES } from '../format/out-of-line.ts';
 
 /** Below this, to note an extent costs more than to copy the record. */
 const MIN_SCATTERED_BYTES = 2 * 1024;
@@ -13,7 +13,7 @@ const WINDOW_BYTES = 8 * 1024 * 1024;
 /** Appends are scattered if a window has fewer than so many for each log. */
 const MIN_APPENDS_PER_LOG = 1.5;
 
-export class BodyChoice {
+export class OutOfLineChoice {
   #window = { logs: new Set<string>(), appends: 0, bytes: 0 };
   /** In the window before. */
   #areScattered = false;
@@ -21,7 +21,7 @@ export class BodyChoice {
 
   /** Call this once for each append. */
   takes(log: string, bytes: number): boolean {
-    if (bytes < MIN_SCATTERED_BYTES || bytes >= MIN_BODY_BYTES) return bytes >= MIN_BODY_BYTES;
+    if (bytes < MIN_SCATTERED_BYTES || bytes >= MIN_OUT_OF_LINE_BYTES) return bytes >= MIN_OUT_OF_LINE_BYTES;
     const window = this.#window;
     const isFirst = !window.logs.has(log);
     window.logs.add(log);

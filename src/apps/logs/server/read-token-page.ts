@@ -3,7 +3,7 @@
 import type { DataBlobRange } from '../../../core/types.ts';
 import type { DataBlobStore } from '../../../net/rpc/data-blobs.ts';
 import { BLOB_BLOCK_BYTES } from '../../../wire/blob.ts';
-import { encodeTicketedPage, isLong, PAGE_BYTES, PART_BYTES, type FlushedPage } from '../format/flushed-page.ts';
+import { encodeReadTokenPage, isLong, PAGE_BYTES, PART_BYTES, type FlushedPage } from '../format/flushed-page.ts';
 import { decodePageHead, type ReadQuery } from '../format/queries.ts';
 import type { Extent } from '../format/tiers.ts';
 
@@ -11,28 +11,28 @@ import type { Extent } from '../format/tiers.ts';
 const MIN_MEAN_BYTES = BLOB_BLOCK_BYTES;
 
 /** Null if the worker is to deliver the records itself. */
-export async function ticketedPage(dataBlobs: DataBlobStore, page: FlushedPage, query: ReadQuery): Promise<Uint8Array | null> {
+export async function readTokenPage(dataBlobs: DataBlobStore, page: FlushedPage, query: ReadQuery): Promise<Uint8Array | null> {
   const extents = wantedOf(page, query);
   const bytes = extents.reduce((sum, extent) => sum + extent.bytes, 0);
   if (extents.length === 0 || bytes < MIN_MEAN_BYTES * extents.length) return null;
-  const tickets = await Promise.all(requestsFor(extents).map((ranges) => dataBlobs.ticketFor(ranges)));
-  if (!tickets.every((ticket) => ticket !== null)) return null;
+  const readTokens = await Promise.all(requestsFor(extents).map((ranges) => dataBlobs.readTokenFor(ranges)));
+  if (!readTokens.every((readToken) => readToken !== null)) return null;
   const tail =
     extents.length === page.extents.length && bytes + page.tail.length <= PAGE_BYTES ? page.tail : new Uint8Array(0);
-  return encodeTicketedPage({ tickets, extents, head: page.head, tail });
+  return encodeReadTokenPage({ readTokens, extents, head: page.head, tail });
 }
 
 /** The extents that the reader wants up to their end. Only the worker searches one for a time, or cuts a few records out. */
 function wantedOf(
   { extents, head }: FlushedPage,
-  { limit, sinceMillis, ticketBytes = 0 }: ReadQuery,
+  { limit, sinceMillis, readTokenBytes = 0 }: ReadQuery,
 ): readonly Extent[] {
   if (sinceMillis > 0) return [];
   const end = decodePageHead(head).start + limit;
   const wanted: Extent[] = [];
   let bytes = 0;
   for (const extent of extents) {
-    if (bytes > 0 && bytes + extent.bytes > ticketBytes) break;
+    if (bytes > 0 && bytes + extent.bytes > readTokenBytes) break;
     if (extent.firstIndex + extent.count > end || extent.count > limit) break;
     wanted.push(extent);
     bytes += extent.bytes;

@@ -1,5 +1,5 @@
 /**
- * Both ends of a ticket (wire/ticket.ts) that call scribes: the worker, which issues it, and the client, which reads with it. A
+ * Both ends of a ticket (wire/read-token.ts) that call scribes: the worker, which issues it, and the client, which reads with it. A
  * ticket is only a shortcut. Neither may wait long for a scribe that it cannot reach, since a worker can deliver the same bytes.
  */
 import { idleClock, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
@@ -7,21 +7,21 @@ import { Semaphore } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { DataBlobRange } from '../../core/types.ts';
 import { checked, MAX_PIECE_BLOCKS, pieceIn } from '../../wire/blob.ts';
-import { blocksOf, fitsTicket, macOf, RANGES, TICKET, type Ticket } from '../../wire/ticket.ts';
+import { blocksOf, fitsReadToken, macOf, RANGES, READ_TOKEN, type ReadToken } from '../../wire/read-token.ts';
 import type { Access } from '../security.ts';
 import { ask, askAny, askQuorum, type Peer, Peers } from './peers.ts';
 
 /** A scribe's key is asked for again after the first time, and used until the second. The scribe takes it for at least 30 s. */
 const KEY_MILLIS = { renewed: 5000, used: 15_000 };
 
-export class TicketIssuer {
+export class ReadTokenIssuer {
   readonly #keys = new WeakMap<Peer, { readonly key: Uint8Array; readonly askedAt: number }>();
   #renewal: Promise<unknown> = Promise.resolve();
   #renewAt = 0;
 
   /** Null if none of the scribes tells its key. Rejects with TOO_LARGE. */
   async issue(scribes: readonly Peer[], ranges: readonly DataBlobRange[]): Promise<Uint8Array | null> {
-    if (!fitsTicket(ranges))
+    if (!fitsReadToken(ranges))
       throw new ScriptoriumError(
         'TOO_LARGE',
         `a ticket is for 1 to ${MAX_PIECE_BLOCKS} blocks of 4 KiB, and no range is empty; make several tickets`,
@@ -34,7 +34,7 @@ export class TicketIssuer {
     const askedAt = systemClock.now();
     this.#renewAt = askedAt + KEY_MILLIS.renewed;
     this.#renewal = askQuorum(scribes, 1, async (scribe) => {
-      this.#keys.set(scribe, { key: (await ask(scribe, { kind: 'askTicketKey' }, 'ticketKey')).key, askedAt });
+      this.#keys.set(scribe, { key: (await ask(scribe, { kind: 'askReadTokenKey' }, 'readTokenKey')).key, askedAt });
     });
   }
 
@@ -47,12 +47,12 @@ export class TicketIssuer {
         ? []
         : { address: scribe.address, mac: macOf(known.key, encoded) };
     });
-    return scribes.length === 0 ? null : TICKET.encode({ ranges, scribes });
+    return scribes.length === 0 ? null : READ_TOKEN.encode({ ranges, scribes });
   }
 }
 
 /** Resolves with the checked piece, in the frame in which it came. `scribe` must be one of the ticket's. */
-export async function redeem({ ranges, scribes }: Ticket, scribe: Peer): Promise<Uint8Array> {
+export async function redeem({ ranges, scribes }: ReadToken, scribe: Peer): Promise<Uint8Array> {
   const { mac } = scribes.find(({ address }) => address === scribe.address)!;
   const { piece } = await ask(scribe, { kind: 'readRanges', ranges, mac }, 'blobPiece');
   checked(pieceIn(piece, blocksOf(ranges)), 'its reply');
@@ -80,7 +80,7 @@ const REDIAL_MILLIS = 10_000;
 /** A scribe has room for a limited number of clients, so links are given back after one to two times this without a read. */
 const IDLE_MILLIS = 15_000;
 
-export class TicketReader {
+export class TokenReader {
   readonly #peers: Peers;
   readonly #window = new ReadWindow();
   /** Those who owe an answer, once for each. */
@@ -98,18 +98,18 @@ export class TicketReader {
   }
 
   /** See `redeem`. No scribe is asked once `isWanted` returns false. */
-  async read(ticket: Ticket, isWanted: () => boolean): Promise<Uint8Array> {
-    const peers = this.#peers.at([...new Set(ticket.scribes.map(({ address }) => address))]);
+  async read(readToken: ReadToken, isWanted: () => boolean): Promise<Uint8Array> {
+    const peers = this.#peers.at([...new Set(readToken.scribes.map(({ address }) => address))]);
     const readFrom = async (scribe: Peer): Promise<Uint8Array> => {
       if (!isWanted()) throw new ScriptoriumError('CLOSED', 'nobody waits for these ranges any more');
       this.#asked.push(scribe);
-      return await redeem(ticket, scribe).finally(() => this.#asked.splice(this.#asked.indexOf(scribe), 1));
+      return await redeem(readToken, scribe).finally(() => this.#asked.splice(this.#asked.indexOf(scribe), 1));
     };
     this.#reading++;
     this.#closeWhenIdle();
     try {
       await this.#reach(peers);
-      return await this.#window.run(blocksOf(ticket.ranges), () =>
+      return await this.#window.run(blocksOf(readToken.ranges), () =>
         askAny(peers.filter(isOpen), 'the ranges of a ticket', 1, readFrom, SECOND_SCRIBE_MILLIS),
       );
     } finally {

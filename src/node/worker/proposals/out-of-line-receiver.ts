@@ -1,8 +1,8 @@
 /** Collects and checks the pieces of the bodies that come over one link. A body of one piece is not copied. */
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { MAX_BODY_BYTES } from '../../../core/limits.ts';
-import { BODY_PIECE_BYTES, type Body } from '../../../wire/batch/bulk.ts';
+import { MAX_OUT_OF_LINE_BYTES } from '../../../core/limits.ts';
+import { OUT_OF_LINE_PIECE_BYTES, type OutOfLineValue } from '../../../wire/batch/bulk.ts';
 import { blocksIn, checked, pieceIn } from '../../../wire/blob.ts';
 import { badFrame } from '../../../wire/byte-reader.ts';
 
@@ -13,17 +13,17 @@ const SLOW_MILLIS = 5000;
 
 let heldPieces = 0;
 /** When each has begun, the oldest first. */
-const receiving = new Map<BodyReceiver, number>();
+const receiving = new Map<OutOfLineReceiver, number>();
 
-export class BodyReceiver {
+export class OutOfLineReceiver {
   /** Fewer than `#count` if the body has had to make way. */
   #pieces: Uint8Array[] = [];
   #count = 0;
 
   /** Takes a piece that is not the last. Throws BAD_FRAME. */
   add(piece: Uint8Array): void {
-    if (++this.#count * BODY_PIECE_BYTES >= MAX_BODY_BYTES) throw badFrame('a body beyond its limit');
-    check(piece, BODY_PIECE_BYTES);
+    if (++this.#count * OUT_OF_LINE_PIECE_BYTES >= MAX_OUT_OF_LINE_BYTES) throw badFrame('a body beyond its limit');
+    check(piece, OUT_OF_LINE_PIECE_BYTES);
     const now = systemClock.now();
     if (this.#count === 1) receiving.set(this, now);
     if (!receiving.has(this)) return;
@@ -34,12 +34,12 @@ export class BodyReceiver {
   }
 
   /** Returns the body, or OVERLOADED if it has had to make way. Throws BAD_FRAME. */
-  finish(length: number, last: Uint8Array): Body | ScriptoriumError {
+  finish(length: number, last: Uint8Array): OutOfLineValue | ScriptoriumError {
     const pieces = [...this.#pieces, last];
     const count = this.#count;
     this.release();
     this.#count = 0;
-    check(last, length - count * BODY_PIECE_BYTES);
+    check(last, length - count * OUT_OF_LINE_PIECE_BYTES);
     return pieces.length > count
       ? { length, pieces }
       : new ScriptoriumError('OVERLOADED', 'too many large bodies arrive at once; retry');
@@ -54,7 +54,7 @@ export class BodyReceiver {
 
 function check(piece: Uint8Array, length: number): void {
   try {
-    if (length > BODY_PIECE_BYTES) throw new Error('a piece is missing');
+    if (length > OUT_OF_LINE_PIECE_BYTES) throw new Error('a piece is missing');
     checked(pieceIn(piece, blocksIn(length)), 'it');
   } catch (error) {
     throw badFrame(`a damaged body: ${(error as Error).message}`);

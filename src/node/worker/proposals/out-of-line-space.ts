@@ -21,7 +21,7 @@ interface Credit {
   spaceBytes?: number;
 }
 
-export interface BodySpaceParts {
+export interface OutOfLineSpaceParts {
   voters(): { readonly scribes: readonly BlobHolder[]; readonly quorum: number };
   /** Bytes that were admitted, and may not be on the disks yet. */
   pendingBytes(): number;
@@ -31,13 +31,13 @@ export interface BodySpaceParts {
   short(): void;
 }
 
-export class BodySpace {
-  readonly #parts: BodySpaceParts;
+export class OutOfLineSpace {
+  readonly #parts: OutOfLineSpaceParts;
   readonly #credits = new WeakMap<BlobHolder, Credit>();
   #admittedBytes = 0;
   #cancelRetry: (() => void) | null = null;
 
-  constructor(parts: BodySpaceParts) {
+  constructor(parts: OutOfLineSpaceParts) {
     this.#parts = parts;
   }
 

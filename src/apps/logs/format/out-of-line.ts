@@ -1,10 +1,10 @@
 /**
  * The records of an append. A few bytes stand in the operation: `u32 count`, and for each `u32 length, bytes`. More lie in the
- * command's body, as records.ts keeps them but with the time 0, and the operation has IN_BODY and a `BodyRecords`.
+ * command's body, as records.ts keeps them but with the time 0, and the operation has OUT_OF_LINE and a `OutOfLineRecords`.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { MAX_BODY_BYTES } from '../../../core/limits.ts';
+import { MAX_OUT_OF_LINE_BYTES } from '../../../core/limits.ts';
 import { u32At } from '../../../wire/byte-reader.ts';
 import type { ByteWriter } from '../../../wire/byte-writer.ts';
 import * as codec from '../../../wire/codec.ts';
@@ -14,15 +14,15 @@ import { joined, RECORD_HEADER_BYTES } from './records.ts';
 const { flag, list, struct, u8, u32 } = codec;
 
 /** An append of this size always travels in a body, and stays there. A smaller one is merged with others later. */
-export const MIN_BODY_BYTES = 16 * 1024;
+export const MIN_OUT_OF_LINE_BYTES = 16 * 1024;
 export const MAX_RECORD_BYTES = 16 * 1024 * 1024;
 /** The dead letter of a record is a little longer. */
 export const MAX_STORED_BYTES = MAX_RECORD_BYTES + 1024;
 /** Only a single record makes a longer run. */
 export const MAX_RUN_BYTES = 1024 * 1024;
 /** The leader looks at each, on the thread that leads. */
-export const MAX_BODY_RECORDS = 250_000;
-const IN_BODY = 0xffff_ffff;
+export const MAX_OUT_OF_LINE_RECORDS = 250_000;
+const OUT_OF_LINE = 0xffff_ffff;
 
 const RUN = struct({ count: u32, bytes: u32 }).refuse(
   'a run of records beyond its limits',
@@ -32,27 +32,27 @@ const RUN = struct({ count: u32, bytes: u32 }).refuse(
     bytes > (count === 1 ? RECORD_HEADER_BYTES + MAX_STORED_BYTES : MAX_RUN_BYTES),
 );
 /** The runs follow each other from `offset` of the body on. `isJson`: each record is JSON, as the leader has checked. */
-const BODY_RECORDS = struct({ offset: u32, isJson: flag, runs: list(u8, RUN) });
-export type BodyRecords = codec.ValueOf<typeof BODY_RECORDS>;
-export type NewRecords = readonly Uint8Array[] | BodyRecords;
+const OUT_OF_LINE_RECORDS = struct({ offset: u32, isJson: flag, runs: list(u8, RUN) });
+export type OutOfLineRecords = codec.ValueOf<typeof OUT_OF_LINE_RECORDS>;
+export type NewRecords = readonly Uint8Array[] | OutOfLineRecords;
 
-export const isInBody = (records: NewRecords): records is BodyRecords => !Array.isArray(records);
-export const isNone = (records: NewRecords): boolean => (isInBody(records) ? records.runs : records).length === 0;
-export const endOf = ({ offset, runs }: BodyRecords): number => runs.reduce((sum, { bytes }) => sum + bytes, offset);
+export const isOutOfLine = (records: NewRecords): records is OutOfLineRecords => !Array.isArray(records);
+export const isNone = (records: NewRecords): boolean => (isOutOfLine(records) ? records.runs : records).length === 0;
+export const endOf = ({ offset, runs }: OutOfLineRecords): number => runs.reduce((sum, { bytes }) => sum + bytes, offset);
 
 /** By hand, since every append has them. */
 export const RECORDS = codec.custom<NewRecords>(
   (reader) => {
     const count = reader.u32();
     if (count === 1) return [reader.raw(reader.u32())]; // `push` would reserve room for 16 more
-    if (count === IN_BODY) return BODY_RECORDS.read(reader);
+    if (count === OUT_OF_LINE) return OUT_OF_LINE_RECORDS.read(reader);
     const records: Uint8Array[] = [];
     for (let left = count; left > 0; left--) records.push(reader.raw(reader.u32()));
     return records;
   },
   (writer, records) => {
-    writer.u32(isInBody(records) ? IN_BODY : records.length);
-    if (isInBody(records)) BODY_RECORDS.write(writer, records);
+    writer.u32(isOutOfLine(records) ? OUT_OF_LINE : records.length);
+    if (isOutOfLine(records)) OUT_OF_LINE_RECORDS.write(writer, records);
     else
       for (const record of records) {
         writer.u32(record.length);
@@ -62,39 +62,39 @@ export const RECORDS = codec.custom<NewRecords>(
 );
 
 /** What these records take in a body. Throws TOO_LARGE. */
-export function bodyBytesOf(records: readonly Uint8Array[], maxRecordBytes: number): number {
-  if (records.length > MAX_BODY_RECORDS)
-    throw new ScriptoriumError('TOO_LARGE', `an append has at most ${MAX_BODY_RECORDS} records; split them`);
+export function outOfLineBytesOf(records: readonly Uint8Array[], maxRecordBytes: number): number {
+  if (records.length > MAX_OUT_OF_LINE_RECORDS)
+    throw new ScriptoriumError('TOO_LARGE', `an append has at most ${MAX_OUT_OF_LINE_RECORDS} records; split them`);
   let bytes = 0;
   for (const { length } of records) {
     if (length > maxRecordBytes) throw tooLarge('a record has', length, maxRecordBytes);
     bytes += RECORD_HEADER_BYTES + length;
   }
-  if (bytes > MAX_BODY_BYTES) throw tooLarge('the records of an append take', bytes, MAX_BODY_BYTES);
+  if (bytes > MAX_OUT_OF_LINE_BYTES) throw tooLarge('the records of an append take', bytes, MAX_OUT_OF_LINE_BYTES);
   return bytes;
 }
 
 export const tooLarge = (what: string, bytes: number, bound: number): ScriptoriumError =>
   new ScriptoriumError('TOO_LARGE', `${what} ${bytes} bytes, the bound is ${bound}; split them`);
 
-export function writeToBody(body: ByteWriter, records: readonly Uint8Array[], areJson: boolean): BodyRecords {
-  const offset = body.length;
+export function writeOutOfLine(value: ByteWriter, records: readonly Uint8Array[], areJson: boolean): OutOfLineRecords {
+  const offset = value.length;
   const runs = [{ count: 0, bytes: 0 }];
   for (const record of records) {
     const bytes = RECORD_HEADER_BYTES + record.length;
     if (runs.at(-1)!.count > 0 && runs.at(-1)!.bytes + bytes > MAX_RUN_BYTES) runs.push({ count: 0, bytes: 0 });
     runs.at(-1)!.count++;
     runs.at(-1)!.bytes += bytes;
-    body.u32(record.length);
-    body.u64(0);
-    body.raw(record);
+    value.u32(record.length);
+    value.u64(0);
+    value.raw(record);
   }
   return { offset, isJson: areJson, runs };
 }
 
 /** Throws unless the body, in consecutive `parts`, consists of just what its appends say. No state machine can look. */
-export function checkBody(appends: readonly BodyRecords[], parts: readonly Uint8Array[]): void {
-  if (appends.flatMap(({ runs }) => runs).reduce((sum, { count }) => sum + count, 0) > MAX_BODY_RECORDS)
+export function checkOutOfLineValue(appends: readonly OutOfLineRecords[], parts: readonly Uint8Array[]): void {
+  if (appends.flatMap(({ runs }) => runs).reduce((sum, { count }) => sum + count, 0) > MAX_OUT_OF_LINE_RECORDS)
     throw new Error('it has too many records');
   const cursor = new PartCursor(parts);
   for (const { offset, runs, isJson: mustBeJson } of appends) {

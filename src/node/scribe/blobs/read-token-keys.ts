@@ -7,13 +7,13 @@ import type { Clock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
 import type { DataBlobRange } from '../../../core/types.ts';
-import { macOf, RANGES } from '../../../wire/ticket.ts';
+import { macOf, RANGES } from '../../../wire/read-token.ts';
 
 /** A key is given out for so long, and accepted for twice as long. */
 const KEY_MILLIS = 30_000;
 const KEY_BYTES = 32;
 
-export class TicketKeys {
+export class ReadTokenKeys {
   readonly #clock: Pick<Clock, 'now'>;
   /** The newest first. */
   #keys: readonly { readonly key: Uint8Array; readonly since: number }[] = [];
