@@ -92,7 +92,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
     const bool is_taken = fast_path_.OnDurable(write_sequence);
     durable_write_sequence_ = write_sequence;
     if (is_taken && last_write_sequence_ <= delivered_write_sequence_) return;
-    // If the JavaScript thread is in Drive(), its caller reports the ticket. Otherwise, wake the event loop.
+    // If the JavaScript thread is in Drive(), its caller reports the write sequence number. Otherwise, wake the event loop.
     if (std::this_thread::get_id() != thread_ || !driving_) WakeUp();
   }
   void OnFailure(const Status& status) override {

@@ -28,7 +28,7 @@ struct FileRead {
   // The number of bytes read, or the negated errno.
   int64_t result = 0;
 
-  // Bodies lie at any offset of a segment, so the smaller the unit, the less is read around them.
+  // Out-of-line values lie at any offset of a segment, so the smaller the unit, the less is read around them.
   size_t Unit() const { return std::clamp<size_t>(DirectAlignment(descriptor).value_or(kAlignment), 512, kAlignment); }
 
   // The disk fills `into` itself if all is aligned.

@@ -1,7 +1,7 @@
 // A durable log in one directory: the logs of all sublogs of a scribe, in one append-only stream of records. This
 // header is the whole interface of the storage engine, which does not depend on Node. Any thread may make any call.
 //
-// Appending calls return a ticket number at once. A record is durable when the listener reports its ticket number or a
+// Appending calls return a write sequence number at once. A record is durable when the listener reports its number or a
 // higher one. Reads return only durable bytes with a valid checksum.
 #ifndef SCRIPTORIUM_JOURNAL_H_
 #define SCRIPTORIUM_JOURNAL_H_

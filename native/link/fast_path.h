@@ -45,7 +45,7 @@ class FastPath {
   class Effects {
    public:
     virtual ~Effects() = default;
-    // Both return the ticket of the last record, or 0 if nothing was written. Append() verifies the contents'
+    // Both return the write sequence number of the last record, or 0 if nothing was written. Append() verifies the contents'
     // checksums.
     virtual uint64_t Append(std::span<const uint8_t> batches, uint64_t headroom_bytes) = 0;
     virtual uint64_t SaveCommitHint(uint64_t index, uint64_t term) = 0;

@@ -1,8 +1,8 @@
 // Group commit: writes many records with one disk write, and acknowledges the records strictly in order.
 //
 // Normal operation. Records are added to the open block (block_stream.h). The open block is submitted when the disk can
-// take another block, unless the batching policy asks for a delay. Each record has a number, the ticket. When a block
-// and all earlier blocks are durable, the listener gets the ticket of the last record in the block.
+// take another block, unless the batching policy asks for a delay. Each record has a write sequence number. When a block
+// and all earlier blocks are durable, the listener gets the write sequence number of the last record in the block.
 //
 // Threads. With `kThread`, a thread of the engine submits blocks and waits for the disk. With `kCaller`, the caller
 // calls Drive() after appending, and when the event descriptor signals a completed write. This saves two thread

@@ -9,7 +9,7 @@ export const MAX_BATCH_BYTES = 4 * 1024 * 1024;
 /** Maximum size of one command in bytes. */
 export const MAX_ENTRY_BYTES = 1024 * 1024;
 
-/** Maximum size of a command's body in bytes: 16 MiB, and one more for an application's own framing. */
+/** Maximum size of a command's out-of-line value in bytes: 16 MiB, and one more for an application's own framing. */
 export const MAX_OUT_OF_LINE_BYTES = 17 * 1024 * 1024;
 
 /** Maximum size in bytes of a command's result or a query's answer. Either must fit into one frame. */

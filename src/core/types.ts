@@ -37,7 +37,7 @@ export const FIRST_TERM: Term = 1;
  */
 export type BatchKind = 'noop' | 'command' | 'configuration' | 'skip' | 'codeUpgrade' | 'synthetic' | BulkKind;
 
-/** Bulk batches hold what only scribes need. `outOfLineValue`: a part of a later command's body. `plan`: how to assemble a data blob. */
+/** Bulk batches hold what only scribes need. `outOfLineValue`: a part of a later command's out-of-line value. `plan`: how to assemble a data blob. */
 export type BulkKind = 'outOfLineValue' | 'plan';
 
 export const isBulk = (kind: BatchKind): kind is BulkKind => kind === 'outOfLineValue' || kind === 'plan';

@@ -139,7 +139,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   }
 
   async readRanges(readToken: Uint8Array, options?: CallOptions): Promise<readonly Uint8Array[]> {
-    checkBytes('a ticket', readToken);
+    checkBytes('a read token', readToken);
     return (await this.#thread.request('readRanges', new Uint8Array(readToken), options)).map(asBuffer);
   }
 

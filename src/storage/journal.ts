@@ -1,6 +1,6 @@
 /**
- * Durable storage of all logs in one directory. An append returns a record number, the ticket. Acknowledge a record
- * only when `onDurable` reports its ticket or a higher one. After a write or fsync error, every append throws (R30).
+ * Durable storage of all logs in one directory. An append returns a write sequence number. Acknowledge a record
+ * only when `onDurable` reports its write sequence number or a higher one. After a write or fsync error, every append throws (R30).
  */
 import {
   addon,
@@ -111,7 +111,7 @@ export class Journal {
 
   /**
    * Appends the encoded batches in the first `length` bytes of `batches`, after writing their checksums there. Returns the
-   * ticket of the last batch. Throws BAD_OPTION, BAD_BATCH, OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED. After
+   * write sequence number of the last batch. Throws BAD_OPTION, BAD_BATCH, OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED. After
    * OVERLOADED or NO_SPACE, no batch was appended.
    */
   finishAndAppend(batches: Uint8Array, length = batches.length): number {
@@ -222,7 +222,7 @@ export class Journal {
   }
 
   /**
-   * Replaces a damaged batch by another scribe's copy, which can be read once the returned ticket is durable. Throws
+   * Replaces a damaged batch by another scribe's copy, which can be read once the returned write sequence number is durable. Throws
    * BAD_OPTION if the copy is not of a damaged batch. Also throws BAD_BATCH, OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED.
    */
   repair(batch: Uint8Array): number {

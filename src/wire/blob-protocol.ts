@@ -100,9 +100,9 @@ export const BLOB_CALLS = {
   describeObject: struct({ id: HASH }),
   /** Answered when the data blob is durable that the committed entry `plan` describes. */
   awaitDataBlob: struct({ dataBlob: u64, plan: ENTRY_ID }),
-  /** Answered when the bodies up to this committed entry no longer need the log. */
+  /** Answered when the out-of-line values up to this committed entry no longer need the log. */
   keepOutOfLineValues: struct({ through: ENTRY_ID }),
-  /** A leader has a body of so many bytes, and asks how much room there is. */
+  /** A leader has an out-of-line value of so many bytes, and asks how much room there is. */
   askSpace: struct({ bytes: u32 }),
   retainDataBlobs: struct({ catalog: DATA_BLOB_CATALOG }),
   archived: struct({ report: ARCHIVE_REPORT }),

@@ -171,17 +171,17 @@ const CALLS = {
     /** From a leader: recent queries, for the verification. Without them, a leader may pass the request on. */
     queries: trailing(list(u8, bytes(u16)), undefined),
   }),
-  /** Has no reply. The pieces of a body but the last come just before its proposal, with the same number. */
+  /** Has no reply. The pieces of an out-of-line value but the last come just before its proposal, with the same number. */
   outOfLinePiece: struct(PIECE),
-  /** Proposes one command with a body. The reply is that to `propose`. */
+  /** Proposes one command with an out-of-line value. The reply is that to `propose`. */
   proposeOutOfLine: struct({
     deadlineMillis: u32,
     evenIfFull: flag,
-    outOfLineBytes: u32.refuse('a body beyond its limits', (length) => length === 0 || length > MAX_OUT_OF_LINE_BYTES),
-    section: rest.refuse('a body for other than one command', (section) => countEntries(section) !== 1),
+    outOfLineBytes: u32.refuse('an out-of-line value beyond its limits', (length) => length === 0 || length > MAX_OUT_OF_LINE_BYTES),
+    section: rest.refuse('an out-of-line value for other than one command', (section) => countEntries(section) !== 1),
     ...PIECE,
   }),
-  /** To a worker, from a client that reaches no scribe: read with this ticket. The reply is the scribe's. */
+  /** To a worker, from a client that reaches no scribe: read with this read token. The reply is the scribe's. */
   passReadToken: struct({ readToken: rest }),
   ...BLOB_CALLS,
 };
@@ -243,7 +243,7 @@ export function encodeRequest(message: ClientRequest, memory?: Buffer): Uint8Arr
   }
 }
 
-/** The frames of a proposal of one command with a body. `hasHeadroom`: before each piece, there is room for the whole proposal. */
+/** The frames of a proposal of one command with an out-of-line value. `hasHeadroom`: before each piece, there is room for the whole proposal. */
 export function encodeWithOutOfLineValue(
   { request, deadlineMillis, evenIfFull, section }: Omit<ProposeRequest, 'kind' | 'count'>,
   { length, pieces }: OutOfLineValue,

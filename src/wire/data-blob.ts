@@ -1,6 +1,6 @@
 /**
  * A data blob is a blob (blob.ts) that a state machine refers to. Its id is the index of the log entry that opened it. It holds either
- * what a service has stored at once, or the bodies in a range of the log, one after the other, each from the start of a block.
+ * what a service has stored at once, or the out-of-line values in a range of the log, one after the other, each from the start of a block.
  */
 import type { DataBlobRange } from '../core/types.ts';
 import { BLOB_BLOCK_BYTES, type BlockRange, blocksIn, type Pieces } from './blob.ts';

@@ -1,5 +1,5 @@
 /**
- * A ticket lets a client read some ranges of data blobs straight from a scribe. A worker makes it: the ranges, and for each scribe a
+ * A read token lets a client read some ranges of data blobs straight from a scribe. A worker makes it: the ranges, and for each scribe a
  * MAC of them under that scribe's key. The reply is one piece (blob.ts) with the blocks that each range touches.
  */
 import { createHmac } from 'node:crypto';
@@ -20,7 +20,7 @@ export const fitsReadToken = (ranges: readonly DataBlobRange[]): boolean =>
   blocksOf(ranges) <= MAX_PIECE_BLOCKS;
 
 export const RANGES: Codec<readonly DataBlobRange[]> = list(u16, DATA_BLOB_RANGE, MAX_PIECE_BLOCKS).refuse(
-  'ranges beyond the limits of a ticket',
+  'ranges beyond the limits of a read token',
   (ranges) => !fitsReadToken(ranges),
 );
 export const MAC = bytes(u8).refuse('a MAC of another length', ({ length }) => length !== MAC_BYTES);

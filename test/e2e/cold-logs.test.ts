@@ -137,7 +137,7 @@ async function fill(site: Site, archive: string): Promise<void> {
   await readAll(cluster, 0, RECORDS, 'from the leader');
   await cluster.startWorker('w2');
   await readAll(cluster, 1, RECORDS, 'from a fresh worker');
-  // The data blob of this body is still open when the cluster dies, so the archive has it only in the log.
+  // The data blob of this out-of-line value is still open when the cluster dies, so the archive has it only in the log.
   await eachLog(cluster, 0, async (log, number) => void (await log.append(recordOf(number, RECORDS + 1))));
   await settled(cluster, TOTAL);
   await Promise.all([...cluster.processes.values()].map((server) => server.killHard()));

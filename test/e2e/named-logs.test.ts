@@ -140,7 +140,7 @@ test('a link that is full of waiting reads still takes appends', () =>
     assert.ok((await reads).every((page) => Buffer.from(page).includes('woken')));
   }));
 
-test("with a client's certificate, data blobs are read from the scribes with a ticket, and in no other way", (context) => {
+test("with a client's certificate, data blobs are read from the scribes with a read token, and in no other way", (context) => {
   const workerFlags = ['--flushing', JSON.stringify({ flushMillis: 200 })];
   return Cluster.with(
     { scribes: 1, workers: 1, tls: true, machine: 'scriptorium/logs', workerFlags },

@@ -1,4 +1,4 @@
-/** Bodies and kept segments on real servers and disks. */
+/** Out-of-line values and kept segments on real servers and disks. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
@@ -59,7 +59,7 @@ const sizesIn = (directory: string, pattern: RegExp): number[] =>
     ),
   );
 
-test('the bodies of commands outlast the log and all servers, and go when they are deleted', async (context) => {
+test('the out-of-line values of commands outlast the log and all servers, and go when they are deleted', async (context) => {
   const rig = await startRig(context, { scribes: 2 });
   const start = (id: string) => rig.startWorker(id, { machine: DOCUMENTS, services: { documents: documentService } });
   const workers = [await start('w1'), await start('w2')];
@@ -102,7 +102,7 @@ test('a catalog that forgets the open data blob, or is malformed, is refused', a
     await assert.rejects(store.retain({ ...catalog, ...slip }), { code: 'BAD_OPTION', message: /deletes nothing/ });
 });
 
-test('an unsafe recovery finds the bodies on a scribe that has missed the snapshot which names them', async (context) => {
+test('an unsafe recovery finds the out-of-line values on a scribe that has missed the snapshot which names them', async (context) => {
   const rig = await startRig(context, { scribes: 3 });
   const worker = await rig.startWorker('w', { machine: NAMED_LOGS });
   await fill([new NamedLogs(worker, LONG).log('a')], 2);
@@ -142,7 +142,7 @@ test('a record of 16 MiB is read back, and a reader whose records are trimmed an
 
 for (const fault of budget(['power cut'], ['power cut', 'kill']))
   test(
-    `the only scribe loses no body by a ${fault} in any step of keeping and compacting`,
+    `the only scribe loses no out-of-line value by a ${fault} in any step of keeping and compacting`,
     { skip: noLazyDisk() ?? false },
     () =>
       withCluster({ ...ONE_SCRIBE, lazyDisk: true }, async (cluster) => {
@@ -177,7 +177,7 @@ for (const fault of budget(['power cut'], ['power cut', 'kill']))
   );
 
 test(
-  'bodies are refused before they fill a disk, and deleting half of them makes room',
+  'out-of-line values are refused before they fill a disk, and deleting half of them makes room',
   { skip: noLoopDisks() },
   async () =>
     (await createCluster(ONE_SCRIBE)).endAfter(async (cluster) => {
@@ -217,7 +217,7 @@ test(
     }),
 );
 
-test('a wiped scribe fetches all bodies while more are written, and no server holds them in memory', (context) =>
+test('a wiped scribe fetches all out-of-line values while more are written, and no server holds them in memory', (context) =>
   withCluster({ workers: 1, machine: 'scriptorium/logs', initFlags: budget(SMALL_SEGMENTS, []) }, async (cluster) => {
     await using client = await connect(cluster);
     const logs = new NamedLogs(client, LONG);

@@ -1,6 +1,6 @@
 /**
- * The rows of bodies met so far, with everything that was said in any state that has them: as if what was said in different
- * histories that led to equal bodies had been said in one. More becomes possible by that, never less: what was said is never taken
+ * The rows of local states met so far, with everything that was said in any state that has them: as if what was said in different
+ * histories that led to equal local states had been said in one. More becomes possible by that, never less: what was said is never taken
  * back, and nothing becomes impossible by more having been said. So where nothing of all this breaks a promise, nothing real does;
  * a promise that is broken here may be none that can be.
  */
@@ -43,7 +43,7 @@ export class Joined {
     return Math.max(0, this.#taken - this.count);
   }
 
-  /** `state`: the bodies, then the sets of what they have said. True when the row is new. */
+  /** `state`: the local states, then the sets of what they have said. True when the row is new. */
   add(state: Int32Array): boolean {
     const { count } = this.localStates;
     const row = this.localStates.enter(state);

@@ -1,7 +1,7 @@
 /**
  * The states that single slots can be in but for the letters they have under way, one number for equal ones, and what each
- * event makes of them: another body, and letters. So the machines run only once for each pair of a body and an event, in however
- * many states of the whole it occurs. All exchanges of names of a body are entered together.
+ * event makes of them: another local state, and letters. So the machines run only once for each pair of a local state and an event, in however
+ * many states of the whole it occurs. All exchanges of names of a local state are entered together.
  */
 import { Violation } from '../sim/violation.ts';
 import { withoutCount } from './forget.ts';
@@ -96,7 +96,7 @@ export class LocalStates {
   readonly #all: LocalState[] = [];
   readonly #byText = new Map<string, number>();
   readonly #shells: string[] = [];
-  /** By body and exchange: what the exchange makes of it. */
+  /** By local state and exchange: what the exchange makes of it. */
   readonly #renamed: Table;
   /** Position of the exchange that does one after the other. */
   readonly #composed: readonly (readonly number[])[];
@@ -164,7 +164,7 @@ export class LocalStates {
     return this.#all.length - 1;
   }
 
-  /** What a letter can make of a body. */
+  /** What a letter can make of a local state. */
   deliver(receiver: number, letter: number): readonly Outcome[] {
     const { received, slot, part } = this.#at(receiver);
     let outcomes = received.get(letter);

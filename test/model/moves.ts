@@ -1,6 +1,6 @@
 /**
- * What each slot can do in each of its states, looked up: a move is the body it leads to and the number of the set of letters
- * it says. The machines run once for each body and event, and what comes of one set of letters at one body is gathered once.
+ * What each slot can do in each of its states, looked up: a move is the local state it leads to and the number of the set of letters
+ * it says. The machines run once for each local state and event, and what comes of one set of letters at one local state is gathered once.
  */
 import { Violation } from '../sim/violation.ts';
 import type { LocalStates, Outcome, Part } from './local-states.ts';
@@ -10,7 +10,7 @@ import { type Said, SILENCE } from './said.ts';
 import type { ScribePart } from './scribe-part.ts';
 import { keyOfWorker, type WorkerPart } from './worker-part.ts';
 
-/** Body and set by turns; a body below 0 stands for the violation of that number. */
+/** Local state and set by turns; a local state below 0 stands for the violation of that number. */
 export type Moves = Int32Array;
 
 /** What letters make of who hears them. */
@@ -109,7 +109,7 @@ export class MoveTable {
     return this.#violations[-1 - localState] as Violation;
   }
 
-  /** What the letters of a set that are meant for this body's slot make of it. */
+  /** What the letters of a set that are meant for this local state's slot make of it. */
   hears(localState: number, set: number): Hearing {
     const subset = this.said.to(set, this.localStates.slot(localState));
     if (subset === SILENCE) return NOTHING_HEARD;

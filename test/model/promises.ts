@@ -22,7 +22,7 @@ export class Promises {
   /** The node that `init` wrote, chosen from the start. */
   readonly #first: number;
 
-  /** By body: a number for what the promises look at in it. */
+  /** By local state: a number for what the promises look at in it. */
   readonly #views: number[] = [];
   readonly #viewsByText = new Map<string, number>();
   /** What has been looked at already. */
@@ -37,7 +37,7 @@ export class Promises {
     this.#view = new Int32Array(setting.slots);
   }
 
-  /** `state`: a body for each slot, and what does not matter here. Most differ from an earlier one only in what no promise is about. */
+  /** `state`: a local state for each slot, and what does not matter here. Most differ from an earlier one only in what no promise is about. */
   check(state: ArrayLike<number>): void {
     for (let slot = 0; slot < this.#setting.slots; slot++) {
       const localState = state[slot] as number;

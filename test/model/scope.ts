@@ -161,7 +161,7 @@ export interface Scope {
   /** What is allowed from the start of the exploration on; terms and indexes count from the highest there. */
   readonly more: Bounds;
   readonly options?: Partial<WorkerOptions>;
-  /** What was said in states with equal bodies counts as said in all of them: for what is too large otherwise (joined.ts). */
+  /** What was said in states with equal local states counts as said in all of them: for what is too large otherwise (joined.ts). */
   readonly joined?: boolean;
   /** From everybody linked and nothing ever asked to where the exploration starts. */
   readonly direct?: (stage: Stage) => void;

@@ -1,10 +1,10 @@
 /**
- * Breadth first through all states of the whole within the bounds: a state is, for each slot, its body and what it has said. A
- * step changes one body. States that an exchange of names makes equal count once. Every state is held against the promises when it
- * is found. Two things make it small, and both leave every body of every slot reachable that was, because what was said is never
+ * Breadth first through all states of the whole within the bounds: a state is, for each slot, its local state and what it has said. A
+ * step changes one local state. States that an exchange of names makes equal count once. Every state is held against the promises when it
+ * is found. Two things make it small, and both leave every local state of every slot reachable that was, because what was said is never
  * taken back and nothing becomes impossible by more having been said:
  * - Letters that leave who hears them as it is are answered at once.
- * - Of states with equal bodies, one that has everything said in it that another has stands for that one as well (`Visited`).
+ * - Of states with equal local states, one that has everything said in it that another has stands for that one as well (`Visited`).
  */
 import { Violation } from '../sim/violation.ts';
 import { Joined } from './joined.ts';
@@ -17,7 +17,7 @@ import { Visited } from './visited.ts';
 export interface Found {
   readonly states: number;
   readonly superfluous: number;
-  /** Different in their bodies. */
+  /** Different in their local states. */
   readonly rows: number;
   readonly steps: number;
   readonly depth: number;
@@ -77,7 +77,7 @@ export class Search {
   readonly #candidate: Int32Array;
   steps = 0;
 
-  /** `joined`: what was said in states with equal bodies counts as said in all of them (joined.ts). */
+  /** `joined`: what was said in states with equal local states counts as said in all of them (joined.ts). */
   constructor(setting: Setting, table: MoveTable, promises: Promises, { plain = false, joined = false }) {
     this.#plain = plain;
     this.#setting = setting;

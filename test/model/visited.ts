@@ -20,11 +20,11 @@ export class Visited {
   readonly #plain: boolean;
   readonly #slots: number;
   readonly localStates: Tuples;
-  /** By row of bodies: the newest state that has them; and by state: the one before it with the same bodies. */
+  /** By row of local states: the newest state that has them; and by state: the one before it with the same local states. */
   #heads = new Int32Array(1 << 12).fill(-1);
   #before = new Int32Array(1 << 12);
   #sets: Int32Array;
-  /** By state: number of its row of bodies; when it is superfluous, -1 minus that. */
+  /** By state: number of its row of local states; when it is superfluous, -1 minus that. */
   #rows = new Int32Array(1 << 12);
   #parents = new Int32Array(1 << 12);
 
@@ -37,7 +37,7 @@ export class Visited {
     this.#sets = new Int32Array(slots << 12);
   }
 
-  /** `state`: the bodies, then the sets of what they have said. True when no other state had these bodies. */
+  /** `state`: the local states, then the sets of what they have said. True when no other state had these local states. */
   add(state: Int32Array, from: number): boolean {
     const { count } = this.localStates;
     const row = this.localStates.enter(state);

@@ -41,7 +41,7 @@ export interface NativeDisk {
   rot(seed: number): void;
   /** Bits of the durable batch that begins at an index turn; false if there is none. */
   rotBatch(index: number, seed: number): boolean;
-  /** The ticket, when durable at which the batch can be read again. */
+  /** Returns the write sequence number. The batch can be read again once that number is durable. */
   repair(batch: Uint8Array): number;
   /** All that it knows it can not read. */
   damage(): readonly DamagedRange[];

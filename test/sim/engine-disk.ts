@@ -4,7 +4,7 @@
  * synced; when a write completes, virtual time says. The image beside it is replayed from what the engine called durable, and
  * must be what the engine recovers: all of that, and of the rest a prefix.
  *
- * Where the disk rots (R29), bits of the body of a durable batch turn, below an open journal or between a crash and the next
+ * Where the disk rots (R29), bits of the content of a durable batch turn, below an open journal or between a crash and the next
  * start. What of it is found, and when, is for the engine to say: by recovering, by reading and by scrubbing. Everything else must
  * be as readable as ever.
  */
@@ -42,7 +42,7 @@ export class EngineDisk implements ScribeDisk {
   readonly #tree: LogTree;
   readonly #name: string;
   readonly #engine: NativeDisk;
-  /** Handed over and not durable, with the engine's ticket. */
+  /** Handed over and not durable, with the engine's write sequence number. */
   #pending: { readonly record: DiskRecord; readonly writeSequence: number }[] = [];
   /** Handed over and not durable. */
   #repairing: Repair[] = [];

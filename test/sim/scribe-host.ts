@@ -34,7 +34,7 @@ const MAX_DISK_MILLIS = 300;
 
 /** Numbers the records and repairs that a scribe's disk takes, and says up to which number all of them are durable. */
 class WriteSequences {
-  /** The last ticket up to which everything is durable. */
+  /** The last write sequence number up to which everything is durable. */
   through = 0;
   /** Those after `through`, oldest first. `record` is null for a repair. */
   #open: { readonly record: number | null; isDone: boolean }[] = [];
@@ -318,7 +318,7 @@ export class ScribeHost extends Host implements LogStore {
     this.#flush();
   }
 
-  /** Tells the driver, a little later, through which ticket everything is durable. */
+  /** Tells the driver, a little later, through which write sequence number everything is durable. */
   #report(): void {
     const writeSequence = this.#writeSequences.through;
     this.#reportedAt = Math.max(this.#reportedAt, this.world.schedule.now + this.random.next() * 0.5);

@@ -7,7 +7,7 @@ import type { Batch } from '../../src/core/types.ts';
 import { decodeBatches } from '../../src/wire/batch/batch.ts';
 import { ROOT } from '../harness/root.ts';
 
-/** The first two return the ticket of their last record, or 0 if nothing was written. */
+/** The first two return the write sequence number of their last record, or 0 if nothing was written. */
 export interface FastPathEffects {
   append(batches: Buffer, headroomBytes: number): number;
   saveCommitHint(index: number, term: number): number;

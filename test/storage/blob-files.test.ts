@@ -184,7 +184,7 @@ for (const sectorBytes of [16 * 1024, 2 ** 30])
     await files.verify(ID);
   });
 
-test('a body that the log has elsewhere than its index says is read there, also after a restart', async () => {
+test('an out-of-line value that the log has elsewhere than its index says is read there, also after a restart', async () => {
   const { files, open } = await stored();
   await addRun(files, 5, 0);
   await files.kept.save();

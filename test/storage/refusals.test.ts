@@ -173,7 +173,7 @@ function overwrite(file: string, offset: number, bytes: Uint8Array): void {
   closeSync(descriptor);
 }
 
-/** A closed journal of which the body of batch 7 was overwritten. */
+/** A closed journal of which the content of batch 7 was overwritten. */
 async function damagedDirectory(): Promise<{ directory: string; offset: number }> {
   const directory = await soundDirectory();
   const file = join(directory, 'segment-0000000000000001.log');

@@ -83,7 +83,7 @@ export class TestJournal {
     return new TestJournal(journal, failure, progress);
   }
 
-  /** Resolves when the record with this ticket is durable. */
+  /** Resolves when the record with this write sequence number is durable. */
   durable(writeSequence: number): Promise<void> {
     if (writeSequence <= this.#progress.durable) return Promise.resolve();
     return new Promise((done) => {

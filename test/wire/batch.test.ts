@@ -53,7 +53,7 @@ describe('batch codec', () => {
     );
   });
 
-  it('a body in pieces is joined, not re-encoded', () => {
+  it('a section in pieces is joined, not re-encoded', () => {
     const pieces = ['a', 'bb', ''].map((text) => encodeEntry(Buffer.from(text)));
     const joined = encodeBatch({ ...place, kind: 'command', count: 3, section: pieces });
     const whole = encodeBatch({ ...place, kind: 'command', count: 3, section: Buffer.concat(pieces) });

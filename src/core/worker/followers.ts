@@ -419,7 +419,7 @@ export class Followers {
     progress.sent(commit, bytes);
   }
 
-  /** Tell learners of a new commit index at once. Scribes learn it from the next append, unless readers need a body from them. */
+  /** Tell learners of a new commit index at once. Scribes learn it from the next append, unless readers need an out-of-line value from them. */
   tellCommit(): void {
     for (const key of this.#state.scribes) {
       const progress = this.#progress.get(key);

@@ -23,7 +23,7 @@ const OPERATORS: Roles = ['admin', 'worker'];
 const USERS: Roles = [...OPERATORS, 'client'];
 /** Scribes get from each other what their disks lack. */
 const EVERYBODY: Roles = [...USERS, 'scribe'];
-/** Clients read what is in data blobs through a worker, or with a worker's ticket. */
+/** Clients read what is in data blobs through a worker, or with a worker's read token. */
 const KEEPERS: Roles = [...OPERATORS, 'scribe'];
 
 /** The certificates that allow each request. */

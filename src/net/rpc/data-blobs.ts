@@ -35,15 +35,15 @@ export interface DataBlobStore {
    */
   read(id: number, offset: number, length: number): Promise<Uint8Array>;
   /**
-   * A ticket with which `Client.readRanges` gets these ranges straight from a scribe, for 15 to 60 s. The client is sent the whole
-   * blocks of BLOB_BLOCK_BYTES that they touch. Null if no scribe takes tickets now. Rejects with TOO_LARGE unless these are 1 to
+   * A read token with which `Client.readRanges` gets these ranges straight from a scribe, for 15 to 60 s. The client is sent the whole
+   * blocks of BLOB_BLOCK_BYTES that they touch. Null if no scribe takes read tokens now. Rejects with TOO_LARGE unless these are 1 to
    * 768 blocks, and no range is empty.
    */
   readTokenFor(ranges: readonly DataBlobRange[]): Promise<Uint8Array | null>;
   /**
    * Tells the scribes the committed truth as of log index `index`: they delete data blobs with id <= `through` that are neither `live` nor `open`,
    * and fetch those of `live` that they lack. Resolves when a quorum has heard it; the others learn it from these.
-   * A service's store rejects with BAD_OPTION if the catalog is malformed, or would delete a data blob that still takes bodies.
+   * A service's store rejects with BAD_OPTION if the catalog is malformed, or would delete a data blob that still takes out-of-line values.
    */
   retain(catalog: DataBlobCatalog): Promise<void>;
   /** Closes its connections to the scribes. */
@@ -213,14 +213,14 @@ class ScribeDataBlobs implements DataBlobStore {
   }
 }
 
-/** Resolves when a quorum no longer needs its log for the bodies up to this committed entry. Rejects with the scribes' errors. */
+/** Resolves when a quorum no longer needs its log for the out-of-line values up to this committed entry. Rejects with the scribes' errors. */
 export async function keepOutOfLineValues(scribes: readonly BlobHolder[], quorum: number, through: EntryId): Promise<void> {
   const { answers, failed } = await askQuorum(scribes, quorum, (scribe) =>
     ask(scribe, { kind: 'keepOutOfLineValues', through }, 'noted'),
   );
   if (answers.length < quorum)
     throw failure(
-      `it takes ${quorum} of ${scribes.length} scribes to keep the bodies in the log`,
+      `it takes ${quorum} of ${scribes.length} scribes to keep the out-of-line values in the log`,
       failed,
       'not-executed',
     );

@@ -1,6 +1,6 @@
 /**
- * Both ends of a ticket (wire/read-token.ts) that call scribes: the worker, which issues it, and the client, which reads with it. A
- * ticket is only a shortcut. Neither may wait long for a scribe that it cannot reach, since a worker can deliver the same bytes.
+ * Both ends of a read token (wire/read-token.ts) that call scribes: the worker, which issues it, and the client, which reads with it. A
+ * read token is only a shortcut. Neither may wait long for a scribe that it cannot reach, since a worker can deliver the same bytes.
  */
 import { idleClock, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { Semaphore } from '../../base/concurrency.ts';
@@ -24,7 +24,7 @@ export class ReadTokenIssuer {
     if (!fitsReadToken(ranges))
       throw new ScriptoriumError(
         'TOO_LARGE',
-        `a ticket is for 1 to ${MAX_PIECE_BLOCKS} blocks of 4 KiB, and no range is empty; make several tickets`,
+        `a read token is for 1 to ${MAX_PIECE_BLOCKS} blocks of 4 KiB, and no range is empty; make several tokens`,
       );
     if (systemClock.now() >= this.#renewAt) this.#renew(scribes);
     return this.#sign(scribes, ranges) ?? (await this.#renewal.then(() => this.#sign(scribes, ranges)));
@@ -51,7 +51,7 @@ export class ReadTokenIssuer {
   }
 }
 
-/** Resolves with the checked piece, in the frame in which it came. `scribe` must be one of the ticket's. */
+/** Resolves with the checked piece, in the frame in which it came. `scribe` must be one of the read token's. */
 export async function redeem({ ranges, scribes }: ReadToken, scribe: Peer): Promise<Uint8Array> {
   const { mac } = scribes.find(({ address }) => address === scribe.address)!;
   const { piece } = await ask(scribe, { kind: 'readRanges', ranges, mac }, 'blobPiece');
@@ -110,7 +110,7 @@ export class TokenReader {
     try {
       await this.#reach(peers);
       return await this.#window.run(blocksOf(readToken.ranges), () =>
-        askAny(peers.filter(isOpen), 'the ranges of a ticket', 1, readFrom, SECOND_SCRIBE_MILLIS),
+        askAny(peers.filter(isOpen), 'the ranges of a read token', 1, readFrom, SECOND_SCRIBE_MILLIS),
       );
     } finally {
       this.#reading--;
@@ -137,7 +137,7 @@ export class TokenReader {
     if (due.length > 0) this.#firstLink = firstLinkTo(due);
     if (!this.isCutOff && !scribes.some(isOpen)) await this.#firstLink;
     this.isCutOff = !scribes.some(isOpen);
-    if (this.isCutOff) throw new ScriptoriumError('UNREACHABLE', 'no scribe of this ticket can be reached');
+    if (this.isCutOff) throw new ScriptoriumError('UNREACHABLE', 'no scribe of this read token can be reached');
   }
 
   #closeWhenIdle(): void {

@@ -37,7 +37,7 @@ export interface ObjectsStatus {
   readonly lastError: string | null;
 }
 
-/** The data blobs on a scribe's disk: the bodies of commands, and the older records of named logs. */
+/** The data blobs on a scribe's disk: the out-of-line values of commands, and the older records of named logs. */
 export interface DataBlobsStatus {
   /** How many the scribe has. */
   readonly held: number;
@@ -99,7 +99,7 @@ export interface ScribeStatus extends SettingsStatus {
   readonly durableIndex: number;
   /** Size of the log on this disk. A snapshot lets the scribe drop the entries that it covers. */
   readonly logBytes: number;
-  /** The part of it that follows the newest snapshot, less most of the bodies in use. For entries from before the scribe's start, it is an estimate. */
+  /** The part of it that follows the newest snapshot, less most of the out-of-line values in use. For entries from before the scribe's start, it is an estimate. */
   readonly logBytesSinceSnapshot: number;
   /** True if this disk runs short of space, and has enough log for a snapshot to free it. */
   readonly isShortOfSpace: boolean;
@@ -138,7 +138,7 @@ export interface ScribeStatus extends SettingsStatus {
   readonly snapshot: (EntryId & Pick<Snapshot, 'machine' | 'bytes'>) | null;
   /** Its snapshots and bundles of code. */
   readonly objects: ObjectsStatus;
-  /** Its bodies of commands, and older records of named logs. */
+  /** The out-of-line values of commands on its disk, and older records of named logs. */
   readonly dataBlobs: DataBlobsStatus;
   /** The alarms that this server has raised. `scriptorium status` adds those that follow from the statuses of all servers. */
   readonly alarms?: readonly Alarm[];

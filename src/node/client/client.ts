@@ -237,7 +237,7 @@ export class Client implements LogService {
 
   async readRanges(readToken: Uint8Array, options: CallOptions = {}): Promise<readonly Uint8Array[]> {
     this.#checkOpen();
-    checkBytes('a ticket', readToken);
+    checkBytes('a read token', readToken);
     const decoded = READ_TOKEN.decode(readToken);
     const piece = await this.#calls.start<Uint8Array>(options, (call) => {
       call.onEnd(() => systemClock.now() >= call.deadlineAt && this.#tokenReader.abort());
@@ -339,7 +339,7 @@ export class Client implements LogService {
   #gather(outgoing: Outgoing): void {
     const { call, commands } = outgoing;
     const frames = call.isSynthetic ? this.#syntheticFrames : this.#commandFrames;
-    // A command with a body has frames of its own.
+    // A command with an out-of-line value has frames of its own.
     const bytes = commands.outOfLineValue === undefined ? commands.bytes : MAX_FRAME_FILL_BYTES;
     frames.batchFor(bytes, call.evenIfFull ? EVEN_IF_FULL : UNLESS_FULL).push(outgoing);
   }

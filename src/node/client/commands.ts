@@ -20,11 +20,11 @@ export function checkCommand(command: Uint8Array): void {
 
 /** Throws BAD_OPTION or TOO_LARGE. */
 export function checkOutOfLineValue(value: unknown): asserts value is Uint8Array {
-  checkBytes('a body', value);
+  checkBytes('an out-of-line value', value);
   const { length } = value as Uint8Array;
-  if (length === 0) throw new ScriptoriumError('BAD_OPTION', 'a body must have at least one byte');
+  if (length === 0) throw new ScriptoriumError('BAD_OPTION', 'an out-of-line value must have at least one byte');
   if (length > MAX_OUT_OF_LINE_BYTES)
-    throw new ScriptoriumError('TOO_LARGE', `a body has ${length} bytes, the bound is ${MAX_OUT_OF_LINE_BYTES}; split it`);
+    throw new ScriptoriumError('TOO_LARGE', `an out-of-line value has ${length} bytes, the bound is ${MAX_OUT_OF_LINE_BYTES}; split it`);
 }
 
 /** Checks the commands of a call and returns their encoded size in bytes. Throws BAD_OPTION or TOO_LARGE. */

@@ -65,11 +65,11 @@ export interface LogService {
    */
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
   /**
-   * How named logs read large records. A worker answers their query with a ticket, and this call fetches the ranges that the ticket
+   * How named logs read large records. A worker answers their query with a read token, and this call fetches the ranges that the read token
    * names: straight from the scribes, or through a worker if none can be reached. Resolves with the checked bytes of each range,
    * as views of one buffer. Pass it on if you wrap a `LogService`; without it, all records travel through a worker.
-   * @throws UNREACHABLE if the worker reaches none either; FORBIDDEN if the ticket has expired; RANGE_GONE, CORRUPT, IO_ERROR,
-   * OVERLOADED or CONNECTION_LOST if no scribe delivers all ranges; BAD_FRAME if this is no ticket; DEADLINE_BEFORE_SEND, BAD_OPTION, CLOSED.
+   * @throws UNREACHABLE if the worker reaches none either; FORBIDDEN if the read token has expired; RANGE_GONE, CORRUPT, IO_ERROR,
+   * OVERLOADED or CONNECTION_LOST if no scribe delivers all ranges; BAD_FRAME if this is no read token; DEADLINE_BEFORE_SEND, BAD_OPTION, CLOSED.
    */
   readRanges?(readToken: Uint8Array, options?: CallOptions): Promise<readonly Uint8Array[]>;
   /**

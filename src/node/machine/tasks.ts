@@ -16,7 +16,7 @@ export interface MachineBatch {
   readonly wantsResults: boolean;
   /** Indexes of entries that are not to be applied. Their result is an error. */
   readonly skipped?: readonly number[] | undefined;
-  /** Set if this batch opens a data blob for bodies, or with 0, if it closes any that is open. */
+  /** Set if this batch opens a data blob for out-of-line values, or with 0, if it closes any that is open. */
   readonly opens?: number | undefined;
   /** Set if this batch ends a restore or a recovery. */
   readonly restored?: RestoreMark | undefined;

@@ -33,7 +33,7 @@ export interface BuiltInService extends Service {
   /** For the one service that stores data blobs: those that the state needs, after the entry `index` or a later one. It has 30 s. */
   liveDataBlobs?(index: Index): Promise<LiveDataBlobs>;
   /**
-   * For the service that has `liveDataBlobs`: lets commands have a body. Without it, they are refused with BAD_OPTION. Bodies stay on
+   * For the service that has `liveDataBlobs`: lets commands have an out-of-line value. Without it, they are refused with BAD_OPTION. Out-of-line values stay on
    * the scribes until the service calls `DataBlobStore.retain` with a catalog by which their data blob is dead.
    */
   readonly outOfLineValues?: OutOfLinePolicy;
@@ -109,11 +109,11 @@ export interface BuiltInContext extends WorkerContext {
   markCold(archive: ArchiveSetting, through: number): Promise<void>;
 }
 
-/** How a leader treats the bodies of commands. */
+/** How a leader treats the out-of-line values of commands. */
 export interface OutOfLinePolicy extends DataBlobLimits {
   /**
-   * Sees a command and the consecutive parts of its body before they enter the log, which is the last look that any code has at a
-   * body. They are valid only during the call. What it throws is the caller's answer: BAD_OPTION, not executed.
+   * Sees a command and the consecutive parts of its out-of-line value before they enter the log, which is the last look that any code has at an
+   * out-of-line value. They are valid only during the call. What it throws is the caller's answer: BAD_OPTION, not executed.
    */
   check?(command: Uint8Array, outOfLineValue: readonly Uint8Array[]): void;
 }

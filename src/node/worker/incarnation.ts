@@ -164,12 +164,12 @@ export class WorkerIncarnation {
     await (this.#jobs?.stateHashWriter?.retire() ?? this.#driver?.transferLeadership());
   }
 
-  /** See `TokenReader.read`. A client may have made the ticket up, so only this cluster's scribes are dialled. */
+  /** See `TokenReader.read`. A client may have made the read token up, so only this cluster's scribes are dialled. */
   async readWithToken(readToken: Uint8Array, isWanted: () => boolean): Promise<Uint8Array> {
     const { ranges, scribes } = READ_TOKEN.decode(readToken);
     const known = scribes.filter(({ address }) => this.#members?.voterAddresses.includes(address));
     if (known.length === 0)
-      throw new ScriptoriumError('FORBIDDEN', 'the ticket is for other scribes; ask for a new one');
+      throw new ScriptoriumError('FORBIDDEN', 'the read token is for other scribes; ask for a new one');
     return await this.#tokenReader.read({ ranges, scribes: known }, isWanted);
   }
 

@@ -313,7 +313,7 @@ export class WorkerNode implements LogService {
 
   async readRanges(readToken: Uint8Array, options: CallOptions = {}): Promise<readonly Uint8Array[]> {
     this.#checkRunning();
-    checkBytes('a ticket', readToken);
+    checkBytes('a read token', readToken);
     const { ranges } = READ_TOKEN.decode(readToken);
     return await this.#calls.start<readonly Uint8Array[]>(options, (call) => {
       if (this.#current === null)

@@ -59,7 +59,7 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
   readonly services?: Readonly<Record<string, ServiceFactory>> | undefined;
   /**
    * Bytes of log since the last snapshot at which the leader has the next one taken: 1 MiB or more, or 0 for never. It
-   * is taken earlier if disks run short. A body that is in use counts as 64 KiB at most for each MiB that it has begun.
+   * is taken earlier if disks run short. An out-of-line value that is in use counts as 64 KiB at most for each MiB that it has begun.
    * Needs a state machine with `snapshot` and `restore`.
    * @defaultValue 256 MiB
    */

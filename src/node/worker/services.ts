@@ -194,7 +194,7 @@ export class Services {
     if (policy === undefined && driver.appliedTerm < driver.core.term)
       return new ScriptoriumError('NO_LEADER', 'the leader is still applying the log; retry');
     try {
-      if (policy === undefined) throw new Error('this cluster runs no named logs, and only they take bodies');
+      if (policy === undefined) throw new Error('this cluster runs no named logs, and only they take out-of-line values');
       checkArgument('outOfLineValues.dataBlobBytes', policy.dataBlobBytes, integer(1));
       checkArgument('outOfLineValues.dataBlobMillis', policy.dataBlobMillis, integer(1, 3_600_000));
       driver.proposals.dataBlobLimits = policy;
@@ -207,7 +207,7 @@ export class Services {
       );
       return null;
     } catch (error) {
-      return new ScriptoriumError('BAD_OPTION', `the body is refused: ${textOf(error)}`);
+      return new ScriptoriumError('BAD_OPTION', `the out-of-line value is refused: ${textOf(error)}`);
     }
   }
 
@@ -411,5 +411,5 @@ function checkCatalog(catalog: DataBlobCatalog, open: readonly number[]): void {
   if (catalog.live.some((id) => id > catalog.through))
     throw refusal('a live data blob is above through; raise that in dataBlobOpened');
   const killed = open.find(deadBy(catalog));
-  if (killed !== undefined) throw refusal(`data blob ${killed} takes bodies after entry ${catalog.index}; list it in open`);
+  if (killed !== undefined) throw refusal(`data blob ${killed} takes out-of-line values after entry ${catalog.index}; list it in open`);
 }

@@ -25,7 +25,7 @@ export interface KnownScribes {
   readonly access: Access;
   readonly members: { readonly memberAddresses: readonly string[]; readonly voterAddresses: readonly string[] };
   configuration(): Configuration;
-  /** The last committed entry with a body; null if none is known. */
+  /** The last committed entry with an out-of-line value; null if none is known. */
   lastOutOfLineEntry(): EntryId | null;
   /** Only a worker can. */
   propose?(proposal: Proposal): void;
@@ -153,7 +153,7 @@ export class HistoryOnScribes implements StoredHistory {
     });
   }
 
-  /** `enough` scribes include one of each quorum. So one of them has the end of each data blob, once a quorum has seen all bodies. */
+  /** `enough` scribes include one of each quorum. So one of them has the end of each data blob, once a quorum has seen all out-of-line values. */
   async #listDataBlobs(): Promise<{ readonly answers: readonly DataBlobList[]; readonly enough: number }> {
     const holders = this.#voters;
     const { quorum } = storageOf(this.#known.configuration());

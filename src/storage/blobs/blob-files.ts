@@ -1,6 +1,6 @@
 /**
  * The blobs on one disk. A blob has a file of its own: its blocks, their salted checksums, and a trailer. Or it is a data blob of
- * bodies, whose blocks lie in kept segments, from where its own file ends. Such a copy grows with the log, and lacks what this
+ * out-of-line values, whose blocks lie in kept segments, from where its own file ends. Such a copy grows with the log, and lacks what this
  * scribe's log has skipped. No byte leaves here unchecked.
  */
 import { readdir } from 'node:fs/promises';

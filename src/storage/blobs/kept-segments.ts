@@ -1,5 +1,5 @@
 /**
- * The blocks of data blobs that lie in the journal's segments, because they came as bodies in the log. An empty file `kept-N.log` asks
+ * The blocks of data blobs that lie in the journal's segments, because they came as out-of-line values in the log. An empty file `kept-N.log` asks
  * the journal to put segment N in its place instead of reusing it. A file `N.index` says what lies where in it; until that is
  * saved, only the log can tell. Calls that return a promise must not overlap.
  */

@@ -51,7 +51,7 @@ export function applicationClient(addresses: readonly string[], answered: () => 
   const caller =
     (method: Method) =>
     async (input: unknown, { signal, ...options }: CallOptions = {}): Promise<never> => {
-      const call = serialize([input, options]); // at once: the caller may use the memory of a body again
+      const call = serialize([input, options]); // at once: the caller may use the memory of an out-of-line value again
       const end = performance.now() + (options.deadlineMillis ?? DEFAULT_DEADLINE_MILLIS);
       for (; !isClosed; await pause(RETRY_MILLIS)) {
         const deadlineMillis = Math.ceil(end - performance.now());

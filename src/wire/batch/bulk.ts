@@ -1,10 +1,10 @@
 /**
- * Bulk batches hold what only scribes need: a part of a command's body, or the plan of a data blob. Their one entry has a place, the
+ * Bulk batches hold what only scribes need: a part of a command's out-of-line value, or the plan of a data blob. Their one entry has a place, the
  * u32 CRC32C of that place, and the content. A *stub* is the same without the content, and is what all others get.
  *
- *    body  the place says where these blocks lie in which data blob; the content is a piece (blob.ts) with salted checksums.
- *          With data blob 0 and no content, it only closes the open data blob.
- *    plan  the place has the id of the data blob and the length of the plan (data-blob-plan.ts), which is the content.
+ *    outOfLineValue  the place says where these blocks lie in which data blob; the content is a piece (blob.ts) with salted checksums.
+ *                    With data blob 0 and no content, it only closes the open data blob.
+ *    plan            the place has the id of the data blob and the length of the plan (data-blob-plan.ts), which is the content.
  */
 import { crc32c } from '../../base/addon/addon.ts';
 import type { BulkKind, DataBlobRange } from '../../core/types.ts';
@@ -17,10 +17,10 @@ import { ENTRY_HEADER_BYTES, PLACE_BYTES, putPlace } from './entries.ts';
 const CHECKSUM_OFFSET = ENTRY_HEADER_BYTES + PLACE_BYTES;
 /** What the entry section of a bulk batch has before the content. */
 export const BULK_HEAD_BYTES = CHECKSUM_OFFSET + 4;
-/** A body travels and is logged in pieces of this size. With its checksums and all headers, a piece stays below 1 MiB. */
+/** An out-of-line value travels and is logged in pieces of this size. With its checksums and all headers, a piece stays below 1 MiB. */
 export const OUT_OF_LINE_PIECE_BYTES = 255 * BLOB_BLOCK_BYTES;
 
-/** The body of a command, as encoded pieces of OUT_OF_LINE_PIECE_BYTES. */
+/** The out-of-line value of a command, as encoded pieces of OUT_OF_LINE_PIECE_BYTES. */
 export interface OutOfLineValue {
   readonly length: number;
   readonly pieces: readonly Uint8Array[];

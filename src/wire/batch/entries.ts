@@ -1,7 +1,7 @@
 /**
  * Entry section: the log entries of a request or batch, each as a u32 length (little-endian) and its bytes. If the
  * highest bit of the length is set, the bytes begin with a session header, which numbers the call that the entry begins.
- * If the next bit is set, the place of the command's body follows: u64 data blob, u32 offset, u32 length. Only a leader sets that.
+ * If the next bit is set, the place of the command's out-of-line value follows: u64 data blob, u32 offset, u32 length. Only a leader sets that.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -83,7 +83,7 @@ export class EntryWriter {
     writeSessionHeader(this.#bytes, start + ENTRY_HEADER_BYTES, session);
   }
 
-  /** Makes room for the place of a body in the last entry, which begins at `offset`. Returns a function that fills it in. */
+  /** Makes room for the place of an out-of-line value in the last entry, which begins at `offset`. Returns a function that fills it in. */
   addPlace(offset: number): (place: DataBlobRange) => void {
     const end = this.#reserve(PLACE_BYTES);
     const entry = this.#headroomBytes + offset;
@@ -124,7 +124,7 @@ export function putPlace(bytes: Uint8Array, at: number, { dataBlob, offset, leng
   putU32(bytes, at + 12, length);
 }
 
-/** Where the body of the entry at `offset` lies; undefined if it has none. */
+/** Where the out-of-line value of the entry at `offset` lies; undefined if it has none. */
 export function outOfLineValueAt(section: Uint8Array, offset: number): DataBlobRange | undefined {
   if (!hasOutOfLineValue(section, offset)) return undefined;
   const at = commandStart(section, offset) - PLACE_BYTES;

@@ -116,7 +116,7 @@ test('a malformed command or query changes nothing', () => {
   );
 });
 
-test('the extents that a body makes of a tail do not depend on when the state was restored', async () => {
+test('the extents that an out-of-line value makes of a tail do not depend on when the state was restored', async () => {
   const stateOf = async (isRestored: boolean): Promise<Buffer> => {
     const local = new LocalLogs();
     const log = local.logs.log('a');
@@ -131,7 +131,7 @@ test('the extents that a body makes of a tail do not depend on when the state wa
   assert.ok((await stateOf(true)).equals(await stateOf(false)));
 });
 
-test('a body is refused unless it has just the records that its append says', () => {
+test('an out-of-line value is refused unless it has just the records that its append says', () => {
   const record = Buffer.concat([Buffer.of(1), Buffer.alloc(11), Buffer.from('x')]);
   const append = (outOfLineValue: Uint8Array, isJson = false, count = 1) => {
     const records = { offset: 0, isJson, runs: [{ count, bytes: 13 * count }] };

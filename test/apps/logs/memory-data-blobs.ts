@@ -27,7 +27,7 @@ export class MemoryDataBlobs implements DataBlobStore {
     return [...this.stored.values()].reduce((sum, { length }) => sum + length, 0);
   }
 
-  /** Gives a body its place as a leader does, at the entry `index`. */
+  /** Gives an out-of-line value its place as a leader does, at the entry `index`. */
   place(machine: BuiltInStateMachine, index: number, value: Uint8Array): DataBlobRange {
     if (this.#open === 0 || this.stored.get(this.#open)!.length > 100_000) this.open(machine, index, index);
     const before = this.stored.get(this.#open)!;
@@ -89,7 +89,7 @@ export class MemoryDataBlobs implements DataBlobStore {
     return RANGES.encode(ranges);
   }
 
-  /** The client's end of a ticket. */
+  /** The client's end of a read token. */
   readonly readRanges = (readToken: Uint8Array): Promise<Uint8Array[]> => {
     this.readTokensUsed++;
     return Promise.all(RANGES.decode(readToken).map(({ dataBlob, offset, length }) => this.read(dataBlob, offset, length)));

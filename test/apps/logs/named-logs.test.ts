@@ -41,7 +41,7 @@ test('appends that wait at the same time travel in one command, as many as fit',
   await appendTo(2500, 1000);
   assert.equal(local.index, 6, 'and 1 MiB');
   await appendTo(5, 0.4 * MEBIBYTE);
-  assert.equal(local.index, 6 + 2 * 3, 'also with its body, which has an entry of its own');
+  assert.equal(local.index, 6 + 2 * 3, 'also with its out-of-line value, which has an entry of its own');
 });
 
 test('only who acquired a log last can change it, also after it was deleted', async () => {

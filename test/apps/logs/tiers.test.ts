@@ -444,7 +444,7 @@ describe('a read of a data blob', () => {
   });
 });
 
-describe('a reader with tickets', () => {
+describe('a reader with read tokens', () => {
   /** 65 records of 20 kB, of which the last five are not flushed. */
   async function written(context: TestContext, recordBytes = 20_000) {
     const world = new FlushedLogs(context, 512 * 1024);
@@ -460,7 +460,7 @@ describe('a reader with tickets', () => {
 
   for (const [how, bytes] of [
     ['in commands', 15_000],
-    ['as bodies', 20_000],
+    ['as out-of-line values', 20_000],
   ] as const)
     test(`gets just the records that it wants, also of a fork and of a trimmed log, if they came ${how}`, async (context) => {
       const { world, log, records } = await written(context, bytes);
@@ -508,7 +508,7 @@ describe('a reader with tickets', () => {
     assert.ok(world.dataBlobs.readTokensUsed > tried);
   });
 
-  test('is told of a trim that has deleted the data blobs of its ticket', async (context) => {
+  test('is told of a trim that has deleted the data blobs of its read token', async (context) => {
     const { world, log } = await written(context);
     world.dataBlobs.disturb = (call) => (call === 'read' ? pause(5000) : undefined);
     const refused = assert.rejects(readAll(log, { from: 1 }), { code: 'RANGE_GONE', message: /the first one is 61/ });

@@ -1,4 +1,4 @@
-/** Keeps documents by name. Their bytes come as bodies and stay on the scribes, so the state has only their places. */
+/** Keeps documents by name. Their bytes come as out-of-line values and stay on the scribes, so the state has only their places. */
 
 import type { DataBlobRange } from '../../../src/core/types.ts';
 import type { BuiltInStateMachine } from '../../../src/node/machine/built-in-contract.ts';
@@ -9,7 +9,7 @@ export const decode = (bytes: Uint8Array) => JSON.parse(Buffer.from(bytes).toStr
 
 export default function documents(): BuiltInStateMachine {
   let stored = new Map<string, DataBlobRange>();
-  /** The entry of the last change, the newest data blob, and the one that may still get bodies, or 0. */
+  /** The entry of the last change, the newest data blob, and the one that may still get out-of-line values, or 0. */
   let dataBlobs = { index: 0, through: 0, open: 0 };
   const catalog = (): DataBlobCatalog => ({
     ...dataBlobs,
@@ -18,11 +18,11 @@ export default function documents(): BuiltInStateMachine {
   });
   return {
     requiredServices: ['documents'],
-    /** A command is `{ put: name }` with a body, or `{ remove: name }`. */
+    /** A command is `{ put: name }` with an out-of-line value, or `{ remove: name }`. */
     apply(command, { index, body: outOfLineValue }) {
       const { put, remove } = decode(command);
       if (put === undefined) stored.delete(remove);
-      else if (outOfLineValue === undefined) throw new Error('a document needs a body');
+      else if (outOfLineValue === undefined) throw new Error('a document needs an out-of-line value');
       else stored.set(put, outOfLineValue);
       dataBlobs.index = index;
       return undefined;

@@ -1,11 +1,11 @@
-/** Takes the bodies of documents, tells clients where to read them, and lets the scribes delete what is not needed. */
+/** Takes the out-of-line values of documents, tells clients where to read them, and lets the scribes delete what is not needed. */
 
 import type { DataBlobRange } from '../../../src/core/types.ts';
 import { type Client, ScriptoriumError } from '../../../src/index.ts';
 import type { BuiltInServiceFactory } from '../../../src/node/worker/built-in-service.ts';
 import { decode, encode } from './machine.ts';
 
-/** One ticket is for 3 MiB at most. */
+/** One read token is for 3 MiB at most. */
 const READ_TOKEN_BYTES = 2 ** 21;
 const MAX_DOCUMENT_BYTES = 10 * 2 ** 20;
 const NOTHING = new Uint8Array(0);
@@ -31,7 +31,7 @@ export const documentService: BuiltInServiceFactory = (worker) => {
       for (let done = 0; done < place.length; done += READ_TOKEN_BYTES) {
         const length = Math.min(READ_TOKEN_BYTES, place.length - done);
         const readToken = await store.readTokenFor([{ dataBlob: place.dataBlob, offset: place.offset + done, length }]);
-        if (readToken === null) throw new ScriptoriumError('UNREACHABLE', 'no scribe takes tickets now');
+        if (readToken === null) throw new ScriptoriumError('UNREACHABLE', 'no scribe takes read tokens now');
         readTokens.push(Buffer.from(readToken).toString('base64'));
       }
       return encode(readTokens);

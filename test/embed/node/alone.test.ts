@@ -35,7 +35,7 @@ test('one node', async (context) => {
     await assert.rejects(start({ directory, zone: (() => {}) as never }), { code: 'BAD_OPTION' });
   });
 
-  await context.test('carries bodies', async () => {
+  await context.test('carries out-of-line values', async () => {
     const log = node.logs.log('large');
     const bytes = randomBytes(2 ** 21);
     await log.append(bytes);

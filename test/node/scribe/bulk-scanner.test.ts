@@ -1,4 +1,4 @@
-/** Which bodies of a real journal become parts of data blobs, and when they no longer need the log. */
+/** Which out-of-line values of a real journal become parts of data blobs, and when they no longer need the log. */
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ import { BLOB_BLOCK_BYTES, encodePieces, pieceIn, toggleSalt } from '../../../sr
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { freshJournal, IDENTITY, TestJournal } from '../../storage/temporary.ts';
 
-/** Each body has a data blob of its own, whose id is its index. */
+/** Each out-of-line value has a data blob of its own, whose id is its index. */
 function outOfLineValueAt(index: number): Uint8Array {
   const pieces = encodePieces([Buffer.alloc(BLOB_BLOCK_BYTES, index)]);
   const content = Buffer.concat([Buffer.alloc(BULK_HEADROOM_BYTES), ...pieces]).subarray(BULK_HEADROOM_BYTES);
@@ -43,7 +43,7 @@ async function threeValues(context: TestContext) {
   return { directory, opened, journal, files, scanner, saved };
 }
 
-test('bodies that the start of the log skips are not taken, though the journal still has them', async (context) => {
+test('out-of-line values that the start of the log skips are not taken, though the journal still has them', async (context) => {
   const { scanner, files } = await threeValues(context);
   await scanner.scan(1);
   scanner.skipTo(2);
@@ -51,7 +51,7 @@ test('bodies that the start of the log skips are not taken, though the journal s
   assert.deepEqual(files.ids, [1, 3]);
 });
 
-test('a body with a damaged stub needs the log until it is repaired, and is kept then', async (context) => {
+test('an out-of-line value with a damaged stub needs the log until it is repaired, and is kept then', async (context) => {
   const { opened, journal, files, scanner, saved } = await threeValues(context);
   const { segment, position } = journal.findBulk(0, 2, 2)!;
   const [path] = files.kept.pathsOf(segment);
@@ -67,7 +67,7 @@ test('a body with a damaged stub needs the log until it is repaired, and is kept
   assert.ok(Buffer.alloc(BLOB_BLOCK_BYTES, 2).equals(data));
 });
 
-test('bodies need the log while their index cannot be saved, which is tried again', async (context) => {
+test('out-of-line values need the log while their index cannot be saved, which is tried again', async (context) => {
   const { directory, scanner, saved } = await threeValues(context);
   const obstacle = join(directory, 'blobs', '0000000000000001.index');
   mkdirSync(obstacle, { recursive: true });

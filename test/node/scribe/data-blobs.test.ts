@@ -352,8 +352,8 @@ async function startReader(context: TestContext) {
 
 const ALL_OF_SMALL = { dataBlob: 2, offset: 0, length: SMALL.length };
 
-describe('tickets', { concurrency: true }, () => {
-  test('a client reads many ranges at once, with more tickets than a link takes, and while a scribe stops', async (context) => {
+describe('read tokens', { concurrency: true }, () => {
+  test('a client reads many ranges at once, with more read tokens than a link takes, and while a scribe stops', async (context) => {
     const { readTokenFor, read, nodes } = await startReader(context);
     const readAt = async (offset: number): Promise<void> => {
       const ranges = [
@@ -371,7 +371,7 @@ describe('tickets', { concurrency: true }, () => {
     await Promise.all([...reads, reads[20]!.then(() => nodes[0]!.stop())]);
   });
 
-  test('a ticket is good for its own ranges and scribes only, and not after a restart', async (context) => {
+  test('a read token is good for its own ranges and scribes only, and not after a restart', async (context) => {
     const { readTokenFor, read, on, nodes, start, contacts } = await startReader(context);
     const range = { dataBlob: 1, offset: 10, length: 10 };
     const { scribes } = READ_TOKEN.decode(await readTokenFor([range], on([0])));
@@ -398,7 +398,7 @@ describe('tickets', { concurrency: true }, () => {
       await assert.rejects(store.readTokenFor(ranges), { code: 'TOO_LARGE' });
     await assert.rejects(read(await readTokenFor([{ ...ALL_OF_SMALL, offset: BLOB_BLOCK_BYTES }])), { code: 'CORRUPT' });
     await assert.rejects(read(await readTokenFor([ALL_OF_SMALL, { ...ALL_OF_SMALL, dataBlob: 3 }])), { code: 'RANGE_GONE' });
-    await assert.rejects(read(Buffer.from('no ticket')), { code: 'BAD_FRAME' });
+    await assert.rejects(read(Buffer.from('no read token')), { code: 'BAD_FRAME' });
     for (const node of nodes) assert.equal(node.status().dataBlobs.damaged + node.status().dataBlobs.repaired, 0);
   });
 
@@ -546,7 +546,7 @@ describe('data blobs that scribes make from their log', { concurrency: true }, (
     assert.deepEqual([error.code, error.message.includes(nodes[2]!.address)], ['CORRUPT', false]);
   });
 
-  test('show in the status while their bodies cannot be kept, which is tried again', async (context) => {
+  test('show in the status while their out-of-line values cannot be kept, which is tried again', async (context) => {
     const { contacts, nodes, startWorker, pathOf } = await startScribes(context, 1);
     const outOfLineValues = { dataBlobBytes: 2 ** 20, dataBlobMillis: 60_000 };
     const client = await startWorker(() => ({ outOfLineValues, liveDataBlobs: async () => NO_CATALOG }));
@@ -555,7 +555,7 @@ describe('data blobs that scribes make from their log', { concurrency: true }, (
     const alarm = () => nodes[0]!.status().alarms?.find(({ code }) => code === 'failing-compaction');
     const obstacle = pathOf('s0/blobs/0000000000000001.index');
     mkdirSync(obstacle, { recursive: true });
-    await assert.rejects(takeSnapshot(contacts), /keep the outOfLineValues/);
+    await assert.rejects(takeSnapshot(contacts), /keep the out-of-line values/);
     assert.match(await until('the error', () => alarm()?.detail), /is a directory/);
     rmSync(obstacle, { recursive: true });
     await until('its end', () => alarm() === undefined || undefined);

@@ -13,7 +13,7 @@ import { REQUESTS } from '../../wire/samples.ts';
 
 /** Each test replaces what it asks for. */
 const UNASKED: ClientBackend = {
-  readWithToken: () => assert.fail('no ticket is passed'),
+  readWithToken: () => assert.fail('no read token is passed'),
   leaderAddress: () => null,
   usage: () => assert.fail('no usage is asked for'),
   measureLinks: async () => ({}),

@@ -246,7 +246,7 @@ test('commands that are held go on in their order, or are refused as not execute
   assert.equal(events.length, 101);
 });
 
-test('commands wait behind a body until the scribes say that it does not fit', () => {
+test('commands wait behind an out-of-line value until the scribes say that it does not fit', () => {
   const events: string[] = [];
   let isFull = false;
   const admission = new Admission({

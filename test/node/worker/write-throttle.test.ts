@@ -65,7 +65,7 @@ describe('the scheduler of snapshots', () => {
     return { commit, limit: limit.mock, order: order.mock, alarms: around.alarms };
   }
 
-  test('takes the first one early for commands, but not for bodies', async (context) => {
+  test('takes the first one early for commands, but not for out-of-line values', async (context) => {
     const { commit, order } = lead(context);
     await commit('outOfLineValues', BOUND / 2);
     assert.equal(order.callCount(), 0);

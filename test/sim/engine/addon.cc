@@ -172,7 +172,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     return array;
   }
 
-  // One write completes; the ticket up to which all is durable now, as the engine says.
+  // One write completes; the write sequence number up to which all is durable now, as the engine says.
   Napi::Value Complete(const Napi::CallbackInfo& info) {
     Result<uint64_t> tag = ToInteger(info[0], "write");
     if (!tag.ok()) return Throw(info.Env(), tag.status());
@@ -260,7 +260,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     return info.Env().Undefined();
   }
 
-  // The body of the durable batch that holds an index turns: one bit of it, or every byte. False if there is none, or
+  // The content of the durable batch that holds an index turns: one bit of it, or every byte. False if there is none, or
   // if it is known to be damaged. Whoever has the journal open finds out by reading.
   Napi::Value RotBatch(const Napi::CallbackInfo& info) {
     Result<uint64_t> index = ToInteger(info[0], "index");

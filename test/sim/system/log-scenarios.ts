@@ -144,7 +144,7 @@ export async function outOfLineValues(world: World): Promise<void> {
 const KEPT = { records: 16, recordBytes: 200 * KIBIBYTE };
 
 /**
- * Bodies stay in their segments when the log is dropped. One scribe misses some, the power fails, half of the data blobs die and
+ * Out-of-line values stay in their segments when the log is dropped. One scribe misses some, the power fails, half of the data blobs die and
  * the segments are compacted, and another scribe's copies rot. In the end each scribe alone has all that is left.
  */
 export async function keptSegments(world: World): Promise<void> {
@@ -251,7 +251,7 @@ export async function bulkLogs(world: World): Promise<void> {
 
 const SCATTERED = { logs: 600, records: 3, recordBytes: 15 * KIBIBYTE };
 
-/** A busy client scatters small appends over so many logs that they travel in bodies. Servers fail while these are merged. */
+/** A busy client scatters small appends over so many logs that they travel in out-of-line values. Servers fail while these are merged. */
 export async function scatteredOutOfLineValues(world: World): Promise<void> {
   const cluster = new Cluster(world, NO_LEDGER, 2);
   cluster.workerOptions = { retainLogBytes: 0, machine: cluster.operator.load('logs.js').NAMED_LOGS };

@@ -12,7 +12,7 @@ import type { World } from './world.ts';
 
 const RECOVERY_MILLIS = 90_000;
 const MAX_RECORD_BYTES = 3000;
-/** An append with such a record has a body. */
+/** An append with such a record has an out-of-line value. */
 const OUT_OF_LINE_BYTES = 20_000;
 const KEPT_BYTES = 30_000;
 const KEPT_MILLIS = 5000;

@@ -249,7 +249,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     ],
   },
   {
-    name: 'nobody checks what is read with a ticket',
+    name: 'nobody checks what is read with a read token',
     scenario: 'bulkLogs',
     caughtBy: 'record-changed',
     seed: 1,
@@ -258,7 +258,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     ],
   },
   {
-    name: 'a segment with bodies is not marked, so the journal reuses it',
+    name: 'a segment with out-of-line values is not marked, so the journal reuses it',
     scenario: 'keptSegments',
     caughtBy: 'record-lost',
     seed: 1,
@@ -280,7 +280,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     ],
   },
   {
-    name: 'a segment is deleted while a few bodies in it live',
+    name: 'a segment is deleted while a few out-of-line values in it live',
     scenario: 'keptSegments',
     caughtBy: 'record-lost',
     seed: 1,
@@ -302,7 +302,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     ],
   },
   {
-    name: 'a scribe that has skipped log does not fetch its bodies',
+    name: 'a scribe that has skipped log does not fetch its out-of-line values',
     scenario: 'keptSegments',
     caughtBy: 'record-lost',
     seed: 1,

@@ -10,7 +10,7 @@ import type { World } from './world.ts';
 const KIBIBYTE = 1024;
 const SMALL_DISK_BYTES = 6 * KIBIBYTE * KIBIBYTE;
 const TIERED = { ...ARCHIVE, tiering: true };
-/** Every fourth is so large that it travels as a body. */
+/** Every fourth is so large that it travels as an out-of-line value. */
 const recordOf = (index: number): Buffer => Buffer.alloc((index % 4 === 0 ? 80 : 8) * KIBIBYTE, `record ${index};`);
 
 interface Site extends Scene {

@@ -1,5 +1,5 @@
 /**
- * Decides which appends travel in a body. A tail gathers a log's small records into one extent, and serves its followers from
+ * Decides which appends travel in an out-of-line value. A tail gathers a log's small records into one extent, and serves its followers from
  * memory. But if a busy client scatters them over so many logs that each is flushed alone, the tails only cost time.
  */
 import { MIN_OUT_OF_LINE_BYTES } from '../format/out-of-line.ts';
@@ -34,7 +34,7 @@ export class OutOfLineChoice {
     return isFirst && this.#areScattered && this.#meanBytes >= BUSY_BYTES;
   }
 
-  /** `bytes`: of a command and its body. */
+  /** `bytes`: of a command and its out-of-line value. */
   sent(bytes: number): void {
     this.#meanBytes += (bytes - this.#meanBytes) / 4;
   }

@@ -31,7 +31,7 @@ import { joined } from '../format/records.ts';
 
 /** Pages grow while a reader gets and uses each within this time. So slow links, slow readers and many readers have small ones. */
 const QUICK_MILLIS = 100;
-/** After a failure, no reader of this client asks for tickets for so long, and ten times as long as the failure took. */
+/** After a failure, no reader of this client asks for read tokens for so long, and ten times as long as the failure took. */
 const PAUSE_MILLIS = 1000;
 const PAUSE_FACTOR = 10;
 
@@ -69,7 +69,7 @@ export class PageFetcher {
     };
   }
 
-  /** Asks for no tickets. `answer`: to the query, if it was asked already. */
+  /** Asks for no read tokens. `answer`: to the query, if it was asked already. */
   async fromWorker(ask: Ask, query: ReadQuery, answer?: Uint8Array): Promise<Page> {
     const page = decodePage(answer ?? (await ask(encodeRead(query))));
     return page.long === undefined

@@ -54,7 +54,7 @@ const SCRATCH = Buffer.allocUnsafeSlow(MAX_ENTRY_BYTES);
 /** New memory for each large command would have V8 collect all garbage after every few. */
 const pool = new BufferPool(8 * MAX_ENTRY_BYTES);
 
-/** Of operations and body together. The body then travels in one piece. */
+/** Of the operations and the out-of-line value together. The value then travels in one piece. */
 const MAX_COMMAND_BYTES = 1_040_000;
 /** What an append takes to say where its records are, if it is small enough to share a command. */
 const OUT_OF_LINE_RECORDS_BYTES = 14;
@@ -70,7 +70,7 @@ export class Sender {
   readonly #appendOptions: ProposeOptions;
   /** All operations but appends must pass when the leader's memory is full. */
   readonly #otherOptions: ProposeOptions;
-  /** Logs that were no JSON streams at the last large append. The state machine cannot check a body, so for others, this does. */
+  /** Logs that were no JSON streams at the last large append. The state machine cannot check an out-of-line value, so for others, this does. */
   readonly #plainLogs = new Set<string>();
   #lastBytes = 256;
   readonly #outOfLineChoice = new OutOfLineChoice();
@@ -127,7 +127,7 @@ export class Sender {
     waiting: Waiting,
   ): void {
     const { kind, log } = operation;
-    // This also throws before the body has records that no operation names.
+    // This also throws before the out-of-line value has records that no operation names.
     const headBytes = encodeOperation({ ...operation, records: [] }, SCRATCH).length + OUT_OF_LINE_RECORDS_BYTES;
     const isTakenForPlain = kind === OPERATION.append ? this.#plainLogs.has(log) : !isGroupKind(kind);
     const command = this.#batcher.batchFor(headBytes + bytes, this.#appendOptions);

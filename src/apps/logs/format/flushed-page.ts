@@ -1,7 +1,7 @@
 /**
  * What the state machine answers to a read that begins in a data blob. Eight bytes 0xff, which no
  * page begins with, the extents from there on, u32 length and the head of the page, and the start of the tail if the page
- * may reach it. A client that takes tickets gets the same, with these in front of the extents.
+ * may reach it. A client that takes read tokens gets the same, with these in front of the extents.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -13,9 +13,9 @@ import { EXTENTS, type Extent } from './tiers.ts';
 
 /** A page ends with the record that reaches this size at the latest, so it has 3 MiB at most. */
 export const PAGE_BYTES = 1024 * 1024;
-/** A quick reader asks for tickets to so much at a time. */
+/** A quick reader asks for read tokens to so much at a time. */
 export const MAX_READ_TOKEN_PAGE_BYTES = 4 * PAGE_BYTES;
-/** A longer record is in no page. Its reader asks for it in parts of this size, or with several tickets. */
+/** A longer record is in no page. Its reader asks for it in parts of this size, or with several read tokens. */
 export const PART_BYTES = 2 * PAGE_BYTES;
 export const isLong = ({ count, bytes }: Extent): boolean => count === 1 && bytes > PART_BYTES;
 const MARK = new Uint8Array(8).fill(0xff);
@@ -47,7 +47,7 @@ export function decodeFlushedPage(answer: Uint8Array): FlushedPage | null {
 
 const { bytes, list, rest, struct, u8, u32 } = codec;
 
-/** The ranges of the tickets, one after the other, are the extents that are not in memory. */
+/** The ranges of the read tokens, one after the other, are the extents that are not in memory. */
 const READ_TOKEN_PAGE = struct({ readTokens: list(u8, bytes(u32)), extents: EXTENTS, head: bytes(u32), tail: rest });
 export type ReadTokenPage = codec.ValueOf<typeof READ_TOKEN_PAGE>;
 

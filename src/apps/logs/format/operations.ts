@@ -3,7 +3,7 @@
  * a `u8 length` and ASCII text. Each operation is a `u8 kind`, the name of the log, and then:
  *
  *   acquire: nothing. All others: u64 fence, and then:
- *   append: u64 at, the cursor, u8 hasFrom and if it is 1 u64 from, and the records, as in body.ts.
+ *   append: u64 at, the cursor, u8 hasFrom and if it is 1 u64 from, and the records, as in out-of-line.ts.
  *     What was not given is 0, and the name of the cursor empty.
  *   delete: nothing. truncatePrefix: u64 index. setCursor: the cursor, which is a name and `u64 position`.
  *

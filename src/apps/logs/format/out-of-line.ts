@@ -1,6 +1,6 @@
 /**
  * The records of an append. A few bytes stand in the operation: `u32 count`, and for each `u32 length, bytes`. More lie in the
- * command's body, as records.ts keeps them but with the time 0, and the operation has OUT_OF_LINE and a `OutOfLineRecords`.
+ * command's out-of-line value, as records.ts keeps them but with the time 0, and the operation has OUT_OF_LINE and an `OutOfLineRecords`.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -13,7 +13,7 @@ import { joined, RECORD_HEADER_BYTES } from './records.ts';
 
 const { flag, list, struct, u8, u32 } = codec;
 
-/** An append of this size always travels in a body, and stays there. A smaller one is merged with others later. */
+/** An append of this size always travels in an out-of-line value, and stays there. A smaller one is merged with others later. */
 export const MIN_OUT_OF_LINE_BYTES = 16 * 1024;
 export const MAX_RECORD_BYTES = 16 * 1024 * 1024;
 /** The dead letter of a record is a little longer. */
@@ -31,7 +31,7 @@ const RUN = struct({ count: u32, bytes: u32 }).refuse(
     bytes < count * RECORD_HEADER_BYTES ||
     bytes > (count === 1 ? RECORD_HEADER_BYTES + MAX_STORED_BYTES : MAX_RUN_BYTES),
 );
-/** The runs follow each other from `offset` of the body on. `isJson`: each record is JSON, as the leader has checked. */
+/** The runs follow each other from `offset` of the out-of-line value on. `isJson`: each record is JSON, as the leader has checked. */
 const OUT_OF_LINE_RECORDS = struct({ offset: u32, isJson: flag, runs: list(u8, RUN) });
 export type OutOfLineRecords = codec.ValueOf<typeof OUT_OF_LINE_RECORDS>;
 export type NewRecords = readonly Uint8Array[] | OutOfLineRecords;
@@ -61,7 +61,7 @@ export const RECORDS = codec.custom<NewRecords>(
   },
 );
 
-/** What these records take in a body. Throws TOO_LARGE. */
+/** What these records take in an out-of-line value. Throws TOO_LARGE. */
 export function outOfLineBytesOf(records: readonly Uint8Array[], maxRecordBytes: number): number {
   if (records.length > MAX_OUT_OF_LINE_RECORDS)
     throw new ScriptoriumError('TOO_LARGE', `an append has at most ${MAX_OUT_OF_LINE_RECORDS} records; split them`);
@@ -92,7 +92,7 @@ export function writeOutOfLine(value: ByteWriter, records: readonly Uint8Array[]
   return { offset, isJson: areJson, runs };
 }
 
-/** Throws unless the body, in consecutive `parts`, consists of just what its appends say. No state machine can look. */
+/** Throws unless the out-of-line value, in consecutive `parts`, consists of just what its appends say. No state machine can look. */
 export function checkOutOfLineValue(appends: readonly OutOfLineRecords[], parts: readonly Uint8Array[]): void {
   if (appends.flatMap(({ runs }) => runs).reduce((sum, { count }) => sum + count, 0) > MAX_OUT_OF_LINE_RECORDS)
     throw new Error('it has too many records');

@@ -3,9 +3,9 @@
  * since they are the frequent ones:
  *
  *   read: name, u64 first index that is wanted (0: the oldest), u64 first time that is wanted, u32 most records,
- *     u32 milliseconds to wait, and from a reader that takes tickets, u32 bytes that it wants them for. Answer: u64 id of the log,
+ *     u32 milliseconds to wait, and from a reader that takes read tokens, u32 bytes that it wants them for. Answer: u64 id of the log,
  *     u8 closed, u64 its first and next index, its EPOCHS, u64 index of the first record in the answer, and the records as
- *     records.ts keeps them; or tickets, as in flushed-page.ts. Of a long record the answer has only the header: see PART_QUERY.
+ *     records.ts keeps them; or read tokens, as in flushed-page.ts. Of a long record the answer has only the header: see PART_QUERY.
  */
 
 import { ByteReader, u32At } from '../../../wire/byte-reader.ts';
@@ -39,7 +39,7 @@ export interface ReadQuery {
   readonly limit: number;
   /** How long a worker may wait until the page has a record. */
   readonly waitMillis: number;
-  /** The worker may answer with tickets for about so many bytes. Absent if it must send the records itself. */
+  /** The worker may answer with read tokens for about so many bytes. Absent if it must send the records itself. */
   readonly readTokenBytes?: number;
 }
 
@@ -175,7 +175,7 @@ export const CATALOG = struct({
   index: u64,
   /** No data blob up to this id will ever be added, but for those that are open. */
   through: u64,
-  /** The data blobs that a leader may be writing, and the one that bodies go to, or 0. */
+  /** The data blobs that a leader may be writing, and the one that out-of-line values go to, or 0. */
   writing: list(u32, u64),
   outOfLineDataBlob: u64,
   /** Bytes of the records of all logs, and of those among them that are in memory. */

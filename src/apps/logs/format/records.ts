@@ -1,6 +1,6 @@
 /**
  * A record is the same in memory, in a data blob and in a page: `u32 length, u64 time in ms, bytes`, little-endian. One that came in a
- * body has the time 0 in its data blob, which stands for that of the record before it, or of its extent.
+ * out-of-line value has the time 0 in its data blob, which stands for that of the record before it, or of its extent.
  */
 
 import { u32At } from '../../../wire/byte-reader.ts';

@@ -41,7 +41,7 @@ const RUN = { firstIndex: u64, count: u32, bytes: u32, oldestMillis: u64 };
 
 /** A run, and where it lies. */
 const EXTENT = struct({ dataBlob: u64, offset: u32, ...RUN });
-/** In place of a data blob: the records were in the tail when a body came, and wait in memory to be flushed. */
+/** In place of a data blob: the records were in the tail when an out-of-line value came, and wait in memory to be flushed. */
 export const IN_MEMORY = 0;
 export type Extent = codec.ValueOf<typeof EXTENT> & { readonly records?: Uint8Array };
 

@@ -53,7 +53,7 @@ export class Records {
     this.#ledger.tailBytes += RECORD_HEADER_BYTES + record.length;
   }
 
-  /** Appends records that lie in the body of the command that is being applied. */
+  /** Appends records that lie in the out-of-line value of the command that is being applied. */
   appendOutOfLine({ offset, runs }: OutOfLineRecords, oldestMillis: number): void {
     const { dataBlob, offset: start } = this.#ledger.source!.outOfLineValue!;
     const { extents, tail } = this;

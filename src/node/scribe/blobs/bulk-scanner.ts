@@ -1,5 +1,5 @@
 /**
- * Follows the committed log on this disk for its bulk batches. A body becomes a part of its data blob where it lies, and a plan is
+ * Follows the committed log on this disk for its bulk batches. An out-of-line value becomes a part of its data blob where it lies, and a plan is
  * handed on. It reads only their stubs, and must never take an entry that may still be replaced.
  */
 import { systemClock } from '../../../base/clock.ts';
@@ -47,12 +47,12 @@ export class BulkScanner {
     this.#options = options;
   }
 
-  /** Whether the log may have bodies of this data blob that were not seen yet, committed or not. */
+  /** Whether the log may have out-of-line values of this data blob that were not seen yet, committed or not. */
   mayBring(dataBlob: number): boolean {
     return dataBlob >= this.#lastDataBlob && this.#next(this.scanned, MAX_INTEGER) !== undefined;
   }
 
-  /** Whether dropping the log up to this entry would lose bodies. */
+  /** Whether dropping the log up to this entry would lose out-of-line values. */
   needsLog(through: Index): boolean {
     return this.#next(this.#keptThrough, through) !== undefined;
   }
@@ -97,7 +97,7 @@ export class BulkScanner {
     return true;
   }
 
-  /** Resolves when the bodies that were scanned no longer need the log. */
+  /** Resolves when the out-of-line values that were scanned no longer need the log. */
   keep(): Promise<void> {
     return this.#turn.run(1, async () => {
       const { scanned } = this;

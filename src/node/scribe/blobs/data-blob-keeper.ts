@@ -221,7 +221,7 @@ export class DataBlobKeeper {
     return true;
   }
 
-  /** Measures how many bytes of bodies the log may still bring. A leader has `bytes` waiting; 0 if it only wants to know. */
+  /** Measures how many bytes of out-of-line values the log may still bring. A leader has `bytes` waiting; 0 if it only wants to know. */
   async spaceForOutOfLineValues(bytes: number): Promise<number> {
     const headroom = this.#count >= MAX_DATA_BLOBS ? 0 : (await this.#options.headroomBytes()) - this.#promisedBytes;
     this.#lastSize = Math.max(this.#lastSize, bytes);

@@ -49,7 +49,7 @@ export class RangeReads {
     return null;
   }
 
-  /** A reader may hear that a body is committed before this scribe does. It must not be told then that the body is not here. */
+  /** A reader may hear that an out-of-line value is committed before this scribe does. It must not be told then that the value is not here. */
   async #awaitOutOfLineValues(ranges: readonly BlockRange[]): Promise<void> {
     const scanner = this.#scanner;
     const mayCome = ({ id, block, blocks }: BlockRange): boolean =>

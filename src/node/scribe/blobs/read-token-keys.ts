@@ -1,5 +1,5 @@
 /**
- * The keys with which workers make tickets for this scribe. They are in its memory only, and a ticket ends with its key. So no
+ * The keys with which workers make read tokens for this scribe. They are in its memory only, and a read token ends with its key. So no
  * two clocks are compared, and a worker whose certificate was revoked can soon make none.
  */
 import { timingSafeEqual } from 'node:crypto';
@@ -37,6 +37,6 @@ export class ReadTokenKeys {
     const encoded = RANGES.encode(ranges);
     if (this.#keys.some(({ key, since }) => now - since < 2 * KEY_MILLIS && timingSafeEqual(macOf(key, encoded), mac)))
       return;
-    throw new ScriptoriumError('FORBIDDEN', 'the ticket has expired, or is not for these ranges; ask a worker again');
+    throw new ScriptoriumError('FORBIDDEN', 'the read token has expired, or is not for these ranges; ask a worker again');
   }
 }

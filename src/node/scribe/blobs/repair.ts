@@ -243,7 +243,7 @@ export class BlobRepair {
   async #scrub(): Promise<void> {
     const { files, labels, options } = this.#store;
     const logStart = options.logStart();
-    // The journal scrubs the bodies that are still in the log.
+    // The journal scrubs the out-of-line values that are still in the log.
     const dataBlobs = files.dataBlobs.filter(({ lastIndex }) => lastIndex <= logStart);
     const first = systemClock.wallMillis() % Math.max(1, dataBlobs.length);
     const since = systemClock.now();

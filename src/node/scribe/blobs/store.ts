@@ -150,7 +150,7 @@ export class BlobStore {
     const { alarms } = this.options;
     const steps = { keep: () => this.scanner.keepIfDue(), compact: () => this.#compact() };
     for (const [verb, step] of Object.entries(steps))
-      await alarms.attempt(FAILING_COMPACTION, `it cannot ${verb} the segments that have bodies`, step).catch(() => {});
+      await alarms.attempt(FAILING_COMPACTION, `it cannot ${verb} the segments that have out-of-line values`, step).catch(() => {});
   }
 
   /** Gives the data blobs in mostly dead segments files of their own. Those with gaps or damage get theirs by repair. */

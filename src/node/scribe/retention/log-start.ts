@@ -18,7 +18,7 @@ import { type KeptSnapshot, snapshotsToDrop, nextStart, type RetentionFacts, typ
 /** The log may grow by so much before the plan is made again, and before the free space is read again. */
 const PLAN_SEGMENTS = 1 / 256;
 const MEASURE_SEGMENTS = 1 / 8;
-/** Of a piece of a body that is in use, only so much counts towards the next snapshot: that frees none of it, and no replay reads it. */
+/** Of a piece of an out-of-line value that is in use, only so much counts towards the next snapshot: that frees none of it, and no replay reads it. */
 const MAX_COUNTED_BYTES = 64 * 1024;
 /** A plan costs more than a large append. So a log that grows fast is planned for only this often. */
 const PLAN_MILLIS = 100;
@@ -90,7 +90,7 @@ export class LogStart {
   #isJournalBehind = false;
   #durableWriteSequence = 0;
   #isKeeping = false;
-  /** Set while the log's start is planned just after the bodies before this snapshot were kept, as far as they could be. */
+  /** Set while the log's start is planned just after the out-of-line values before this snapshot were kept, as far as they could be. */
   #keptFor: Kept | null = null;
   #isReserving = false;
   #isReserveShort = false;
@@ -124,7 +124,7 @@ export class LogStart {
     return disk.freeBytes - reserveOf(disk);
   }
 
-  /** Call this when journal records have become durable, with the last one's ticket if it is known. */
+  /** Call this when journal records have become durable, with the last one's write sequence number if it is known. */
   durable(writeSequence = 0): void {
     this.#durableWriteSequence = Math.max(this.#durableWriteSequence, writeSequence);
     const { position } = this.#parts.log.sizes;
@@ -165,7 +165,7 @@ export class LogStart {
   }
 
   /**
-   * The bodies in the log are kept before it is dropped. A snapshot is verified only when a quorum has done that, so a scribe that
+   * The out-of-line values in the log are kept before it is dropped. A snapshot is verified only when a quorum has done that, so a scribe that
    * has no room to do it goes on.
    */
   #hasKept(start: Kept): boolean {

@@ -7,15 +7,15 @@ const REMEMBERED_DATA_BLOBS = 64;
 export class CommitTally {
   bytes = 0;
   commandBytes = 0;
-  /** What rebuilding the state would read, which leaves out bodies and plans. */
+  /** What rebuilding the state would read, which excludes out-of-line values and plans. */
   replayBytes = 0;
   /** No later entry has changed the state. */
   lastChange: Index;
-  /** The last entry with a part of a body; null if there was none. */
+  /** The last entry with a part of an out-of-line value; null if there was none. */
   lastOutOfLineEntry: EntryId | null = null;
   /** Sees each batch in the middle of the driver's step. It must copy the bytes that it keeps. */
   watch: (batch: Batch) => void = () => {};
-  /** For the newest data blobs of bodies, the last entry with one. */
+  /** For the newest data blobs of out-of-line values, the last entry with one. */
   readonly #dataBlobEnds = new Map<number, Index>();
   #openDataBlob = 0;
 
@@ -24,7 +24,7 @@ export class CommitTally {
     this.lastChange = start;
   }
 
-  /** The data blobs that have got a body after this entry, or may still get one. */
+  /** The data blobs that have got an out-of-line value after this entry, or may still get one. */
   dataBlobsOpenAfter(index: Index): number[] {
     return [...this.#dataBlobEnds].flatMap(([dataBlob, last]) => (last > index || dataBlob === this.#openDataBlob ? dataBlob : []));
   }

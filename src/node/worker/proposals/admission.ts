@@ -18,9 +18,9 @@ const TIMEOUT_FACTOR = 1.6;
 export interface AdmissionParts {
   readonly clock: Clock;
   readonly outcomes: Outcomes;
-  /** Null if commands of so many bytes may pass now, with a body of that length or none; else why not. */
+  /** Null if commands of so many bytes may pass now, with an out-of-line value of that length or none; else why not. */
   admit(bytes: number, outOfLineBytes: number): string | null;
-  /** Such a body is not held: all commands would wait behind it, also those that fit. */
+  /** Such an out-of-line value is not held: all commands would wait behind it, also those that fit. */
   isFullFor(outOfLineBytes: number): boolean;
   propose(proposal: Proposal): void;
 }

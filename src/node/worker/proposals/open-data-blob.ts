@@ -1,15 +1,15 @@
 /**
- * Gives bodies their places. They follow each other in one data blob, until that is large or old enough, or the leadership ends. The
- * bodies of one batch of commands lie in one data blob, so no command names a data blob that the log has closed before it.
+ * Gives out-of-line values their places. They follow each other in one data blob, until that is large or old enough, or the leadership ends. The
+ * out-of-line values of one batch of commands lie in one data blob, so no command names a data blob that the log has closed before it.
  */
 import type { Index, DataBlobRange } from '../../../core/types.ts';
 import { MAX_DATA_BLOB_BYTES } from '../../../wire/data-blob.ts';
 
-/** When a data blob of bodies is closed. Until then it is neither deleted nor archived. */
+/** When a data blob of out-of-line values is closed. Until then it is neither deleted nor archived. */
 export interface DataBlobLimits {
   /** At so many bytes, and at 32 MiB at the latest. */
   readonly dataBlobBytes: number;
-  /** So many milliseconds after its first body. */
+  /** So many milliseconds after its first out-of-line value. */
   readonly dataBlobMillis: number;
 }
 
@@ -19,7 +19,7 @@ export class OpenDataBlob {
   #id = 0;
   #bytes = 0;
 
-  /** Call this before the first body of a batch of commands, which begins at the entry `index`. */
+  /** Call this before the first out-of-line value of a batch of commands, which begins at the entry `index`. */
   begin(index: Index, now: number, { dataBlobBytes, dataBlobMillis }: DataBlobLimits): void {
     if (this.#id !== 0 && this.#bytes < Math.min(dataBlobBytes, MAX_DATA_BLOB_BYTES / 2) && now < this.closesAt) return;
     this.#id = index;

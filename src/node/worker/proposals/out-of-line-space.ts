@@ -1,14 +1,14 @@
 /**
- * Credit-based flow control for bodies. No snapshot frees their space. If they filled the disks, the log could not even take the
+ * Credit-based flow control for out-of-line values. No snapshot frees their space. If they filled the disks, the log could not even take the
  * command that deletes some. So a leader admits only as many bytes as a quorum of scribes has said that it has room for.
  */
 import { systemClock } from '../../../base/clock.ts';
 import type { BlobHolder } from '../../../net/rpc/blobs.ts';
 import { ask } from '../../../net/rpc/peers.ts';
 
-/** While bodies come, each scribe is asked after this time, and when half of its credit is used. Others may fill its disk too. */
+/** While out-of-line values come, each scribe is asked after this time, and when half of its credit is used. Others may fill its disk too. */
 const ASK_MILLIS = 250;
-/** A body takes this much more than its length at most: it is filled up, and so are the journal's blocks. */
+/** An out-of-line value takes this much more than its length at most: it is filled up, and so are the journal's blocks. */
 const OVERHEAD_BYTES = 12 * 1024;
 
 interface Credit {
@@ -25,7 +25,7 @@ export interface OutOfLineSpaceParts {
   voters(): { readonly scribes: readonly BlobHolder[]; readonly quorum: number };
   /** Bytes that were admitted, and may not be on the disks yet. */
   pendingBytes(): number;
-  /** There may be room for a body that was refused. */
+  /** There may be room for an out-of-line value that was refused. */
   changed(): void;
   /** A scribe has too little room. A snapshot may make some. */
   short(): void;
@@ -41,7 +41,7 @@ export class OutOfLineSpace {
     this.#parts = parts;
   }
 
-  /** Null if a body of this length may enter the log now; else why not. */
+  /** Null if an out-of-line value of this length may enter the log now; else why not. */
   admit(length: number): string | null {
     const bytes = length + OVERHEAD_BYTES;
     const { scribes, quorum } = this.#parts.voters();
@@ -57,7 +57,7 @@ export class OutOfLineSpace {
     return `too few scribes have said that they have room for ${length} more bytes (delete data, or enlarge their disks)`;
   }
 
-  /** Whether the scribes have said that this does not fit. Otherwise a body only waits for their answers. */
+  /** Whether the scribes have said that this does not fit. Otherwise an out-of-line value only waits for their answers. */
   isFullFor(length: number): boolean {
     const { scribes, quorum } = this.#parts.voters();
     const mayFit = (scribe: BlobHolder) =>
@@ -65,7 +65,7 @@ export class OutOfLineSpace {
     return scribes.filter(mayFit).length < quorum;
   }
 
-  /** So that the first body need not wait. */
+  /** So that the first out-of-line value need not wait. */
   prepare(): void {
     for (const scribe of this.#parts.voters().scribes) this.#renewed(scribe, 0);
   }

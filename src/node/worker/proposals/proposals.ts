@@ -26,7 +26,7 @@ const MAX_SMALL_BATCHES = 8;
 /** Synthetic load may take this part of the queue. The rest is kept for commands. */
 const SYNTHETIC_SHARE = 1 / 2;
 
-/** Commands share a batch until their bodies have so many bytes. The first of them waits for the bodies of all. */
+/** Commands share a batch until their out-of-line values have so many bytes. The first command waits for the values of all. */
 const ENOUGH_OUT_OF_LINE_BYTES = 1024 * 1024;
 
 export type Settlement =
@@ -42,7 +42,7 @@ export interface Proposal {
   readonly evenIfFull: boolean;
   /** True if no state machine is to see the entries. */
   readonly isSynthetic?: boolean;
-  /** The body of its one entry. Its memory is lent like that of the entry. */
+  /** The out-of-line value of its one entry. Its memory is lent like that of the entry. */
   readonly outOfLineValue?: OutOfLineValue | undefined;
   /** True once its caller has given up. */
   readonly isWithdrawn?: boolean;
@@ -79,12 +79,12 @@ export class Outcomes {
 interface Bulk {
   readonly content: Uint8Array;
   readonly buffer: BatchBuffer | undefined;
-  /** Set for the first piece of a body: is told where that begins. */
+  /** Set for the first piece of an out-of-line value: is told where that begins. */
   placed?(place: DataBlobRange): void;
 }
 
 interface Forming {
-  /** The pieces of bodies that are still to be logged, before the commands. */
+  /** The pieces of out-of-line values that are still to be logged, before the commands. */
   readonly pieces: Bulk[];
   outOfLineBytes: number;
   /** True once its first piece is in the log. */
@@ -105,7 +105,7 @@ interface InFlight {
 }
 
 export class Proposals {
-  /** Those of the service that takes the bodies. */
+  /** Those of the service that takes the out-of-line values. */
   dataBlobLimits: DataBlobLimits = { dataBlobBytes: 0, dataBlobMillis: 0 };
   readonly #dataBlob = new OpenDataBlob();
   readonly #limits: ProposalLimits;

@@ -27,7 +27,7 @@ const REPAIR_MILLIS = 5000;
 const RETRY_MILLIS = { min: 1000, max: 300_000 };
 /** While a snapshot is taken, the log may grow freely by this many times the size at which one is taken. */
 const FREE_GROWTH = 2;
-/** Bodies count little towards that: a snapshot frees only dead ones, and they cannot fill the disks. */
+/** Out-of-line values count little towards that: a snapshot frees only dead ones, and they cannot fill the disks. */
 const OUT_OF_LINE_WEIGHT = 1 / 16;
 const THROTTLE_MILLIS = 100;
 /** Writes never get slower than this part of their free rate: clients must not take a slow leader for a dead one. */

@@ -29,7 +29,7 @@ export class SnapshotStorage {
       if (driver.applier.isDiscarded)
         throw new ScriptoriumError('SNAPSHOT_REFUSED', 'an entry is skipped from now on; take the snapshot again');
       const { scribes, quorum } = storage.#members;
-      // The snapshot may name bodies that are only in the log. Those from before this worker's start were kept for an earlier one.
+      // The snapshot may name out-of-line values that are only in the log. Those from before this worker's start were kept for an earlier one.
       const { lastOutOfLineEntry } = driver.tally;
       if (lastOutOfLineEntry !== null)
         await withPeers(options.access, scribes, signal, (links) => keepOutOfLineValues(links, quorum, lastOutOfLineEntry));

@@ -59,7 +59,7 @@ export class Prerequisites {
 
   async ofSnapshot({ id: { index }, code }: Snapshot): Promise<SnapshotDataBlobs> {
     if (code !== null) await this.#putBundle(code);
-    // The snapshot may name bodies in a data blob that still grows, and an archived object never changes.
+    // The snapshot may name out-of-line values in a data blob that still grows, and an archived object never changes.
     for (await this.#learn(index, index); this.#table.isOpenAt(index); await this.#learn(index, index)) {
       await pause(OPEN_DATA_BLOB_MILLIS);
       this.#parts.signal.throwIfAborted();
@@ -124,7 +124,7 @@ export class Prerequisites {
 
 const NEVER = Number.POSITIVE_INFINITY;
 
-/** A data blob's id is the index of the entry that opened it. A segment that has bodies does not need their data blob. */
+/** A data blob's id is the index of the entry that opened it. A segment that has out-of-line values does not need their data blob. */
 interface DataBlob {
   readonly id: number;
   /** No later entry has committed it. */

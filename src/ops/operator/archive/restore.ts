@@ -204,7 +204,7 @@ class Copy {
   readonly #warnings: string[] = [];
   #isDead = (_id: number): boolean => false;
   #isCold = false;
-  /** The bodies of the data blob that is open at this point of the log. */
+  /** The out-of-line values of the data blob that is open at this point of the log. */
   #open: { readonly id: number; readonly parts: Uint8Array[] } | null = null;
   #last: EntryId = ORIGIN;
   #millis = 0;
@@ -276,11 +276,11 @@ class Copy {
     await this.#putOpenDataBlob();
   }
 
-  /** Scribes ignore the bodies of cold data blobs, and the old archive has those of its last data blobs only in the log. */
+  /** Scribes ignore the out-of-line values of cold data blobs, and the old archive has those of its last data blobs only in the log. */
   async #gatherOutOfLineValue({ kind, place, bytes }: Batch): Promise<void> {
     if (kind !== 'outOfLineValue' || place === undefined || place.length === 0) return;
     if (place.dataBlob !== this.#open?.id) await this.#putOpenDataBlob();
-    // If the snapshot needs any bodies before this one, the data blob has come with it.
+    // If the snapshot needs any out-of-line values before this one, the data blob has come with it.
     this.#open ??= { id: place.dataBlob, parts: [Buffer.alloc(place.offset)] };
     this.#open.parts.push(Buffer.from(bytes.subarray(STUB_BYTES, STUB_BYTES + place.length)));
   }
@@ -290,7 +290,7 @@ class Copy {
     const { own, signal } = this.#parts.options;
     this.#open = null;
     if (open === null || this.#dataBlobs.has(open.id)) return;
-    // Zeros must not stand in for bodies that were lost.
+    // Zeros must not stand in for out-of-line values that were lost.
     if (this.#lostDataBlobs.has(open.id) && open.parts[0]!.length > 0) return;
     await own?.archive.putOnlyCopy(open.id, open.parts, signal);
     this.#dataBlobs.add(open.id);

@@ -31,7 +31,7 @@ export interface CommittedCommand {
   readonly timestampMillis: number;
   /** The bytes that were proposed. */
   readonly command: Uint8Array;
-  /** Where its body lies, if it has one. Only the cluster's own service can give out those bytes. */
+  /** Where its out-of-line value lies, if it has one. Only the cluster's own service can give out those bytes. */
   readonly outOfLineValue?: DataBlobRange | undefined;
 }
 

@@ -95,7 +95,7 @@ export class OfflineJournal {
   }
 }
 
-/** Tracks the number of the last durable journal write (the ticket). Only one caller can wait at a time. */
+/** Tracks the write sequence number of the last durable journal write. Only one caller can wait at a time. */
 class Progress {
   #reached = 0;
   #failure: ScriptoriumError | null = null;

@@ -74,7 +74,7 @@ export class StoppedScribe {
   }
 
   /**
-   * Its data blobs, with the bodies up to entry `through` that only its log knows of. They must be committed, or lead up to
+   * Its data blobs, with the out-of-line values up to entry `through` that only its log knows of. They must be committed, or lead up to
    * one of the entries `kept`.
    */
   async dataBlobs(through: number, kept: readonly EntryId[]): Promise<BlobFiles> {

@@ -34,7 +34,7 @@ export class SurvivingHistory {
   readonly #logs: readonly SurvivingLog[];
   /** The last entry of each term, from the start on. */
   readonly #termEnds = new Map<number, Index>();
-  /** The data blobs whose bodies are all in the entries that were read. */
+  /** The data blobs whose out-of-line values are all in the entries that were read. */
   readonly #loggedDataBlobs = new Set<number>();
 
   /** `logs`: the best first. `onDisks`: the newest snapshot after which that one goes on. */

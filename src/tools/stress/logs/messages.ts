@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 
 const MAX_TEXT_BYTES = 1024;
-/** One message in 64 is so much longer, and travels as a body. */
+/** One message in 64 is so much longer, and travels as an out-of-line value. */
 const OUT_OF_LINE_BYTES = 16 * 1024;
 
 export interface Message {

@@ -29,7 +29,7 @@ export class Disk {
   readonly blobs = new Folder();
   /** The kept segments, and the empty files that ask for them. */
   readonly kept = new Folder();
-  /** The journal's own segments, as far as they have bodies: no other bytes of them are ever read as a file. */
+  /** The journal's own segments, as far as they have out-of-line values: no other bytes of them are ever read as a file. */
   readonly segments = new Folder();
   #end = { segment: 1, position: 0 };
   /** Bytes of records that were accepted and are not durable yet. */

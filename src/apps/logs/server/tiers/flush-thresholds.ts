@@ -26,5 +26,5 @@ export const extentBytesOf = ({ flushBytes }: FlushThresholds): number => Math.c
 export const maxTailBytesOf = ({ flushBytes }: FlushThresholds): number => 2 * flushBytes;
 /** The pause between two sweeps that compact, and after a failure. */
 export const tickMillisOf = ({ flushMillis }: FlushThresholds): number => Math.ceil(flushMillis / 10);
-/** Bodies take no memory while their data blob fills, so it can be larger. */
+/** Out-of-line values take no memory while their data blob fills, so it can be larger. */
 export const outOfLineDataBlobBytesOf = ({ flushBytes }: FlushThresholds): number => 4 * flushBytes;

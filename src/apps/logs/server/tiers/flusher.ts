@@ -94,7 +94,7 @@ export class Flusher {
     return null;
   }
 
-  /** A body is going to bring so many small extents. One that is refused comes again, so the debt for these is bounded. */
+  /** An out-of-line value is going to bring so many small extents. One that is refused comes again, so the debt for these is bounded. */
   expectSmall(extents: number): void {
     const owed = Math.min(this.#owedExtents + extents, MAX_OWED_EXTENTS + 4 * STEP_EXTENTS);
     this.#owedExtents = Math.max(this.#owedExtents, owed);
@@ -318,7 +318,7 @@ function newSweep(isFlush: boolean, victims: readonly number[]): Sweep {
 const MAX_SPACE_FACTOR = 1.5;
 /** The factor for data blobs in the archive, where space is cheap, and what is copied comes back to the scribes. */
 const MAX_COLD_SPACE_FACTOR = 8;
-/** Bodies lie in segments of the log, which a scribe lets take this multiple of them. */
+/** Out-of-line values lie in segments of the log, which a scribe lets take this multiple of them. */
 const SEGMENT_FACTOR = 1.2;
 const MIN_SMALL_DATA_BLOBS = 16;
 const MAX_VICTIMS = 4096;

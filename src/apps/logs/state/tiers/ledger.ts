@@ -25,7 +25,7 @@ export class Ledger {
   #lastDataBlob = 0;
   /** The data blobs that can still be committed, each with the number of those that were opened since. */
   readonly #writing = new Map<number, number>();
-  /** The data blob that bodies go to, or 0; and where the last body in it ends. */
+  /** The data blob that out-of-line values go to, or 0; and where the last out-of-line value in it ends. */
   #outOfLineDataBlob = 0;
   #outOfLineBytes = 0;
 
@@ -72,7 +72,7 @@ export class Ledger {
     return true;
   }
 
-  /** A body takes space in its data blob, whatever becomes of its command. */
+  /** An out-of-line value takes space in its data blob, whatever becomes of its command. */
   noteOutOfLineValue({ dataBlob, offset, length }: DataBlobRange, index: number): void {
     this.openForOutOfLineValues(dataBlob, index); // other code may have run when it was opened
     this.#outOfLineBytes = offset + length;
