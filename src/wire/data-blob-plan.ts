@@ -2,10 +2,10 @@
  * A plan tells a scribe how to assemble a data blob from what its disk has already, without saying what the bytes mean. It is a
  * sequence of steps, so plans can be joined. Each step begins with a u8 kind:
  *
- *    0 literal  u32 length, the bytes
- *    1 command  u64 log index, u32 offset in that entry's command, u32 length
- *    2 data blob     u64 id, u32 offset, u32 length
- *    3 check    u32 length, u32 CRC32C of so many bytes before it
+ *    0 literal    u32 length, the bytes
+ *    1 command    u64 log index, u32 offset in that entry's command, u32 length
+ *    2 data blob  u64 id, u32 offset, u32 length
+ *    3 check      u32 length, u32 CRC32C of so many bytes before it
  *
  * Bytes from a command must lie under the next check. A wrong index or offset then fails the plan, and never stores wrong bytes.
  */

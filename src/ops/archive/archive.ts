@@ -265,7 +265,7 @@ export class Archive {
 
   async #put(kind: Kind, key: string, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void> {
     if (sizeOf(parts) > MAX_CONTENT_BYTES[kind])
-      throw new ScriptoriumError('TOO_LARGE', `a ${kind} in the archive has at most ${MAX_CONTENT_BYTES[kind]} bytes`);
+      throw new ScriptoriumError('TOO_LARGE', `a ${kind === 'dataBlob' ? 'data blob' : kind} in the archive has at most ${MAX_CONTENT_BYTES[kind]} bytes`);
     const buffer = this.#pool.take(storedSize(sizeOf(parts), this.#key !== null));
     const stored = this.#envelope(key).wrap(parts, undefined, buffer);
     await this.#guard?.(key);

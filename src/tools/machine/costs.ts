@@ -46,7 +46,7 @@ export async function measureCommands(machine: UserMachine): Promise<MachineCost
       return { index: ++index, term: 1, timestampMillis: Date.now(), command };
     });
     const { applied } = await copy.run({ entries });
-    // Nobody data blobs the events of the copy, so it reaches a bound that a worker would not.
+    // Nobody flushes the events of the copy to data blobs, so it reaches a bound that a worker would not.
     if (calls > 0 && applied.some((it) => it.isOverloaded)) break;
     calls += ROUNDS_AT_ONCE;
     for (const [at, { ending, micros, text }] of applied.entries())

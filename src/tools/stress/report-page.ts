@@ -203,9 +203,16 @@ function statsTables({ stats }: StressResult): Table[] {
   return rows.length === 0 ? [] : [{ title: 'What was tried', head: ['what', 'count'], rows }];
 }
 
+/** The statistics that the stored format of a report spells differently. It calls data blobs "packs". */
+const STORED_NAMES: Readonly<Record<string, string>> = {
+  'data blobs written, at least': 'packs written, at least',
+  'data blobs given up': 'packs given up',
+};
+
 /** The JSON that `timeline.json` and the page hold. That stored format has the statistics under the key `figures`. */
 export function storedReportOf({ stats, ...rest }: StressResult, seed: number): object {
-  return { seed, ...rest, figures: stats };
+  const entries = Object.entries(stats).map(([name, count]) => [STORED_NAMES[name] ?? name, count]);
+  return { seed, ...rest, figures: Object.fromEntries(entries) };
 }
 
 /** `seed` and `command` let a reader repeat the run. */

@@ -66,9 +66,9 @@ class Rolling {
   async lead(id: string, version: Version, other: { readonly id: string; readonly version: Version }): Promise<void> {
     const { cluster, hasDataBlobs } = this.#stage;
     while ((await cluster.leader()).id !== id) await this.restart(other.id, other.version);
-    const flushed = async () => logsStats(await cluster.workerStatus(id))?.storage?.dataBlobBytes ?? 0;
-    const before = await flushed();
-    if (hasDataBlobs) await until('another data blob', async () => (await flushed()) > before || undefined);
+    const flushedBytes = async () => logsStats(await cluster.workerStatus(id))?.storage?.dataBlobBytes ?? 0;
+    const before = await flushedBytes();
+    if (hasDataBlobs) await until('another data blob', async () => (await flushedBytes()) > before || undefined);
     const { code, stderr } = await this.run(version, 'snapshot', 'take', '--compact');
     assert.equal(code, 0, stderr);
   }

@@ -55,7 +55,7 @@ test('streams and consumer groups, while all servers are killed and the archive 
     'streams: messages read live',
     'groups: delivered again',
     'groups: handled by work',
-    'data blobs written, at least',
+    'packs written, at least',
     'archive: objects harmed for good',
     'archive: entries restored, at least',
   ])

@@ -1,5 +1,5 @@
 /**
- * Gets the pages of one reader. Flushed records come straight from the scribes if they can. Whatever goes wrong on that way, the
+ * Gets the pages of one reader. Records in data blobs come straight from the scribes if they can. Whatever goes wrong on that way, the
  * worker is asked for the same page: it knows whether the records have moved, are in the archive, or are lost.
  */
 

@@ -1,5 +1,5 @@
 /**
- * The leader asks the state machine what there is to data blob, a few logs at a time in order of their names. These queries
+ * The leader asks the state machine what there is to flush or compact, a few logs at a time in order of their names. These queries
  * never leave the worker.
  */
 

@@ -49,7 +49,7 @@ export interface LogsStatus {
     /** The part of `dataBlobBytes` that scribes have left to the archive, if any. Each scribe keeps the rest. */
     readonly coldBytes?: number;
   };
-  /** Only at a leader that fails to data blob records or to free their space: why. If that lasts, appends are refused. */
+  /** Only at a leader that fails to flush records to data blobs or to free their space: why. If that lasts, appends are refused. */
   readonly flushError?: string;
   /** Set while a restore holds expiry and timers. It is never out of date. */
   readonly isHeld?: boolean;

@@ -10,6 +10,12 @@ import { checkInput, describeThrown, outcomeOf, outcomeOfThrown, Rejection, retu
 import type { Parts } from './parts.ts';
 import type { ConfiguredDefinition } from './settings.ts';
 
+/**
+ * This text is part of a replicated result, so every version must spell it alike. "Packed" means flushed to a
+ * data blob.
+ */
+const FLUSH_LAGS = 'records of named logs wait to be packed; slow down and retry';
+
 const MAX_OUTCOME_BYTES = 1024 * 1024;
 /** With one more outcome of the largest size, the messages, and short outcomes for all other calls, a result stays below its bound. */
 const ENOUGH_RESULT_BYTES = 2.5 * 1024 * 1024;
@@ -153,7 +159,7 @@ export class Commands {
         }
         // A timer never gets here at the bound: it waits in its queue.
         if (events.mustWait)
-          throw new Ended(overloaded('records of named logs wait to be flushed; slow down and retry'));
+          throw new Ended(overloaded(FLUSH_LAGS));
         // Nobody gets a timer's result, so it must not fail for it: `(state) => state.free.add(seat)` returns the whole Set.
         return returned(isTimer && !(result instanceof Promise) ? undefined : result, MAX_OUTCOME_BYTES);
       };

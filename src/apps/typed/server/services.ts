@@ -64,7 +64,7 @@ export function timersService(worker: BuiltInContext): Service {
     if (timers === undefined) return undefined;
     const { mustWait, ...stats } = timers;
     const { nextMillis } = stats;
-    const why = mustWait === true ? 'records of named logs wait to be flushed' : failure;
+    const why = mustWait === true ? 'records of named logs wait to be flushed to a data blob' : failure;
     const lateMillis = nextMillis !== null && worker.isLeader() ? Math.max(0, worker.loggedMillis() - nextMillis) : 0;
     return { ...stats, lateMillis, firingError: lateMillis > 0 ? why : null };
   };

@@ -23,7 +23,7 @@ export const FIRED = struct({
   ),
   /** How many attempts have ever failed. */
   failed: u64,
-  /** Whether timers wait until records of named logs are flushed. */
+  /** Whether timers wait until records of named logs are flushed to a data blob. */
   mustWait: flag,
 });
 

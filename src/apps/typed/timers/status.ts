@@ -25,7 +25,7 @@ export interface TimersStatus extends TimerStats {
   readonly firingError: string | null;
 }
 
-/** What the state machine tells its service. `mustWait`: no timer fires until records of named logs are flushed. */
+/** What the state machine tells its service. `mustWait`: no timer fires until records of named logs are flushed to a data blob. */
 export type TimersReport = TimerStats & { readonly mustWait?: true };
 
 const LATE_MILLIS = 10_000;

@@ -148,7 +148,7 @@ async function archiveOf(access: ClusterAccess): Promise<ArchivePlace> {
 }
 
 function describe({ url, isWhole, spans, holes, faults, checked }: Verified): string {
-  const counts = Object.entries(checked).map(([kind, count]) => `${kind} ${formatCount(count)}`);
+  const counts = Object.entries(checked).map(([kind, count]) => `${kind === 'dataBlobs' ? 'data blobs' : kind} ${formatCount(count)}`);
   const verdict = spans.length === 0 ? 'nothing can be restored' : 'the archive is NOT whole';
   return [
     `read ${url}: ${counts.join(', ')}`,

@@ -1,5 +1,5 @@
 /**
- * Flushing and compaction: the leader's job of moving records to the scribes and keeping the data blobs compact. The two go
+ * Flushing and compaction: the leader's job of moving records to the scribes and compacting the data blobs. The two go
  * on side by side, each a data blob at a time, and it sleeps while nothing is due. It keeps nothing that matters: a new leader starts from the
  * state machine's catalog.
  */
@@ -87,7 +87,7 @@ export class Flusher {
   /** Slows appends down to the speed of flushing and merging: returns why a command must wait. */
   admit(bytes: number): string | null {
     if (this.#tailBytes >= this.#maxTailBytes)
-      return `records of named logs wait to be flushed (${this.error ?? 'they come faster than the scribes store them'})`;
+      return `records of named logs wait to be flushed to a data blob (${this.error ?? 'they come faster than the scribes store them'})`;
     if (this.#compactionStep !== null && this.#owedExtents > MAX_OWED_EXTENTS && !this.#readsArchive)
       return 'records of named logs wait to be merged (they come faster than the scribes sort them)';
     this.#tailBytes += bytes;

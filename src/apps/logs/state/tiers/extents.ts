@@ -1,6 +1,6 @@
 /**
  * Where the flushed records of one log lie, oldest first. This is most of the state when there are many logs. So extents are
- * plain numbers and not objects, and a short list of them is flushed into a string, which takes a third of that again.
+ * plain numbers and not objects, and a short list of them is encoded as a string, which takes a third of that again.
  */
 import { type Extent, IN_MEMORY } from '../../format/tiers.ts';
 import type { Ledger } from './ledger.ts';
@@ -46,7 +46,7 @@ export class Extents {
     return this.#extentIn(this.#numbers, position * FIELDS);
   }
 
-  /** Null if there is none. Like `push`, it leaves the others flushed. */
+  /** Null if there is none. Like `push`, it leaves the others encoded. */
   get last(): Extent | null {
     const stored = this.#stored;
     if (this.#length === 0) return null;

@@ -1,5 +1,5 @@
 /**
- * Remembers in which commands the records of the tails have come, so that scribes can data blob them from their own log. This is no
+ * Remembers in which commands the records of the tails have come, so that scribes can assemble data blobs from their own log. This is no
  * part of the state: a state machine that was restored knows none, and such records are sent to the scribes once more.
  */
 

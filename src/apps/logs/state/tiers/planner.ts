@@ -63,7 +63,7 @@ class Planner {
     return this.#plan;
   }
 
-  /** Plans to data blob what a log has in memory. Returns the index at which the plan became full, or null if it is through with the log. */
+  /** Plans to flush what a log has in memory. Returns the index at which the plan became full, or null if it is through with the log. */
   #flush(identity: LogIdentity, records: Records, start: number): number | null {
     const { extents, tail } = records;
     for (const firstIndex of extents.inMemory) {
