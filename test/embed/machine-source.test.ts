@@ -316,7 +316,7 @@ test('a build replaces what an earlier one has written, and no other file', asyn
   assert.deepEqual([readFileSync(at('own.js'), 'utf8'), readFileSync(at('typed.d.ts'), 'utf8')], ['mine', 'mine']);
 });
 
-test('a build refuses a module that has no machine, and takes a machine of bytes in both kinds of module', async () => {
+test('a build refuses a module that has no machine, and takes a byte-level state machine in both kinds of module', async () => {
   const factory = '() => ({ apply() {}, read() {} })';
   const at = project({
     'prices.mjs': 'export const price = 1;',

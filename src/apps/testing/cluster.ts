@@ -57,7 +57,7 @@ export interface TestClock {
 export interface TestCluster<Of extends Machine = Machine> {
   /** The typed client. It works on after `killLeader`, `restart` and `deploy`. */
   readonly client: MachineClient<Of>;
-  /** The client of bytes: for a state machine of bytes, or for code under test that takes a `Client` or a worker. */
+  /** The byte-level client: for a byte-level state machine, or for code under test that takes a `Client` or a worker. */
   readonly service: LogService;
   /** `host:port` of the workers, for `Client.connect`. */
   readonly workers: readonly string[];
@@ -141,7 +141,7 @@ export async function testCluster<Of extends Machine = Machine>(
     await close();
     throw error;
   });
-  // To a state machine of bytes, the command that fires timers would mean something else.
+  // To a byte-level state machine, the command that fires timers would mean something else.
   const hasTimers = servers.workers.some((worker) => statsOf<TimersStatus>(worker.status(), 'timers') !== undefined);
   const pending = (): number =>
     Math.max(0, ...servers.workers.map((worker) => statsOf<TimersStatus>(worker.status(), 'timers')?.pending ?? 0));

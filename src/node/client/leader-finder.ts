@@ -447,7 +447,7 @@ class StandbyConnections {
 /** After so many milliseconds of refusals, an address that may lead to several workers is dialled again. */
 const REDIAL_MILLIS = 1_000;
 
-/** Asks a follower to relay if the leader cannot be reached, as behind a load balancer or a forwarded port (decision 0070). */
+/** Asks a learner to relay if the leader cannot be reached, as behind a load balancer or a forwarded port (decision 0070). */
 class RelayFallback {
   /** The leader that a worker has named, and that did not answer. */
   #unreached: string | null = null;

@@ -124,7 +124,7 @@ export const isSameCode = (one: MachineCode, other: MachineCode): boolean => one
 export const describeCode = (code: MachineCode): string =>
   versionOf(code) === null ? `${code.file} with the hash ${code.hash}` : `version ${versionOf(code)} of ${code.file}`;
 
-/** What `status` shows for a state machine of bytes that has no `name`. */
+/** What `status` shows for a byte-level state machine that has no `name`. */
 export const UNNAMED = 'unnamed state machine';
 
 /** A name as it stands in the log, where it must not look like a path. */

@@ -59,7 +59,7 @@ export interface MachineOptions {
   /**
    * Values that the state machine reads, such as a price: a plain object of JSON values, at most 16 KiB. They are stored in the
    * log with the code, so they must hold no secret, and a worker that is started with other settings deploys them like new code.
-   * A typed machine checks them with its schema. The factory of a machine of bytes gets them as its argument.
+   * A typed machine checks them with its schema. The factory of a byte-level state machine gets them as its argument.
    * @defaultValue `{}`
    */
   readonly settings?: object | undefined;

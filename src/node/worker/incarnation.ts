@@ -364,7 +364,7 @@ export class WorkerIncarnation {
     return this.#measuredLinks;
   }
 
-  /** Addresses of all connected workers. A leader is connected to all followers, and a follower to its leader. */
+  /** Addresses of all connected workers. A leader is connected to all learners, and a learner to its leader. */
   #otherWorkers(): string[] {
     const linked = [...this.#peers.values()].flatMap((peer) => (peer.role === 'worker' ? peer.identity.address : []));
     return [...new Set(linked)].slice(-MAX_WORKERS_TOLD);

@@ -81,13 +81,13 @@ const FAULTS = [
     message: /Price.*machine\.ts:8/,
   },
   {
-    name: 'the clock in a machine of bytes',
+    name: 'the clock in a byte-level state machine',
     text: bytes({ body: 'return text(new Date().getUTCFullYear());' }),
     kind: 'nondeterministic',
     steps: ["apply('b')"],
   },
   {
-    name: 'randomness in a machine of bytes',
+    name: 'randomness in a byte-level state machine',
     text: bytes({ body: 'count += Math.random();' }),
     kind: 'nondeterministic',
     steps: ["apply('b')", "read('')"],

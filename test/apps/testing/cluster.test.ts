@@ -50,7 +50,7 @@ test('an advance tells of a timer that throws, and runs a chain of timers withou
   await assert.rejects(cluster.clock.advance(1), { code: 'STATE_MACHINE_FAILED', message: /without delay/ });
 });
 
-test('a state machine of bytes sees the clock and gets no other command; nothing is left', async (context) => {
+test('a byte-level state machine sees the clock and gets no other command; nothing is left', async (context) => {
   const directory = writeTree({
     'echo.ts': `export default ({ step }: { step: number }) => { let count: number = 0;
       return { apply: (_, entry) => Buffer.from((count += step) + ' ' + entry.timestampMillis), read: (query) => query }; };`,

@@ -54,7 +54,7 @@ async function assertOnlyFollowerStops(rig: Rig, reason: RegExp): Promise<void> 
 
 const redisCommand = (...words: string[]): Buffer => encodeCommand(words.map((word) => Buffer.from(word)));
 
-test('a machine of bytes without a digest stops on a worker that gives other results', async (context) => {
+test('a byte-level state machine without a digest stops on a worker that gives other results', async (context) => {
   const rig = await startRig(context);
   const leader = await start(rig, 'leader', SEATS, flagsFor({ shows: 'results' }));
   await start(rig, 'follower', SEATS, flagsFor({ shows: 'results', accent: '!' }));

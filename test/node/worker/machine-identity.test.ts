@@ -10,7 +10,7 @@ import { writeTree } from '../../harness/temporary.ts';
 import { startHost } from '../machine/hosts.ts';
 import { buy, deployed, SAVING, startCluster } from './releases.ts';
 
-/** A machine of bytes in a file of the name `file`. It adds `price` for each command, and answers with the sum. */
+/** A byte-level state machine in a file of the name `file`. It adds `price` for each command, and answers with the sum. */
 function till(file: string, name: string | undefined, price: number): URL {
   const source = `export default () => {
     let owed = 0;

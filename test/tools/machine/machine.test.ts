@@ -24,7 +24,7 @@ const OF_BYTES = `export default () => {
   };
 };`;
 
-test('a machine of bytes: consent is needed, and a broken invariant and a reply or state that differs are found', async (context) => {
+test('a byte-level state machine: consent is needed, and a broken invariant and a reply or state that differs are found', async (context) => {
   const machine = moduleWith(OF_BYTES);
   const stress = await stressOn(context, machine);
   const only = async (...commands: string[]) =>

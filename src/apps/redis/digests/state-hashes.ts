@@ -204,7 +204,7 @@ return found and now() < horizon and asText(found)
 export const isOutdated = ({ horizon }: Check): boolean => systemClock.wallMillis() >= horizon;
 
 /**
- * Compares a follower's Redis server with the digests that the leader has logged.
+ * Compares a learner's Redis server with the digests that the leader has logged.
  * The server must have executed the effects before the check, and no others. Resolves with what differs; with null if nothing
  * does, or if it is too late to tell. Rejects if the server refuses or is gone.
  */

@@ -14,7 +14,7 @@ import { loadSequences, CheckerThread } from './checker-thread.ts';
 /** Examples to pick from, or an arbitrary of fast-check. An empty list leaves the command or query out. */
 export type Inputs<Input> = readonly Input[] | Record<'generate', (...unused: never[]) => Record<'value', Input>>;
 
-/** Inputs by the name of their command or query. A state machine of bytes has one kind: bytes, or a text for its UTF-8. */
+/** Inputs by the name of their command or query. A byte-level state machine has one kind: bytes, or a text for its UTF-8. */
 export type InputsOf<Of extends Machine, Section extends 'commands' | 'queries'> =
   | { readonly [Name in keyof Of['definition'][Section]]?: Inputs<InputOf<Of['definition'][Section][Name]>> }
   | (Machine extends Of ? Inputs<Uint8Array | string> : never);
@@ -67,9 +67,9 @@ export interface CallCounts {
 
 /** What a check that has passed has covered. */
 export interface CheckReport {
-  /** By `commands.NAME` and `queries.NAME`; for a state machine of bytes, by `commands` and `queries`. */
+  /** By `commands.NAME` and `queries.NAME`; for a byte-level state machine, by `commands` and `queries`. */
   readonly calls: Readonly<Record<string, CallCounts>>;
-  /** False for a state machine of bytes without `snapshot`. */
+  /** False for a byte-level state machine without `snapshot`. */
   readonly snapshots: boolean;
 }
 

@@ -50,7 +50,7 @@ export function sourcesOf({ typed, canSnapshot }: Description, given: Partial<Re
 
 /**
  * The commands of a load, which needs inputs without end: `count` are drawn for each, and repeat. `given` is like the option
- * `commands`, but inputs may also be a function of the round, and those of a state machine of bytes may have names. The
+ * `commands`, but inputs may also be a function of the round, and those of a byte-level state machine may have names. The
  * commands that it names come last, in its order. Throws BAD_OPTION.
  */
 export function commandInputs(typed: Description['typed'], given: object | undefined, count: number, seed: number) {
@@ -176,7 +176,7 @@ function byteSources(section: Section, given: unknown): Source[] {
   if (inputs === null) return [];
   const bytesOf = (value: unknown): Uint8Array => {
     if (typeof value !== 'string' && !types.isUint8Array(value))
-      throw badOption(section, `${show(value)} is not allowed; a state machine of bytes takes bytes or a string`);
+      throw badOption(section, `${show(value)} is not allowed; a byte-level state machine takes bytes or a string`);
     return typeof value === 'string' ? Buffer.from(value) : value;
   };
   const textOf = (value: unknown) =>

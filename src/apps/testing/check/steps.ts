@@ -57,7 +57,7 @@ export type InputSchemas = ReadonlyMap<string, JsonSchema | 'none' | 'unknown'>;
 
 /** The thread's first message. */
 export interface Description {
-  /** Null for a state machine of bytes. */
+  /** Null for a byte-level state machine. */
   readonly typed: { readonly commands: InputSchemas; readonly queries: InputSchemas } | null;
   readonly canSnapshot: boolean;
 }

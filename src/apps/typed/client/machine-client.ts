@@ -50,7 +50,7 @@ export interface MachineType {
 
 /**
  * The type of the state machine that a module exports, by default or under a name. The declarations that `scriptorium build` writes
- * use it. For a machine of bytes, it is `MachineType`, which knows no names.
+ * use it. For a byte-level state machine, it is `MachineType`, which knows no names.
  */
 export type ExportedMachine<Module> = Module extends { readonly default: infer Default extends MachineType }
   ? Default

@@ -9,7 +9,7 @@ const isDefined = (value: unknown): boolean => typeof value === 'function' && DE
 
 /**
  * Returns the default export if that is a function, and otherwise the one export that `defineMachine` has made. Returns undefined
- * if there is no such export, or several. A machine of bytes must be the default export, since it looks like any other function.
+ * if there is no such export, or several. A byte-level state machine must be the default export, since it looks like any other function.
  *
  * An application may have imported any export of the module. So a module that exports a typed machine beside another default
  * export has no machine either: workers would silently run the wrong one. Only code that `mayBeLogged` is let through, because

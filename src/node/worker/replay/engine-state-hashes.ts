@@ -32,7 +32,7 @@ export class EngineStateHashes implements DriverObserver {
   readonly #server: EngineServer;
   /** Whether the state has changed, or a worker has joined, since the last pass began. */
   #isDue = true;
-  /** Whether some follower was behind when the last pass began. State hashes may expire, so it gets another pass when it has caught up. */
+  /** Whether some learner was behind when the last pass began. State hashes may expire, so it gets another pass when it has caught up. */
   #awaitsFollower = false;
   /** The term in which a pass is about to begin or under way; null if none is. */
   #passTerm: Term | null = null;
@@ -124,7 +124,7 @@ export class EngineStateHashes implements DriverObserver {
     });
   }
 
-  /** `applied`: what this worker had applied before the pause. A follower that has not come so far counts as behind. */
+  /** `applied`: what this worker had applied before the pause. A learner that has not come so far counts as behind. */
   async #pass(term: Term, applied: Index): Promise<void> {
     const { peers, followers } = this.#worker;
     const addresses = followers();

@@ -291,7 +291,7 @@ class Delegation {
     }
   }
 
-  /** The followers that serve, which one that has differed from a state hash does not; those with the fewest failures first. */
+  /** The learners that serve, which one that has differed from a state hash does not; those with the fewest failures first. */
   async #fitFollowers(): Promise<string[]> {
     const { peers, followers, host } = this.#worker;
     for (const [address, until] of this.#shunned) if (until <= systemClock.now()) this.#shunned.delete(address);

@@ -20,7 +20,7 @@ const POLL_MILLIS = 2000;
 const GRACE_POLLS = 3;
 
 export class ArchiveAccessCheck {
-  /** Whether this worker's last try as a follower has succeeded. */
+  /** Whether this worker's last try as a learner has succeeded. */
   isVerified = false;
   readonly #worker: BuiltInContext;
   readonly #own: OwnArchive;
