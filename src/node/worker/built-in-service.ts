@@ -75,7 +75,7 @@ export interface BuiltInContext extends WorkerContext {
   /** The statuses of the scribes that answer soon. */
   scribeStatuses(): Promise<readonly ScribeStatus[]>;
   /** The other workers that answer soon; none unless this one leads. */
-  followers(): Promise<readonly { readonly address: string; readonly status: WorkerStatus }[]>;
+  learners(): Promise<readonly { readonly address: string; readonly status: WorkerStatus }[]>;
 
   // Snapshots
 

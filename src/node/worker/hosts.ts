@@ -81,10 +81,10 @@ class ThreadHost extends MachineHost implements StateHost {
   }
 
   begin(worker: RunningWorker, start: SnapshotBase | null, services: MachineHost['observer']): void {
-    const { options, peers, followers, signal, alarms, transferLeadership } = worker;
+    const { options, peers, learners, signal, alarms, transferLeadership } = worker;
     const { log } = options;
     this.observer = services;
-    const memory = new MemoryWatch({ peers, log, alarms, host: this, followers, transferLeadership });
+    const memory = new MemoryWatch({ peers, log, alarms, host: this, learners, transferLeadership });
     signal.addEventListener('abort', () => memory.stop());
     // The status then tells of the restored state, also if no mark follows. If the thread dies first, its crash tells of that.
     if (start !== null) this.stateHash().catch(() => {});

@@ -289,7 +289,7 @@ export class WorkerIncarnation {
         adminCommands,
         host: this.host,
         incarnation: this.identity.incarnation,
-        followers: () => this.#followers,
+        learners: () => this.#learners,
         changeMembers: this.#backend().changeMembers,
         restart: (cause, needs) => void this.#end(cause, needs),
       },
@@ -299,7 +299,7 @@ export class WorkerIncarnation {
   }
 
   /** Addresses of the other workers; none while this one does not lead. */
-  get #followers(): readonly string[] {
+  get #learners(): readonly string[] {
     return this.#driver?.core.role === 'leader' ? this.#links.workers.map(({ address }) => address) : [];
   }
 

@@ -27,7 +27,7 @@ export interface RunningWorker {
   /** For those that end with the incarnation. */
   readonly alarms: Alarms;
   /** Addresses of the other workers; none while this one does not lead. */
-  followers(): readonly string[];
+  learners(): readonly string[];
   /** See `StateHashWriter.transferLeadership`. */
   transferLeadership(to: Incarnation): Promise<boolean>;
   /** As if a client had asked for it. */

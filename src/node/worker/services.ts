@@ -318,7 +318,7 @@ export class Services {
   }
 
   #contextOf(signal: AbortSignal, name: string): Omit<BuiltInContext, 'wakeAt'> {
-    const { options, driver, host, incarnation, peers, followers, changeMembers } = this.#worker;
+    const { options, driver, host, incarnation, peers, learners, changeMembers } = this.#worker;
     const configuration = () => driver.core.configuration.configuration;
     const read: BuiltInContext['read'] = (query, timeoutMillis) =>
       new Promise((resolve, reject) => {
@@ -362,7 +362,7 @@ export class Services {
         await scribes.poll();
         return scribes.answers.map(({ status }) => status);
       },
-      followers: () => peers.workers(followers()),
+      learners: () => peers.workers(learners()),
       takesSnapshots: () => host.canSnapshot && options.snapshotLogBytes !== 0,
       takeSnapshot: () => this.#scheduler.takeNow(),
       openHistory: (until) =>

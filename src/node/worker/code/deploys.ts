@@ -289,8 +289,8 @@ export class Deploys {
 
   /** Of the other workers. A silent one has no say: it runs whatever the log names when it comes back. */
   async #startedCodes(): Promise<readonly string[]> {
-    const { peers, followers } = this.#worker;
-    const hashes = (await peers.workers(followers())).map(({ status }) => status.startedCode);
+    const { peers, learners } = this.#worker;
+    const hashes = (await peers.workers(learners())).map(({ status }) => status.startedCode);
     return hashes.filter((hash) => HEX_128.test(hash));
   }
 }

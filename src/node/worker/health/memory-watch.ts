@@ -28,7 +28,7 @@ export interface MemoryWatchOptions {
   readonly alarms: Alarms;
   readonly host: Pick<MachineHost, 'memory' | 'appliedIndex' | 'collectGarbage'>;
   /** Addresses of the other workers; none while this one does not lead. */
-  followers(): readonly string[];
+  learners(): readonly string[];
   transferLeadership(to: Incarnation): Promise<boolean>;
 }
 
@@ -69,8 +69,8 @@ export class MemoryWatch {
   }
 
   async #letOtherLead(): Promise<void> {
-    const { peers, followers, transferLeadership } = this.#options;
-    const statuses = (await peers.workers(followers())).map(({ status }) => status);
+    const { peers, learners, transferLeadership } = this.#options;
+    const statuses = (await peers.workers(learners())).map(({ status }) => status);
     const fit = statuses.filter((one) => one.notReady === null && one.memory !== null && one.memory.share < HEADROOM);
     for (const { incarnation } of fit) if (await transferLeadership(incarnation)) return;
   }

@@ -14,7 +14,7 @@ import type { RunningWorker } from '../running-worker.ts';
 const POLL_MILLIS = 1000;
 
 export function watchLeaderZone(worker: RunningWorker): PeriodicTask {
-  const { options, driver, peers, followers, alarms } = worker;
+  const { options, driver, peers, learners, alarms } = worker;
   const { log, leaderZone } = options;
   const preference = new LeaderZone(options);
   const successor = (it: WorkerStatus): Successor => ({
@@ -28,7 +28,7 @@ export function watchLeaderZone(worker: RunningWorker): PeriodicTask {
       isVoteQuorum(driver.core.configuration.configuration, (storageUuid) => reaches(it, storageUuid)),
   });
   const poll = async (): Promise<void> => {
-    const statuses = (await peers.workers(followers())).map(({ status }) => status);
+    const statuses = (await peers.workers(learners())).map(({ status }) => status);
     const chosen = preference.observe(statuses.map(successor), systemClock.now());
     if (chosen === null) return;
     const to = statuses.find(({ incarnation }) => incarnation === chosen)?.workerId;

@@ -69,14 +69,14 @@ export class ScribeWatch {
   }
 
   async #poll(): Promise<void> {
-    const { members, peers, followers } = this.#worker;
+    const { members, peers, learners } = this.#worker;
     const decides = this.#decides;
     if (!decides) {
       this.#spares = [];
       this.#waiting = null;
     }
     if (!decides && this.#polls++ % POLLS_FOR_ZONES !== 0) return;
-    const askedWorkers = decides ? followers() : [];
+    const askedWorkers = decides ? learners() : [];
     const [scribes, workers] = await Promise.all([
       peers.scribes([...members.memberAddresses, ...(decides ? this.#addresses : [])]),
       peers.workers(askedWorkers),

@@ -33,7 +33,7 @@ export class EngineStateHashes implements DriverObserver {
   /** Whether the state has changed, or a worker has joined, since the last pass began. */
   #isDue = true;
   /** Whether some learner was behind when the last pass began. State hashes may expire, so it gets another pass when it has caught up. */
-  #awaitsFollower = false;
+  #awaitsLearner = false;
   /** The term in which a pass is about to begin or under way; null if none is. */
   #passTerm: Term | null = null;
   /** The term in which this server last appended a state hash. It need not verify its own. */
@@ -105,11 +105,11 @@ export class EngineStateHashes implements DriverObserver {
   }
 
   #schedule(): void {
-    const { driver, host, followers } = this.#worker;
+    const { driver, host, learners } = this.#worker;
     const { term } = driver.core;
-    if (this.#passTerm === term || !(this.#isDue || this.#awaitsFollower)) return;
+    if (this.#passTerm === term || !(this.#isDue || this.#awaitsLearner)) return;
     if (!this.#leadsIn(term) || driver.appliedTerm !== term || !host.isNamed) return;
-    if (this.#server.logStateHashes === undefined || followers().length === 0) return;
+    if (this.#server.logStateHashes === undefined || learners().length === 0) return;
     const { applied } = driver;
     this.#passTerm = term;
     this.#cancelPause();
@@ -126,11 +126,11 @@ export class EngineStateHashes implements DriverObserver {
 
   /** `applied`: what this worker had applied before the pause. A learner that has not come so far counts as behind. */
   async #pass(term: Term, applied: Index): Promise<void> {
-    const { peers, followers } = this.#worker;
-    const addresses = followers();
+    const { peers, learners } = this.#worker;
+    const addresses = learners();
     const current = (await peers.workers(addresses)).filter(({ status }) => status.appliedIndex >= applied);
-    this.#awaitsFollower = current.length < addresses.length;
-    if (!this.#leadsIn(term) || (this.#awaitsFollower && !this.#isDue)) return;
+    this.#awaitsLearner = current.length < addresses.length;
+    if (!this.#leadsIn(term) || (this.#awaitsLearner && !this.#isDue)) return;
     this.#isDue = false;
     await this.#server.logStateHashes?.();
   }
@@ -141,13 +141,13 @@ export class EngineStateHashes implements DriverObserver {
    * what these give, rather than with nothing.
    */
   async #passLeadOn(): Promise<void> {
-    const { driver, peers, followers, adminCommands, options } = this.#worker;
+    const { driver, peers, learners, adminCommands, options } = this.#worker;
     const { stuckAt, divergence } = options.poison;
     if (driver.core.role !== 'leader' || stuckAt === null || divergence === null) {
       this.#failedTransfers = 0;
       return;
     }
-    const others = await peers.workers(followers());
+    const others = await peers.workers(learners());
     const fit = others.find(({ status }) => status.notReady?.startsWith('HALTED') !== true);
     if (fit !== undefined && (await driver.transferLeadership(fit.status.incarnation))) return;
     if (++this.#failedTransfers < TRANSFER_ATTEMPTS) return;

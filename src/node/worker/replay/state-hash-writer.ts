@@ -111,7 +111,7 @@ export class StateHashWriter implements DriverObserver {
    * version: that one needs a snapshot, and only a stop is worth holding writes for so long.
    */
   async transferLeadership(to: Incarnation): Promise<boolean> {
-    const isAlike = !this.#guard.dependsOnNodeVersion || (await this.#followersOn(NODE_MAJOR)).includes(to);
+    const isAlike = !this.#guard.dependsOnNodeVersion || (await this.#learnersOn(NODE_MAJOR)).includes(to);
     return isAlike && (await this.#transferToAlike(to));
   }
 
@@ -119,7 +119,7 @@ export class StateHashWriter implements DriverObserver {
   async retire(): Promise<void> {
     if (!this.#leads) return void (await this.#worker.driver.transferLeadership());
     if (!this.#guard.dependsOnNodeVersion) return void (await this.#transferToAlike(null));
-    const [alike] = await this.#followersOn(NODE_MAJOR);
+    const [alike] = await this.#learnersOn(NODE_MAJOR);
     if (alike !== undefined && (await this.#transferToAlike(alike))) return;
     this.#holds++; // for good: the snapshot is to have all that this worker has answered
     const isTransferred = await this.#transferAfter(STOP_MILLIS, () => this.#leaveSnapshot(), null);
@@ -182,13 +182,13 @@ export class StateHashWriter implements DriverObserver {
   }
 
   async #leaveSnapshot(): Promise<void> {
-    const { followers, host } = this.#worker;
+    const { learners, host } = this.#worker;
     await this.#logStateHash();
     if (!this.#isInCharge || this.#guard.changedAt === 0 || !host.canSnapshot) return;
-    if (followers().length === 0 && (await this.#newestSnapshot()) >= this.#guard.changedAt) return;
+    if (learners().length === 0 && (await this.#newestSnapshot()) >= this.#guard.changedAt) return;
     this.#lastSnapshot = this.#options.takeSnapshot();
     const snapshot = await this.#lastSnapshot;
-    if (snapshot !== null && followers().length > 0) await this.#log({ kind: 'snapshot', index: snapshot.id.index });
+    if (snapshot !== null && learners().length > 0) await this.#log({ kind: 'snapshot', index: snapshot.id.index });
   }
 
   /** Its index; 0 if there is none. */
@@ -222,7 +222,7 @@ export class StateHashWriter implements DriverObserver {
     const stillLeads = (): boolean => this.#leads && driver.core.term === term;
     for (const end = systemClock.now() + OFFER_MILLIS; isUnconfirmed && stillLeads() && systemClock.now() < end; ) {
       await pause(FOLLOWERS_MILLIS);
-      const [successor] = await this.#followersOn(answeredBy);
+      const [successor] = await this.#learnersOn(answeredBy);
       if (successor === undefined) break;
       await driver.transferLeadership(successor);
     }
@@ -236,10 +236,10 @@ export class StateHashWriter implements DriverObserver {
   }
 
   /** Those that have not halted; first the one that has come furthest. */
-  async #followersOn(nodeMajor: number): Promise<readonly Incarnation[]> {
-    const { peers, followers } = this.#worker;
+  async #learnersOn(nodeMajor: number): Promise<readonly Incarnation[]> {
+    const { peers, learners } = this.#worker;
     try {
-      const fit = (await peers.workers(followers()))
+      const fit = (await peers.workers(learners()))
         .map(({ status }) => status)
         .filter((status) => nodeMajorOf(status) === nodeMajor && status.notReady?.startsWith('HALTED') !== true);
       return fit.toSorted((one, other) => other.appliedIndex - one.appliedIndex).map(({ incarnation }) => incarnation);

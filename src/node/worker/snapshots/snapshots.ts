@@ -270,7 +270,7 @@ class Delegation {
   /** `bytes`: size of the last snapshot and the log after it. Rejects with the error of `takeHere`. */
   async take(bytes: number, takeHere: () => Promise<Snapshot>): Promise<Snapshot> {
     const { signal } = this.#worker;
-    const addresses = await this.#fitFollowers();
+    const addresses = await this.#eligibleLearners();
     const ending = new AbortController();
     const theirs = this.#askInTurn(addresses, ending.signal);
     let cancel = (): void => {};
@@ -292,10 +292,10 @@ class Delegation {
   }
 
   /** The learners that serve, which one that has differed from a state hash does not; those with the fewest failures first. */
-  async #fitFollowers(): Promise<string[]> {
-    const { peers, followers, host } = this.#worker;
+  async #eligibleLearners(): Promise<string[]> {
+    const { peers, learners, host } = this.#worker;
     for (const [address, until] of this.#shunned) if (until <= systemClock.now()) this.#shunned.delete(address);
-    const answers = await peers.workers(followers().filter((address) => !this.#shunned.has(address)));
+    const answers = await peers.workers(learners().filter((address) => !this.#shunned.has(address)));
     const isFit = ({ status }: PeerAnswer<WorkerStatus>): boolean => {
       try {
         if (!computesAlike(host, status)) return false;

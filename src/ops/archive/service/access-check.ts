@@ -45,15 +45,15 @@ export class ArchiveAccessCheck {
    */
   async check(setting: ArchiveSetting): Promise<boolean> {
     const { scribeStatuses, workerId } = this.#worker;
-    const [scribes, followers] = await Promise.all([scribeStatuses(), this.#followers()]);
-    const answering = new Set([workerId, ...followers.map((one) => one.workerId)]);
+    const [scribes, learners] = await Promise.all([scribeStatuses(), this.#learners()]);
+    const answering = new Set([workerId, ...learners.map((one) => one.workerId)]);
     const doubtful = [
-      ...followers.filter((one) => archiveStats(one)?.isReachable !== true),
+      ...learners.filter((one) => archiveStats(one)?.isReachable !== true),
       ...scribes.flatMap(({ workers }) => workers).filter((one) => !answering.has(one.workerId)),
     ];
     const names = [...new Set(doubtful.map((one) => one.workerId))].join(', ');
     const why =
-      names === '' ? await this.#whyApart(setting, followers) : `it is not known that ${names} can read the archive`;
+      names === '' ? await this.#whyApart(setting, learners) : `it is not known that ${names} can read the archive`;
     this.#doubtedSince = why === null ? Infinity : Math.min(this.#doubtedSince, systemClock.now());
     if (systemClock.now() - this.#doubtedSince < GRACE_POLLS * POLL_MILLIS) return why === null;
     throw new ScriptoriumError('STORE_FAILED', `no data blob leaves the scribes: ${why}`);
@@ -72,13 +72,13 @@ export class ArchiveAccessCheck {
     this.#task.stop();
   }
 
-  async #followers(): Promise<readonly WorkerStatus[]> {
-    return (await this.#worker.followers()).map(({ status }) => status);
+  async #learners(): Promise<readonly WorkerStatus[]> {
+    return (await this.#worker.learners()).map(({ status }) => status);
   }
 
-  async #whyApart(setting: ArchiveSetting, followers: readonly WorkerStatus[]): Promise<string | null> {
+  async #whyApart(setting: ArchiveSetting, learners: readonly WorkerStatus[]): Promise<string | null> {
     const apart: string[] = [];
-    for (const { incarnation, workerId } of followers)
+    for (const { incarnation, workerId } of learners)
       if (!(await this.#open(setting).has(markKey(incarnation), this.#worker.signal))) apart.push(workerId);
     if (apart.length === 0) return null;
     const [other, remedy] = setting.url.startsWith('/')
@@ -95,7 +95,7 @@ export class ArchiveAccessCheck {
     let why: string | null = null;
     if (mayOpen && leads) {
       // The others report themselves, and a store that fails here is the uploader's to report.
-      const marking = (await this.#followers()).filter((one) => archiveStats(one)?.isReachable);
+      const marking = (await this.#learners()).filter((one) => archiveStats(one)?.isReachable);
       why = await this.#whyApart(setting, marking).catch(() => null);
     } else if (mayOpen)
       why = await this.#tryStore(setting).then(

@@ -202,8 +202,8 @@ export class ArchiveMaintenance {
     const { worker, scribes, suspects, snapshotIndex } = this.#parts;
     const scrubber = this.#scrubber;
     await this.#readCatalog();
-    const followers = this.#hasCold ? await worker.followers() : [];
-    const told = followers.flatMap(({ status }) => archiveStats(status)?.suspects ?? []);
+    const learners = this.#hasCold ? await worker.learners() : [];
+    const told = learners.flatMap(({ status }) => archiveStats(status)?.suspects ?? []);
     for (const id of new Set([...suspects(), ...told])) await this.#examineNew(id);
     await this.#forgetReturned(effort);
     const end = systemClock.now() + POLL_MILLIS.other;
