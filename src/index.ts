@@ -17,19 +17,19 @@ export type { PeerKey } from './core/messages.ts';
 export type {
   ArchiveSetting,
   Configuration,
+  DataBlobRange,
   EntryId,
   Index,
   LoggedConfiguration,
   MachineCode,
+  MembershipState,
   MemoryUse,
   Named,
-  DataBlobRange,
   Quorums,
   RestoreMark,
   ScribeId,
   ScribeMember,
   SnapshotBase,
-  MembershipState,
   StateDigest,
   StorageUuid,
   Term,
@@ -58,11 +58,11 @@ export type { ServerOptions } from './net/rpc/server-options.ts';
 export type { Activity, EventKind, HistoryStatus, PastEvent } from './net/status/event-history.ts';
 export type { HostStatus } from './net/status/process-status.ts';
 export type {
+  DataBlobsStatus,
   FollowingScribe,
   IncompleteObject,
   IndexedConfiguration,
   ObjectsStatus,
-  DataBlobsStatus,
   ScribeStatus,
   SettingsStatus,
   SnapshotsStatus,
@@ -73,9 +73,9 @@ export { Client, type ClientOptions } from './node/client/client.ts';
 export type {
   Applied,
   AppliedBatch,
-  OutOfLineOptions,
   CallOptions,
   LogService,
+  OutOfLineOptions,
   ProposeOptions,
 } from './node/client/log-service.ts';
 export type { Bundle, NativePackage, Program } from './node/machine/code.ts';

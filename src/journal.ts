@@ -25,6 +25,6 @@ export {
   repairDirectory,
 } from './storage/journal-tools.ts';
 export type { DurableLogOptions, WriteOptions } from './storage/journal-types.ts';
-export type { LogSnapshot, LogEntry, LogReader, ReadOptions } from './storage/log-reader.ts';
+export type { LogEntry, LogReader, LogSnapshot, ReadOptions } from './storage/log-reader.ts';
 export type { ReadOnlyLog } from './storage/read-only-log.ts';
-export type { AppendOptions, SnapshotOptions, FollowOptions, Sublog, ValueOptions } from './storage/sublog.ts';
+export type { AppendOptions, FollowOptions, SnapshotOptions, Sublog, ValueOptions } from './storage/sublog.ts';

@@ -34,8 +34,8 @@ export * from './base/errors.ts';
 export type {
   Applied,
   AppliedBatch,
-  OutOfLineOptions,
   CallOptions,
   LogService,
+  OutOfLineOptions,
   ProposeOptions,
 } from './node/client/log-service.ts';

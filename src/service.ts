@@ -15,7 +15,6 @@ export type { Alarm, AlarmKind, AlarmOptions, Alarms, Severity } from './base/al
 export { FAILING_JOB } from './base/alarms/kinds.ts';
 export {
   counter,
-  statsOf,
   gauge,
   type Health,
   type MetricSample,
@@ -24,6 +23,7 @@ export {
   type ServicesStatus,
   type StatusTable,
   type StatusTile,
+  statsOf,
 } from './net/status/services.ts';
 
 // Engines

@@ -2,9 +2,9 @@
 
 import { isNumberColumn } from '../ops/web/browser/data.ts';
 import type { Table, Tile } from '../ops/web/report-page.ts';
-import { tilesOf, warningsOf } from '../tools/bench/summary.ts';
 import type { BenchRun } from '../tools/bench/run.ts';
 import { headingOf, ratiosOf, tablesOf } from '../tools/bench/run-table.ts';
+import { tilesOf, warningsOf } from '../tools/bench/summary.ts';
 import { formatTable, printable } from './output.ts';
 
 const COLUMNS = 110;

@@ -17,16 +17,16 @@ import { openSharedPort, type PortShare, type SharedPort } from '../net/shared-p
 import type { Secret } from '../net/tls/secret.ts';
 import type { ScribeNode } from '../node/scribe/node.ts';
 import type { WorkerNode } from '../node/worker/node.ts';
-import { NO_CLUSTER } from '../ops/bootstrap/peer-query.ts';
 import { findCluster, reportUnlisted, whyLeftBehind } from '../ops/bootstrap/discovery.ts';
 import type { Peer } from '../ops/bootstrap/forming.ts';
 import { join, wantsToJoin } from '../ops/bootstrap/joining.ts';
 import { runWithoutSecret, takeFirstSecret } from '../ops/bootstrap/no-secret.ts';
 import { checkOwnership } from '../ops/bootstrap/ownership.ts';
+import { NO_CLUSTER } from '../ops/bootstrap/peer-query.ts';
+import { PeerWaiter } from '../ops/bootstrap/peer-waiter.ts';
 import { Peering } from '../ops/bootstrap/peering.ts';
 import { checkReachable, type OptionNames, ownPeer, peersAt } from '../ops/bootstrap/peers.ts';
 import { form, readVolume, type Volume } from '../ops/bootstrap/volume.ts';
-import { PeerWaiter } from '../ops/bootstrap/peer-waiter.ts';
 import type { JournalIdentity } from '../storage/journal-types.ts';
 
 const WORKER_PORT = 7120;

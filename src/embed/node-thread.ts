@@ -90,7 +90,10 @@ export class NodeThread {
     options: CallOptions = {},
     transfer: readonly TransferListItem[] = [],
   ): Promise<Awaited<ReturnType<Requests[Name]>>> {
-    return this.caller.request({ name, input, transfer, writes: name === 'proposeOutOfLine' }, options) as Promise<never>;
+    return this.caller.request(
+      { name, input, transfer, writes: name === 'proposeOutOfLine' },
+      options,
+    ) as Promise<never>;
   }
 
   async stop(): Promise<void> {

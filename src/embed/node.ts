@@ -8,15 +8,15 @@ import { systemClock } from '../base/clock.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { checkArgument, FUNCTION, integer, optionsCheck, SIGNAL } from '../base/options.ts';
-import { checkOutOfLineValue, checkBytes, checkCommand } from '../node/client/commands.ts';
+import { checkBytes, checkCommand, checkOutOfLineValue } from '../node/client/commands.ts';
 import {
   type Applied,
   type AppliedBatch,
-  type OutOfLineOptions,
   type CallOptions,
   checkCallOptions,
   checkProposeOptions,
   type LogService,
+  type OutOfLineOptions,
   type ProposeOptions,
 } from '../node/client/log-service.ts';
 import { EMPTY_VIEW, type Leader, type Member, type View } from './channel/view.ts';
@@ -279,7 +279,10 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
     void this.stop({ drainMillis: 0 }).then(() => systemClock.soon(() => this.emit('error', error)));
   }
 
-  async #proposeWithOutOfLineValue(command: Uint8Array, { outOfLineValue, ...all }: OutOfLineOptions): Promise<Applied> {
+  async #proposeWithOutOfLineValue(
+    command: Uint8Array,
+    { outOfLineValue, ...all }: OutOfLineOptions,
+  ): Promise<Applied> {
     checkProposeOptions(all);
     checkCommand(command);
     checkOutOfLineValue(outOfLineValue);

@@ -4,8 +4,6 @@ import { dirname } from 'node:path';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, FUNCTION, integer, NUMBER, optionsCheck, required, TEXT } from '../base/options.ts';
 import { syncFolderIfSupported } from './blobs/new-file.ts';
-import { SnapshotHeadroom } from './snapshot-headroom.ts';
-import { asUserSees, isHidden, LOG_NUMBER, visibleLogs } from './log-snapshots.ts';
 import { codeOf, making } from './file-errors.ts';
 import { Journal } from './journal.ts';
 import {
@@ -16,8 +14,10 @@ import {
   type RecoveryReport,
   WRITE_RULES,
 } from './journal-types.ts';
+import { asUserSees, isHidden, LOG_NUMBER, visibleLogs } from './log-snapshots.ts';
 import { ReadOnlyLog } from './read-only-log.ts';
 import { retry } from './retry.ts';
+import { SnapshotHeadroom } from './snapshot-headroom.ts';
 import { discardUnfinished, LogCountLimit, Sublog } from './sublog.ts';
 import { TickCommit } from './tick-commit.ts';
 
@@ -58,12 +58,7 @@ export class DurableLog extends Sublog {
   readonly #sublogs: Map<number, Sublog>;
   #closing: Promise<void> | null = null;
 
-  private constructor(
-    journal: Journal,
-    commit: TickCommit,
-    headroom: SnapshotHeadroom,
-    sublogs: Map<number, Sublog>,
-  ) {
+  private constructor(journal: Journal, commit: TickCommit, headroom: SnapshotHeadroom, sublogs: Map<number, Sublog>) {
     const logLimit = new LogCountLimit(journal.sublogs());
     super(0, journal, commit, logLimit, headroom);
     this.report = journal.report;

@@ -3,8 +3,7 @@
 import { addon, type NativeDiskProbe, type NativeInspection } from '../base/addon/addon.ts';
 import type { Cut, CutPlace, Repaired } from '../base/addon/values.ts';
 import { ScriptoriumError } from '../base/errors.ts';
-import { asUserSees, snapshotSublog, isHidden, storedSnapshot, visibleLogs } from './log-snapshots.ts';
-import { translateErrorsAsync, toScriptoriumError } from './journal-errors.ts';
+import { toScriptoriumError, translateErrorsAsync } from './journal-errors.ts';
 import type {
   DamagedRange,
   InspectedBlock,
@@ -15,6 +14,7 @@ import type {
 } from './journal-types.ts';
 import { DURABLE_LOG_OWNER } from './journal-types.ts';
 import { afterLateWrites } from './late-writes.ts';
+import { asUserSees, isHidden, snapshotSublog, storedSnapshot, visibleLogs } from './log-snapshots.ts';
 import { makeScratchDirectory } from './scratch-directory.ts';
 
 /** What a directory holds, and whether it can be opened. */

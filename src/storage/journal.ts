@@ -12,7 +12,7 @@ import {
 } from '../base/addon/addon.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import type { FastPathGrant, FastPathProgress } from '../core/effects.ts';
-import { translateErrors, translateErrorsAsync, toScriptoriumError } from './journal-errors.ts';
+import { toScriptoriumError, translateErrors, translateErrorsAsync } from './journal-errors.ts';
 import type {
   Change,
   DamagedRange,
@@ -131,7 +131,9 @@ export class Journal {
     headroomBytes: number,
     onHandedBack: () => void,
   ): boolean {
-    return translateErrors(() => this.#native.grantFastPath(links, id, grant, validMillis, headroomBytes, onHandedBack));
+    return translateErrors(() =>
+      this.#native.grantFastPath(links, id, grant, validMillis, headroomBytes, onHandedBack),
+    );
   }
 
   /** Extends the grant from now on. Returns what the thread has done since it last told; null without a grant. */

@@ -2,7 +2,7 @@
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, INDEX, integer, optionsCheck } from '../base/options.ts';
 import { BatchCursor } from '../wire/batch/batch.ts';
-import { snapshotSublog, type StoredSnapshot } from './log-snapshots.ts';
+import { type StoredSnapshot, snapshotSublog } from './log-snapshots.ts';
 import { CutWatch, type LogState } from './log-state.ts';
 
 /** Options of `read`. */

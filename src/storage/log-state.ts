@@ -1,7 +1,7 @@
 /** What the readers of one log see of it, and how they learn that its tail was cut. */
 import { ScriptoriumError } from '../base/errors.ts';
-import { snapshotSublog, type StoredSnapshot, storedSnapshot } from './log-snapshots.ts';
 import type { Journal, SublogState } from './journal.ts';
+import { type StoredSnapshot, snapshotSublog, storedSnapshot } from './log-snapshots.ts';
 
 /** Where a log is read from: an open journal, or a view of a directory. */
 export interface LogSource extends Pick<Journal, 'read' | 'readThrough'> {
@@ -33,8 +33,7 @@ export class LogState {
   }
 
   get snapshot(): StoredSnapshot | null {
-    if (this.#snapshot === undefined)
-      this.#snapshot = storedSnapshot(this.source.sublog(snapshotSublog(this.sublog)));
+    if (this.#snapshot === undefined) this.#snapshot = storedSnapshot(this.source.sublog(snapshotSublog(this.sublog)));
     return this.#snapshot;
   }
 

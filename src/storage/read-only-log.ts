@@ -2,10 +2,10 @@
 import { resolve } from 'node:path';
 import { addon, type NativeView } from '../base/addon/addon.ts';
 import { checkArgument } from '../base/options.ts';
-import { LOG_NUMBER, visibleLogs } from './log-snapshots.ts';
 import { translateErrorsAsync } from './journal-errors.ts';
 import { DURABLE_LOG_OWNER, type SublogState } from './journal-types.ts';
 import { LogReader } from './log-reader.ts';
+import { LOG_NUMBER, visibleLogs } from './log-snapshots.ts';
 import { type LogSource, LogState } from './log-state.ts';
 
 const UNUSED = { logStart: { index: 0, term: 0 }, tail: { index: 0, term: 0 } };

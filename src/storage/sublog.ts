@@ -6,18 +6,18 @@ import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { BATCH_HEADER_BYTES } from '../wire/batch/batch.ts';
 import { checkEncodedSize, countEncoded } from '../wire/batch/encoded-records.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
-import type { SnapshotHeadroom } from './snapshot-headroom.ts';
+import type { Journal } from './journal.ts';
+import { type LogEntry, LogReader, readForwards } from './log-reader.ts';
 import {
-  snapshotSublog,
   dropThrough,
   dropUnfinished,
   type StoredSnapshot,
+  snapshotSublog,
   switchTo,
   writePieces,
 } from './log-snapshots.ts';
-import type { Journal } from './journal.ts';
-import { type LogEntry, LogReader, readForwards } from './log-reader.ts';
 import { CutWatch, LogState } from './log-state.ts';
+import type { SnapshotHeadroom } from './snapshot-headroom.ts';
 import type { Appender, AttachedValue, TickCommit } from './tick-commit.ts';
 
 /** Options of `truncateSuffix`, and of appends. */

@@ -19,12 +19,20 @@ import {
   type ValueOf,
 } from './codec.ts';
 import { ARCHIVE_URL } from './configuration.ts';
+import { DATA_BLOB_CATALOG, DATA_BLOB_IDS, MAX_DATA_BLOB_BYTES, MAX_DATA_BLOBS } from './data-blob.ts';
 import { ENTRY_ID, HASH, UUID } from './fields.ts';
 import { FRAME_HEADER_BYTES } from './frame.ts';
-import { DESCRIPTOR, descriptorOf, idOf, manifestOf, type ObjectId, VERIFICATION, type Verification } from './objects.ts';
-import { MAX_DATA_BLOB_BYTES, MAX_DATA_BLOBS, DATA_BLOB_CATALOG, DATA_BLOB_IDS } from './data-blob.ts';
-import type { Snapshot } from './snapshot.ts';
+import {
+  DESCRIPTOR,
+  descriptorOf,
+  idOf,
+  manifestOf,
+  type ObjectId,
+  VERIFICATION,
+  type Verification,
+} from './objects.ts';
 import { MAC, RANGES } from './read-token.ts';
+import type { Snapshot } from './snapshot.ts';
 
 /** A bundle or a verified snapshot that a scribe has. */
 export interface ListedObject {
@@ -48,7 +56,12 @@ const LISTED_OBJECT = struct({
     if (object.kind === 'bundle') return { id: object.id, isWhole, codeHash: object.codeHash, verified: null };
     const snapshot = manifestOf(object.descriptor);
     if (snapshot === null) throw badFrame('a verification for what is no snapshot');
-    return { id: idOf(object.descriptor), isWhole, codeHash: null, verified: { snapshot, verification: object.verification } };
+    return {
+      id: idOf(object.descriptor),
+      isWhole,
+      codeHash: null,
+      verified: { snapshot, verification: object.verification },
+    };
   },
   ({ id, isWhole, codeHash, verified }) => ({
     isWhole,

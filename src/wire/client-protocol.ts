@@ -4,7 +4,7 @@
  */
 
 import { MAX_SETTINGS_BYTES } from '../base/machine-settings.ts';
-import { MAX_OUT_OF_LINE_BYTES, MAX_FRAME_BYTES } from '../core/limits.ts';
+import { MAX_FRAME_BYTES, MAX_OUT_OF_LINE_BYTES } from '../core/limits.ts';
 import type { Index } from '../core/types.ts';
 import { MAX_SECTION_BYTES } from './batch/batch.ts';
 import type { OutOfLineValue } from './batch/bulk.ts';
@@ -177,7 +177,10 @@ const CALLS = {
   proposeOutOfLine: struct({
     deadlineMillis: u32,
     evenIfFull: flag,
-    outOfLineBytes: u32.refuse('an out-of-line value beyond its limits', (length) => length === 0 || length > MAX_OUT_OF_LINE_BYTES),
+    outOfLineBytes: u32.refuse(
+      'an out-of-line value beyond its limits',
+      (length) => length === 0 || length > MAX_OUT_OF_LINE_BYTES,
+    ),
     section: rest.refuse('an out-of-line value for other than one command', (section) => countEntries(section) !== 1),
     ...PIECE,
   }),

@@ -29,7 +29,12 @@ export interface DataBlobCatalog {
 }
 
 export const DATA_BLOB_IDS = list(u32, u64, MAX_DATA_BLOBS);
-export const DATA_BLOB_CATALOG: Codec<DataBlobCatalog> = struct({ index: u64, through: u64, live: DATA_BLOB_IDS, open: DATA_BLOB_IDS });
+export const DATA_BLOB_CATALOG: Codec<DataBlobCatalog> = struct({
+  index: u64,
+  through: u64,
+  live: DATA_BLOB_IDS,
+  open: DATA_BLOB_IDS,
+});
 export const NO_CATALOG: DataBlobCatalog = { index: 0, through: 0, live: [], open: [] };
 export const DATA_BLOB_RANGE: Codec<DataBlobRange> = struct({ dataBlob: u64, offset: u32, length: u32 });
 

@@ -8,7 +8,7 @@ import type { ByteWriter } from './byte-writer.ts';
 import { type Codec, choice, custom, flag, nullable, struct, u32, u64 } from './codec.ts';
 import { CONFIGURATION_OR_EMPTY, LOGGED_CONFIGURATION } from './configuration.ts';
 import { ENTRY_ID, ID, SERVER_ADDRESS, SET, UUID } from './fields.ts';
-import { peekFrameType, FRAME_TYPES, finishHead, frameInPlace, openFrame, readHead, startFrame } from './frame.ts';
+import { FRAME_TYPES, finishHead, frameInPlace, openFrame, peekFrameType, readHead, startFrame } from './frame.ts';
 
 /** The term of a candidate or a leader. Nobody can lead in term 0. */
 function readLivingTerm(head: ByteReader): number {

@@ -7,8 +7,8 @@ import { MAX_SCRIBES } from '../core/limits.ts';
 import type { DataBlobRange } from '../core/types.ts';
 import { blocksOfAll, MAX_PIECE_BLOCKS } from './blob.ts';
 import { bytes, type Codec, list, struct, u8, u16, type ValueOf } from './codec.ts';
+import { blocksTouchedBy, DATA_BLOB_RANGE, MAX_DATA_BLOB_BYTES } from './data-blob.ts';
 import { ADDRESS } from './fields.ts';
-import { blocksTouchedBy, MAX_DATA_BLOB_BYTES, DATA_BLOB_RANGE } from './data-blob.ts';
 
 const MAC_BYTES = 32;
 

@@ -66,7 +66,9 @@ test('the out-of-line values of commands outlast the log and all servers, and go
   await using client = await Client.connect({ workers: workers.map(({ address }) => address) });
   const values = [1, 4096, MIB + 1, 10 * MIB].map((bytes) => randomBytes(bytes));
   const callers = [client, ...workers, client];
-  await Promise.all(values.map((value, at) => callers[at]!.propose(encode({ put: `${at}` }), { outOfLineValue: value, ...LONG })));
+  await Promise.all(
+    values.map((value, at) => callers[at]!.propose(encode({ put: `${at}` }), { outOfLineValue: value, ...LONG })),
+  );
   for (const [bytes, code] of [
     [10 * MIB + 1, 'BAD_OPTION'],
     [17 * MIB + 1, 'TOO_LARGE'],
@@ -92,7 +94,11 @@ test('a catalog that forgets the open data blob, or is malformed, is refused', a
   const documents: BuiltInServiceFactory = ({ openDataBlobs, readApplied }) => {
     store = openDataBlobs();
     const liveDataBlobs = async () => decode(await readApplied(Buffer.alloc(0)));
-    return { outOfLineValues: { dataBlobBytes: MIB, dataBlobMillis: 600_000 }, liveDataBlobs, stop: () => store.close() };
+    return {
+      outOfLineValues: { dataBlobBytes: MIB, dataBlobMillis: 600_000 },
+      liveDataBlobs,
+      stop: () => store.close(),
+    };
   };
   const worker = await (await startRig(context)).startWorker('w', { machine: DOCUMENTS, services: { documents } });
   await worker.propose(encode({ put: 'a' }), { outOfLineValue: Buffer.from('a'), ...LONG });
@@ -132,7 +138,10 @@ test('a record of 16 MiB is read back, and a reader whose records are trimmed an
     await fill([log], 20);
     const trim = async (): Promise<void> => {
       await log.truncatePrefix(19);
-      await until('the data blobs to go', async () => (await cluster.scribeStatus('a'))?.dataBlobs.held === 1 || undefined);
+      await until(
+        'the data blobs to go',
+        async () => (await cluster.scribeStatus('a'))?.dataBlobs.held === 1 || undefined,
+      );
     };
     await assert.rejects(
       checkRecords(log, (index) => index === 3 && trim()),

@@ -14,7 +14,7 @@ import type { BuiltInServiceFactory } from '../../src/node/worker/built-in-servi
 import { upgradeMachine } from '../../src/ops/operator/control/upgrade-code.ts';
 import { writeClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
 import { checkCluster } from '../../src/ops/operator/monitor/check.ts';
-import { statsOf, type ServiceFactory } from '../../src/service.ts';
+import { type ServiceFactory, statsOf } from '../../src/service.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { linkDependencies } from '../cli/document-programs.ts';
 import { firstLine } from '../cli/program.ts';

@@ -25,7 +25,9 @@ import {
 export type Part = ScribePart | WorkerPart;
 
 /** What an event leads to within the bounds. */
-export type Outcome = { readonly localState: number; readonly letters: readonly number[]; readonly what: string } | Violation;
+export type Outcome =
+  | { readonly localState: number; readonly letters: readonly number[]; readonly what: string }
+  | Violation;
 
 interface LocalState {
   readonly slot: number;
@@ -267,7 +269,9 @@ export class LocalStates {
     try {
       const parts = event() ?? [];
       const outcomes =
-        'kind' in parts ? [this.#outcome(localState, what, parts)] : parts.map((part) => this.#outcome(localState, what, part));
+        'kind' in parts
+          ? [this.#outcome(localState, what, parts)]
+          : parts.map((part) => this.#outcome(localState, what, part));
       return outcomes.filter((outcome) => outcome !== null);
     } catch (error) {
       if (error instanceof Violation) return [error];

@@ -24,7 +24,11 @@ for (const scope of [...CLOSED, ...CLOSED_IN_SOAK, ...DIRECTED].filter(({ name }
     depth: Number(values.depth),
     ...(values.trace ? { progress } : {}),
   };
-  const { states, superfluous, rows, depth, closed, localStates, cut, violation, lines } = explore(scope, cores, limits);
+  const { states, superfluous, rows, depth, closed, localStates, cut, violation, lines } = explore(
+    scope,
+    cores,
+    limits,
+  );
   const seconds = Number(process.hrtime.bigint() - started) / 1e9;
   const how = closed ? 'closed' : 'not closed';
   console.log(

@@ -3,8 +3,8 @@
  * it says. The machines run once for each local state and event, and what comes of one set of letters at one local state is gathered once.
  */
 import { Violation } from '../sim/violation.ts';
-import type { LocalStates, Outcome, Part } from './local-states.ts';
 import type { Letter } from './letters.ts';
+import type { LocalStates, Outcome, Part } from './local-states.ts';
 import { Pairs } from './pairs.ts';
 import { type Said, SILENCE } from './said.ts';
 import type { ScribePart } from './scribe-part.ts';
@@ -182,7 +182,8 @@ export class MoveTable {
         if (outcome instanceof Violation) moves.push(outcome);
         else if (outcome.localState === localState) answers = said.union(answers, said.enter(outcome.letters));
         else if (!isAnswer) moves.push(outcome);
-        else if (outcome.letters.length === 0 && localStates.countsOn(localState, outcome.localState)) counts.push(outcome);
+        else if (outcome.letters.length === 0 && localStates.countsOn(localState, outcome.localState))
+          counts.push(outcome);
         else decisions.push(outcome);
       }
     }

@@ -65,7 +65,9 @@ class Explain {
     return state
       .slice(0, this.#setting.slots)
       .flatMap((localState, slot) =>
-        only === undefined || only === slot ? [`    ${nameOf(this.#setting.cast, slot)}: ${this.#part(localState)}`] : [],
+        only === undefined || only === slot
+          ? [`    ${nameOf(this.#setting.cast, slot)}: ${this.#part(localState)}`]
+          : [],
       );
   }
 
@@ -94,7 +96,10 @@ class Explain {
     for (const [slot, localState] of state.slice(0, slots).entries()) {
       const outcomes: Outcome[] = [...localStates.own(localState), ...localStates.read(localState, floor)];
       if (mayCrash) outcomes.push(...localStates.crashed(localState));
-      outcomes.push(...this.#heard(state, slot, localState), ...this.#counted(state, slot, localState, floor, [], new Set([localState])));
+      outcomes.push(
+        ...this.#heard(state, slot, localState),
+        ...this.#counted(state, slot, localState, floor, [], new Set([localState])),
+      );
       for (const outcome of outcomes) steps.push(this.#step(state, slot, outcome));
     }
     return steps;
@@ -103,7 +108,9 @@ class Explain {
   #heard(state: readonly number[], slot: number, localState: number): Outcome[] {
     const { localStates, said } = this.#table;
     const others = state.slice(this.#setting.slots).filter((_, other) => other !== slot);
-    return others.flatMap((set) => said.letters(said.to(set, slot)).flatMap((letter) => localStates.deliver(localState, letter)));
+    return others.flatMap((set) =>
+      said.letters(said.to(set, slot)).flatMap((letter) => localStates.deliver(localState, letter)),
+    );
   }
 
   /** What comes of several answers, counted in one go. */
@@ -116,7 +123,9 @@ class Explain {
     seen: Set<number>,
   ): Outcome[] {
     const { localStates } = this.#table;
-    const own = localStates.leads(localState) ? [...localStates.own(localState), ...localStates.read(localState, floor)] : [];
+    const own = localStates.leads(localState)
+      ? [...localStates.own(localState), ...localStates.read(localState, floor)]
+      : [];
     return [...own, ...this.#heard(state, slot, localState)].flatMap((outcome) => {
       if (outcome instanceof Violation) return told.length > 0 ? [outcome] : [];
       const what = [...told, outcome.what];
@@ -212,7 +221,14 @@ export function explore(scope: Scope, cores: Cores, limits: Limits): Explored {
   const explain = new Explain(setting, table, search, promises);
   const way = (): string[] => (scope.joined === true ? [NO_WAY] : explain.lines(start, found.path));
   const lines = found.violation === null ? [] : way();
-  return { ...found, name: scope.name, localStates: localStates.count, cut: localStates.cut, lines, views: () => promises.views() };
+  return {
+    ...found,
+    name: scope.name,
+    localStates: localStates.count,
+    cut: localStates.cut,
+    lines,
+    views: () => promises.views(),
+  };
 }
 
 function boundsFrom({ parts, setting }: Stage, more: Bounds): Bounds {

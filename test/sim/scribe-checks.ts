@@ -130,7 +130,11 @@ export class ScribeChecks {
         this.#readReply(to, message);
         break;
       case 'commitConflict':
-        demand(this.#world.rules.isForesworn, 'halted-without-loss', () => `${this.#name} reports a commit conflict to ${to}`);
+        demand(
+          this.#world.rules.isForesworn,
+          'halted-without-loss',
+          () => `${this.#name} reports a commit conflict to ${to}`,
+        );
         break;
       default:
         break;

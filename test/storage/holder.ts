@@ -14,7 +14,9 @@ if (mode === 'hold') {
 } else {
   let durable = 0;
   for (let index = opened.journal.sublog(0).tail.index + 1; ; index += 8) {
-    const writeSequences = Array.from({ length: 8 }, (_, at) => opened.journal.append(makeBatch({ firstIndex: index + at })));
+    const writeSequences = Array.from({ length: 8 }, (_, at) =>
+      opened.journal.append(makeBatch({ firstIndex: index + at })),
+    );
     await opened.durable(writeSequences[3] as number);
     durable = index + 3;
     process.stdout.write(`${durable}\n`);

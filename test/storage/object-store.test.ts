@@ -10,15 +10,21 @@ import { temporaryDirectory } from '../harness/temporary.ts';
 import { blocksNamed, damage, snapshotOf } from './objects.ts';
 
 const BLOCKS = blocksNamed('the state');
-const verificationAt = (verifiedMillis: number): Verification => ({ verifiedMillis, retention: { bytes: verifiedMillis, millis: 0 } });
+const verificationAt = (verifiedMillis: number): Verification => ({
+  verifiedMillis,
+  retention: { bytes: verifiedMillis, millis: 0 },
+});
 const idAt = (index: number): string => idOfSnapshot(snapshotOf(index, BLOCKS));
 const indexesIn = ({ all }: ObjectStore) => all.map(({ snapshot }) => snapshot!.id.index).sort();
 
 async function open(directory = temporaryDirectory()) {
   const store = await ObjectStore.open(await BlobFiles.open(directory, 'c1'.repeat(16)));
   await store.recover();
-  const put = (index: number, verification: Verification | null = null, pieces: Pieces = piecesOf(Buffer.concat(BLOCKS))) =>
-    store.store('snapshot', pieces, () => ({ descriptor: descriptorOf(snapshotOf(index, BLOCKS)), verification }));
+  const put = (
+    index: number,
+    verification: Verification | null = null,
+    pieces: Pieces = piecesOf(Buffer.concat(BLOCKS)),
+  ) => store.store('snapshot', pieces, () => ({ descriptor: descriptorOf(snapshotOf(index, BLOCKS)), verification }));
   const restart = (): Promise<{ store: ObjectStore }> => store.settled().then(() => open(directory));
   return { directory, store, folder: store.files.folder, put, restart };
 }
@@ -36,7 +42,11 @@ test('a snapshot is offered only once its verification is durable, and the later
   await put(50);
   const marking = store.markVerified(idAt(50), verificationAt(2));
   assert.equal(store.newest, null);
-  await Promise.all([marking, store.markVerified(idAt(50), verificationAt(3)), store.markVerified(idAt(50), verificationAt(1))]);
+  await Promise.all([
+    marking,
+    store.markVerified(idAt(50), verificationAt(3)),
+    store.markVerified(idAt(50), verificationAt(1)),
+  ]);
   assert.deepEqual((await restart()).store.find(idAt(50))?.verification, verificationAt(3));
   await assert.rejects(store.markVerified(idAt(60), verificationAt(1)), { code: 'RANGE_GONE' });
 });

@@ -210,7 +210,12 @@ export const messages: { readonly [K in Message['kind']]: fc.Arbitrary<Extract<M
     term: integer,
     leader: fc.option(workerIdentity, { nil: null }),
   }),
-  commitConflict: record({ kind: fc.constant('commitConflict'), term: positive, incarnation: hex128, committed: entryId }),
+  commitConflict: record({
+    kind: fc.constant('commitConflict'),
+    term: positive,
+    incarnation: hex128,
+    committed: entryId,
+  }),
   leaderGone: record({ kind: fc.constant('leaderGone'), turn: u32, answer: probeReply }),
   time: record({ kind: fc.constant('time'), wallMillis: integer }),
   indexRequest: record({ kind: fc.constant('indexRequest'), request: integer }),

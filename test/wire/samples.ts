@@ -6,12 +6,12 @@ import {
   BULK_HEADROOM_BYTES,
   encodeBatch,
   encodeBulkInPlace,
+  encodeCodeUpgradeBatch,
   encodeConfigurationBatch,
   encodeNoopBatch,
   encodeNoteBatch,
   encodeRestoreMark,
   encodeSkipBatch,
-  encodeCodeUpgradeBatch,
 } from '../../src/wire/batch/batch.ts';
 import { EntryWriter } from '../../src/wire/batch/entries.ts';
 import { encodePieces, pieceIn, toggleSalt } from '../../src/wire/blob.ts';
@@ -23,10 +23,10 @@ import {
   encodeReply,
   encodeRequest,
 } from '../../src/wire/client-protocol.ts';
+import { DataBlobPlan } from '../../src/wire/data-blob-plan.ts';
 import { decodeHandshake, encodeHandshake, type Hello, type Refusal, type Welcome } from '../../src/wire/handshake.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';
 import { type Descriptor, idOfSnapshot } from '../../src/wire/objects.ts';
-import { DataBlobPlan } from '../../src/wire/data-blob-plan.ts';
 import { encodeResults } from '../../src/wire/results.ts';
 import type { Snapshot } from '../../src/wire/snapshot.ts';
 
@@ -77,7 +77,12 @@ export const BATCHES = {
   outOfLineValue: OUT_OF_LINE_VALUE,
   stub: OUT_OF_LINE_VALUE.stub!,
   plan: bulk('plan', samplePlan().length, samplePlan()),
-  'command-with-out-of-line-value': encodeBatch({ ...place(7, 43), kind: 'command', count: 1, section: head.take().section }),
+  'command-with-out-of-line-value': encodeBatch({
+    ...place(7, 43),
+    kind: 'command',
+    count: 1,
+    section: head.take().section,
+  }),
   noop: encodeNoopBatch(place(7, 41)),
   [SYNTHETIC_NAMES.batch]: encodeBatch({
     ...place(7, 42),
@@ -339,7 +344,12 @@ export const REPLIES: { readonly [K in ClientReply['kind']]: Extract<ClientReply
     request: 8,
     objects: [
       { id: OBJECT_ID, isWhole: false, codeHash: INCARNATION, verified: null },
-      { id: idOfSnapshot(SNAPSHOT), isWhole: true, codeHash: null, verified: { snapshot: SNAPSHOT, verification: VERIFICATION } },
+      {
+        id: idOfSnapshot(SNAPSHOT),
+        isWhole: true,
+        codeHash: null,
+        verified: { snapshot: SNAPSHOT, verification: VERIFICATION },
+      },
     ],
   },
   skipped: { kind: 'skipped', request: 10 },
@@ -391,7 +401,12 @@ export const SAMPLES: readonly Sample[] = [
     sample<ClientRequest>({ kind: 'changeMembers', request: 4, change }, encodeRequest, decodeRequest, name),
   ),
   ...Object.values(REPLIES).map((value) => sample<ClientReply>(value, encodeReply, decodeReply)),
-  sample<ClientRequest>({ ...REQUESTS.codeUpgrade, query: Buffer.from('?') }, encodeRequest, decodeRequest, 'codeUpgrade-query'),
+  sample<ClientRequest>(
+    { ...REQUESTS.codeUpgrade, query: Buffer.from('?') },
+    encodeRequest,
+    decodeRequest,
+    'codeUpgrade-query',
+  ),
   sample<ClientRequest>(
     { ...REQUESTS.codeUpgrade, query: Buffer.alloc(0), settings: Buffer.from('{"a":1}') },
     encodeRequest,

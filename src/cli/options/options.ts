@@ -241,8 +241,7 @@ export function choice<const C extends string>(
     placeholder: spec.choices.join('|'),
     description: `${spec.description} (default ${spec.defaultValue})`,
     defaultValue: spec.defaultValue,
-    parse: (given) =>
-      spec.choices.find((one) => one === given) ?? refuse(given, `one of ${spec.choices.join(', ')}`),
+    parse: (given) => spec.choices.find((one) => one === given) ?? refuse(given, `one of ${spec.choices.join(', ')}`),
   };
 }
 

@@ -81,7 +81,8 @@ export const isClusterGiven = ({ cluster: file, peers = [], secretFile }: Cluste
 export async function readCluster(settings: ClusterAccess): Promise<{ file: ClusterFile; access: Access }> {
   const { cluster: path = DEFAULT_CLUSTER_FILE, tls, peers = [], secretFile } = settings;
   const given = peersIn({ peers, secretFile, tls, cluster: path !== DEFAULT_CLUSTER_FILE }, ['cluster', 'tls']);
-  if (given !== null) return (await import('../../ops/bootstrap/reach-cluster.ts')).askForCluster(peers, given.secretFile);
+  if (given !== null)
+    return (await import('../../ops/bootstrap/reach-cluster.ts')).askForCluster(peers, given.secretFile);
   const file = await readClusterFile(path);
   if (existsSync(join(dirname(path), 'fleet.json')))
     for (const failure of await (await import('../../tools/fleet/tunnels.ts')).openTunnels(path))

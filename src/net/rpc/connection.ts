@@ -12,7 +12,7 @@ import {
   encodeRequest,
   type Failure,
 } from '../../wire/client-protocol.ts';
-import { peekFrameType, FRAME_TYPES, livenessOf, PING } from '../../wire/frame.ts';
+import { FRAME_TYPES, livenessOf, PING, peekFrameType } from '../../wire/frame.ts';
 import {
   acceptAnswer,
   decodeHandshake,

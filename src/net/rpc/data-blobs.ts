@@ -2,17 +2,24 @@
 
 import { idleClock, pause, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
-import type { EntryId, DataBlobRange } from '../../core/types.ts';
+import type { DataBlobRange, EntryId } from '../../core/types.ts';
 import { BLOB_BLOCK_BYTES, encodePieces, MAX_PIECE_BLOCKS, sizeOf } from '../../wire/blob.ts';
 import type { BlobCall, ListedDataBlob } from '../../wire/blob-protocol.ts';
-import { blocksTouchedBy, deadBy, MAX_DATA_BLOB_BYTES, NO_CATALOG, type DataBlobCatalog, rangesIn } from '../../wire/data-blob.ts';
+import {
+  blocksTouchedBy,
+  type DataBlobCatalog,
+  deadBy,
+  MAX_DATA_BLOB_BYTES,
+  NO_CATALOG,
+  rangesIn,
+} from '../../wire/data-blob.ts';
 import { MAX_PLAN_BYTES, walkPlan } from '../../wire/data-blob-plan.ts';
 import { blocksOf, READ_TOKEN } from '../../wire/read-token.ts';
 import type { Access } from '../security.ts';
 import { Batcher } from './batcher.ts';
 import { type BlobHolder, type BlobSource, readPiece, writeBlob } from './blobs.ts';
 import { ask, askAny, askQuorum, failure, type Gathered, type Peer, Peers, withPeers } from './peers.ts';
-import { ReadWindow, redeem, ReadTokenIssuer } from './read-tokens.ts';
+import { ReadTokenIssuer, ReadWindow, redeem } from './read-tokens.ts';
 
 /** Writes data blobs to the scribes, and reads ranges of them. */
 export interface DataBlobStore {
@@ -149,7 +156,11 @@ class ScribeDataBlobs implements DataBlobStore {
   #checkQuorum({ answers, failed }: Gathered<BlobHolder>): void {
     const now = this.#current(this.#writes);
     if (now.scribes.filter((scribe) => answers.includes(scribe)).length < now.quorum)
-      throw failure(`it takes ${now.quorum} of ${now.scribes.length} scribes to store a data blob`, failed, 'not-executed');
+      throw failure(
+        `it takes ${now.quorum} of ${now.scribes.length} scribes to store a data blob`,
+        failed,
+        'not-executed',
+      );
   }
 
   async read(id: number, offset: number, length: number): Promise<Uint8Array> {
@@ -175,7 +186,8 @@ class ScribeDataBlobs implements DataBlobStore {
     const { scribes, quorum } = this.#current(this.#writes);
     const call = { kind: 'retainDataBlobs', catalog } as const;
     const { answers, failed } = await askQuorum(scribes, quorum, (scribe) => ask(scribe, call, 'noted'));
-    if (answers.length < quorum) throw failure('too few scribes have heard which data blobs to keep', failed, 'unknown');
+    if (answers.length < quorum)
+      throw failure('too few scribes have heard which data blobs to keep', failed, 'unknown');
   }
 
   close(): void {
@@ -214,7 +226,11 @@ class ScribeDataBlobs implements DataBlobStore {
 }
 
 /** Resolves when a quorum no longer needs its log for the out-of-line values up to this committed entry. Rejects with the scribes' errors. */
-export async function keepOutOfLineValues(scribes: readonly BlobHolder[], quorum: number, through: EntryId): Promise<void> {
+export async function keepOutOfLineValues(
+  scribes: readonly BlobHolder[],
+  quorum: number,
+  through: EntryId,
+): Promise<void> {
   const { answers, failed } = await askQuorum(scribes, quorum, (scribe) =>
     ask(scribe, { kind: 'keepOutOfLineValues', through }, 'noted'),
   );
@@ -248,7 +264,10 @@ export interface FoundDataBlob {
 
 /** Waits only briefly for the others once `enough` have answered, or cannot. */
 export const listDataBlobs = (holders: readonly BlobHolder[], enough: number): Promise<Gathered<DataBlobList>> =>
-  askQuorum(holders, enough, async (holder) => ({ holder, ...(await ask(holder, { kind: 'listDataBlobs' }, 'dataBlobList')) }));
+  askQuorum(holders, enough, async (holder) => ({
+    holder,
+    ...(await ask(holder, { kind: 'listDataBlobs' }, 'dataBlobList')),
+  }));
 
 export const newestCatalog = (lists: readonly Pick<DataBlobList, 'catalog'>[]): DataBlobCatalog =>
   lists.reduce((newest, { catalog }) => (catalog.index > newest.index ? catalog : newest), NO_CATALOG);
@@ -277,7 +296,11 @@ export const dataBlobsOnNoScribe = (
   });
 
 /** The data blobs that are whole on one scribe, and on none of the others that answer soon. That one is waited for until its link fails. */
-export const dataBlobsOnlyOn = (access: Access, scribe: string, others: readonly string[]): Promise<readonly number[]> =>
+export const dataBlobsOnlyOn = (
+  access: Access,
+  scribe: string,
+  others: readonly string[],
+): Promise<readonly number[]> =>
   withPeers(access, [scribe, ...others], undefined, async ([link, ...links]) => {
     const own = wholeIn(await listDataBlobs([link!], 1));
     if (own.length === 0) return [];
@@ -334,9 +357,12 @@ export function awaitReplicated(
     for (const end = systemClock.now() + CATCH_UP_MILLIS; ; answers = await wholeOn(others, staying.quorum)) {
       const catalog = newestCatalog([...own, ...answers]);
       const sizes = answers.map(({ dataBlobs }) => new Map(dataBlobs.map(({ id, size }) => [id, size])));
-      const copiesOf = ({ id, size }: FoundDataBlob): number => sizes.filter((held) => (held.get(id) ?? 0) >= size).length;
+      const copiesOf = ({ id, size }: FoundDataBlob): number =>
+        sizes.filter((held) => (held.get(id) ?? 0) >= size).length;
       const needed = Math.max(1, Math.min(staying.quorum, answers.length));
-      const short = findDataBlobs(atRisk, catalog).found.filter((dataBlob) => dataBlob.id > coldThrough && copiesOf(dataBlob) < needed);
+      const short = findDataBlobs(atRisk, catalog).found.filter(
+        (dataBlob) => dataBlob.id > coldThrough && copiesOf(dataBlob) < needed,
+      );
       if (short.length === 0) return;
       if (systemClock.now() >= end)
         throw new ScriptoriumError(

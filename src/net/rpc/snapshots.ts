@@ -49,7 +49,10 @@ export function markVerified(
   { bytes, millis }: Retention,
   signal?: AbortSignal,
 ): Promise<void> {
-  const verification = { verifiedMillis: systemClock.wallMillis(), retention: { bytes: whole(bytes), millis: whole(millis) } };
+  const verification = {
+    verifiedMillis: systemClock.wallMillis(),
+    retention: { bytes: whole(bytes), millis: whole(millis) },
+  };
   const call = { kind: 'markObjectVerified', id: idOfSnapshot(snapshot), verification } as const;
   return withPeers(access, scribes, signal, async (links) => {
     const { answers, failed } = await askQuorum(links, quorum, (link) => ask(link, call, 'noted'));

@@ -108,8 +108,6 @@ export function servicesStatus(statuses: Iterable<readonly [string, ServiceStatu
  * @example const count = statsOf<{ count: number }>(worker.status(), 'logs')?.count;
  */
 export function statsOf<Stats>(status: ServicesStatus | null | undefined, name: string): Stats | undefined {
-  const stats = TOP_LEVEL_STATS.includes(name)
-    ? Reflect.get(status ?? {}, name)
-    : status?.services?.[name]?.stats;
+  const stats = TOP_LEVEL_STATS.includes(name) ? Reflect.get(status ?? {}, name) : status?.services?.[name]?.stats;
   return (stats ?? undefined) as Stats | undefined;
 }

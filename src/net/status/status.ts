@@ -2,7 +2,7 @@
 
 import type { Alarm } from '../../base/alarms/alarms.ts';
 import type { MissingEntry, Role } from '../../core/effects.ts';
-import type { Configuration, EntryId, MemoryUse, MembershipState, StateDigest } from '../../core/types.ts';
+import type { Configuration, EntryId, MembershipState, MemoryUse, StateDigest } from '../../core/types.ts';
 import type { Settings } from '../../wire/client-protocol.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { LinksStatus } from '../links/links.ts';

@@ -14,18 +14,23 @@ import { Batcher } from '../../net/rpc/batcher.ts';
 import { type Answer, type Connection, DEFAULT_RESPONSE_TIMEOUT_MILLIS } from '../../net/rpc/connection.ts';
 import { CLUSTER_ID, WORKER_ADDRESSES, ZONE } from '../../net/rpc/option-rules.ts';
 import { ask } from '../../net/rpc/peers.ts';
-import { connectTo, firstCluster, isScribe, statusOver } from '../../net/rpc/status-queries.ts';
 import { TokenReader } from '../../net/rpc/read-tokens.ts';
+import { connectTo, firstCluster, isScribe, statusOver } from '../../net/rpc/status-queries.ts';
 import { type Access, openSecurity, type SharingSecurity, TLS } from '../../net/security.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 import { EntryWriter } from '../../wire/batch/entries.ts';
 import { checked, pieceIn } from '../../wire/blob.ts';
-import { type ClientRequest, encodeRequest, encodeWithOutOfLineValue, PROPOSAL_HEAD_BYTES } from '../../wire/client-protocol.ts';
-import { ANY_CLUSTER } from '../../wire/handshake.ts';
+import {
+  type ClientRequest,
+  encodeRequest,
+  encodeWithOutOfLineValue,
+  PROPOSAL_HEAD_BYTES,
+} from '../../wire/client-protocol.ts';
 import { rangesIn } from '../../wire/data-blob.ts';
+import { ANY_CLUSTER } from '../../wire/handshake.ts';
+import { blocksOf, READ_TOKEN } from '../../wire/read-token.ts';
 import { splitResults } from '../../wire/results.ts';
 import { causeOf } from '../../wire/thrown-error.ts';
-import { blocksOf, READ_TOKEN } from '../../wire/read-token.ts';
 import type { ClientSecurity } from './by-secret.ts';
 import { Backoff, type Call, Calls } from './calls.ts';
 import { checkBytes, checkChange, checkQuery } from './commands.ts';
@@ -34,10 +39,10 @@ import { LeaderFinder } from './leader-finder.ts';
 import {
   type Applied,
   type AppliedBatch,
-  type OutOfLineOptions,
   type CallOptions,
   checkCallOptions,
   type LogService,
+  type OutOfLineOptions,
   type ProposeOptions,
 } from './log-service.ts';
 import { Proposer } from './proposer.ts';

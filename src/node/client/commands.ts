@@ -3,7 +3,7 @@
 import { types } from 'node:util';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { ANYTHING, optionsCheck } from '../../base/options.ts';
-import { MAX_OUT_OF_LINE_BYTES, MAX_ENTRY_BYTES } from '../../core/limits.ts';
+import { MAX_ENTRY_BYTES, MAX_OUT_OF_LINE_BYTES } from '../../core/limits.ts';
 import type { MembershipChange } from '../../core/membership.ts';
 import { MAX_SECTION_BYTES } from '../../wire/batch/batch.ts';
 import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
@@ -24,7 +24,10 @@ export function checkOutOfLineValue(value: unknown): asserts value is Uint8Array
   const { length } = value as Uint8Array;
   if (length === 0) throw new ScriptoriumError('BAD_OPTION', 'an out-of-line value must have at least one byte');
   if (length > MAX_OUT_OF_LINE_BYTES)
-    throw new ScriptoriumError('TOO_LARGE', `an out-of-line value has ${length} bytes, the bound is ${MAX_OUT_OF_LINE_BYTES}; split it`);
+    throw new ScriptoriumError(
+      'TOO_LARGE',
+      `an out-of-line value has ${length} bytes, the bound is ${MAX_OUT_OF_LINE_BYTES}; split it`,
+    );
 }
 
 /** Checks the commands of a call and returns their encoded size in bytes. Throws BAD_OPTION or TOO_LARGE. */

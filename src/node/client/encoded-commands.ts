@@ -82,7 +82,10 @@ export class EncodedCommands {
       memory.push(outOfLinePool.take(headroom + length));
       return memory.at(-1)!.subarray(headroom, headroom + length);
     };
-    this.outOfLineValue = { length: bytes.length, pieces: [...encodePieces([bytes], OUT_OF_LINE_PIECE_BYTES, allocate)] };
+    this.outOfLineValue = {
+      length: bytes.length,
+      pieces: [...encodePieces([bytes], OUT_OF_LINE_PIECE_BYTES, allocate)],
+    };
     this.#outOfLineMemory = memory;
   }
 

@@ -10,14 +10,14 @@ import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES } from '../../wire/batch/session-header.ts';
 import { ResultReader } from '../../wire/results.ts';
 import type { Call, Calls } from './calls.ts';
-import { checkOutOfLineValue, checkCommand } from './commands.ts';
+import { checkCommand, checkOutOfLineValue } from './commands.ts';
 import { EncodedCommands } from './encoded-commands.ts';
 import {
   type Applied,
   type AppliedBatch,
-  type OutOfLineOptions,
   type CallOptions,
   checkProposeOptions,
+  type OutOfLineOptions,
   type ProposeOptions,
 } from './log-service.ts';
 import { asBatchResult, asLazyResult, failureOf, firstIndexOf, type Proposed } from './results.ts';
@@ -71,7 +71,8 @@ export class Proposer {
 
   propose(command: Uint8Array, options: OutOfLineOptions = NO_OPTIONS): Promise<Applied> {
     try {
-      if (options?.outOfLineValue !== undefined && !this.#isSynthetic) return this.#proposeWithOutOfLineValue(command, options);
+      if (options?.outOfLineValue !== undefined && !this.#isSynthetic)
+        return this.#proposeWithOutOfLineValue(command, options);
       if (options !== NO_OPTIONS) checkProposeOptions(options);
       checkCommand(command);
     } catch (refusal) {

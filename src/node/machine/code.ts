@@ -1,6 +1,6 @@
 /** The identity of a state machine's code, and the forms in which a thread is given code to run. */
 import { createHash } from 'node:crypto';
-import { ANY_HASH, type MachineCode, type CodeUpgrade } from '../../core/types.ts';
+import { ANY_HASH, type CodeUpgrade, type MachineCode } from '../../core/types.ts';
 
 const HEX_DIGITS = 32;
 const VERSION_DIGITS = 8;

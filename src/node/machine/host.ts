@@ -7,11 +7,16 @@ import type { MessagePort, ResourceLimits } from 'node:worker_threads';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { decodeSettings, type MachineSettings } from '../../base/machine-settings.ts';
 import { assert } from '../../core/assert.ts';
-import { isNamingCommand, type MachineCode, type MemoryUse, type StateDigest, type CodeUpgrade } from '../../core/types.ts';
+import {
+  type CodeUpgrade,
+  isNamingCommand,
+  type MachineCode,
+  type MemoryUse,
+  type StateDigest,
+} from '../../core/types.ts';
 import { decodeResults } from '../../wire/results.ts';
 import { decodeThrown } from '../../wire/thrown-error.ts';
 import { BlockFeed, SourceFailed } from './block-feed.ts';
-import { asStateDigest, type StateHash } from './state-hash.ts';
 import { describeCode, isSameCode, plainName, settingsTextOf, UNNAMED, versionOf } from './code.ts';
 import { CrashHistory } from './crash-history.ts';
 import { CrashLocation } from './crash-location.ts';
@@ -20,6 +25,7 @@ import { MachineThread, type MachineThreadOptions } from './machine-thread.ts';
 import { MemoryGauge } from './memory/memory-gauge.ts';
 import { CodeLibrary, codeInPlaceOf, type StandIn } from './programs/library.ts';
 import { areOtherMachines, logIsForOtherMachine, RunningCode } from './running-code.ts';
+import { asStateDigest, type StateHash } from './state-hash.ts';
 import type {
   ApplyTask,
   FlatResults,

@@ -6,20 +6,26 @@
 import { crc32 } from 'node:zlib';
 import { assert } from '../../core/assert.ts';
 import { MAX_BATCH_RESULTS_BYTES } from '../../core/limits.ts';
-import { outOfLineValueAt, commandStart, ENTRY_HEADER_BYTES, entryLength, sessionHeaderAt } from '../../wire/batch/entries.ts';
+import {
+  commandStart,
+  ENTRY_HEADER_BYTES,
+  entryLength,
+  outOfLineValueAt,
+  sessionHeaderAt,
+} from '../../wire/batch/entries.ts';
 import type { SessionHeader } from '../../wire/batch/session-header.ts';
 import { ByteReader } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
 import { encodeResults } from '../../wire/results.ts';
 import { codeOfThrown } from '../../wire/thrown-error.ts';
 import type { BuiltInStateMachine } from './built-in-contract.ts';
-import type { StateHash } from './state-hash.ts';
 import type { CodeChange, EntryContext } from './contract.ts';
 import type { CrashLocation } from './crash-location.ts';
 import { Entry } from './entry.ts';
 import { ResultWriter, textOf } from './result-writer.ts';
 import { Sessions, type Verdict } from './sessions.ts';
 import { encodeBlocks, PieceReader } from './snapshot-format.ts';
+import type { StateHash } from './state-hash.ts';
 import type { ApplyOutcome, ApplyTask, PlacedBatch, ReadOutcome, ReadTask, Reports } from './tasks.ts';
 import { ThrownErrors } from './thrown-errors.ts';
 

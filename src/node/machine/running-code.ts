@@ -8,7 +8,7 @@
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
-import { ANY_HASH, isNamingCommand, type MachineCode, type CodeUpgrade } from '../../core/types.ts';
+import { ANY_HASH, type CodeUpgrade, isNamingCommand, type MachineCode } from '../../core/types.ts';
 import { describeCode, isSameCode, versionOf } from './code.ts';
 
 const MODULE_FILE = /\.[cm]?[jt]sx?$/;

@@ -2,8 +2,8 @@
 import type { Batch, Configuration, MachineCode, RestoreMark } from '../../core/types.ts';
 import { batchSection } from '../../wire/batch/batch.ts';
 import type { BlockSource } from './block-feed.ts';
-import type { StateHash } from './state-hash.ts';
 import { nodeMajorIn, type Program } from './code.ts';
+import type { StateHash } from './state-hash.ts';
 import type { ThrownError } from './thrown-errors.ts';
 
 export interface MachineBatch {
@@ -129,7 +129,15 @@ interface InspectTask {
   readonly run: number;
 }
 
-export type Task = LoadTask | ApplyTask | ReadTask | SnapshotTask | RestoreTask | CodeUpgradeTask | CollectTask | InspectTask;
+export type Task =
+  | LoadTask
+  | ApplyTask
+  | ReadTask
+  | SnapshotTask
+  | RestoreTask
+  | CodeUpgradeTask
+  | CollectTask
+  | InspectTask;
 
 /** What `StateMachine.report` has returned; null without it, and the text of the error if it has failed. */
 export type Reports = Readonly<Record<string, unknown>> | string | null;

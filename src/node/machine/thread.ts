@@ -21,6 +21,7 @@ import { textOf } from './result-writer.ts';
 import { Runner } from './runner.ts';
 import { areOtherMachines } from './running-code.ts';
 import type {
+  CodeUpgradeTask,
   FlatResults,
   LoadOutcome,
   LoadTask,
@@ -29,7 +30,6 @@ import type {
   RestoreTask,
   SnapshotOutcome,
   SnapshotTask,
-  CodeUpgradeTask,
   Task,
 } from './tasks.ts';
 
@@ -227,7 +227,10 @@ async function upgradeCode(machine: Runner, task: CodeUpgradeTask): Promise<Load
       );
     if (!task.isFirst && next.restore === undefined) throw new Error('it has no `restore`');
     let steps = 0;
-    machine.upgradeCode(next, task.isFirst, { from: task.from, progressed: () => crashLocation.begin(task.run, steps++) });
+    machine.upgradeCode(next, task.isFirst, {
+      from: task.from,
+      progressed: () => crashLocation.begin(task.run, steps++),
+    });
     crashLocation.end();
   } catch (error) {
     throw new Error(`the new code cannot take over: ${textOf(error)}`, { cause: error });

@@ -120,7 +120,8 @@ export class ScribeDriver {
     if (leader === null || link == null) return;
     const millis = leader.leaderTimeoutMillis;
     try {
-      if (!fastPath!.store.grantFastPath(link, this.#core.grant(leader, this.#unfinished), millis, this.#revoke)) return;
+      if (!fastPath!.store.grantFastPath(link, this.#core.grant(leader, this.#unfinished), millis, this.#revoke))
+        return;
     } catch (error) {
       if (!isScriptoriumError(error) || !SHORTAGES.includes(error.code)) throw error;
       this.#whyNoFastPath = `the thread of the fast path cannot start: ${error.message}`;
@@ -178,7 +179,11 @@ export class ScribeDriver {
   }
 
   #repairsDurable(writeSequence: number): void {
-    for (let next = this.#repairs[0]; next !== undefined && next.writeSequence <= writeSequence; next = this.#repairs[0]) {
+    for (
+      let next = this.#repairs[0];
+      next !== undefined && next.writeSequence <= writeSequence;
+      next = this.#repairs[0]
+    ) {
       const { batch } = next;
       this.#repairs.shift();
       const range = { from: batch.firstIndex, to: lastIndex(batch) };

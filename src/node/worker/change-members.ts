@@ -8,8 +8,8 @@ import { isAside, keepsStore, type MembershipChange, planChange } from '../../co
 import { membersOf } from '../../core/quorum.ts';
 import type { ArchiveSetting, ScribeMember } from '../../core/types.ts';
 import type { Links } from '../../net/links/links.ts';
-import { storageOf } from '../../net/rpc/objects.ts';
 import { awaitReplicated, dataBlobsOnlyOn, dataBlobsOnNoScribe } from '../../net/rpc/data-blobs.ts';
+import { storageOf } from '../../net/rpc/objects.ts';
 import { askEach, scribeIn, scribeStatus } from '../../net/rpc/status-queries.ts';
 import type { Access } from '../../net/security.ts';
 import { serversLackingProtocol } from '../../net/status/protocols.ts';

@@ -17,13 +17,13 @@ import type { EntryWriter } from '../../wire/batch/entries.ts';
 import {
   type ClientReply,
   type ClientRequest,
+  type CodeUpgradeStep,
+  type DryRunResult,
   encodeReply,
   encodeRequest,
   encodeWithOutOfLineValue,
   MAX_RESULTS_BYTES,
   type Settings,
-  type DryRunResult,
-  type CodeUpgradeStep,
 } from '../../wire/client-protocol.ts';
 import { PROTOCOL_MAX, replyIn } from '../../wire/protocols.ts';
 import { fitResults } from '../../wire/results.ts';
@@ -158,7 +158,8 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
       valueReceiver.add(message.piece);
       return;
     }
-    const outOfLineValue = message.kind === 'proposeOutOfLine' ? valueReceiver.finish(message.outOfLineBytes, message.piece) : undefined;
+    const outOfLineValue =
+      message.kind === 'proposeOutOfLine' ? valueReceiver.finish(message.outOfLineBytes, message.piece) : undefined;
     const leader = unreached !== null && RELAYED.has(message.kind) ? (backend.relayTo?.(unreached) ?? null) : null;
     outstanding++;
     if ((message.kind === 'query' ? queries + 1 : outstanding - queries) > MAX_OUTSTANDING) {

@@ -237,7 +237,8 @@ export class WorkerDriver {
     const now = this.#clock.now();
     if (now >= this.#proposals.dataBlobClosesAt && this.#mayAppend)
       this.step({ kind: 'propose', batch: this.#proposals.sealDataBlob(this.nextPlace(), now) });
-    else this.#dataBlobTimer.want(Math.max(this.#proposals.dataBlobClosesAt, now + this.#options.timing.heartbeatMillis));
+    else
+      this.#dataBlobTimer.want(Math.max(this.#proposals.dataBlobClosesAt, now + this.#options.timing.heartbeatMillis));
   }
 
   #mayWait({ timeoutMillis }: Proposal): boolean {

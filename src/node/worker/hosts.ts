@@ -6,7 +6,7 @@ import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { checkArgument, FUNCTION, rule } from '../../base/options.ts';
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
-import type { Index, MachineCode, SnapshotBase, CodeUpgrade } from '../../core/types.ts';
+import type { CodeUpgrade, Index, MachineCode, SnapshotBase } from '../../core/types.ts';
 import { RateLimitedLog } from '../../net/links/rate-limited-log.ts';
 import { ENTRY_HEADER_BYTES, iterateEntries } from '../../wire/batch/entries.ts';
 import { encodeResults } from '../../wire/results.ts';

@@ -20,19 +20,19 @@ import type { Access, OpenedSecurity, Security } from '../../net/security.ts';
 import type { ServiceMetric } from '../../net/status/services.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 import type { Settings } from '../../wire/client-protocol.ts';
-import type { ObjectId } from '../../wire/objects.ts';
 import { rangesIn } from '../../wire/data-blob.ts';
-import type { Snapshot } from '../../wire/snapshot.ts';
+import type { ObjectId } from '../../wire/objects.ts';
 import { READ_TOKEN } from '../../wire/read-token.ts';
+import type { Snapshot } from '../../wire/snapshot.ts';
 import { Backoff, type Call, Calls, mayPass } from '../client/calls.ts';
 import { checkBytes, checkQuery } from '../client/commands.ts';
 import type { EncodedCommands } from '../client/encoded-commands.ts';
 import type {
   Applied,
   AppliedBatch,
-  OutOfLineOptions,
   CallOptions,
   LogService,
+  OutOfLineOptions,
   ProposeOptions,
 } from '../client/log-service.ts';
 import { Proposer } from '../client/proposer.ts';

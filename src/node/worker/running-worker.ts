@@ -3,7 +3,7 @@
 import type { Alarms } from '../../base/alarms/alarms.ts';
 import type { ScriptoriumError } from '../../base/errors.ts';
 import type { MembershipChange } from '../../core/membership.ts';
-import type { Incarnation, Index, MachineCode, SnapshotBase, CodeUpgrade } from '../../core/types.ts';
+import type { CodeUpgrade, Incarnation, Index, MachineCode, SnapshotBase } from '../../core/types.ts';
 import type { Peers } from '../../net/rpc/peers.ts';
 import type { Program } from '../machine/code.ts';
 import type { MachineHost } from '../machine/host.ts';

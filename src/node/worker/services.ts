@@ -6,15 +6,15 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { checkArgument, integer, rule } from '../../base/options.ts';
 import type { PeriodicTask } from '../../base/periodic-task.ts';
 import type { Batch, Index } from '../../core/types.ts';
+import { type DataBlobStore, openDataBlobStore } from '../../net/rpc/data-blobs.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
-import { openDataBlobStore, type DataBlobStore } from '../../net/rpc/data-blobs.ts';
 import { Peers } from '../../net/rpc/peers.ts';
 import { isFull, memoryFull } from '../../net/status/memory-full.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
 import type { SnapshotsStatus } from '../../net/status/status.ts';
 import { OUT_OF_LINE_PIECE_BYTES, type OutOfLineValue } from '../../wire/batch/bulk.ts';
 import { EntryWriter, iterateEntries } from '../../wire/batch/entries.ts';
-import { deadBy, type DataBlobCatalog } from '../../wire/data-blob.ts';
+import { type DataBlobCatalog, deadBy } from '../../wire/data-blob.ts';
 import { checkChange, checkQuery } from '../client/commands.ts';
 import { textOf } from '../machine/result-writer.ts';
 import type { Reports } from '../machine/tasks.ts';
@@ -194,7 +194,8 @@ export class Services {
     if (policy === undefined && driver.appliedTerm < driver.core.term)
       return new ScriptoriumError('NO_LEADER', 'the leader is still applying the log; retry');
     try {
-      if (policy === undefined) throw new Error('this cluster runs no named logs, and only they take out-of-line values');
+      if (policy === undefined)
+        throw new Error('this cluster runs no named logs, and only they take out-of-line values');
       checkArgument('outOfLineValues.dataBlobBytes', policy.dataBlobBytes, integer(1));
       checkArgument('outOfLineValues.dataBlobMillis', policy.dataBlobMillis, integer(1, 3_600_000));
       driver.proposals.dataBlobLimits = policy;
@@ -203,7 +204,9 @@ export class Services {
       const [command] = iterateEntries(writer.take().section);
       policy.check?.(
         command!,
-        pieces.map((piece, at) => piece.subarray(0, Math.min(OUT_OF_LINE_PIECE_BYTES, length - at * OUT_OF_LINE_PIECE_BYTES))),
+        pieces.map((piece, at) =>
+          piece.subarray(0, Math.min(OUT_OF_LINE_PIECE_BYTES, length - at * OUT_OF_LINE_PIECE_BYTES)),
+        ),
       );
       return null;
     } catch (error) {
@@ -267,7 +270,10 @@ export class Services {
     const other = owners.find((owner) => owner.name !== name);
     if (other?.hooks === null) throw other.unavailable;
     if (other !== undefined)
-      throw new ScriptoriumError('BAD_OPTION', `the services ${name} and ${other.name} both store data blobs; remove one`);
+      throw new ScriptoriumError(
+        'BAD_OPTION',
+        `the services ${name} and ${other.name} both store data blobs; remove one`,
+      );
     if (owners.length === 0)
       throw new ScriptoriumError('BAD_OPTION', `to store data blobs, ${name} needs the hook liveDataBlobs`);
   }
@@ -411,5 +417,6 @@ function checkCatalog(catalog: DataBlobCatalog, open: readonly number[]): void {
   if (catalog.live.some((id) => id > catalog.through))
     throw refusal('a live data blob is above through; raise that in dataBlobOpened');
   const killed = open.find(deadBy(catalog));
-  if (killed !== undefined) throw refusal(`data blob ${killed} takes out-of-line values after entry ${catalog.index}; list it in open`);
+  if (killed !== undefined)
+    throw refusal(`data blob ${killed} takes out-of-line values after entry ${catalog.index}; list it in open`);
 }

@@ -5,15 +5,21 @@ import { randomHex } from '../../base/random.ts';
 import { membersOf } from '../../core/quorum.ts';
 import { type Batch, type Configuration, type EntryId, type Index, lastIndex } from '../../core/types.ts';
 import { readBlob, writeBlob } from '../../net/rpc/blobs.ts';
+import {
+  type DataBlobList,
+  findDataBlobs,
+  keepOutOfLineValues,
+  listDataBlobs,
+  listDataBlobsOfAll,
+} from '../../net/rpc/data-blobs.ts';
 import { readBatchAt, readClusterLog } from '../../net/rpc/log-reader.ts';
 import { listObjects, readBundles, storageOf } from '../../net/rpc/objects.ts';
-import { findDataBlobs, keepOutOfLineValues, listDataBlobs, listDataBlobsOfAll, type DataBlobList } from '../../net/rpc/data-blobs.ts';
 import { ask, failure, type Peer, Peers } from '../../net/rpc/peers.ts';
 import { readSnapshot } from '../../net/rpc/snapshots.ts';
 import type { Access } from '../../net/security.ts';
 import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 import { encodePieces } from '../../wire/blob.ts';
-import { NO_CATALOG, type DataBlobCatalog } from '../../wire/data-blob.ts';
+import { type DataBlobCatalog, NO_CATALOG } from '../../wire/data-blob.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../machine/programs/stored-bundle.ts';
 import type { DataBlobHolder, StoredHistory } from './built-in-service.ts';

@@ -135,7 +135,11 @@ export function scribeMetrics(
     ),
     gauge('scriptorium_scribe_data_blob_bytes', 'Size of the data blobs on its disk.', status.dataBlobs.bytes),
     gauge('scriptorium_scribe_missing_data_blobs', 'Data blobs that it has yet to fetch.', status.dataBlobs.missing),
-    gauge('scriptorium_scribe_damaged_data_blobs', 'Data blobs that its disk cannot read whole.', status.dataBlobs.damaged),
+    gauge(
+      'scriptorium_scribe_damaged_data_blobs',
+      'Data blobs that its disk cannot read whole.',
+      status.dataBlobs.damaged,
+    ),
     counter(
       'scriptorium_scribe_repaired_data_blobs_total',
       'Damaged data blobs that other scribes replaced.',

@@ -29,9 +29,8 @@ import { BLOCK_BYTES, contentSize, damaged, Envelope, HEAD_BYTES, storedSize } f
 import type { ArchiveKey } from './format/key.ts';
 import {
   bundleKey,
-  WRITER_LOCK_KEY,
-  markKey,
   dataBlobKey,
+  markKey,
   partKey,
   pointerKeys,
   type SegmentName,
@@ -40,6 +39,7 @@ import {
   snapshotKey,
   startKey,
   uploadOf,
+  WRITER_LOCK_KEY,
 } from './format/names.ts';
 import { Lister } from './lister.ts';
 import type { Restorable } from './plan/spans.ts';
@@ -265,7 +265,10 @@ export class Archive {
 
   async #put(kind: Kind, key: string, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void> {
     if (sizeOf(parts) > MAX_CONTENT_BYTES[kind])
-      throw new ScriptoriumError('TOO_LARGE', `a ${kind === 'dataBlob' ? 'data blob' : kind} in the archive has at most ${MAX_CONTENT_BYTES[kind]} bytes`);
+      throw new ScriptoriumError(
+        'TOO_LARGE',
+        `a ${kind === 'dataBlob' ? 'data blob' : kind} in the archive has at most ${MAX_CONTENT_BYTES[kind]} bytes`,
+      );
     const buffer = this.#pool.take(storedSize(sizeOf(parts), this.#key !== null));
     const stored = this.#envelope(key).wrap(parts, undefined, buffer);
     await this.#guard?.(key);

@@ -67,7 +67,9 @@ export function nextStep({ bootstrapPromises }: Blank, answers: readonly Answer[
   if (blanks.length < answers.length) return wait(whyUnformed(answers));
   const cluster = clusterOf(blanks);
   if (bootstrapPromises.at(-1)?.clusterId !== cluster.clusterId) return { kind: 'promise', cluster };
-  const undecided = blanks.filter(({ bootstrapPromise }) => bootstrapPromise !== cluster.clusterId).map(({ scribeId }) => scribeId);
+  const undecided = blanks
+    .filter(({ bootstrapPromise }) => bootstrapPromise !== cluster.clusterId)
+    .map(({ scribeId }) => scribeId);
   if (undecided.length === 0) return { kind: 'found', cluster };
   return wait(
     `${undecided.join(', ')} must still agree to form the cluster; if this lasts, compare their lists of peers`,

@@ -4,10 +4,10 @@
  */
 import { ScriptoriumError } from '../../base/errors.ts';
 import { splitAddress } from '../../net/address.ts';
-import { answerPeers } from './peer-query.ts';
 import { describe, type Peer } from './forming.ts';
+import { answerPeers } from './peer-query.ts';
 import type { Peering } from './peering.ts';
-import { type Formatted, notOwn, type LocalVolume } from './volume.ts';
+import { type Formatted, type LocalVolume, notOwn } from './volume.ts';
 
 /** Resolves when the scribe may start. Rejects with WRONG_IDENTITY or BAD_OPTION if it must not. */
 export async function checkOwnership(peering: Peering, localVolume: LocalVolume, formatted: Formatted): Promise<void> {
@@ -35,7 +35,12 @@ export async function checkOwnership(peering: Peering, localVolume: LocalVolume,
 }
 
 /** Each copy shows its certificate before it asks, so of two, at least one sees the other. */
-async function ruleOutCopies(peering: Peering, localVolume: LocalVolume, { clusterId, scribeId }: Formatted, former?: Peer) {
+async function ruleOutCopies(
+  peering: Peering,
+  localVolume: LocalVolume,
+  { clusterId, scribeId }: Formatted,
+  former?: Peer,
+) {
   const { own, listen } = localVolume;
   // The former address may be another name of this very port, so it is asked while that does not answer.
   await check(former === undefined ? [] : [former]);

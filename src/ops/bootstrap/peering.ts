@@ -5,10 +5,10 @@ import { LOOPBACK_ONLY, type Security } from '../../net/security.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
 import type { CertifiedName } from '../../net/tls/certified-name.ts';
 import type { Secret } from '../../net/tls/secret.ts';
-import { ask, type ReceivedAnswer, NO_CLUSTER } from './peer-query.ts';
 import type { Peer } from './forming.ts';
-import type { OptionNames } from './peers.ts';
+import { ask, NO_CLUSTER, type ReceivedAnswer } from './peer-query.ts';
 import { PeerWaiter } from './peer-waiter.ts';
+import type { OptionNames } from './peers.ts';
 
 interface PeeringOptions {
   /** The scribes, without that of this server. */

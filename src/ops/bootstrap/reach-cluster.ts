@@ -7,8 +7,8 @@ import type { Access } from '../../net/security.ts';
 import { Secret } from '../../net/tls/secret.ts';
 import { newestConfiguration } from '../operator/control/members.ts';
 import type { ClusterFile } from '../operator/files/cluster-file.ts';
-import { ask, NO_CLUSTER } from './peer-query.ts';
 import { clusterAmong, describe } from './forming.ts';
+import { ask, NO_CLUSTER } from './peer-query.ts';
 import { peersAt } from './peers.ts';
 
 /** Asks the peers once. `access` is that of an admin. Rejects with UNREACHABLE, and says why, unless they have one cluster. */

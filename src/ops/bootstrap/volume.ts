@@ -21,8 +21,8 @@ import { HEX_128 } from '../../wire/fields.ts';
 import { formatNonVoter, formatScribe } from '../operator/files/cluster-file.ts';
 import { makeDirectory, removeFile, replaceFile } from '../operator/files/directories.ts';
 import { OfflineJournal } from '../operator/offline/offline-journal.ts';
-import { answerPeers } from './peer-query.ts';
 import { answerOf, type Blank, nextStep, type Peer } from './forming.ts';
+import { answerPeers } from './peer-query.ts';
 import type { Peering } from './peering.ts';
 
 const SCHEMA = 1;
@@ -82,7 +82,12 @@ export async function readVolume({ directory, allowBuffered }: Volume): Promise<
  * Resolves when the directory is formatted, for a new cluster or for the one that a peer belongs to. `security` has a certificate
  * for no cluster. `mayBeMissed`: no peers were given, perhaps by mistake, so it first listens for a cluster that calls its address.
  */
-export async function form(peering: Peering, localVolume: LocalVolume, security: Security, mayBeMissed: boolean): Promise<void> {
+export async function form(
+  peering: Peering,
+  localVolume: LocalVolume,
+  security: Security,
+  mayBeMissed: boolean,
+): Promise<void> {
   const { waiter, log, names } = peering;
   const { directory, allowBuffered, own } = localVolume;
   let blank = await store(localVolume, await recall(peering, localVolume));
@@ -143,7 +148,10 @@ async function store({ directory, own }: LocalVolume, blank: Blank): Promise<Bla
   await makeDurably(dirname(path));
   // In the file, the key of `bootstrapPromises` is `pledges`. That spelling is part of the stored format.
   const { bootstrapPromises, ...rest } = blank;
-  await replaceFile(path, `${JSON.stringify({ schema: SCHEMA, ...rest, pledges: bootstrapPromises, address: own.address })}\n`);
+  await replaceFile(
+    path,
+    `${JSON.stringify({ schema: SCHEMA, ...rest, pledges: bootstrapPromises, address: own.address })}\n`,
+  );
   return blank;
 }
 

@@ -25,8 +25,14 @@ import {
 } from '../../wire/blob.ts';
 import type { ListedDataBlob } from '../../wire/blob-protocol.ts';
 import { checkedPieces } from '../../wire/checked-blocks.ts';
+import {
+  DATA_BLOB_CATALOG,
+  type DataBlobCatalog,
+  deadBy,
+  MAX_DATA_BLOB_BYTES,
+  NO_CATALOG,
+} from '../../wire/data-blob.ts';
 import type { Totals } from '../../wire/objects.ts';
-import { deadBy, MAX_DATA_BLOB_BYTES, NO_CATALOG, DATA_BLOB_CATALOG, type DataBlobCatalog } from '../../wire/data-blob.ts';
 import { cannotRead, codeOf, unlessAbsent } from '../file-errors.ts';
 import { BlobFolder, FRAMING_BYTES } from './folder.ts';
 import { KeptSegments, type Run } from './kept-segments.ts';

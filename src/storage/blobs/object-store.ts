@@ -86,9 +86,13 @@ export class ObjectStore {
     return this.all
       .flatMap((object) => {
         const { id, snapshot, verification } = object;
-        return snapshot === null || verification === null ? [] : [{ id, snapshot, ...verification, isWhole: this.isWhole(object) }];
+        return snapshot === null || verification === null
+          ? []
+          : [{ id, snapshot, ...verification, isWhole: this.isWhole(object) }];
       })
-      .sort((one, other) => one.snapshot.id.index - other.snapshot.id.index || one.verifiedMillis - other.verifiedMillis);
+      .sort(
+        (one, other) => one.snapshot.id.index - other.snapshot.id.index || one.verifiedMillis - other.verifiedMillis,
+      );
   }
 
   get unverified(): readonly StoredObject[] {
@@ -156,7 +160,11 @@ export class ObjectStore {
 
   async #label(object: StoredObject): Promise<void> {
     const known = this.#objects.get(object.id);
-    if (known !== undefined && (object.verification?.verifiedMillis ?? -1) <= (known.verification?.verifiedMillis ?? -1)) return;
+    if (
+      known !== undefined &&
+      (object.verification?.verifiedMillis ?? -1) <= (known.verification?.verifiedMillis ?? -1)
+    )
+      return;
     await this.files.folder.writeMetadata(`${object.id}.label`, OBJECT_LABEL, object);
     this.#objects.set(object.id, object);
     this.unknown.delete(object.id);

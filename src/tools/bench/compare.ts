@@ -2,11 +2,11 @@
 import type { Chart } from '../../ops/web/browser/data.ts';
 import type { Page, Table, Tile } from '../../ops/web/report-page.ts';
 import type { Answer } from './answer.ts';
-import { absencesOf, formatIn, formatRange, labelOf, verdictOf, warningsOf } from './summary.ts';
 import { ALONE, hostsTable, quorumCells } from './host-tables.ts';
 import { openCurves, openPoints } from './load-curves.ts';
 import { type BenchRun, RUN_SCHEMA } from './run.ts';
 import { headingOf } from './run-table.ts';
+import { absencesOf, formatIn, formatRange, labelOf, verdictOf, warningsOf } from './summary.ts';
 
 export interface Contender {
   readonly name: string;

@@ -1,7 +1,7 @@
 /** Writes a run as a HdrHistogram interval log: one histogram for each second. Many tools merge and draw such logs. */
 import { countsOf } from '../load/latencies.ts';
-import { nameOf } from './summary.ts';
 import type { BenchRun } from './run.ts';
+import { nameOf } from './summary.ts';
 
 /** Histograms hold microseconds; the log gives the longest of each second in milliseconds. */
 const MICROS_PER_MILLI = 1000;

@@ -60,7 +60,9 @@ export function openPoints(run: BenchRun, percentile: 'p50' | 'p99'): CurvePoint
   const trials = run.steps.flatMap(({ time, load: { batch, valueBytes, rate }, result }) => {
     const line = `${batch} per call, ${formatSize(valueBytes)}`;
     const micros = result.latencyMicros[percentile];
-    return rate === null ? [] : { line, outstanding: rate, throughput: rate, micros, isChosen: chosenTimes.includes(time) };
+    return rate === null
+      ? []
+      : { line, outstanding: rate, throughput: rate, micros, isChosen: chosenTimes.includes(time) };
   });
   return [...new Map(trials.map((it) => [`${it.line} ${it.throughput}`, it])).values()].map((point) => {
     const isNear = ({ throughput }: CurvePoint) => Math.abs(Math.log(throughput / point.throughput)) < Math.log(ALIKE);

@@ -4,13 +4,13 @@ import { type Chart, type ChartEvent, formatClock, type Line } from '../../ops/w
 import { pageOf, type Table, timeAxis } from '../../ops/web/report-page.ts';
 import { type Hardware, quorumDisk } from '../load/hardware.ts';
 import type { Latencies } from '../load/latencies.ts';
-import { bestOf, nameOf, tilesOf, warningsOf } from './summary.ts';
 import { onHosts, threadsTable } from './host-tables.ts';
 import { loadCurves, openCurves, openPoints } from './load-curves.ts';
 import { outliersOf } from './outliers.ts';
 import type { BenchReport } from './report.ts';
 import type { BenchRun } from './run.ts';
 import { besideOf, headingOf, stagesTable, tablesOf, writesOf } from './run-table.ts';
+import { bestOf, nameOf, tilesOf, warningsOf } from './summary.ts';
 
 const PERCENTILES = ['p50', 'p90', 'p99', 'p999', 'p9999'] as const;
 

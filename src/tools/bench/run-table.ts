@@ -7,10 +7,10 @@ import type { Table } from '../../ops/web/report-page.ts';
 import { type Hardware, quorumDisk } from '../load/hardware.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { costTable } from '../machine/costs.ts';
-import { answeringSteps, nameOf, timesAsMuch } from './summary.ts';
 import { aloneTable, hostsTable } from './host-tables.ts';
 import type { BenchReport, WorkloadName } from './report.ts';
 import type { BenchRun } from './run.ts';
+import { answeringSteps, nameOf, timesAsMuch } from './summary.ts';
 
 /** The other stores that took the same load as this step. */
 export const besideOf = ({ load }: BenchReport, { others }: BenchRun): BenchReport[] =>

@@ -38,8 +38,7 @@ export const timesAsMuch = (value: number, other: number | undefined): string =>
 /** Names a step by its callers, and by what else differs between the steps. */
 export function nameOf({ load }: Pick<BenchReport, 'load'>, steps: readonly BenchReport[]): string {
   if (load.workload === 'read') return `${formatCounted(load.outstanding, 'reader')}, 1 MiB per call`;
-  const differs = (field: 'batch' | 'valueBytes'): boolean =>
-    steps.some((other) => other.load[field] !== load[field]);
+  const differs = (field: 'batch' | 'valueBytes'): boolean => steps.some((other) => other.load[field] !== load[field]);
   const batch = differs('batch') ? `, ${load.batch} per call` : '';
   return `${callersOf(load)}${batch}${differs('valueBytes') ? `, ${formatSize(load.valueBytes)}` : ''}`;
 }

@@ -5,7 +5,7 @@ import { buffer } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { deserialize, serialize } from 'node:v8';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
-import { type EncodedError, decodeError } from '../../embed/channel/errors.ts';
+import { decodeError, type EncodedError } from '../../embed/channel/errors.ts';
 import { type CallOptions, DEFAULT_DEADLINE_MILLIS, type LogService } from '../../node/client/log-service.ts';
 
 export type Method = 'propose' | 'proposeBatch' | 'proposeEncoded' | 'read' | 'readRanges';

@@ -1,6 +1,6 @@
 /** A user's state machine, and the calls that load it. They must never reach a running cluster unless the user allows it. */
 import { pathToFileURL } from 'node:url';
-import { loadSequences, CheckerThread } from '../../apps/testing/check/checker-thread.ts';
+import { CheckerThread, loadSequences } from '../../apps/testing/check/checker-thread.ts';
 import { releaseOf } from '../../apps/typed/release/release.ts';
 import { mean } from '../../base/statistics.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';

@@ -7,7 +7,7 @@ import { NodeCluster } from '../cluster/node-cluster.ts';
 import { until } from '../cluster/until.ts';
 import type { UserMachine } from '../machine/calls.ts';
 import { runCopy } from './archive/copy.ts';
-import type { StoreFault, FaultyStore } from './archive/faulty-store.ts';
+import type { FaultyStore, StoreFault } from './archive/faulty-store.ts';
 import type { Clocks } from './clocks.ts';
 import { flipBit, flipBitsInDataBlobs, flipMarked, restartOrReplace } from './damage.ts';
 import { Random } from './random.ts';

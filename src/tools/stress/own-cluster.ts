@@ -60,7 +60,10 @@ function serverOptions({ directory, program, hasLogs = false, machine }: OwnClus
     scribeFlags: ['--allow-buffered'],
     nodeFlags,
     hasLogs,
-    workerFlags: [...(hasLogs ? ['--flushing', JSON.stringify(SMALL_DATA_BLOBS)] : []), ...settingsFlags(machine?.settings)],
+    workerFlags: [
+      ...(hasLogs ? ['--flushing', JSON.stringify(SMALL_DATA_BLOBS)] : []),
+      ...settingsFlags(machine?.settings),
+    ],
     logDirectory,
     ...(program === undefined ? {} : { program }),
   };

@@ -13,7 +13,7 @@ import { WrongAnswer } from './answers.ts';
 import { HostWatch } from './host-watch.ts';
 import { Random } from './random.ts';
 import { openStore } from './store-workload.ts';
-import type { Stats, Servers, Target } from './target.ts';
+import type { Servers, Stats, Target } from './target.ts';
 import { type CallCounts, type FaultRecord, Timeline } from './timeline.ts';
 import type { OpenWorkload, Workload } from './workload.ts';
 
@@ -112,12 +112,7 @@ class Stress {
       verdict: this.#verdict,
       report: this.#report,
       calls: this.#timeline.calls,
-      stats: Object.assign(
-        {},
-        ...this.#workloads.map((it) => it.stats()),
-        this.#target.stats?.(),
-        this.#restored,
-      ),
+      stats: Object.assign({}, ...this.#workloads.map((it) => it.stats()), this.#target.stats?.(), this.#restored),
       phases: this.#phases,
       faults: this.#timeline.faults,
       gaps: this.#timeline.gaps,

@@ -6,13 +6,13 @@
 import { until } from '../cluster/until.ts';
 import { WrongAnswer } from './answers.ts';
 import { BankLoad, type BankPhase, keysOfBank } from './bank.ts';
-import { HistoryFiles } from './history-files.ts';
 import { checkBank } from './check-bank.ts';
+import { HistoryFiles } from './history-files.ts';
 import { checkHistory } from './linearizability/check.ts';
 import type { Operation } from './linearizability/history.ts';
 import { Load } from './load.ts';
 import { ClientAccess } from './store-access.ts';
-import { callerOf, type Stats, type Servers } from './target.ts';
+import { callerOf, type Servers, type Stats } from './target.ts';
 import { WorkerReader } from './worker-reader.ts';
 import type { Workload, WorkloadContext } from './workload.ts';
 

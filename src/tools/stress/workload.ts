@@ -1,7 +1,7 @@
 /** Clients that use a cluster in one way while it is harmed, with the checker of what they are told. */
 import type { Call } from './clients.ts';
 import type { Random } from './random.ts';
-import type { Stats, Servers, Target } from './target.ts';
+import type { Servers, Stats, Target } from './target.ts';
 
 /** Why a run is not valid. */
 interface Failure {

@@ -2,12 +2,9 @@
 import { formatCount, formatMicros } from '../../base/format.ts';
 import type { Chart } from '../../ops/web/browser/data.ts';
 import { pageOf, type Table, type Tile } from '../../ops/web/report-page.ts';
-import { limitTile } from '../bench/summary.ts';
 import { aloneTable, hostsTable, onHosts } from '../bench/host-tables.ts';
 import { loadCurves } from '../bench/load-curves.ts';
-import { isSameLoad, type Point } from './load-choice.ts';
-import { settingsTableOf } from './settings-table.ts';
-import { isMachine, type TuneReport } from './tune.ts';
+import { limitTile } from '../bench/summary.ts';
 import {
   codeOf,
   loadInWords,
@@ -18,6 +15,9 @@ import {
   verdictOf,
   warningsOf,
 } from './describe.ts';
+import { isSameLoad, type Point } from './load-choice.ts';
+import { settingsTableOf } from './settings-table.ts';
+import { isMachine, type TuneReport } from './tune.ts';
 
 const distinct = (values: readonly number[]): readonly number[] =>
   [...new Set(values)].toSorted((left, right) => left - right);

@@ -3,8 +3,8 @@
  * their own measurements would be a second answer to what the chosen load gives.
  */
 import type { Table } from '../../ops/web/report-page.ts';
-import type { TuneReport } from './tune.ts';
 import { settingInWords } from './describe.ts';
+import type { TuneReport } from './tune.ts';
 
 function change(ratio: number): string {
   const percent = Math.round(100 * (ratio - 1));

@@ -15,7 +15,6 @@ import { MAX_BYTES_IN_FLIGHT, runLoad, type Target } from '../load/load.ts';
 import type { Recorded } from '../load/recorder.ts';
 import type { Subject } from '../load/subject.ts';
 import { absencesIn, type Reading, utilizationBetween } from '../load/utilization.ts';
-import { type Range, rangeOfMedian, spread } from './statistics.ts';
 import { type Goal, keeps } from './goal.ts';
 import {
   chooseLoad,
@@ -28,6 +27,7 @@ import {
   WORTH,
 } from './load-choice.ts';
 import { LEASE_MILLIS, ownerOf, SETTINGS, type Setting } from './settings.ts';
+import { type Range, rangeOfMedian, spread } from './statistics.ts';
 
 const TUNE_SCHEMA = 2;
 

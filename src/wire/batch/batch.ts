@@ -15,16 +15,16 @@ import {
   type Batch,
   type BatchKind,
   type BulkKind,
+  type CodeUpgrade,
   type Configuration,
+  type DataBlobRange,
   type EntryId,
   type Index,
   isBulk,
   isLoad,
   lastIndex,
-  type DataBlobRange,
   type ReplayNote,
   type RestoreMark,
-  type CodeUpgrade,
   type Term,
 } from '../../core/types.ts';
 import { ByteReader, badFrame, u32At } from '../byte-reader.ts';
@@ -63,7 +63,16 @@ const SECTION_CRC_OFFSET = 48;
 const HEADER_CRC_OFFSET = 52;
 const TWO_32 = 2 ** 32;
 /** Kinds of batches. A batch header stores a position in this list, so add new kinds only at the end. */
-const KINDS: readonly BatchKind[] = ['noop', 'command', 'configuration', 'skip', 'codeUpgrade', 'synthetic', 'outOfLineValue', 'plan'];
+const KINDS: readonly BatchKind[] = [
+  'noop',
+  'command',
+  'configuration',
+  'skip',
+  'codeUpgrade',
+  'synthetic',
+  'outOfLineValue',
+  'plan',
+];
 const SKIP_BYTES = 8;
 const EMPTY_ENTRY = encodeEntry(new Uint8Array(0));
 
@@ -201,7 +210,10 @@ const CODE_UPGRADE: Codec<CodeUpgrade> = struct({
 
 /** Encodes the order to replace the state machine. Its only entry names both modules. */
 export function encodeCodeUpgradeBatch(place: BatchPlace, codeUpgrade: CodeUpgrade): Batch {
-  return { ...encodeBatch({ ...place, kind: 'codeUpgrade', count: 1, section: encodeEntry(CODE_UPGRADE.encode(codeUpgrade)) }), codeUpgrade };
+  return {
+    ...encodeBatch({ ...place, kind: 'codeUpgrade', count: 1, section: encodeEntry(CODE_UPGRADE.encode(codeUpgrade)) }),
+    codeUpgrade,
+  };
 }
 
 export function encodeNoteBatch(place: BatchPlace, note: ReplayNote): Batch {

@@ -11,7 +11,7 @@ import type { BulkKind, DataBlobRange } from '../../core/types.ts';
 import { BLOB_BLOCK_BYTES, pieceBytesOf } from '../blob.ts';
 import { ByteReader, badFrame, u32At } from '../byte-reader.ts';
 import { putU32 } from '../byte-writer.ts';
-import { MAX_DATA_BLOB_BYTES, DATA_BLOB_RANGE } from '../data-blob.ts';
+import { DATA_BLOB_RANGE, MAX_DATA_BLOB_BYTES } from '../data-blob.ts';
 import { ENTRY_HEADER_BYTES, PLACE_BYTES, putPlace } from './entries.ts';
 
 const CHECKSUM_OFFSET = ENTRY_HEADER_BYTES + PLACE_BYTES;

@@ -165,7 +165,8 @@ export const sessionHeaderAt = (section: Uint8Array, offset: number): SessionHea
 const hasSessionHeader = (section: Uint8Array, offset: number): boolean => section[offset + 3]! >= 0x80;
 const hasOutOfLineValue = (section: Uint8Array, offset: number): boolean => (section[offset + 3]! & 0x40) !== 0;
 const headBytesAt = (section: Uint8Array, offset: number): number =>
-  (hasSessionHeader(section, offset) ? SESSION_HEADER_BYTES : 0) + (hasOutOfLineValue(section, offset) ? PLACE_BYTES : 0);
+  (hasSessionHeader(section, offset) ? SESSION_HEADER_BYTES : 0) +
+  (hasOutOfLineValue(section, offset) ? PLACE_BYTES : 0);
 
 /** Offset of the command in the entry at `offset`, after the length, the session header and the place. */
 export const commandStart = (section: Uint8Array, offset: number): number =>

@@ -92,7 +92,9 @@ export class MemoryDataBlobs implements DataBlobStore {
   /** The client's end of a read token. */
   readonly readRanges = (readToken: Uint8Array): Promise<Uint8Array[]> => {
     this.readTokensUsed++;
-    return Promise.all(RANGES.decode(readToken).map(({ dataBlob, offset, length }) => this.read(dataBlob, offset, length)));
+    return Promise.all(
+      RANGES.decode(readToken).map(({ dataBlob, offset, length }) => this.read(dataBlob, offset, length)),
+    );
   };
 
   async retain({ index, through, live, open }: Parameters<DataBlobStore['retain']>[0]): Promise<void> {

@@ -16,8 +16,8 @@ import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import type { ColdTier } from '../../../src/node/worker/built-in-service.ts';
 import { MAX_LATER_DATA_BLOBS } from '../../../src/wire/data-blob.ts';
-import { MemoryDataBlobs } from './memory-data-blobs.ts';
 import { FlushedLogs } from './flushed-logs.ts';
+import { MemoryDataBlobs } from './memory-data-blobs.ts';
 
 interface Written {
   readonly index: number;
@@ -137,7 +137,10 @@ async function fork(world: FlushedLogs, source: string, lastIndex: number): Prom
 /** Gives the clock back before the next world takes it. */
 async function inOwnWorld(context: TestContext, flushBytes: number, run: (world: FlushedLogs) => Promise<void>) {
   let restore = (): void => {};
-  const world = new FlushedLogs({ ...context, after: (hook: () => void) => (restore = hook) } as TestContext, flushBytes);
+  const world = new FlushedLogs(
+    { ...context, after: (hook: () => void) => (restore = hook) } as TestContext,
+    flushBytes,
+  );
   await run(world).finally(restore);
 }
 
@@ -395,7 +398,10 @@ describe('eviction', () => {
     }));
     assert.deepEqual(new Victims(flushing).choose(dataBlobs, 0), [1, 2, 3]);
     assert.deepEqual(new Victims(flushing).choose(dataBlobs, 2), [3]);
-    assert.deepEqual(new Victims(flushing).choose([{ id: 1, bytes: 4000, usedBytes: 100, hasOutOfLineValues: false }], 2), [1]);
+    assert.deepEqual(
+      new Victims(flushing).choose([{ id: 1, bytes: 4000, usedBytes: 100, hasOutOfLineValues: false }], 2),
+      [1],
+    );
   });
 
   test('tails are flushed while a trim waits for the archive', async (context) => {

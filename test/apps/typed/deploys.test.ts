@@ -23,7 +23,8 @@ test('code under which a recent call fails is refused, and a dry run shows its s
   writeFileSync(next, SECOND.replace('it.balance', 'null'));
   const place = ['--cluster', join(home, 'cluster.json')];
   writeFileSync(place[1]!, JSON.stringify(cluster.file));
-  const dryRun = (...flags: string[]) => scriptorium('upgrade-code', '--dry-run', '--machine', next, ...flags, ...place);
+  const dryRun = (...flags: string[]) =>
+    scriptorium('upgrade-code', '--dry-run', '--machine', next, ...flags, ...place);
   const refused = await dryRun();
   assert.equal(refused.code, 5, refused.stderr);
   assert.match(

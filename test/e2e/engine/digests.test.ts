@@ -98,7 +98,10 @@ async function differenceOn(control: Control, steps: readonly Step[]): Promise<s
 }
 
 test('a check has the bytes that docs/guides/redis-engine.md describes', () => {
-  assert.equal(encodeCheck({ horizon: 0x0102_0304_0506, payload: Buffer.from('{}') }).toString('hex'), '0605040302017b7d');
+  assert.equal(
+    encodeCheck({ horizon: 0x0102_0304_0506, payload: Buffer.from('{}') }).toString('hex'),
+    '0605040302017b7d',
+  );
 });
 
 test('checks', NEEDS_REDIS, async (context) => {

@@ -8,7 +8,7 @@ import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { Callee } from '../../../src/embed/callee.ts';
 import { Caller } from '../../../src/embed/channel/caller.ts';
-import { encodeError, decodeError } from '../../../src/embed/channel/errors.ts';
+import { decodeError, encodeError } from '../../../src/embed/channel/errors.ts';
 import { type Frame, type Item, readFrame } from '../../../src/embed/channel/frames.ts';
 import { Calls } from '../../../src/node/client/calls.ts';
 import type { EncodedCommands } from '../../../src/node/client/encoded-commands.ts';

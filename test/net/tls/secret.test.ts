@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
 import { Secret } from '../../../src/net/tls/secret.ts';
-import { answerPeers, ask, NO_CLUSTER } from '../../../src/ops/bootstrap/peer-query.ts';
 import { type Answer, answerOf } from '../../../src/ops/bootstrap/forming.ts';
+import { answerPeers, ask, NO_CLUSTER } from '../../../src/ops/bootstrap/peer-query.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 
 const scratch = temporaryDirectory();

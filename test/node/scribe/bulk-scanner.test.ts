@@ -17,7 +17,8 @@ function outOfLineValueAt(index: number): Uint8Array {
   const content = Buffer.concat([Buffer.alloc(BULK_HEADROOM_BYTES), ...pieces]).subarray(BULK_HEADROOM_BYTES);
   toggleSalt(pieceIn(content).sums, index, 0);
   const at = { term: 1, firstIndex: index, timestampMillis: 1 };
-  return encodeBulkInPlace('outOfLineValue', at, { dataBlob: index, offset: 0, length: BLOB_BLOCK_BYTES }, content).bytes;
+  return encodeBulkInPlace('outOfLineValue', at, { dataBlob: index, offset: 0, length: BLOB_BLOCK_BYTES }, content)
+    .bytes;
 }
 
 async function threeValues(context: TestContext) {

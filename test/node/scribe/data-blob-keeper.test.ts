@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { type KeeperOptions, DataBlobKeeper } from '../../../src/node/scribe/blobs/data-blob-keeper.ts';
+import { DataBlobKeeper, type KeeperOptions } from '../../../src/node/scribe/blobs/data-blob-keeper.ts';
 
 test('a scribe evicts only data blobs that its catalog calls live, since an export would not miss the others', async () => {
   const ids = [1, 2, 3, 4];

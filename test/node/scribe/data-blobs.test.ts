@@ -22,7 +22,7 @@ import { FORMAT } from '../../../src/apps/testing/rig.ts';
 import type { DataBlobRange } from '../../../src/core/types.ts';
 import type { Quorums } from '../../../src/index.ts';
 import type { DataBlobStore } from '../../../src/net/rpc/data-blobs.ts';
-import { awaitReplicated, openDataBlobStore, dataBlobsOnNoScribe } from '../../../src/net/rpc/data-blobs.ts';
+import { awaitReplicated, dataBlobsOnNoScribe, openDataBlobStore } from '../../../src/net/rpc/data-blobs.ts';
 import { ask, Peer, withPeers } from '../../../src/net/rpc/peers.ts';
 import { TokenReader } from '../../../src/net/rpc/read-tokens.ts';
 import type { DataBlobsStatus } from '../../../src/net/status/status.ts';
@@ -102,7 +102,9 @@ async function startScribes(context: TestContext, count = 3, quorums?: Quorums) 
     until(`${JSON.stringify(expected)} on scribes ${numbers}`, () => {
       const shown = numbers.map((number) => nodes[number]!.status().dataBlobs);
       const pairs = Object.entries(expected);
-      return shown.every((dataBlobs) => pairs.every(([key, value]) => Reflect.get(dataBlobs, key) === value)) || undefined;
+      return (
+        shown.every((dataBlobs) => pairs.every(([key, value]) => Reflect.get(dataBlobs, key) === value)) || undefined
+      );
     });
   /** Puts a scribe behind a link that takes longer than anybody waits for a scribe that is not needed. */
   const slowDown = async (number: number): Promise<void> => {
@@ -381,7 +383,10 @@ describe('read tokens', { concurrency: true }, () => {
       [{ ...range, length: 11 }],
       [range, range],
     ])
-      await assert.rejects(read(READ_TOKEN.encode({ ranges, scribes })), { code: 'FORBIDDEN', outcome: 'not-executed' });
+      await assert.rejects(read(READ_TOKEN.encode({ ranges, scribes })), {
+        code: 'FORBIDDEN',
+        outcome: 'not-executed',
+      });
     const call = { kind: 'readRanges', ranges: [range], mac: scribes[0]!.mac } as const;
     const askAt = (number: number) =>
       withPeers(contacts, [nodes[number]!.address], undefined, ([scribe]) => scribe!.call(call));
@@ -394,10 +399,18 @@ describe('read tokens', { concurrency: true }, () => {
 
   test('wrong ranges are refused, and are no damage', async (context) => {
     const { store, readTokenFor, read, nodes } = await startReader(context);
-    for (const ranges of [[], [{ dataBlob: 1, offset: 0, length: 0 }], [{ dataBlob: 1, offset: 1, length: 3 * 2 ** 20 }]])
+    for (const ranges of [
+      [],
+      [{ dataBlob: 1, offset: 0, length: 0 }],
+      [{ dataBlob: 1, offset: 1, length: 3 * 2 ** 20 }],
+    ])
       await assert.rejects(store.readTokenFor(ranges), { code: 'TOO_LARGE' });
-    await assert.rejects(read(await readTokenFor([{ ...ALL_OF_SMALL, offset: BLOB_BLOCK_BYTES }])), { code: 'CORRUPT' });
-    await assert.rejects(read(await readTokenFor([ALL_OF_SMALL, { ...ALL_OF_SMALL, dataBlob: 3 }])), { code: 'RANGE_GONE' });
+    await assert.rejects(read(await readTokenFor([{ ...ALL_OF_SMALL, offset: BLOB_BLOCK_BYTES }])), {
+      code: 'CORRUPT',
+    });
+    await assert.rejects(read(await readTokenFor([ALL_OF_SMALL, { ...ALL_OF_SMALL, dataBlob: 3 }])), {
+      code: 'RANGE_GONE',
+    });
     await assert.rejects(read(Buffer.from('no read token')), { code: 'BAD_FRAME' });
     for (const node of nodes) assert.equal(node.status().dataBlobs.damaged + node.status().dataBlobs.repaired, 0);
   });

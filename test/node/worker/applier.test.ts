@@ -126,7 +126,10 @@ test('M07: a worker does not go on with a log that was written for other code th
   const host = await startHost({ module: TALLY });
   const missing = (message: RegExp) => ({ code: 'CODE_MISSING', message });
   const absent = { file: 'tally-9.js', hash: tally(2).hash };
-  await assert.rejects(host.upgradeCode({ from: tally(2), to: tally(1) }, 7), missing(/written for tally-2\.js .*; start/));
+  await assert.rejects(
+    host.upgradeCode({ from: tally(2), to: tally(1) }, 7),
+    missing(/written for tally-2\.js .*; start/),
+  );
   await assert.rejects(
     host.upgradeCode({ from: tally(1), to: absent }, 7),
     missing(/tally-9\.js .* start a worker with that module/),

@@ -28,6 +28,8 @@ test('of too many unfinished out-of-line values the newest is refused, unless th
   for (const link of links.slice(0, -1)) link.add(FULL);
   now = 6000;
   links.at(-1)!.add(FULL);
-  const refused = links.flatMap((link, at) => (link.finish(OUT_OF_LINE_PIECE_BYTES + 1, LAST) instanceof Error ? at : []));
+  const refused = links.flatMap((link, at) =>
+    link.finish(OUT_OF_LINE_PIECE_BYTES + 1, LAST) instanceof Error ? at : [],
+  );
   assert.deepEqual(refused, [0, 128]);
 });

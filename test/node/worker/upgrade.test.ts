@@ -11,7 +11,7 @@ import type { WorkerNode } from '../../../src/node/worker/node.ts';
 import { committedCommands } from '../../../src/ops/operator/control/committed-commands.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { decodeReply, encodeReply, encodeRequest } from '../../../src/wire/client-protocol.ts';
-import { peekFrameType, FRAME_TYPES } from '../../../src/wire/frame.ts';
+import { FRAME_TYPES, peekFrameType } from '../../../src/wire/frame.ts';
 import { decodeHandshake, encodeHandshake, type LinkIdentity, refusal } from '../../../src/wire/handshake.ts';
 import { PROTOCOL_MIN } from '../../../src/wire/protocols.ts';
 import { createRig } from '../../harness/cluster.ts';

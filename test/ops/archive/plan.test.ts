@@ -201,7 +201,10 @@ async function fill(archive: Archive) {
       timestampMillis: millisOfDay(index),
       configuration,
     });
-    return archive.putSnapshot({ snapshot, dataBlobs: { through: 1 + index / 10, live: [1, 1 + index / 10] } }, blocks());
+    return archive.putSnapshot(
+      { snapshot, dataBlobs: { through: 1 + index / 10, live: [1, 1 + index / 10] } },
+      blocks(),
+    );
   };
   return [await put(10), await put(20), await put(30)] as const;
 }

@@ -18,7 +18,9 @@ test('a lost data blob is not written again from a copy that may be short', asyn
   const holders = ['c:1'];
   context.mock.method(Peer.prototype, 'call', async function (this: Peer, { kind }: { kind: string }) {
     if (kind !== 'listDataBlobs') return { kind: 'blobPiece', piece: [...encodePieces([bytes])][0] };
-    const dataBlobs = holders.includes(this.address) ? [{ id: 7, size: bytes.length, lastIndex: 7, isWhole: true }] : [];
+    const dataBlobs = holders.includes(this.address)
+      ? [{ id: 7, size: bytes.length, lastIndex: 7, isWhole: true }]
+      : [];
     return { kind: 'dataBlobList', catalog: NO_CATALOG, dataBlobs };
   });
   const scribes = addresses.map((address) => ({ scribeId: address, storageUuid: address, address }));

@@ -104,7 +104,8 @@ class World {
   *#form({ volume }: Pod): Generator<void> {
     while (volume.journal === null) {
       const step = this.#rules.nextStep(volume.blank, yield* this.#ask());
-      if (step.kind === 'promise') volume.blank = { ...volume.blank, bootstrapPromises: [...volume.blank.bootstrapPromises, step.cluster] };
+      if (step.kind === 'promise')
+        volume.blank = { ...volume.blank, bootstrapPromises: [...volume.blank.bootstrapPromises, step.cluster] };
       if (step.kind === 'join') volume.journal = { clusterId: step.clusterId, isFounder: false };
       if (step.kind === 'found') {
         assert.ok(step.cluster.scribes.some(({ storageUuid }) => storageUuid === volume.blank.storageUuid));
@@ -118,7 +119,9 @@ class World {
 
   /** A volume that a led cluster counts as a member never founds another one. */
   #checkForgotten(clusterId: string, { blank }: Volume): void {
-    const forgotten = blank.bootstrapPromises.some((promised) => promised.clusterId !== clusterId && this.#led.has(promised.clusterId));
+    const forgotten = blank.bootstrapPromises.some(
+      (promised) => promised.clusterId !== clusterId && this.#led.has(promised.clusterId),
+    );
     assert.ok(!forgotten, 'formed anew while a member remains');
   }
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '../../../src/index.ts';
 import { descriptorLimit, reserveDescriptors } from '../../../src/net/descriptor-budget.ts';
-import { findLeader, completeMembershipChange } from '../../../src/ops/operator/control/members.ts';
+import { completeMembershipChange, findLeader } from '../../../src/ops/operator/control/members.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { startRig } from '../../harness/cluster.ts';
 

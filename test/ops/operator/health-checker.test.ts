@@ -15,7 +15,6 @@ import type { LinksStatus } from '../../../src/net/links/links.ts';
 import type { TcpStatus } from '../../../src/net/links/tcp-statistics.ts';
 import type { HostStatus } from '../../../src/net/status/process-status.ts';
 import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../../src/net/status/status.ts';
-import { OTHER_HISTORY } from '../../../src/ops/archive/service/writer-lock.ts';
 import {
   type ArchiveProgress,
   type ArchiveStatus,
@@ -24,8 +23,9 @@ import {
   UNREACHABLE_ARCHIVE,
   updateArchiveAlarms,
 } from '../../../src/ops/archive/service/status.ts';
+import { OTHER_HISTORY } from '../../../src/ops/archive/service/writer-lock.ts';
+import { checkHealth, healthOf } from '../../../src/ops/operator/health/checker.ts';
 import type { ClusterFacts } from '../../../src/ops/operator/health/facts.ts';
-import { healthOf, checkHealth } from '../../../src/ops/operator/health/checker.ts';
 import { DERIVED_ALARMS } from '../../../src/ops/operator/health/kinds.ts';
 import { describeServices } from '../../../src/ops/operator/health/services.ts';
 import { persistentAlarms } from '../../../src/ops/operator/monitor/check.ts';
@@ -424,7 +424,13 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     'the cluster',
     /2 damaged/,
   ],
-  ['a lost data blob', archiving({ scrub: { ...SCRUB, lostDataBlobs: 1 } }), 'lost-data-blob', 'the cluster', /1 data blob/],
+  [
+    'a lost data blob',
+    archiving({ scrub: { ...SCRUB, lostDataBlobs: 1 } }),
+    'lost-data-blob',
+    'the cluster',
+    /1 data blob/,
+  ],
   ['a missing key', { w2: withArchive({ ...ARCHIVE, key: 'missing' }) }, 'no-archive-key', 'worker w2', /key/],
   [
     'another archive',
@@ -618,7 +624,8 @@ describe('the health checker', () => {
 
   test('lets `check` keep sight of an alarm that gets worse, or comes and goes, and pass over a restart', () => {
     const lasting = (...polls: readonly Planted[]) =>
-      persistentAlarms(polls.map((planted) => checkHealth(factsWith(planted))))?.map(({ code }) => code) ?? 'polls again';
+      persistentAlarms(polls.map((planted) => checkHealth(factsWith(planted))))?.map(({ code }) => code) ??
+      'polls again';
     const failing = (lagMillis: number) => ({
       w1: { alarms: [...archiving({ lagMillis }).w1!.alarms!, ...raised(FAILING_ARCHIVE, 'archiving fails').alarms] },
     });
@@ -654,12 +661,16 @@ describe('the health checker', () => {
       { later: 1 },
     ];
     const alarms = [null, ...changes.map((change) => ({ ...FAILING, ...change }))] as never;
-    assert.deepEqual(checkHealth(factsWith({ w2: { alarms } })), [{ ...FAILING, subject: 'worker w2', server: 'worker w2' }]);
+    assert.deepEqual(checkHealth(factsWith({ w2: { alarms } })), [
+      { ...FAILING, subject: 'worker w2', server: 'worker w2' },
+    ]);
   });
 
   test('does not let a server raise an alarm in the name of another', () => {
     const alarms = [{ ...FAILING, subject: 'scribe a', server: 'scribe a', state: 'fenced' }];
-    assert.deepEqual(checkHealth(factsWith({ w2: { alarms } })), [{ ...FAILING, subject: 'worker w2', server: 'worker w2' }]);
+    assert.deepEqual(checkHealth(factsWith({ w2: { alarms } })), [
+      { ...FAILING, subject: 'worker w2', server: 'worker w2' },
+    ]);
   });
 
   test('bounds the number and the texts of the alarms of a peer', () => {
@@ -671,7 +682,8 @@ describe('the health checker', () => {
 
   test('shows every problem that a status can hold', () => {
     assert.deepEqual(problemFields().toSorted(), [...PROBLEMS.keys()].toSorted());
-    for (const [field, planted] of PROBLEMS) assert.ok(checkHealth(factsWith(planted)).length > 0, `nothing shows ${field}`);
+    for (const [field, planted] of PROBLEMS)
+      assert.ok(checkHealth(factsWith(planted)).length > 0, `nothing shows ${field}`);
     for (const code of Object.values(DETAILS)) assert.ok(code in ALL_ALARMS, code);
   });
 

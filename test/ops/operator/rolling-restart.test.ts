@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { healthOf, checkHealth } from '../../../src/ops/operator/health/checker.ts';
+import { checkHealth, healthOf } from '../../../src/ops/operator/health/checker.ts';
 import { ClusterWatch } from '../../../src/ops/operator/monitor/cluster-status.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { startRig } from '../../harness/cluster.ts';

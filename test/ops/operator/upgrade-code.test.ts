@@ -9,5 +9,9 @@ test('a dry run whose answer is lost has changed nothing, and says so', async ()
   const dryRunResult = dryRunAt(worker.address, { clusterId: worker.clusterId }, code, Uint8Array.of(1));
   await worker.request();
   worker.dropLinks();
-  await assert.rejects(dryRunResult, { code: 'CONNECTION_LOST', outcome: 'not-executed', message: /nothing has changed/ });
+  await assert.rejects(dryRunResult, {
+    code: 'CONNECTION_LOST',
+    outcome: 'not-executed',
+    message: /nothing has changed/,
+  });
 });

@@ -49,7 +49,13 @@ const DRIVER_MUTANTS: readonly Mutant[] = [
     name: 'a write counts as durable when the one before it is',
     rule: 'R3',
     caughtBy: 'acknowledged-before-durable',
-    patches: [{ file: 'node/scribe/driver.js', find: '.writeSequence <= writeSequence)', replace: '.writeSequence <= writeSequence + 1)' }],
+    patches: [
+      {
+        file: 'node/scribe/driver.js',
+        find: '.writeSequence <= writeSequence)',
+        replace: '.writeSequence <= writeSequence + 1)',
+      },
+    ],
   },
   {
     name: 'records reach the disk in another order than the machine made them in',

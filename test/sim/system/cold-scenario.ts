@@ -23,7 +23,11 @@ const codeOf = (call: Promise<unknown>): Promise<string | null> =>
 function demandArchived({ world, cluster }: Scene): void {
   const stored = new Set([...world.bucket.objects.keys()].map((key) => Number(/\/packs\/(\d+)/.exec(key)?.[1])));
   const through = leaderOf(cluster)?.configuration.coldThrough ?? 0;
-  demand(through === 0 || stored.has(through), 'record-lost', () => `data blob ${through} is cold, and not in the store`);
+  demand(
+    through === 0 || stored.has(through),
+    'record-lost',
+    () => `data blob ${through} is cold, and not in the store`,
+  );
 }
 
 export async function coldDataBlobs(world: World): Promise<void> {

@@ -196,7 +196,8 @@ export async function keptSegments(world: World): Promise<void> {
   // Its status knows nothing of rot that it has not read yet. If it never gets whole, the read below tells what is lost.
   await world.until(20_000, () => {
     const dataBlobs = survivor.node?.status().dataBlobs;
-    const hasAll = dataBlobs !== undefined && dataBlobs.held >= KEPT.records && dataBlobs.missing + dataBlobs.damaged === 0;
+    const hasAll =
+      dataBlobs !== undefined && dataBlobs.held >= KEPT.records && dataBlobs.missing + dataBlobs.damaged === 0;
     return hasAll && !keptOn(cluster, survivor).some(({ isCorrupt }) => isCorrupt);
   });
   for (const scribe of cluster.scribes.filter((it) => it !== survivor))

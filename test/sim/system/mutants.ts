@@ -467,14 +467,18 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'repairedHistory',
     caughtBy: 'never-repaired',
     seed: 1,
-    patches: [{ file: 'ops/archive/service/maintenance.js', find: 'await this.#scrubber.starts(effort);', replace: '' }],
+    patches: [
+      { file: 'ops/archive/service/maintenance.js', find: 'await this.#scrubber.starts(effort);', replace: '' },
+    ],
   },
   {
     name: 'a snapshot counts as archived without its code',
     scenario: 'repairedHistory',
     caughtBy: 'not-archived',
     seed: 1,
-    patches: [{ file: 'ops/archive/service/maintenance.js', find: 'this.#scrubber.isNewestCodeFaulty', replace: 'false' }],
+    patches: [
+      { file: 'ops/archive/service/maintenance.js', find: 'this.#scrubber.isNewestCodeFaulty', replace: 'false' },
+    ],
   },
   {
     name: 'the scrubber reads at full speed',

@@ -34,7 +34,9 @@ export const REPLAY_MUTANTS: readonly SystemMutant[] = [
     scenario: 'divergedReplay',
     caughtBy: 'state-not-rebuilt',
     seed: 1,
-    patches: [{ file: 'node/worker/replay/state-hash-writer.js', find: 'this.#options.takeSnapshot()', replace: 'null' }],
+    patches: [
+      { file: 'node/worker/replay/state-hash-writer.js', find: 'this.#options.takeSnapshot()', replace: 'null' },
+    ],
   },
   {
     name: 'a worker of another version asks for no snapshot',

@@ -130,13 +130,19 @@ export const ROLLBACK_MUTANTS: readonly SystemMutant[] = [
     ...inRollback,
     caughtBy: 'rollback-loses',
     patches: [
-      { file: 'apps/typed/runtime/roll-back-state.js', find: 'of past.runs)', replace: 'of past.runs) if (!run.isTimer)' },
+      {
+        file: 'apps/typed/runtime/roll-back-state.js',
+        find: 'of past.runs)',
+        replace: 'of past.runs) if (!run.isTimer)',
+      },
     ],
   },
   {
     name: 'a rollback is ordered whatever has happened since its plan',
     ...inRollback,
     caughtBy: 'rollback-untold',
-    patches: [{ file: 'apps/typed/runtime/roll-back-state.js', find: '!planned.has(groupKey(group))', replace: 'false' }],
+    patches: [
+      { file: 'apps/typed/runtime/roll-back-state.js', find: '!planned.has(groupKey(group))', replace: 'false' },
+    ],
   },
 ];

@@ -12,7 +12,14 @@ import { epochs, heldRestore } from './epoch-scenarios.ts';
 import { healthy } from './healthy-scenario.ts';
 import { copiedCluster, oldArchive, rivalWriters, slowLog } from './history-scenarios.ts';
 import { POISON, sourceOf } from './ledger.ts';
-import { outOfLineValues, bulkLogs, keptSegments, lostDataBlobs, namedLogs, scatteredOutOfLineValues } from './log-scenarios.ts';
+import {
+  bulkLogs,
+  keptSegments,
+  lostDataBlobs,
+  namedLogs,
+  outOfLineValues,
+  scatteredOutOfLineValues,
+} from './log-scenarios.ts';
 import { grownNode, mislistedNode, wipedNode } from './node-scenarios.ts';
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
 import {
@@ -29,9 +36,9 @@ import {
   foreignDataBlobs,
   lastHolder,
   lostSegments,
-  repairedHistory,
-  repairedDataBlobs,
   partialRestore,
+  repairedDataBlobs,
+  repairedHistory,
   tiering,
   unmountedShare,
 } from './scrub-scenarios.ts';

@@ -115,7 +115,11 @@ export async function tiering(world: World): Promise<void> {
   bucket.forbidden = null;
   await stays([all, all, all], 'the store has other bytes');
   bucket.harm(firstKey, random.pick(HARMS));
-  await soon('no-way-out', 'only the full scribe has given its data blobs up', () => `${held()}` === `${[all, all, 0]}`);
+  await soon(
+    'no-way-out',
+    'only the full scribe has given its data blobs up',
+    () => `${held()}` === `${[all, all, 0]}`,
+  );
 
   // The log calls these data blobs cold by now, and that must not be taken for a verification.
   bucket.stored = (key) => key.includes('/packs/') && bucket.harm(key, random.pick(HARMS));
@@ -135,7 +139,11 @@ export async function tiering(world: World): Promise<void> {
   await stage.log.setRetention({});
   await soon(PROGRESS, 'a snapshot is taken', () => snapshot(stage));
   await world.sleep(4000);
-  demand(keysIn('snapshots').length === snapshots, 'not-archived', () => 'a snapshot is archived without its data blob');
+  demand(
+    keysIn('snapshots').length === snapshots,
+    'not-archived',
+    () => 'a snapshot is archived without its data blob',
+  );
   const turnOff = () => succeeds(admin.changeMembers({ kind: 'archive', archive: null }));
   demand(!(await turnOff()), 'copy-given-up', () => 'the archive is off before all data blobs are back');
 
@@ -152,7 +160,11 @@ export async function tiering(world: World): Promise<void> {
   }
   await soon('no-way-out', 'the archive is off', turnOff);
   await soon('no-way-out', 'the status shows no cold bytes', () => !logsStats(leaderOf(cluster))?.storage?.coldBytes);
-  demand(Math.min(...held()) === all, 'copy-given-up', () => `without an archive the scribes have ${held()} data blobs`);
+  demand(
+    Math.min(...held()) === all,
+    'copy-given-up',
+    () => `without an archive the scribes have ${held()} data blobs`,
+  );
   bucket.objects.clear();
   await stage.read();
 }
@@ -168,7 +180,11 @@ export async function unmountedShare(world: World): Promise<void> {
   squeeze(...cluster.scribes.slice(1));
   await soon('no-way-out', 'one scribe has data blobs', () => held().filter(Boolean).length === 1);
   world.bucket.failing = 1;
-  demand(!(await succeeds(exportSnapshot(stage))), 'record-lost', () => 'data blobs that may lack their ends are exported');
+  demand(
+    !(await succeeds(exportSnapshot(stage))),
+    'record-lost',
+    () => 'data blobs that may lack their ends are exported',
+  );
   world.bucket.failing = 0;
   squeeze(...cluster.scribes);
   await soon('no-way-out', 'all have given their data blobs up', () => Math.max(...held()) === 0);
@@ -399,7 +415,9 @@ export async function repairedHistory(world: World): Promise<void> {
   await writeAround(() => snapshot(scene));
   const oldest = [keysIn('log')[0]!, keysIn('snapshots')[0]!];
   for (const key of oldest) world.bucket.harm(key, 'lose');
-  await soon('never-repaired', 'the oldest objects are back', () => oldest.every((key) => world.bucket.objects.has(key)));
+  await soon('never-repaired', 'the oldest objects are back', () =>
+    oldest.every((key) => world.bucket.objects.has(key)),
+  );
 
   // The scribes drop the log up to a snapshot, which lies in the middle of a segment.
   const leader = () => cluster.workers.find(({ node }) => node?.status().role === 'leader')!.node!;

@@ -65,7 +65,8 @@ async function migrate(scene: Scene): Promise<void> {
   await commands.open!('ada', LONG);
   await commands.add!({ id: 'ada', cents: 500 }, { ...LONG, idempotencyKey: 'k' });
   await snapshot(scene);
-  for (const [sound, slip, why] of SLIPS) await demandRefusal(upgradeCode(SECOND.replace(sound, slip)), 'slip-deployed', why);
+  for (const [sound, slip, why] of SLIPS)
+    await demandRefusal(upgradeCode(SECOND.replace(sound, slip)), 'slip-deployed', why);
   // Each order holds writes for its last dry run. Both holds must end, whichever order wins.
   const both = [upgradeCode(SECOND), upgradeCode(SECOND)];
   await Promise.all([Promise.any(both), Promise.allSettled(both)]);

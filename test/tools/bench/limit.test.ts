@@ -53,7 +53,10 @@ test('a thread with a core to itself is the limit, however full the others are, 
 });
 
 test('measurements that point two ways name nothing, nor do those of a leader that has changed', () => {
-  assert.match(limitWith({ b: slow, c: slow, load: thread('event loop', 1) }).what, /^cannot be told: .*generator.*disks/);
+  assert.match(
+    limitWith({ b: slow, c: slow, load: thread('event loop', 1) }).what,
+    /^cannot be told: .*generator.*disks/,
+  );
   assert.match(limitWith({ b: slow, c: slow, w1: null }).what, /^cannot be told: the lead has moved/);
 });
 

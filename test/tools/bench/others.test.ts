@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
-import { statsTable, ratiosOf } from '../../../src/tools/bench/run-table.ts';
+import { ratiosOf, statsTable } from '../../../src/tools/bench/run-table.ts';
 import { openOther } from '../../../src/tools/bench/subjects/others.ts';
 import { Unavailable } from '../../../src/tools/bench/subjects/store.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Stages, stagesBetween } from '../../../src/node/worker/health/stages.ts';
-import { warningsOf } from '../../../src/tools/bench/summary.ts';
 import { outliersOf } from '../../../src/tools/bench/outliers.ts';
 import type { BenchReport } from '../../../src/tools/bench/report.ts';
+import { warningsOf } from '../../../src/tools/bench/summary.ts';
 import type { SystemSample } from '../../../src/tools/bench/system-samples.ts';
 import { DISK, HARDWARE, madeUpRun, madeUpStep, syncsOf } from './made-up-run.ts';
 

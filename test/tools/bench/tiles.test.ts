@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isNumberColumn, unbroken } from '../../../src/ops/web/browser/data.ts';
-import { tilesOf } from '../../../src/tools/bench/summary.ts';
 import { loadCurves } from '../../../src/tools/bench/load-curves.ts';
 import type { BenchRun } from '../../../src/tools/bench/run.ts';
+import { tilesOf } from '../../../src/tools/bench/summary.ts';
 import { madeUpRun } from './made-up-run.ts';
 
 const run = await madeUpRun(

@@ -95,13 +95,16 @@ describe('the checker of a consumer group', () => {
 
   test('finds a delivery that two got', () => finds(/two consumers/, () => receive(newChecker(), 3, 2)));
   test('finds a delivery too many', () => finds(/delivery 4 of 3/, () => receive(newChecker(), 3, 4)));
-  test('finds a forgotten acknowledgement', () => finds(/after it was acknowledged/, () => receive(newChecker(), 2, 2)));
+  test('finds a forgotten acknowledgement', () =>
+    finds(/after it was acknowledged/, () => receive(newChecker(), 2, 2)));
   test('finds a forgotten delivery', () => finds(/came after delivery 2/, () => receive(newChecker(), 3, 1)));
   test('finds jobs out of order', () =>
     finds(/first delivered after job 5/, () => newChecker().beginReceive()([job(5, 1), job(4, 1)])));
-  test('finds a stale acknowledgement that counts', () => finds(/a later one/, () => newChecker().acknowledged(job(3, 1))));
+  test('finds a stale acknowledgement that counts', () =>
+    finds(/a later one/, () => newChecker().acknowledged(job(3, 1))));
   test('finds a job with two ends', () => finds(/is a dead letter now/, () => newChecker().deadLetter(job(2, 3))));
-  test('finds a dead letter that never ran', () => finds(/no handler has seen/, () => newChecker().deadLetter(job(4, 3))));
+  test('finds a dead letter that never ran', () =>
+    finds(/no handler has seen/, () => newChecker().deadLetter(job(4, 3))));
   test('finds an early dead letter', () => finds(/after 2 deliveries/, () => newChecker().deadLetter(job(3, 2))));
 
   test('finds a skipped job, also among those that it may forget', () => {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { WrongAnswer } from '../../../src/tools/stress/answers.ts';
-import type { Happening, LoggedEvent } from '../../../src/tools/stress/typed/events.ts';
 import { type Answer, TypedChecker } from '../../../src/tools/stress/typed/checker.ts';
+import type { Happening, LoggedEvent } from '../../../src/tools/stress/typed/events.ts';
 
 type Step = (checker: TypedChecker) => void;
 

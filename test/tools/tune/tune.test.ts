@@ -8,7 +8,7 @@ import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
 import { LOCAL_LOG, localHardware } from '../../../src/tools/load/hardware.ts';
 import { ownReading } from '../../../src/tools/load/subject.ts';
 import type { Reading } from '../../../src/tools/load/utilization.ts';
-import { rangeOfMedian } from '../../../src/tools/tune/statistics.ts';
+import { codeOf, settingsFileOf, summaryOf } from '../../../src/tools/tune/describe.ts';
 import { type Goal, keeps, parseGoal } from '../../../src/tools/tune/goal.ts';
 import {
   chooseLoad,
@@ -20,8 +20,8 @@ import {
 } from '../../../src/tools/tune/load-choice.ts';
 import { pageOfTuning } from '../../../src/tools/tune/page.ts';
 import { settingsTableOf } from '../../../src/tools/tune/settings-table.ts';
-import { verdictOf, loadsFor, type Tunable, type TuneReport, Tuning } from '../../../src/tools/tune/tune.ts';
-import { codeOf, settingsFileOf, summaryOf } from '../../../src/tools/tune/describe.ts';
+import { rangeOfMedian } from '../../../src/tools/tune/statistics.ts';
+import { loadsFor, type Tunable, type TuneReport, Tuning, verdictOf } from '../../../src/tools/tune/tune.ts';
 
 /** A load whose percentiles are all `millis`, but the median, which is half of it. */
 function point(outstanding: number, batch: number, throughput: number, millis: number): Point {

@@ -7,9 +7,9 @@ import { ANYTHING, integer, optionsCheck } from '../../../base/options.ts';
 import { asCommonJs } from '../../../node/machine/bundle.ts';
 import type { InputOf, Machine, SettingsOf } from '../../typed/format/definition.ts';
 import { releaseOf } from '../../typed/release/release.ts';
+import { CheckerThread, loadSequences } from './checker-thread.ts';
 import type { Sequence, Sources } from './sequence.ts';
-import type { CheckFailure, Ending, Counterexample, Step } from './steps.ts';
-import { loadSequences, CheckerThread } from './checker-thread.ts';
+import type { CheckFailure, Counterexample, Ending, Step } from './steps.ts';
 
 /** Examples to pick from, or an arbitrary of fast-check. An empty list leaves the command or query out. */
 export type Inputs<Input> = readonly Input[] | Record<'generate', (...unused: never[]) => Record<'value', Input>>;
@@ -152,7 +152,12 @@ export async function checkMachine<Of extends Machine = Machine>(
   }
 }
 
-async function shortest(checker: CheckerThread, all: Sequence, first: Counterexample, seed: number): Promise<MachineCheckError> {
+async function shortest(
+  checker: CheckerThread,
+  all: Sequence,
+  first: Counterexample,
+  seed: number,
+): Promise<MachineCheckError> {
   const { shrink } = await loadSequences();
   let last = first;
   const fails = async (steps: readonly Step[], isExact = false): Promise<boolean> => {

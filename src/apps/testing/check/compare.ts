@@ -47,7 +47,10 @@ export async function compare(steps: readonly Step[], load: Loader, only?: Check
   const reference = await play(steps, load, {});
   const outcomes = reference.seen.slice(1).map((one) => one?.outcome ?? null);
   if (reference.misuse !== null) return { counterexample: reference.misuse, outcomes };
-  const differs = async ({ treatment, kind, other }: Suspect, length = steps.length): Promise<Counterexample | null> => {
+  const differs = async (
+    { treatment, kind, other }: Suspect,
+    length = steps.length,
+  ): Promise<Counterexample | null> => {
     const { seen, misuse } = await play(steps.slice(0, length), load, treatment);
     for (const [position, one] of seen.entries()) {
       const detail = one && difference(reference.seen[position]!, one, other);

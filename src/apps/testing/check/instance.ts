@@ -8,8 +8,8 @@ import { Entry } from '../../../node/machine/entry.ts';
 import { exportedMachine, NO_MACHINE_EXPORTED } from '../../../node/machine/programs/exported-machine.ts';
 import { loadProgram } from '../../../node/machine/programs/load.ts';
 import { textOf } from '../../../node/machine/result-writer.ts';
-import { refusalCount } from '../../typed/runtime/determinism.ts';
 import { MACHINE_RUNTIME } from '../../typed/runtime/bundle.ts';
+import { refusalCount } from '../../typed/runtime/determinism.ts';
 import { FIRE_TIMERS } from '../../typed/timers/format.ts';
 import type { TimerTable } from '../../typed/timers/table.ts';
 import { UnstorableValue } from '../../typed/values/index.ts';
@@ -69,7 +69,10 @@ export class Instance {
     const ofTimer = timers?.failed === failedTimers ? '' : `the timer ${timers?.lastFailure}`;
     const errors = [ofTimer, seen.outcome?.ending === 'failed' ? seen.outcome.text : ''].filter(Boolean).join('; ');
     if (refusalCount() > refusals)
-      throw new Misuse('nondeterministic', errors || 'it asks for clock or randomness of its host, and catches the error');
+      throw new Misuse(
+        'nondeterministic',
+        errors || 'it asks for clock or randomness of its host, and catches the error',
+      );
     if (UnstorableValue.count > unstorable && errors !== '') throw new Misuse('snapshot', errors);
     for (const [pattern, kind] of REFUSED_CHANGES) if (pattern.test(errors)) throw new Misuse(kind, errors);
     if (ofTimer !== '') throw new Misuse('failed-timer', ofTimer);

@@ -44,7 +44,9 @@ const queryOf = (probe: Probe): Uint8Array => Buffer.concat([Uint8Array.of(TYPED
 export const probesFor: MachineRuntime['probesFor'] = async (recent, read) => {
   const ask = async (query: Uint8Array) => decodeOutcomes(await read(query), 1)[0] as CallOutcome;
   const definitionSummary = await ask(Uint8Array.of(TYPED_QUERY.definitionSummary));
-  const probes: Uint8Array[] = [Buffer.concat([Uint8Array.of(TYPED_QUERY.checkDefinitionSummary), definitionSummary.value])];
+  const probes: Uint8Array[] = [
+    Buffer.concat([Uint8Array.of(TYPED_QUERY.checkDefinitionSummary), definitionSummary.value]),
+  ];
   if (recent === null) return probes;
   const { nowMillis } = recent;
   const commands = lastCalls(recent.commands, TYPED_COMMAND.calls);

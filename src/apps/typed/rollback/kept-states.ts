@@ -7,7 +7,7 @@ import type { Entry } from '../../../node/machine/entry.ts';
 import * as codec from '../../../wire/codec.ts';
 import { CALL_NAME, type Call } from '../format/calls.ts';
 import type { RollbackBounds } from '../format/definition.ts';
-import type { KeptStateStats, RollbackAnswer, RollbackStats, RollbackReport } from '../format/rollback.ts';
+import type { KeptStateStats, RollbackAnswer, RollbackReport, RollbackStats } from '../format/rollback.ts';
 import { decodeValue, encodeValue, Store } from '../values/index.ts';
 import { RUN, type Run, TEXT, Trace } from './trace.ts';
 

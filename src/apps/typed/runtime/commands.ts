@@ -158,8 +158,7 @@ export class Commands {
           throw isTimer && !isRehearsal ? error : new Ended(outcomeOfThrown(error, name, MAX_OUTCOME_BYTES));
         }
         // A timer never gets here at the bound: it waits in its queue.
-        if (events.mustWait)
-          throw new Ended(overloaded(FLUSH_LAGS));
+        if (events.mustWait) throw new Ended(overloaded(FLUSH_LAGS));
         // Nobody gets a timer's result, so it must not fail for it: `(state) => state.free.add(seat)` returns the whole Set.
         return returned(isTimer && !(result instanceof Promise) ? undefined : result, MAX_OUTCOME_BYTES);
       };

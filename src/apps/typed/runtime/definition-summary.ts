@@ -121,7 +121,10 @@ function shapeOf(definition: ConfiguredDefinition): Shape {
   return visit(initialStore(definition).copy(), 0);
 }
 
-function digestsOf(definition: ConfiguredDefinition, { kept }: Parts): Pick<DefinitionSummary, 'migrated' | 'defaults'> {
+function digestsOf(
+  definition: ConfiguredDefinition,
+  { kept }: Parts,
+): Pick<DefinitionSummary, 'migrated' | 'defaults'> {
   const past = kept.newest(MAX_KEPT_BYTES);
   const store = past && migratedAgain(past, definition);
   if (store === null) return { migrated: new Map(), defaults: new Map() };

@@ -6,7 +6,7 @@ import Module from 'node:module';
 import net from 'node:net';
 import timers from 'node:timers';
 import { freezeBuiltIns, isChangeOfFrozen } from '../guards/built-ins.ts';
-import { guardRandomness, guardClock, resetLoadingEntry } from '../guards/clock.ts';
+import { guardClock, guardRandomness, resetLoadingEntry } from '../guards/clock.ts';
 import { disguiseDrafts } from '../guards/drafts.ts';
 import { isCausedByUser, MAX_FRAMES, placeOf } from '../guards/frames.ts';
 import { guardLocale } from '../guards/locale.ts';

@@ -27,14 +27,14 @@ import type { ApprovedPlan } from '../format/rollback.ts';
 import type { StateRequest } from '../format/state.ts';
 import { FAILED_QUERY, NUMBERS, RESOLVED } from '../timers/format.ts';
 import { decodeValue } from '../values/index.ts';
-import { installDeterminismGuards, withoutClockOrRandomness, within } from './determinism.ts';
 import { Commands } from './commands.ts';
-import { checkApprovedPlan, checkNothingUndone, describeKept } from './roll-back-state.ts';
-import { outcomeOf } from './outcomes.ts';
 import { checkDefinitionSummary, type DefinitionSummary, summarizeDefinition } from './definition-summary.ts';
+import { installDeterminismGuards, within, withoutClockOrRandomness } from './determinism.ts';
+import { outcomeOf } from './outcomes.ts';
 import { Parts } from './parts.ts';
 import { answerProbe, timerProbes } from './probes.ts';
 import { answerQuery, checkTimers, describe } from './queries.ts';
+import { checkApprovedPlan, checkNothingUndone, describeKept } from './roll-back-state.ts';
 import { type ConfiguredDefinition, checkSettings, configured } from './settings.ts';
 import { statePage } from './state-pages.ts';
 
@@ -57,7 +57,11 @@ export class TypedMachine implements BuiltInStateMachine {
 
   constructor(checked: CheckedDefinition, given: unknown) {
     installDeterminismGuards();
-    const settings = withoutClockOrRandomness('the schema of the settings', () => checkSettings(checked, given), SETTINGS);
+    const settings = withoutClockOrRandomness(
+      'the schema of the settings',
+      () => checkSettings(checked, given),
+      SETTINGS,
+    );
     const definition = configured(checked, settings);
     this.name = definition.name;
     this.#definition = definition;

@@ -172,7 +172,10 @@ function made(what: string, make: () => unknown): { state: Fields; store: Store 
     return { state: state as Fields, store: new Store<unknown>(state) };
   };
   try {
-    return withoutClockOrRandomness(what, run, { isSame: (one, other) => one.store.digest() === other.store.digest(), isLogged: true });
+    return withoutClockOrRandomness(what, run, {
+      isSame: (one, other) => one.store.digest() === other.store.digest(),
+      isLogged: true,
+    });
   } catch (cause) {
     throw new Error(`${what} has failed: ${describeThrown(cause)}`, { cause });
   }

@@ -14,9 +14,9 @@ import { TimerTable } from '../timers/table.ts';
 import { Store } from '../values/index.ts';
 import { checkRuntime, loadedVersion } from './bundle.ts';
 import { Events } from './events.ts';
-import { rollBackState, rollbackTargetOf } from './roll-back-state.ts';
 import { IdempotencyKeys } from './keys.ts';
 import { adopt, fieldsOf, initialStore } from './migrations.ts';
+import { rollBackState, rollbackTargetOf } from './roll-back-state.ts';
 import type { ConfiguredDefinition } from './settings.ts';
 
 /** "STYP". */
@@ -97,7 +97,14 @@ export class Parts {
     if (version < this.#definition.version) this.kept.keep(found, change?.from ?? null);
     const adopted = adopt(found, this.#definition, this.#fields);
     if (past !== null)
-      rollBackState(this.#definition, version, { ...past, store: adopted.store }, this.kept, this.timers.pending(), change);
+      rollBackState(
+        this.#definition,
+        version,
+        { ...past, store: adopted.store },
+        this.kept,
+        this.timers.pending(),
+        change,
+      );
     this.store = adopted.store;
     this.misfit = adopted.misfit;
   }

@@ -21,7 +21,9 @@ const FIRE = Uint8Array.of(FIRE_TIMERS);
 
 /** These run commands, migrations or the schemas of all timers, which on the state that serves only the log may do. */
 const DRY_RUN_QUERIES: ReadonlySet<unknown> = new Set(
-  (['fit', 'probe', 'timerProbes', 'definitionSummary', 'checkDefinitionSummary'] as const).map((name) => TYPED_QUERY[name]),
+  (['fit', 'probe', 'timerProbes', 'definitionSummary', 'checkDefinitionSummary'] as const).map(
+    (name) => TYPED_QUERY[name],
+  ),
 );
 const isForDryRuns = (query: Uint8Array): boolean => DRY_RUN_QUERIES.has(query[0]);
 const onlyForDryRuns = (): Error => new ScriptoriumError('BAD_OPTION', 'only the dry run of a deploy asks this query');

@@ -10,6 +10,7 @@ import type { IndexedConfiguration } from '../../../net/status/status.ts';
 import { whyWorseLayout } from '../../../ops/operator/control/layout.ts';
 import {
   type Contacts,
+  completeMembershipChange,
   describeMembers,
   findLeader,
   isChanging,
@@ -17,7 +18,6 @@ import {
   type Member,
   movedScribe,
   nonVoterAt,
-  completeMembershipChange,
 } from '../../../ops/operator/control/members.ts';
 import { writeContacts } from '../../../ops/operator/files/cluster-file.ts';
 import { defineCommand, EXIT } from '../../command.ts';

@@ -75,10 +75,15 @@ const exportSnapshotCommand = defineCommand({
   async run({ out, archiveKey: keyFile, json: asJson, ...access }) {
     if (out === undefined) throw badOption('--out is needed: the folder to write');
     const options = { keyFile, progress: stepProgress() };
-    const { id, machine, bytes, dataBlobBytes, warnings } = await exportSnapshot(await readContacts(access), out, options);
+    const { id, machine, bytes, dataBlobBytes, warnings } = await exportSnapshot(
+      await readContacts(access),
+      out,
+      options,
+    );
     for (const warning of warnings) note(`warning: ${warning}`);
     if (asJson) printJson({ ...id, machine, bytes, ...(dataBlobBytes > 0 && { dataBlobBytes }) });
-    else print(`wrote the state of ${machine} up to entry ${id.index} to ${out}, ${formatBytes(bytes + dataBlobBytes)}`);
+    else
+      print(`wrote the state of ${machine} up to entry ${id.index} to ${out}, ${formatBytes(bytes + dataBlobBytes)}`);
     return EXIT.done;
   },
 });

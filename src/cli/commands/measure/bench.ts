@@ -11,7 +11,6 @@ import { splitAddress } from '../../../net/address.ts';
 import { checkCommands } from '../../../node/client/commands.ts';
 import { freeBytes } from '../../../storage/device.ts';
 import { making } from '../../../storage/file-errors.ts';
-import { verdictOf } from '../../../tools/bench/summary.ts';
 import { intervalLogOf } from '../../../tools/bench/interval-log.ts';
 import { boundedCalls, curves, LARGE, takesLarge } from '../../../tools/bench/plans/curves.ts';
 import { sustain } from '../../../tools/bench/plans/sustain.ts';
@@ -24,6 +23,7 @@ import { keyValueSubject, UNOBSERVED } from '../../../tools/bench/subjects/kv.ts
 import { OTHERS, type Other, openOther } from '../../../tools/bench/subjects/others.ts';
 import { Unavailable } from '../../../tools/bench/subjects/store.ts';
 import { syntheticSubject } from '../../../tools/bench/subjects/synthetic.ts';
+import { verdictOf } from '../../../tools/bench/summary.ts';
 import { COUNTER, joinCluster, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
 import { localHardware } from '../../../tools/load/hardware.ts';
 import type { Subject } from '../../../tools/load/subject.ts';

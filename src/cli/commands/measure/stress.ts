@@ -14,8 +14,14 @@ import { withOutcome } from '../../../tools/fleet/host.ts';
 import { sh } from '../../../tools/fleet/shell.ts';
 import type { UserMachine } from '../../../tools/machine/calls.ts';
 import { EXPERIMENTS, type Experiment, type ExperimentName, runExperiment } from '../../../tools/stress/experiments.ts';
-import { FAULT_NAMES, type FaultName, faultsFor, MOUNTING_FAULTS, whyUnsupported } from '../../../tools/stress/faults.ts';
-import { stressFleet, healFleet } from '../../../tools/stress/fleet/fleet-target.ts';
+import {
+  FAULT_NAMES,
+  type FaultName,
+  faultsFor,
+  MOUNTING_FAULTS,
+  whyUnsupported,
+} from '../../../tools/stress/faults.ts';
+import { healFleet, stressFleet } from '../../../tools/stress/fleet/fleet-target.ts';
 import { LOG_WORKLOADS, loadLogWorkloads } from '../../../tools/stress/logs/workloads.ts';
 import { openMachine } from '../../../tools/stress/machine/workload.ts';
 import { startOwnCluster } from '../../../tools/stress/own-cluster.ts';

@@ -47,7 +47,8 @@ function printArchive({ archive, through }: RecoveryPlan): void {
 }
 
 function printPlan(plan: RecoveryPlan): void {
-  const { survivors, chosen, missing, snapshot, through, isBeyondChosen, committed, lost, dataBlobs, confirmation } = plan;
+  const { survivors, chosen, missing, snapshot, through, isBeyondChosen, committed, lost, dataBlobs, confirmation } =
+    plan;
   print(
     formatTable([
       ['scribe', 'directory', 'term', 'tail', 'committed', 'damaged'],
@@ -79,7 +80,8 @@ function printPlan(plan: RecoveryPlan): void {
     );
   if (through.index > committed)
     print(`entries ${committed + 1} to ${through.index} are kept; whether they were committed is not known here`);
-  if (dataBlobs.found > 0) print(`${dataBlobs.found} data blobs would be copied; a block that nobody can read stays unreadable`);
+  if (dataBlobs.found > 0)
+    print(`${dataBlobs.found} data blobs would be copied; a block that nobody can read stays unreadable`);
   if (dataBlobs.lost > 0) print(`${dataBlobs.lost} data blobs have no copy left: reads of their records would fail`);
   print('whatever was acknowledged after that and is on lost scribes alone would be lost for ever');
   print('to do it: --into DIR, and as confirmations');

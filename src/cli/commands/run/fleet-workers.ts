@@ -47,7 +47,12 @@ async function flagsAndFiles(given: Given) {
   if (machine !== undefined) {
     const { name } = await machineAt('--machine', machine);
     if (name === undefined)
-      bring('--machine', `${parse(machine).name}.mjs`, await portableModule(machine), '`upgrade-code` changes the code');
+      bring(
+        '--machine',
+        `${parse(machine).name}.mjs`,
+        await portableModule(machine),
+        '`upgrade-code` changes the code',
+      );
   }
   if (given.machineSettings !== undefined) {
     if (machine === undefined) throw badOption('--machine-settings needs --machine');

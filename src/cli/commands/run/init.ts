@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { isLoopback, splitAddress } from '../../../net/address.ts';
 import type { Archive } from '../../../ops/archive/archive.ts';
 import { readArchiveOptions } from '../../../ops/archive/service/open.ts';
+import { describePoint } from '../../../ops/operator/archive/error-messages.ts';
 import { openOwnArchive, withArchive } from '../../../ops/operator/archive/open.ts';
 import { type Restored, type RestoreOptions, restoreFromArchive } from '../../../ops/operator/archive/restore.ts';
-import { describePoint } from '../../../ops/operator/archive/error-messages.ts';
 import {
   type ClusterFile,
   createCluster,
@@ -189,7 +189,8 @@ function checkTogether(settings: Settings<typeof options>): void {
   if (settings.tls !== undefined && only === undefined)
     throw badOption('--tls goes with --only; --certificates makes new ones');
   if (settings.certificates && settings.insecure) throw badOption('--certificates and --insecure exclude each other');
-  if (from === undefined && settings.withoutLostDataBlobs) throw badOption('--without-lost-data-blobs goes with --from');
+  if (from === undefined && settings.withoutLostDataBlobs)
+    throw badOption('--without-lost-data-blobs goes with --from');
   if (from === undefined && (settings.until ?? settings.archiveKey) !== undefined)
     throw badOption('--until and --archive-key go with --from');
   if (settings.hold && (from === undefined || only !== undefined))

@@ -78,7 +78,8 @@ export const storageOptions = {
   allowBuffered,
   ...writeOptions,
   maxUnarchivedMib: integer({
-    description: 'Log that is kept while the archive lacks it, and as much of dead data blobs; less if the disk runs short.',
+    description:
+      'Log that is kept while the archive lacks it, and as much of dead data blobs; less if the disk runs short.',
     defaultValue: 16 * 1024,
     minimum: 0,
     maximum: 1024 ** 3,

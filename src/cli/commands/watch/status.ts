@@ -6,9 +6,9 @@ import { formatShare } from '../../../base/format.ts';
 import { describeTransport } from '../../../net/links/links.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { zoneOf } from '../../../net/status/zones.ts';
+import { alarmsAbout, checkHealth, healthOf, stateOf } from '../../../ops/operator/health/checker.ts';
 import { titleOf } from '../../../ops/operator/health/facts.ts';
-import { alarmsAbout, healthOf, checkHealth, stateOf } from '../../../ops/operator/health/checker.ts';
-import { describe, type DerivedAlarmCode } from '../../../ops/operator/health/kinds.ts';
+import { type DerivedAlarmCode, describe } from '../../../ops/operator/health/kinds.ts';
 import { describeVersions } from '../../../ops/operator/health/protocols.ts';
 import { describeServices } from '../../../ops/operator/health/services.ts';
 import {

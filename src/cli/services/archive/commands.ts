@@ -7,16 +7,16 @@ import type { WorkerStatus } from '../../../net/status/status.ts';
 import { createKeyFile } from '../../../ops/archive/key-file.ts';
 import { type ArchiveOptions, readArchiveOptions } from '../../../ops/archive/service/open.ts';
 import { archiveStats, describeArchive } from '../../../ops/archive/service/status.ts';
-import { repairArchive } from '../../../ops/operator/archive/repair.ts';
-import { type ArchivePlace, withArchive } from '../../../ops/operator/archive/open.ts';
-import { type Verified, verifyArchive } from '../../../ops/operator/archive/verify.ts';
 import { describeHole, describeSpan, describeUnusable } from '../../../ops/operator/archive/error-messages.ts';
+import { type ArchivePlace, withArchive } from '../../../ops/operator/archive/open.ts';
+import { repairArchive } from '../../../ops/operator/archive/repair.ts';
+import { type Verified, verifyArchive } from '../../../ops/operator/archive/verify.ts';
 import {
   type Contacts,
+  completeMembershipChange,
   findLeader,
   type Leader,
   newestConfiguration,
-  completeMembershipChange,
 } from '../../../ops/operator/control/members.ts';
 import { MAX_RETENTION_DAYS } from '../../../wire/configuration.ts';
 import { defineCommand, EXIT } from '../../command.ts';
@@ -58,8 +58,7 @@ async function settingWith(named: ArchiveOptions, leader: WorkerStatus): Promise
 async function firstUpload(contacts: Contacts, { configuration }: WorkerStatus): Promise<WorkerStatus> {
   for (const end = systemClock.now() + FIRST_UPLOAD_MILLIS; ; await pause(POLL_MILLIS)) {
     const { status } = await findLeader(contacts);
-    if ((archiveStats(status)?.progress?.index ?? 0) >= configuration.index || systemClock.now() >= end)
-      return status;
+    if ((archiveStats(status)?.progress?.index ?? 0) >= configuration.index || systemClock.now() >= end) return status;
   }
 }
 
@@ -148,7 +147,9 @@ async function archiveOf(access: ClusterAccess): Promise<ArchivePlace> {
 }
 
 function describe({ url, isWhole, spans, holes, faults, checked }: Verified): string {
-  const counts = Object.entries(checked).map(([kind, count]) => `${kind === 'dataBlobs' ? 'data blobs' : kind} ${formatCount(count)}`);
+  const counts = Object.entries(checked).map(
+    ([kind, count]) => `${kind === 'dataBlobs' ? 'data blobs' : kind} ${formatCount(count)}`,
+  );
   const verdict = spans.length === 0 ? 'nothing can be restored' : 'the archive is NOT whole';
   return [
     `read ${url}: ${counts.join(', ')}`,

@@ -2,7 +2,7 @@
 import { basename } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { encodeSettings } from '../../../base/machine-settings.ts';
-import type { Index, MachineCode, CodeUpgrade } from '../../../core/types.ts';
+import type { CodeUpgrade, Index, MachineCode } from '../../../core/types.ts';
 import { bundleModule } from '../bundle.ts';
 import {
   type Bundle,

@@ -7,7 +7,7 @@ import { BufferPool } from '../../../base/buffer-pool.ts';
 import { Semaphore } from '../../../base/concurrency.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { MAX_BATCH_BYTES } from '../../../core/limits.ts';
-import type { Index, DataBlobRange } from '../../../core/types.ts';
+import type { DataBlobRange, Index } from '../../../core/types.ts';
 import { alignedIn } from '../../../storage/blobs/open-files.ts';
 import { BatchCursor, STUB_BYTES } from '../../../wire/batch/batch.ts';
 import {
@@ -139,14 +139,24 @@ const mismatch = (): ScriptoriumError =>
   new ScriptoriumError('CORRUPT', 'the plan of a data blob names other bytes than this disk has there');
 
 /** `bytes` begin at the offset `start` of the source. */
-function place({ offset, length, to }: Omit<Copy, 'source'>, bytes: Uint8Array, start: number, dataBlob: Uint8Array): void {
+function place(
+  { offset, length, to }: Omit<Copy, 'source'>,
+  bytes: Uint8Array,
+  start: number,
+  dataBlob: Uint8Array,
+): void {
   if (offset - start + length > bytes.length) throw mismatch();
   dataBlob.set(bytes.subarray(offset - start, offset - start + length), to);
 }
 
 function addInReads({ source, offset, length, to }: Copy, copies: DataBlobCopy[]): void {
   for (let done = 0; done < length; done += READ_BYTES)
-    copies.push({ dataBlob: source, offset: offset + done, length: Math.min(READ_BYTES, length - done), to: to + done });
+    copies.push({
+      dataBlob: source,
+      offset: offset + done,
+      length: Math.min(READ_BYTES, length - done),
+      to: to + done,
+    });
 }
 
 /** Each read has little more than twice READ_BYTES at most. */

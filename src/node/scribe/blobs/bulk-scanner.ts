@@ -174,7 +174,14 @@ export async function bulkAt(
     const { dataBlob, offset, length } = stub.place!;
     const { segment, position } = find()!;
     return {
-      run: { dataBlob, block: blocksIn(offset), blocks: blocksIn(length), index, segment, position: position + STUB_BYTES },
+      run: {
+        dataBlob,
+        block: blocksIn(offset),
+        blocks: blocksIn(length),
+        index,
+        segment,
+        position: position + STUB_BYTES,
+      },
       ...stub,
     };
   } catch (error) {

@@ -9,7 +9,7 @@ import type { Index } from '../../../core/types.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
 import { BLOB_BLOCK_BYTES, type Piece, type Pieces } from '../../../wire/blob.ts';
-import { deadBy, MAX_DATA_BLOBS, type DataBlobCatalog } from '../../../wire/data-blob.ts';
+import { type DataBlobCatalog, deadBy, MAX_DATA_BLOBS } from '../../../wire/data-blob.ts';
 import type { Unarchived } from '../retention/plan.ts';
 
 /** A backup that has not renewed its hold for this long is taken for dead, even if its link stays. */

@@ -37,6 +37,9 @@ export class ReadTokenKeys {
     const encoded = RANGES.encode(ranges);
     if (this.#keys.some(({ key, since }) => now - since < 2 * KEY_MILLIS && timingSafeEqual(macOf(key, encoded), mac)))
       return;
-    throw new ScriptoriumError('FORBIDDEN', 'the read token has expired, or is not for these ranges; ask a worker again');
+    throw new ScriptoriumError(
+      'FORBIDDEN',
+      'the read token has expired, or is not for these ranges; ask a worker again',
+    );
   }
 }

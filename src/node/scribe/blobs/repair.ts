@@ -9,8 +9,14 @@ import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import { type BlobHolder, type BlobSource, isCorrupt, ownDisk, readBlob } from '../../../net/rpc/blobs.ts';
+import {
+  type DataBlobList,
+  type FoundDataBlob,
+  findDataBlobs,
+  listDataBlobs,
+  newestCatalog,
+} from '../../../net/rpc/data-blobs.ts';
 import { describeObject, listObjects, piecesOfObject } from '../../../net/rpc/objects.ts';
-import { type FoundDataBlob, findDataBlobs, listDataBlobs, newestCatalog, type DataBlobList } from '../../../net/rpc/data-blobs.ts';
 import { withPeers } from '../../../net/rpc/peers.ts';
 import type { Access } from '../../../net/security.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
@@ -22,8 +28,8 @@ import { WrongHash } from '../../../wire/checked-blocks.ts';
 import type { ObjectId, Verification } from '../../../wire/objects.ts';
 import type { DataBlobAssembler } from './assembler.ts';
 import type { BulkScanner } from './bulk-scanner.ts';
-import type { ObjectKeeper, ObjectKeeperOptions } from './object-keeper.ts';
 import type { DataBlobKeeper } from './data-blob-keeper.ts';
+import type { ObjectKeeper, ObjectKeeperOptions } from './object-keeper.ts';
 import { RepairRounds } from './repair-rounds.ts';
 
 const SCRUB_BYTES_PER_MILLI = (8 * 1024 * 1024) / 1000;
@@ -112,7 +118,8 @@ export class BlobRepair {
       .flatMap((list) => list.objects)
       .filter(({ verified }) => verified === null || options.takes(verified.snapshot));
     for (const { id, verified } of listed)
-      if (verified !== null && labels.find(id) !== undefined) await attempt(objects.markVerified(id, verified.verification));
+      if (verified !== null && labels.find(id) !== undefined)
+        await attempt(objects.markVerified(id, verified.verification));
     const wanted = this.#wantedObjects(listed);
     if (described.answers.length > 0) this.missingObjects = wanted;
     for (const object of labels.all)
@@ -152,7 +159,12 @@ export class BlobRepair {
   }
 
   /** `covers`: for a snapshot, its last entry. A scribe whose log ends before that is not throttled, or it might never catch up. */
-  async #fetchObject(holders: readonly BlobHolder[], id: ObjectId, verification: Verification | null, covers: number): Promise<void> {
+  async #fetchObject(
+    holders: readonly BlobHolder[],
+    id: ObjectId,
+    verification: Verification | null,
+    covers: number,
+  ): Promise<void> {
     const { labels, objects, options } = this.#store;
     const damaged = labels.find(id);
     const descriptor = damaged?.descriptor ?? (await describeObject(holders, id));
@@ -176,7 +188,10 @@ export class BlobRepair {
     dataBlobs.hear(newestCatalog(lists));
     const { found } = findDataBlobs(
       // Of a cold data blob, only a whole copy is worth fetching: the leader brings one from the archive.
-      lists.map((list) => ({ ...list, dataBlobs: list.dataBlobs.filter(({ id, isWhole }) => isWhole || !dataBlobs.isCold(id)) })),
+      lists.map((list) => ({
+        ...list,
+        dataBlobs: list.dataBlobs.filter(({ id, isWhole }) => isWhole || !dataBlobs.isCold(id)),
+      })),
       dataBlobs.catalog,
     );
     // What this scribe's own log is going to bring is not fetched. A new scribe may never get the log before a snapshot.
@@ -186,9 +201,10 @@ export class BlobRepair {
     const elsewhere = new Set(found.map(({ id }) => id));
     // A lost data blob holds up the archive, so a catalog that names it may never take effect.
     const { live, open } = dataBlobs.heard;
-    const nowhere = [...live.filter((id) => !open.includes(id)).map((id) => ({ id, size: 0 })), ...files.dataBlobs].filter(
-      ({ id }) => !elsewhere.has(id) && !dataBlobs.isCold(id),
-    );
+    const nowhere = [
+      ...live.filter((id) => !open.includes(id)).map((id) => ({ id, size: 0 })),
+      ...files.dataBlobs,
+    ].filter(({ id }) => !elsewhere.has(id) && !dataBlobs.isCold(id));
     const isWanted = (dataBlob: Pick<FoundDataBlob, 'id' | 'size'>): boolean =>
       !dataBlobs.isArriving(dataBlob.id) &&
       (this.isShortOf(dataBlob) || (dataBlobs.wants(dataBlob.id) && files.find(dataBlob.id)?.isDamaged === true));
@@ -202,7 +218,8 @@ export class BlobRepair {
     let { spareBytes } = dataBlobs;
     for (const dataBlob of [...due.filter(isWanted), ...due.filter(({ id }) => !dataBlobs.wants(id)).reverse()]) {
       this.rounds.signal.throwIfAborted();
-      const comesBack = dataBlobs.isCold(dataBlob.id) && !dataBlobs.wants(dataBlob.id) && !dataBlobs.isArriving(dataBlob.id);
+      const comesBack =
+        dataBlobs.isCold(dataBlob.id) && !dataBlobs.wants(dataBlob.id) && !dataBlobs.isArriving(dataBlob.id);
       if (comesBack ? dataBlob.size > spareBytes : !isWanted(dataBlob)) continue;
       spareBytes -= dataBlob.size;
       if (spentMillis > ROUND_MILLIS) {

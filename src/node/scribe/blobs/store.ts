@@ -14,11 +14,11 @@ import type { Holds } from '../retention/holds.ts';
 import type { Unarchived } from '../retention/plan.ts';
 import { DataBlobAssembler } from './assembler.ts';
 import { BulkScanner, type ScannerOptions } from './bulk-scanner.ts';
+import { DataBlobKeeper, type KeeperOptions } from './data-blob-keeper.ts';
 import { ObjectKeeper, type ObjectKeeperOptions } from './object-keeper.ts';
-import { type KeeperOptions, DataBlobKeeper } from './data-blob-keeper.ts';
 import { RangeReads } from './range-reads.ts';
-import { BlobRepair, type RepairOptions } from './repair.ts';
 import { ReadTokenKeys } from './read-token-keys.ts';
+import { BlobRepair, type RepairOptions } from './repair.ts';
 
 /** The journal gives a segment up on a thread of its own, and tells nobody. */
 const COMPACTION_MILLIS = 1000;
@@ -140,7 +140,12 @@ export class BlobStore {
   /** Resolves when nothing writes to the disk any more. The links must have been closed. */
   async stop(): Promise<void> {
     this.halt();
-    await Promise.allSettled([this.dataBlobs.stop(), this.#compacting, this.scanner.settled(), ...this.objects.arriving]);
+    await Promise.allSettled([
+      this.dataBlobs.stop(),
+      this.#compacting,
+      this.scanner.settled(),
+      ...this.objects.arriving,
+    ]);
     await this.labels.settled();
     await this.files.close();
   }
@@ -150,7 +155,9 @@ export class BlobStore {
     const { alarms } = this.options;
     const steps = { keep: () => this.scanner.keepIfDue(), compact: () => this.#compact() };
     for (const [verb, step] of Object.entries(steps))
-      await alarms.attempt(FAILING_COMPACTION, `it cannot ${verb} the segments that have out-of-line values`, step).catch(() => {});
+      await alarms
+        .attempt(FAILING_COMPACTION, `it cannot ${verb} the segments that have out-of-line values`, step)
+        .catch(() => {});
   }
 
   /** Gives the data blobs in mostly dead segments files of their own. Those with gaps or damage get theirs by repair. */

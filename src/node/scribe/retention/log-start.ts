@@ -13,7 +13,7 @@ import type { DiskBudget, DiskSpace } from '../disk-budget.ts';
 import type { ScribeDriver } from '../driver.ts';
 import { type JournalStore, reaches } from '../log-store.ts';
 import type { Holds } from './holds.ts';
-import { type KeptSnapshot, snapshotsToDrop, nextStart, type RetentionFacts, type Unarchived } from './plan.ts';
+import { type KeptSnapshot, nextStart, type RetentionFacts, snapshotsToDrop, type Unarchived } from './plan.ts';
 
 /** The log may grow by so much before the plan is made again, and before the free space is read again. */
 const PLAN_SEGMENTS = 1 / 256;

@@ -2,7 +2,7 @@
 
 import type { Clock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import { type Batch, type Index, lastIndex, type SnapshotBase, type CodeUpgrade } from '../../../core/types.ts';
+import { type Batch, type CodeUpgrade, type Index, lastIndex, type SnapshotBase } from '../../../core/types.ts';
 import { type MachineBatch, machineBatch } from '../../machine/tasks.ts';
 import type { PoisonEntries } from './poison-entries.ts';
 import { baseAfter } from './snapshot-base.ts';

@@ -26,7 +26,9 @@ export class CommitTally {
 
   /** The data blobs that have got an out-of-line value after this entry, or may still get one. */
   dataBlobsOpenAfter(index: Index): number[] {
-    return [...this.#dataBlobEnds].flatMap(([dataBlob, last]) => (last > index || dataBlob === this.#openDataBlob ? dataBlob : []));
+    return [...this.#dataBlobEnds].flatMap(([dataBlob, last]) =>
+      last > index || dataBlob === this.#openDataBlob ? dataBlob : [],
+    );
   }
 
   count(batch: Batch): void {
@@ -41,7 +43,8 @@ export class CommitTally {
     if (kind === 'outOfLineValue' && this.#openDataBlob !== 0) {
       this.lastOutOfLineEntry = { index: batch.firstIndex, term: batch.term };
       this.#dataBlobEnds.set(this.#openDataBlob, batch.firstIndex);
-      if (this.#dataBlobEnds.size > REMEMBERED_DATA_BLOBS) this.#dataBlobEnds.delete(this.#dataBlobEnds.keys().next().value!);
+      if (this.#dataBlobEnds.size > REMEMBERED_DATA_BLOBS)
+        this.#dataBlobEnds.delete(this.#dataBlobEnds.keys().next().value!);
     }
     this.watch(batch);
   }

@@ -9,9 +9,9 @@ import { announceChange } from '../../../base/changes.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
-import type { MachineCode, CodeUpgrade } from '../../../core/types.ts';
+import type { CodeUpgrade, MachineCode } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
-import type { DryRunResult, CodeUpgradeStep } from '../../../wire/client-protocol.ts';
+import type { CodeUpgradeStep, DryRunResult } from '../../../wire/client-protocol.ts';
 import { HEX_128, MAX_OVERRIDES } from '../../../wire/fields.ts';
 import { isSameCode, type OfferedCode, versionOf } from '../../machine/code.ts';
 import type { MachineHost } from '../../machine/host.ts';
@@ -20,12 +20,12 @@ import type { Services } from '../services.ts';
 import type { Snapshots } from '../snapshots/snapshots.ts';
 import { storeBundle } from './bundles.ts';
 import {
-  type HoldWrites,
-  dryRunWithQuery,
-  verifyOldCode,
   dryRunQueryOf,
+  dryRunWithQuery,
+  type HoldWrites,
   tryCode,
   tryOnLastState,
+  verifyOldCode,
   withReplay,
 } from './dry-run.ts';
 
@@ -102,7 +102,11 @@ export class Deploys {
   }
 
   /** An operator's order. It stays in force although workers are started with the code that they name now. */
-  async upgradeCode({ file, hash, settings }: OfferedCode, step: CodeUpgradeStep, condition?: Uint8Array): Promise<void> {
+  async upgradeCode(
+    { file, hash, settings }: OfferedCode,
+    step: CodeUpgradeStep,
+    condition?: Uint8Array,
+  ): Promise<void> {
     const { code, library } = this.#thread;
     // The library keeps what it has found, so the steps below need only the hash.
     await library.programOf({ file, hash, settings });

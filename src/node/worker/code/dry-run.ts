@@ -4,11 +4,11 @@
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import type { Index, MachineCode, CodeUpgrade } from '../../../core/types.ts';
-import { MAX_DRY_RUN_ANSWER_BYTES, type DryRunResult } from '../../../wire/client-protocol.ts';
-import { type StateHash, differenceOf } from '../../machine/state-hash.ts';
+import type { CodeUpgrade, Index, MachineCode } from '../../../core/types.ts';
+import { type DryRunResult, MAX_DRY_RUN_ANSWER_BYTES } from '../../../wire/client-protocol.ts';
 import { type MachineRuntime, runtimeOf } from '../../machine/code.ts';
 import type { MachineHost } from '../../machine/host.ts';
+import { differenceOf, type StateHash } from '../../machine/state-hash.ts';
 import { EMPTY_QUERY } from '../../machine/tasks.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import { catchUp } from '../snapshots/catch-up.ts';
@@ -151,7 +151,9 @@ export async function dryRunQueryOf({ library }: MachineHost, code: MachineCode)
 function checkRequires({ host }: Shadow, services: readonly string[]): void {
   const dropped = services.find((name) => !host.requiredServices.includes(name));
   if (dropped !== undefined)
-    throw failed(`it does not require the service ${dropped}, whose data blobs would then be neither archived nor deleted`);
+    throw failed(
+      `it does not require the service ${dropped}, whose data blobs would then be neither archived nor deleted`,
+    );
 }
 
 async function checkFit(host: MachineHost, to: MachineCode): Promise<void> {

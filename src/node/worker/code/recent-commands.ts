@@ -10,7 +10,7 @@ import { listSnapshots } from '../../../net/rpc/snapshots.ts';
 import { commandStart, ENTRY_HEADER_BYTES, entryLength } from '../../../wire/batch/entries.ts';
 import { decodeResults } from '../../../wire/results.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
-import { isSameCode, type MachineRuntime, type DryRunOutcome } from '../../machine/code.ts';
+import { type DryRunOutcome, isSameCode, type MachineRuntime } from '../../machine/code.ts';
 import { machineBatch } from '../../machine/tasks.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import type { Shadow } from '../snapshots/shadow.ts';
@@ -52,7 +52,9 @@ export class RecentCommands {
 
   /** The error of a call that has succeeded, and throws under `to`; null if there is none. */
   async findFailure(snapshots: Snapshots, runtime: MachineRuntime, to: MachineCode): Promise<string | null> {
-    const deploy = this.#batches.findLastIndex(({ codeUpgrade }) => codeUpgrade !== undefined && !isSameCode(codeUpgrade.from, codeUpgrade.to));
+    const deploy = this.#batches.findLastIndex(
+      ({ codeUpgrade }) => codeUpgrade !== undefined && !isSameCode(codeUpgrade.from, codeUpgrade.to),
+    );
     const answered = this.#batches.slice(deploy + 1);
     const first = answered[0]?.firstIndex ?? 0;
     const later = this.#starts.filter(({ id }) => id.index >= first).reverse();

@@ -125,7 +125,10 @@ function copyOf(proposal: Proposal): Proposal {
     count,
     bytes: section.length,
     evenIfFull: proposal.evenIfFull,
-    outOfLineValue: outOfLineValue && { length: outOfLineValue.length, pieces: outOfLineValue.pieces.map((piece) => Buffer.from(piece)) },
+    outOfLineValue: outOfLineValue && {
+      length: outOfLineValue.length,
+      pieces: outOfLineValue.pieces.map((piece) => Buffer.from(piece)),
+    },
     timeoutMillis: 0,
     write: (target) => target.appendSection(section, count),
     settle: (settlement) => proposal.settle(settlement),

@@ -2,7 +2,7 @@
  * Gives out-of-line values their places. They follow each other in one data blob, until that is large or old enough, or the leadership ends. The
  * out-of-line values of one batch of commands lie in one data blob, so no command names a data blob that the log has closed before it.
  */
-import type { Index, DataBlobRange } from '../../../core/types.ts';
+import type { DataBlobRange, Index } from '../../../core/types.ts';
 import { MAX_DATA_BLOB_BYTES } from '../../../wire/data-blob.ts';
 
 /** When a data blob of out-of-line values is closed. Until then it is neither deleted nor archived. */

@@ -22,7 +22,8 @@ export class OutOfLineReceiver {
 
   /** Takes a piece that is not the last. Throws BAD_FRAME. */
   add(piece: Uint8Array): void {
-    if (++this.#count * OUT_OF_LINE_PIECE_BYTES >= MAX_OUT_OF_LINE_BYTES) throw badFrame('an out-of-line value beyond its limit');
+    if (++this.#count * OUT_OF_LINE_PIECE_BYTES >= MAX_OUT_OF_LINE_BYTES)
+      throw badFrame('an out-of-line value beyond its limit');
     check(piece, OUT_OF_LINE_PIECE_BYTES);
     const now = systemClock.now();
     if (this.#count === 1) receiving.set(this, now);

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../../base/clock.ts';
 import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
-import { type Batch, type BulkKind, type Index, lastIndex, type DataBlobRange } from '../../../core/types.ts';
+import { type Batch, type BulkKind, type DataBlobRange, type Index, lastIndex } from '../../../core/types.ts';
 import {
   BATCH_HEADROOM_BYTES,
   type BatchPlace,
@@ -18,7 +18,7 @@ import { blocksIn, pieceIn, sizeOf, toggleSalt } from '../../../wire/blob.ts';
 import { emptyResults, splitResults } from '../../../wire/results.ts';
 import type { BatchBuffer, BatchMemory } from './batch-memory.ts';
 import { BatchSize, type BatchSizes } from './batch-size.ts';
-import { OpenDataBlob, type DataBlobLimits } from './open-data-blob.ts';
+import { type DataBlobLimits, OpenDataBlob } from './open-data-blob.ts';
 
 /** With so many batches on their way, the next one leaves only when it has the usual size, or when one of them is committed. */
 const MAX_SMALL_BATCHES = 8;
@@ -208,7 +208,11 @@ export class Proposals {
     this.#lastBytes = bytes;
   }
 
-  #addOutOfLineValue(forming: Forming, { length, pieces }: OutOfLineValue, fillIn: (place: DataBlobRange) => void): void {
+  #addOutOfLineValue(
+    forming: Forming,
+    { length, pieces }: OutOfLineValue,
+    fillIn: (place: DataBlobRange) => void,
+  ): void {
     const copies = pieces.map((piece) => this.#copy(piece));
     copies[0]!.placed = (place) => fillIn({ ...place, length });
     forming.pieces.push(...copies);
@@ -227,7 +231,13 @@ export class Proposals {
   /** The batch that closes the open data blob. The caller must append it, as it must that of `sealPlan`. */
   sealDataBlob(at: BatchPlace, now: number): Batch {
     this.#dataBlob.close();
-    return this.#sealBulk('outOfLineValue', at, { dataBlob: 0, offset: 0, length: 0 }, this.#copy(new Uint8Array(0)), now);
+    return this.#sealBulk(
+      'outOfLineValue',
+      at,
+      { dataBlob: 0, offset: 0, length: 0 },
+      this.#copy(new Uint8Array(0)),
+      now,
+    );
   }
 
   sealPlan(dataBlob: number, plan: Uint8Array, settle: Proposal['settle'], at: BatchPlace, now: number): Batch {

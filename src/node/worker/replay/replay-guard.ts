@@ -12,8 +12,8 @@ import { DIVERGED_REPLAY, NOTABLE_MILLIS, REBUILT_ENGINE } from '../../../base/a
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { type Batch, type Index, isNamingCommand, lastIndex } from '../../../core/types.ts';
-import { type StateHash, differenceOf } from '../../machine/state-hash.ts';
 import { nodeMajorIn } from '../../machine/code.ts';
+import { differenceOf, type StateHash } from '../../machine/state-hash.ts';
 import type { DriverObserver } from '../driver.ts';
 import type { EngineGuard, RunningWorker } from '../running-worker.ts';
 import { askForSnapshot, askOtherVersionForSnapshot, NODE_MAJOR, runsUserCode } from './node-version.ts';
@@ -89,7 +89,8 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     const { driver } = this.#worker;
     for (const batch of batches) {
       const { kind, codeUpgrade, note, firstIndex } = batch;
-      if (codeUpgrade !== undefined && isNamingCommand(codeUpgrade)) this.answeredBy = nodeMajorIn(codeUpgrade) ?? this.answeredBy;
+      if (codeUpgrade !== undefined && isNamingCommand(codeUpgrade))
+        this.answeredBy = nodeMajorIn(codeUpgrade) ?? this.answeredBy;
       else if (kind === 'command' || kind === 'codeUpgrade') this.#changed(batch);
       else if (note?.kind === 'mark') {
         this.answeredBy = note.nodeMajor;

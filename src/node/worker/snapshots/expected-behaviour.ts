@@ -6,8 +6,8 @@
 import { crc32 } from 'node:zlib';
 import { pause } from '../../../base/clock.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
-import { type StateHash, differenceOf } from '../../machine/state-hash.ts';
 import type { MachineHost } from '../../machine/host.ts';
+import { differenceOf, type StateHash } from '../../machine/state-hash.ts';
 import type { Shadow } from './shadow.ts';
 
 /** Between two answers to a query, so that an answer with the time of day shows itself. */

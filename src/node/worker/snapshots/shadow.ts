@@ -3,7 +3,7 @@
  * copy that serves clients never waits for it.
  */
 
-import { type Index, lastIndex, type SnapshotBase, type CodeUpgrade } from '../../../core/types.ts';
+import { type CodeUpgrade, type Index, lastIndex, type SnapshotBase } from '../../../core/types.ts';
 import { readClusterLog } from '../../../net/rpc/log-reader.ts';
 import type { Described } from '../../../net/rpc/snapshots.ts';
 import {
@@ -14,8 +14,8 @@ import {
   sessionHeaderAt,
 } from '../../../wire/batch/entries.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
-import type { StateHash } from '../../machine/state-hash.ts';
 import { MachineHost, type MachineHostOptions } from '../../machine/host.ts';
+import type { StateHash } from '../../machine/state-hash.ts';
 import { type MachineBatch, machineBatch } from '../../machine/tasks.ts';
 import type { PoisonEntries } from '../apply/poison-entries.ts';
 import { baseAfter } from '../apply/snapshot-base.ts';
@@ -93,7 +93,8 @@ export class Shadow {
     )) {
       if (this.#waitingBytes + batch.bytes.length > RUN_BYTES) await this.#apply();
       const skipped = poison.skippedIn(batch.firstIndex, lastIndex(batch));
-      if (batch.codeUpgrade !== undefined && skipped === undefined) await this.#upgradeCode(batch.codeUpgrade, batch.firstIndex);
+      if (batch.codeUpgrade !== undefined && skipped === undefined)
+        await this.#upgradeCode(batch.codeUpgrade, batch.firstIndex);
       const runnable = machineBatch(batch, false, skipped);
       this.#waiting.push(runnable);
       this.#waitingBytes += batch.bytes.length;

@@ -206,7 +206,8 @@ export class StateRecovery {
         ({ storageUuid, address }) => whereIs(scribeKey(storageUuid)) ?? address,
       );
       const { answers } = await withPeers(access, voters, signal, listObjects);
-      if (answers.some(({ objects }) => objects.some(({ verified }) => verified && isBetter(verified.snapshot)))) return true;
+      if (answers.some(({ objects }) => objects.some(({ verified }) => verified && isBetter(verified.snapshot))))
+        return true;
       const unheard = voters.filter((voter) => !answers.some(({ address }) => address === voter));
       if (unheard.length < quorum) return false;
       const why = `the snapshot up to entry ${failed.id.index} cannot be restored (${message}), but the scribes at ${unheard.join(', ')} may have a newer one; start them`;

@@ -1,7 +1,7 @@
 /** Snapshot storage: the requests to the scribes during one attempt at a snapshot. What was stored and not verified is discarded. */
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { storageOf } from '../../../net/rpc/objects.ts';
 import { keepOutOfLineValues } from '../../../net/rpc/data-blobs.ts';
+import { storageOf } from '../../../net/rpc/objects.ts';
 import { withPeers } from '../../../net/rpc/peers.ts';
 import { type Described, discardSnapshot, markVerified, storeSnapshot } from '../../../net/rpc/snapshots.ts';
 import type { Blocks } from '../../../wire/checked-blocks.ts';
@@ -32,7 +32,9 @@ export class SnapshotStorage {
       // The snapshot may name out-of-line values that are only in the log. Those from before this worker's start were kept for an earlier one.
       const { lastOutOfLineEntry } = driver.tally;
       if (lastOutOfLineEntry !== null)
-        await withPeers(options.access, scribes, signal, (links) => keepOutOfLineValues(links, quorum, lastOutOfLineEntry));
+        await withPeers(options.access, scribes, signal, (links) =>
+          keepOutOfLineValues(links, quorum, lastOutOfLineEntry),
+        );
       await markVerified(options.access, scribes, quorum, snapshot, retentionOf(options), signal);
       return snapshot;
     } catch (error) {

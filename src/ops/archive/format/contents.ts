@@ -6,8 +6,8 @@ import { MAX_BUNDLE_BYTES, type StoredBundle } from '../../../node/machine/progr
 import { checkAdjacent, decodeBatches } from '../../../wire/batch/batch.ts';
 import { badFrame } from '../../../wire/byte-reader.ts';
 import { bytes, custom, repeated, rest, struct, u32, u64 } from '../../../wire/codec.ts';
+import { DATA_BLOB_IDS, type DataBlobCatalog, MAX_DATA_BLOB_BYTES, MAX_DATA_BLOBS } from '../../../wire/data-blob.ts';
 import { idOfSnapshot, MAX_META_BYTES } from '../../../wire/objects.ts';
-import { MAX_DATA_BLOB_BYTES, MAX_DATA_BLOBS, DATA_BLOB_IDS, type DataBlobCatalog } from '../../../wire/data-blob.ts';
 import { MANIFEST, SNAPSHOT_BLOCK_BYTES, type Snapshot } from '../../../wire/snapshot.ts';
 import type { SegmentName, SnapshotName } from './names.ts';
 

@@ -53,7 +53,11 @@ export class ArchiveRepair {
     const snapshot = held.find((one) => snapshotKey(nameOfSnapshot(one)) === snapshotKey(name));
     if (snapshot === undefined) throw gone('this snapshot any more');
     const dataBlobs = await this.#dataBlobsAt(name.index);
-    await this.#archive.putSnapshot({ snapshot, dataBlobs }, this.#scribes.blocks(snapshot, this.#signal), this.#signal);
+    await this.#archive.putSnapshot(
+      { snapshot, dataBlobs },
+      this.#scribes.blocks(snapshot, this.#signal),
+      this.#signal,
+    );
   }
 
   /** The snapshot of this entry, of which not even the name is left; for 0, the log before the first segment, up to `end` at most. */
@@ -84,7 +88,10 @@ export class ArchiveRepair {
       after = { index: lastIndex(last), term: last.term };
       // Which data blobs these entries commit was lost with them, so all are named that they may.
       const { live } = await this.#dataBlobsAt(first - 1, after.index);
-      const dataBlobs = [...live.filter((id) => id < first).slice(-MAX_LATER_DATA_BLOBS), ...live.filter((id) => id >= first)];
+      const dataBlobs = [
+        ...live.filter((id) => id < first).slice(-MAX_LATER_DATA_BLOBS),
+        ...live.filter((id) => id >= first),
+      ];
       await this.#archive.putSegment({ batches, dataBlobs }, this.#signal);
     }
   }

@@ -12,10 +12,10 @@ import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive } from '../archive.ts';
 import type { SnapshotHead } from '../format/contents.ts';
 import { damaged } from '../format/envelope.ts';
-import { bundleKey, keyOf, dataBlobKey, type SegmentName, type SnapshotName, startKey } from '../format/names.ts';
+import { bundleKey, dataBlobKey, keyOf, type SegmentName, type SnapshotName, startKey } from '../format/names.ts';
 import { firstOf } from '../lister.ts';
 import { DAY_MILLIS } from '../plan/retention.ts';
-import { coverAfter, type Hole, type Generation } from '../plan/spans.ts';
+import { coverAfter, type Generation, type Hole } from '../plan/spans.ts';
 import { checkedBundle, hasBundle, isFault, orFault } from '../reading.ts';
 import { ArchiveRepair } from './repair.ts';
 
@@ -82,7 +82,12 @@ export class Scrubber {
 
   constructor(parts: ScrubberParts) {
     this.#parts = parts;
-    this.#repair = new ArchiveRepair(parts.archive, parts.scribes, () => [...parts.liveDataBlobs().keys()], parts.signal);
+    this.#repair = new ArchiveRepair(
+      parts.archive,
+      parts.scribes,
+      () => [...parts.liveDataBlobs().keys()],
+      parts.signal,
+    );
   }
 
   /** Reads all from a snapshot on, or from the beginning, and yields the times that it reaches. It lists a generation at a time. */

@@ -11,7 +11,7 @@ import type { ArchiveSetting } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { BuiltInContext } from '../../../node/worker/built-in-service.ts';
 import type { Archive } from '../archive.ts';
-import { markKey, dataBlobKey } from '../format/names.ts';
+import { dataBlobKey, markKey } from '../format/names.ts';
 import { keyState, type OwnArchive } from './open.ts';
 import { archiveStats, FAILING_ARCHIVE, UNREACHABLE_ARCHIVE } from './status.ts';
 

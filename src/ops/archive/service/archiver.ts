@@ -15,13 +15,13 @@ import type {
 } from '../../../node/worker/built-in-service.ts';
 import type { Archive } from '../archive.ts';
 import { isFault } from '../reading.ts';
-import { isGone } from './attempts.ts';
-import { isLockedBy } from './writer-lock.ts';
-import { type ArchiveOptions, keyState, type OwnArchive, openArchive, readArchiveOptions } from './open.ts';
 import { ArchiveAccessCheck } from './access-check.ts';
-import { type ArchiveStatus, archiveMetrics, archiveStatus, updateArchiveAlarms } from './status.ts';
+import { isGone } from './attempts.ts';
 import { ArchiveMaintenance } from './maintenance.ts';
+import { type ArchiveOptions, keyState, type OwnArchive, openArchive, readArchiveOptions } from './open.ts';
+import { type ArchiveStatus, archiveMetrics, archiveStatus, updateArchiveAlarms } from './status.ts';
 import { Uploader } from './uploader.ts';
+import { isLockedBy } from './writer-lock.ts';
 
 const RETRY_MILLIS = 250;
 /** A new cluster has no archive until its first leader has named one. For so long after a start, that raises no alarm. */
@@ -184,7 +184,9 @@ class Archiver implements BuiltInService {
   }
 
   get #suspects(): readonly number[] {
-    return this.#failedReads.filter(({ at }) => systemClock.now() - at < SUSPECTS.millis).map(({ dataBlob }) => dataBlob);
+    return this.#failedReads
+      .filter(({ at }) => systemClock.now() - at < SUSPECTS.millis)
+      .map(({ dataBlob }) => dataBlob);
   }
 
   #suspect(dataBlob: number): void {

@@ -89,7 +89,14 @@ export class ArchiveMaintenance {
     const missing = all.filter(({ isMissing }) => isMissing).length;
     const lost = this.#lost.flatMap((id) => (this.#archived.has(id) && faults.get(dataBlobKey(id))) || []);
     const fault = (lost[0] ?? all.at(-1))?.message ?? null;
-    return { passed, repaired: this.#repaired, damaged: all.length - missing, missing, lostDataBlobs: lost.length, fault };
+    return {
+      passed,
+      repaired: this.#repaired,
+      damaged: all.length - missing,
+      missing,
+      lostDataBlobs: lost.length,
+      fault,
+    };
   }
 
   /** Whether the newest snapshot is known to be of no use, for a fault of its own, of a data blob or of its code. */

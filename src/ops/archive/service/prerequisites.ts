@@ -5,7 +5,7 @@ import { allEnded } from '../../../base/concurrency.ts';
 import { type Batch, type Index, lastIndex, type MachineCode } from '../../../core/types.ts';
 import { versionOf } from '../../../node/machine/code.ts';
 import type { BuiltInContext, StoredHistory } from '../../../node/worker/built-in-service.ts';
-import { deadBy, MAX_LATER_DATA_BLOBS, type DataBlobCatalog } from '../../../wire/data-blob.ts';
+import { type DataBlobCatalog, deadBy, MAX_LATER_DATA_BLOBS } from '../../../wire/data-blob.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive } from '../archive.ts';
 import type { SnapshotDataBlobs } from '../format/contents.ts';
@@ -172,7 +172,8 @@ export class DataBlobTable {
     this.#open = catalog.open;
     this.#through = Math.max(this.#through, catalog.through);
     const isDead = deadBy(catalog);
-    for (const dataBlob of this.#dataBlobs) if (isDead(dataBlob.id)) dataBlob.deadFrom = Math.min(dataBlob.deadFrom, catalog.index);
+    for (const dataBlob of this.#dataBlobs)
+      if (isDead(dataBlob.id)) dataBlob.deadFrom = Math.min(dataBlob.deadFrom, catalog.index);
   }
 
   /** The data blobs that these entries may have committed. Any segment with such an entry names them, whoever has cut it. */

@@ -5,11 +5,11 @@ import { formatCount, formatCounted, formatSpan } from '../../../base/format.ts'
 import type { ArchiveSetting } from '../../../core/types.ts';
 import {
   counter,
-  statsOf,
   gauge,
   type ServiceMetric,
   type ServiceStatus,
   type ServicesStatus,
+  statsOf,
 } from '../../../net/status/services.ts';
 
 /** What this leader has found by reading the archive back. */

@@ -9,7 +9,12 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { isStable } from '../../../core/membership.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
 import { storageOf } from '../../../net/rpc/objects.ts';
-import type { BuiltInContext, LiveDataBlobs, DataBlobHolder, StoredHistory } from '../../../node/worker/built-in-service.ts';
+import type {
+  BuiltInContext,
+  DataBlobHolder,
+  LiveDataBlobs,
+  StoredHistory,
+} from '../../../node/worker/built-in-service.ts';
 import { deadBy } from '../../../wire/data-blob.ts';
 import type { Archive } from '../archive.ts';
 import { dataBlobKey } from '../format/names.ts';
@@ -37,7 +42,8 @@ export interface TieringParts {
 
 /** A scribe that has missed the end of a data blob cannot tell, so a copy must also have the `bytes` that the state needs. */
 export const wholeCopies = (holders: readonly DataBlobHolder[], id: number, bytes = 1): number =>
-  holders.map(({ dataBlobs }) => dataBlobs.get(id)).filter((copy) => copy?.isWhole === true && copy.size >= bytes).length;
+  holders.map(({ dataBlobs }) => dataBlobs.get(id)).filter((copy) => copy?.isWhole === true && copy.size >= bytes)
+    .length;
 
 /** One look at the scribes' data blobs, and what follows from it. */
 export class TieringRound {

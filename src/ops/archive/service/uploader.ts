@@ -15,14 +15,14 @@ import { segmentKey, snapshotKey } from '../format/names.ts';
 import { DAY_MILLIS } from '../plan/retention.ts';
 import { prune } from '../prune.ts';
 import { Attempts, isGone, type Job, sleep } from './attempts.ts';
-import { WRITER_LOCK_MILLIS, WriterLock } from './writer-lock.ts';
 import type { End } from './end.ts';
 import { findEnd, findGaps, type Gap } from './end.ts';
+import { ArchiveMaintenance, type MaintenanceParts } from './maintenance.ts';
 import { type OwnArchive, openArchive } from './open.ts';
 import { Prerequisites } from './prerequisites.ts';
 import { type ArchiveProgress, FAILING_ARCHIVE, LOST_HISTORY } from './status.ts';
 import { DUE_MILLIS, SEGMENT_BYTES, Tail } from './tail.ts';
-import { ArchiveMaintenance, type MaintenanceParts } from './maintenance.ts';
+import { WRITER_LOCK_MILLIS, WriterLock } from './writer-lock.ts';
 
 const POLL_MILLIS = 1000;
 /** A snapshot is costly, so one is ordered for the archive only so often. */

@@ -141,7 +141,10 @@ export class WriterLock {
     if (holder !== incarnation && this.#isHeld) {
       await this.#archive.putWriterLock(incarnation);
       if (holder !== '') {
-        logger.warn({ holder }, 'another worker has taken the writer lock of the archive; that worker may belong to a copy of this cluster');
+        logger.warn(
+          { holder },
+          'another worker has taken the writer lock of the archive; that worker may belong to a copy of this cluster',
+        );
         this.#scribes.extend();
       }
     }

@@ -7,8 +7,8 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { membersOf } from '../../../core/quorum.ts';
 import type { ArchiveSetting, Configuration } from '../../../core/types.ts';
 import { readBlob } from '../../../net/rpc/blobs.ts';
-import { readBundles, storageOf } from '../../../net/rpc/objects.ts';
 import type { FoundDataBlob } from '../../../net/rpc/data-blobs.ts';
+import { readBundles, storageOf } from '../../../net/rpc/objects.ts';
 import { listSnapshots, readSnapshot } from '../../../net/rpc/snapshots.ts';
 import { decodeBundle, MAX_BUNDLE_BYTES } from '../../../node/machine/programs/stored-bundle.ts';
 import { sizeOf } from '../../../wire/blob.ts';
@@ -19,7 +19,13 @@ import { hasBundle } from '../../archive/reading.ts';
 import { isLockedBy } from '../../archive/service/writer-lock.ts';
 import { checkStoreUrl } from '../../archive/store/open.ts';
 import { type Contacts, findLeader } from '../control/members.ts';
-import { configurationOf, type NeededDataBlobs, type DataBlobsAt, takeSnapshot, withHeldDataBlobs } from '../control/snapshots.ts';
+import {
+  configurationOf,
+  type DataBlobsAt,
+  type NeededDataBlobs,
+  takeSnapshot,
+  withHeldDataBlobs,
+} from '../control/snapshots.ts';
 import { clustersAt, openOwnArchive } from './open.ts';
 import { lastListed } from './route.ts';
 import { verifyArchive } from './verify.ts';
@@ -69,7 +75,10 @@ export async function exportSnapshot(contacts: Contacts, url: string, options: E
           progress('writing the snapshot', ++read / snapshot.blocks);
         }
       }
-      await target.putSnapshot({ snapshot, dataBlobs: { through: snapshot.id.index, live: [...dataBlobs.keys()] } }, blocks());
+      await target.putSnapshot(
+        { snapshot, dataBlobs: { through: snapshot.id.index, live: [...dataBlobs.keys()] } },
+        blocks(),
+      );
       return { ...snapshot, dataBlobBytes };
     });
     const { spans, faults } = await verifyArchive(target, { progress });

@@ -7,8 +7,8 @@ import type { SnapshotName } from '../../archive/format/names.ts';
 import type { Until } from '../../archive/plan/restore.ts';
 import { coverAfter, type Generation, spansOf } from '../../archive/plan/spans.ts';
 import type { History } from '../control/history.ts';
-import { Route } from './route.ts';
 import { describePoint } from './error-messages.ts';
+import { Route } from './route.ts';
 
 export interface ArchivedHistory extends History {
   /** The last entry that `batches` yields, or that `start` stands for. */

@@ -7,8 +7,8 @@ import { storageOf } from '../../../net/rpc/objects.ts';
 import { HistoryOnScribes } from '../../../node/worker/stored-history.ts';
 import type { Archive } from '../../archive/archive.ts';
 import { AT_ONCE, Scrubber } from '../../archive/scrub/scrubber.ts';
-import { isLockedBy } from '../../archive/service/writer-lock.ts';
 import { archiveStats } from '../../archive/service/status.ts';
+import { isLockedBy } from '../../archive/service/writer-lock.ts';
 import { type Contacts, findLeader } from '../control/members.ts';
 
 /**

@@ -25,7 +25,7 @@ import type { SnapshotDataBlobs } from '../../archive/format/contents.ts';
 import type { SnapshotName } from '../../archive/format/names.ts';
 import { firstOf } from '../../archive/lister.ts';
 import type { Until } from '../../archive/plan/restore.ts';
-import { coverAfter, endOf, type Point, type Generation } from '../../archive/plan/spans.ts';
+import { coverAfter, endOf, type Generation, type Point } from '../../archive/plan/spans.ts';
 import { checkedBundle, hasBundle, isFault, orFault, readAhead } from '../../archive/reading.ts';
 import {
   type ClusterFile,
@@ -35,7 +35,7 @@ import {
   type RestoredFrom,
 } from '../files/cluster-file.ts';
 import { indexJump, jumpBatches, MIN_JUMP } from '../offline/index-jump.ts';
-import { type ScribeLocation, NewScribes } from '../offline/new-scribes.ts';
+import { NewScribes, type ScribeLocation } from '../offline/new-scribes.ts';
 import { Route } from './route.ts';
 
 export interface RestoreOptions {
@@ -174,7 +174,11 @@ const WARM_SHARE = 0.5;
  * Decides where a restore puts the data blobs of named logs, which may be more than the new disks hold. True if the data blobs go
  * to the new cluster's archive in place of its scribes. Rejects with NO_SPACE if they fit nowhere.
  */
-export async function shouldRestoreCold(dataBlobBytes: number, homes: readonly ScribeLocation[], hasTiering: boolean): Promise<boolean> {
+export async function shouldRestoreCold(
+  dataBlobBytes: number,
+  homes: readonly ScribeLocation[],
+  hasTiering: boolean,
+): Promise<boolean> {
   if (dataBlobBytes === 0) return false;
   const spaceBytes = await spaceOfEach(homes);
   if (hasTiering) return dataBlobBytes > WARM_SHARE * spaceBytes;

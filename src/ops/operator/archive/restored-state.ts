@@ -37,7 +37,8 @@ export async function withRestoredState<T>(
     if (start !== null) await restoreBlocks(host, start.snapshot, start.blocks());
     for await (const batch of batches()) {
       const left = skipped.filter((index) => batch.firstIndex <= index && index <= lastIndex(batch));
-      if (batch.codeUpgrade !== undefined && left.length === 0) await host.upgradeCode(batch.codeUpgrade, batch.firstIndex);
+      if (batch.codeUpgrade !== undefined && left.length === 0)
+        await host.upgradeCode(batch.codeUpgrade, batch.firstIndex);
       await host.apply([machineBatch(batch, false, left.length > 0 ? left : undefined)]);
     }
     return await use(async (query) => {

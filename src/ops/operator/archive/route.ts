@@ -10,10 +10,10 @@ import type { Archive } from '../../archive/archive.ts';
 import type { Segment } from '../../archive/format/contents.ts';
 import { keyOf, type SegmentName, type SnapshotName } from '../../archive/format/names.ts';
 import { isUntil, planRestore, type RestorePlan, type Until } from '../../archive/plan/restore.ts';
-import type { Restorable, Generation } from '../../archive/plan/spans.ts';
+import type { Generation, Restorable } from '../../archive/plan/spans.ts';
 import { orFault, readAhead } from '../../archive/reading.ts';
-import { disagreementsIn } from './overlaps.ts';
 import { notRestorable } from './error-messages.ts';
+import { disagreementsIn } from './overlaps.ts';
 
 /** Gets the data blobs that some entries need. Resolves with the fault if one cannot be had. */
 type TakeDataBlobs = (ids: readonly number[]) => Promise<ScriptoriumError | null>;

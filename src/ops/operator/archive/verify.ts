@@ -7,7 +7,7 @@ import type { Archive } from '../../archive/archive.ts';
 import type { SnapshotDataBlobs } from '../../archive/format/contents.ts';
 import { keyOf, type SegmentName, type SnapshotName } from '../../archive/format/names.ts';
 import { firstOf } from '../../archive/lister.ts';
-import { type Hole, holesOf, type Restorable, type Span, type Generation, spansOf } from '../../archive/plan/spans.ts';
+import { type Generation, type Hole, holesOf, type Restorable, type Span, spansOf } from '../../archive/plan/spans.ts';
 import { checkedBundle, hasBundle, orFault, readAhead } from '../../archive/reading.ts';
 import { disagreementsIn } from './overlaps.ts';
 import { lastListed, missingPart } from './route.ts';

@@ -6,7 +6,7 @@
 import { pause } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { BOOLEAN, FUNCTION, INDEX, optionsCheck, required, SIGNAL, TEXT, TIME } from '../../../base/options.ts';
-import { type Batch, type EntryId, type Index, lastIndex, ORIGIN, type DataBlobRange } from '../../../core/types.ts';
+import { type Batch, type DataBlobRange, type EntryId, type Index, lastIndex, ORIGIN } from '../../../core/types.ts';
 import { isRefusal } from '../../../net/rpc/connection.ts';
 import { readClusterLog } from '../../../net/rpc/log-reader.ts';
 import { ADDRESSES, CLUSTER_ID } from '../../../net/rpc/option-rules.ts';

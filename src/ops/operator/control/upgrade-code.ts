@@ -6,7 +6,7 @@ import { connectTo } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
 import type { OfferedCode } from '../../../node/machine/code.ts';
 import { CodeLibrary } from '../../../node/machine/programs/library.ts';
-import { encodeRequest, type DryRunResult, type CodeUpgradeStep } from '../../../wire/client-protocol.ts';
+import { type CodeUpgradeStep, type DryRunResult, encodeRequest } from '../../../wire/client-protocol.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import { type Contacts, findLeader } from './members.ts';
 import { takeSnapshot } from './snapshots.ts';

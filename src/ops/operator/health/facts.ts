@@ -20,7 +20,10 @@ export type ServerStatus = ScribeStatus | WorkerStatus;
 
 export const scribesIn = ({ cluster }: ClusterFacts): readonly ScribeStatus[] => cluster.scribes.filter(answered);
 export const leaderIn = ({ cluster }: ClusterFacts): WorkerStatus | null => leaderAmong(cluster.workers);
-export const serversIn = (facts: ClusterFacts): readonly ServerStatus[] => [...scribesIn(facts), ...facts.cluster.workers];
+export const serversIn = (facts: ClusterFacts): readonly ServerStatus[] => [
+  ...scribesIn(facts),
+  ...facts.cluster.workers,
+];
 
 export const idOf = (server: ServerStatus): string => (isScribe(server) ? server.scribeId : server.workerId);
 export const titleOf = (server: ServerStatus): string => `${isScribe(server) ? 'scribe' : 'worker'} ${idOf(server)}`;

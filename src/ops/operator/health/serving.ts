@@ -6,7 +6,7 @@ import type { MemoryUse } from '../../../core/types.ts';
 import { isFull } from '../../../net/status/memory-full.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { canStore } from '../monitor/cluster-status.ts';
-import { about, codeOf, type ClusterFacts, leaderIn, scribesIn } from './facts.ts';
+import { about, type ClusterFacts, codeOf, leaderIn, scribesIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
 /** A worker that has not come back for longer was taken away. */

@@ -63,7 +63,8 @@ function checkDataBlobs(it: ScribeStatus): readonly Alarm[] {
         message: `it has no room for more than ${formatBytes(bytes)} of data blobs`,
       }),
     );
-  if (missing > 0) found.push(alarm('missing-data-blob', { ...about(it), message: `it lacks ${dataBlobs(missing)}`, ...why }));
+  if (missing > 0)
+    found.push(alarm('missing-data-blob', { ...about(it), message: `it lacks ${dataBlobs(missing)}`, ...why }));
   return found;
 }
 

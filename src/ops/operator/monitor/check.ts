@@ -6,9 +6,9 @@ import { ANYBODY, measureDisk } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
 import { hostStatus } from '../../../net/status/process-status.ts';
 import type { DiskTimes } from '../../../net/status/status.ts';
+import { checkHealth } from '../health/checker.ts';
 import { unmeasuredDisks } from '../health/disks.ts';
 import { type ClusterFacts, foundAt } from '../health/facts.ts';
-import { checkHealth } from '../health/checker.ts';
 import { answered, type ClusterContacts, type ClusterStatus, ClusterWatch } from './cluster-status.ts';
 
 /** Longer than an election. */

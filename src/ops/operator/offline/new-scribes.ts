@@ -97,7 +97,8 @@ export class NewScribes {
   }
 
   async #sync(): Promise<void> {
-    for (const [position, writeSequence] of this.#writeSequences.entries()) await this.#journals[position]!.durable(writeSequence);
+    for (const [position, writeSequence] of this.#writeSequences.entries())
+      await this.#journals[position]!.durable(writeSequence);
     this.#unsynced = { bytes: 0, batches: 0 };
   }
 }

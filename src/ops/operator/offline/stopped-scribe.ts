@@ -107,7 +107,9 @@ export class StoppedScribe {
     return objects
       .flatMap((object) => {
         const { snapshot, verification } = object;
-        return snapshot === null || verification === null ? [] : [{ snapshot, blocks: () => this.#blocks(object, others) }];
+        return snapshot === null || verification === null
+          ? []
+          : [{ snapshot, blocks: () => this.#blocks(object, others) }];
       })
       .sort((one, other) => other.snapshot.id.index - one.snapshot.id.index);
   }

@@ -351,7 +351,16 @@ async function copyLog({ logs, history, plan, target }: Copying): Promise<void> 
 }
 
 /** The archive's copy comes first: it is whole or not there, while a disk may have only a part. */
-async function copyDataBlobs({ history, plan, file, target, own, keyFile, coldThrough, progress }: Copying): Promise<void> {
+async function copyDataBlobs({
+  history,
+  plan,
+  file,
+  target,
+  own,
+  keyFile,
+  coldThrough,
+  progress,
+}: Copying): Promise<void> {
   const dataBlobs = await history.dataBlobs();
   const cold =
     own && openOwnArchive(own.url, file.clusterId, keyFile === undefined ? null : await readKeyFile(keyFile));

@@ -5,9 +5,9 @@ import { formatMicros, formatSize } from '../../../base/format.ts';
 import { MAX_BYTES_IN_FLIGHT } from '../../load/load.ts';
 import type { Scan } from '../../load/subject.ts';
 import { answerOf } from '../answer.ts';
-import { bestOf } from '../summary.ts';
 import type { BenchReport, WorkloadName } from '../report.ts';
 import type { Bench, Plan, Step } from '../run.ts';
+import { bestOf } from '../summary.ts';
 import { highestRate } from './highest-rate.ts';
 
 type Calls = Pick<Step, 'batch' | 'valueBytes'>;

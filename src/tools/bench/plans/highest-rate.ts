@@ -86,7 +86,9 @@ export async function highestRate(search: Search): Promise<Omit<Answer, 'name'>>
     const isAbove = (it: Trial): boolean => !it.isKept && it.level >= best.level;
     if (confirmations.length >= CONFIRMATIONS.max) return confirmations.some(isAbove);
     // Misses before the best trial do not count: the stall that caused them may be over.
-    return confirmations.slice(confirmations.indexOf(best)).some((it) => isAbove(it) && it.level <= best.level + STRIDE);
+    return confirmations
+      .slice(confirmations.indexOf(best))
+      .some((it) => isAbove(it) && it.level <= best.level + STRIDE);
   };
   for (let stride = STRIDE; confirmations.length < CONFIRMATIONS.min || !isBracketed(); ) {
     const isKept = await isKeptAt(level, CONFIRMATION_LENGTH);

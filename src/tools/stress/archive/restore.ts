@@ -4,7 +4,7 @@ import { ANYBODY } from '../../../net/rpc/status-queries.ts';
 import { Cluster, type ClusterOptions } from '../../cluster/cluster.ts';
 import { scriptorium } from '../../cluster/command.ts';
 import { WrongAnswer } from '../answers.ts';
-import type { Stats, Servers } from '../target.ts';
+import type { Servers, Stats } from '../target.ts';
 import { archivedThrough, leaderStatus } from './archived.ts';
 import type { FaultyStore } from './faulty-store.ts';
 

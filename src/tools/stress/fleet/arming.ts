@@ -85,7 +85,9 @@ export async function withFaultsInjected<T>(
   const file = `stress-${name}-${randomHex(4)}.sh`;
   const pathOn = ({ root }: Host): string => `${root}/undo/${file}`;
   const outcome = allEnded(
-    injections.map((injection) => runOn(injection.host, `make ${name}`, armAndApply(pathOn(injection.host), injection))),
+    injections.map((injection) =>
+      runOn(injection.host, `make ${name}`, armAndApply(pathOn(injection.host), injection)),
+    ),
   ).then(meanwhile);
   await Promise.allSettled([outcome]);
   const undone = allEnded(injections.map(({ host }) => runOn(host, `undo ${name}`, undoAll(quote(pathOn(host))))));

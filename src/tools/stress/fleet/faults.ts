@@ -11,7 +11,14 @@ import type { Host } from '../../fleet/host.ts';
 import { quote, sh } from '../../fleet/shell.ts';
 import { type FaultName, hold, someOf } from '../faults.ts';
 import type { Random } from '../random.ts';
-import { detached, type FaultInjection, runOn, UNLESS_REMOVED, WITH_SYSTEM_TOOLS, withFaultsInjected } from './arming.ts';
+import {
+  detached,
+  type FaultInjection,
+  runOn,
+  UNLESS_REMOVED,
+  WITH_SYSTEM_TOOLS,
+  withFaultsInjected,
+} from './arming.ts';
 import {
   DEFAULT_QDISCS,
   type Inventory,
@@ -330,7 +337,11 @@ export const FLEET_FAULTS: { readonly [name in FaultName]?: FleetFault } = {
     async strike(scene) {
       const what = scene.random.pick(['scribe', 'worker', 'server']);
       const servers = scene.fleet.servers.filter(({ role }) => what === 'server' || role === what);
-      return await withFaultsInjected('kill-all', killed(scene, servers), async () => `all ${what}s, started again at once`);
+      return await withFaultsInjected(
+        'kill-all',
+        killed(scene, servers),
+        async () => `all ${what}s, started again at once`,
+      );
     },
   },
   pause: {

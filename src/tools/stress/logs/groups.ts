@@ -15,7 +15,7 @@ import { WrongAnswer } from '../answers.ts';
 import { Clients } from '../clients.ts';
 import type { Random } from '../random.ts';
 import type { Caller } from '../store-access.ts';
-import { callerOf, type Stats, type Servers } from '../target.ts';
+import { callerOf, type Servers, type Stats } from '../target.ts';
 import type { Workload, WorkloadContext } from '../workload.ts';
 import { GroupChecker } from './group-checker.ts';
 import { messageOf } from './messages.ts';

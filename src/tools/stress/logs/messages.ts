@@ -17,6 +17,9 @@ export function messageOf(log: string, producer: number, number: number): Messag
   return {
     producer,
     number,
-    text: ''.padEnd((hash.readUInt16LE() % MAX_TEXT_BYTES) + (hash[2]! < 4 ? OUT_OF_LINE_BYTES : 0), hash.toString('base64')),
+    text: ''.padEnd(
+      (hash.readUInt16LE() % MAX_TEXT_BYTES) + (hash[2]! < 4 ? OUT_OF_LINE_BYTES : 0),
+      hash.toString('base64'),
+    ),
   };
 }

@@ -10,7 +10,7 @@ import { Client } from '../../../node/client/client.ts';
 import { WrongAnswer } from '../answers.ts';
 import { Clients } from '../clients.ts';
 import type { Random } from '../random.ts';
-import type { Stats, Servers } from '../target.ts';
+import type { Servers, Stats } from '../target.ts';
 import type { Workload, WorkloadContext } from '../workload.ts';
 import type { Message } from './messages.ts';
 import { type Bookmark, START, StreamChecker } from './stream-checker.ts';

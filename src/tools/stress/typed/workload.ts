@@ -10,10 +10,10 @@ import { WrongAnswer } from '../answers.ts';
 import { Clients } from '../clients.ts';
 import type { Random } from '../random.ts';
 import type { Caller } from '../store-access.ts';
-import { callerOf, type Stats, type Servers } from '../target.ts';
+import { callerOf, type Servers, type Stats } from '../target.ts';
 import type { Workload, WorkloadContext } from '../workload.ts';
-import { EVENTS } from './events.ts';
 import { type Answer, TypedChecker } from './checker.ts';
+import { EVENTS } from './events.ts';
 import type { stressMachine } from './machine.ts';
 
 type StressMachine = ReturnType<typeof stressMachine>;

@@ -110,7 +110,10 @@ test('the command line', async (context) => {
   });
 
   await context.test('`upgrade-code` refuses settings that the schema refuses', async () => {
-    assert.match((await upgradeCode('--machine-settings', '{"priceCents":"7"}')).stderr, /refuses its settings: priceCents/);
+    assert.match(
+      (await upgradeCode('--machine-settings', '{"priceCents":"7"}')).stderr,
+      /refuses its settings: priceCents/,
+    );
     assert.equal((await view(worker)).priceCents, 5);
   });
 

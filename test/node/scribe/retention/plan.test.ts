@@ -6,9 +6,9 @@ import { Holds } from '../../../../src/node/scribe/retention/holds.ts';
 import { isShortOfSpace, snapshotReserveOf, wantsSnapshot } from '../../../../src/node/scribe/retention/log-start.ts';
 import {
   type KeptSnapshot,
-  snapshotsToDrop,
   nextStart,
   type RetentionFacts,
+  snapshotsToDrop,
 } from '../../../../src/node/scribe/retention/plan.ts';
 
 type Facts = Partial<RetentionFacts<KeptSnapshot>>;

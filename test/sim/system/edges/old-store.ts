@@ -11,8 +11,8 @@ import {
 } from '../../../../src/ops/archive/format/contents.ts';
 import { Envelope } from '../../../../src/ops/archive/format/envelope.ts';
 import {
-  FOLDERS,
   dataBlobKey,
+  FOLDERS,
   partKey,
   pointerKeys,
   segmentKey,

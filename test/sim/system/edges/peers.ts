@@ -1,8 +1,8 @@
 /** What peers learn of each other by TLS: the name in a scribe's certificate, and the answer of one that is not formatted. */
 import { LOOPBACK_ONLY } from '../../../../src/net/security.ts';
 import type { CertifiedName } from '../../../../src/net/tls/certified-name.ts';
-import { NO_CLUSTER } from '../../../../src/ops/bootstrap/peer-query.ts';
 import type { Answer, Peer } from '../../../../src/ops/bootstrap/forming.ts';
+import { NO_CLUSTER } from '../../../../src/ops/bootstrap/peer-query.ts';
 import type { Process } from './process.ts';
 
 const answers = new WeakMap<Process, () => Answer>();
