@@ -1,4 +1,5 @@
 /** What a state machine learns about the entry that it applies. */
+import type { DataBlobRange } from '../../core/types.ts';
 import type { BuiltInEntryContext } from './built-in-contract.ts';
 
 const TWO_32 = 2 ** 32;
@@ -14,8 +15,13 @@ export class Entry implements BuiltInEntryContext {
   #state: number | null = null;
   #stream = 0;
 
-  constructor(index: number, term: number, timestampMillis: number, outOfLineValue?: BuiltInEntryContext['body']) {
-    this.body = outOfLineValue;
+  constructor(index: number, term: number, timestampMillis: number, outOfLineValue?: DataBlobRange) {
+    // Stored bundles read `body` and `pack` by these names; see built-in-contract.ts.
+    this.body = outOfLineValue && {
+      pack: outOfLineValue.dataBlob,
+      offset: outOfLineValue.offset,
+      length: outOfLineValue.length,
+    };
     this.index = index;
     this.term = term;
     this.timestampMillis = timestampMillis;

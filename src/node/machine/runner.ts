@@ -82,7 +82,7 @@ export class Runner {
         sectionBytes.push(null);
         if (batch.nodeMajor !== undefined) this.#nameVersion(batch.nodeMajor);
         if (batch.opens !== undefined)
-          this.#machine.dataBlobOpened?.(batch.opens, new Entry(batch.firstIndex, batch.term, batch.timestampMillis));
+          this.#machine.packOpened?.(batch.opens, new Entry(batch.firstIndex, batch.term, batch.timestampMillis));
         if (batch.restored !== undefined)
           this.#machine.clusterRestored?.(
             batch.restored,

@@ -415,7 +415,7 @@ function checkCatalog(catalog: DataBlobCatalog, open: readonly number[]): void {
   )
     throw refusal('index and through must be whole numbers, and live and open lists of the ids of data blobs');
   if (catalog.live.some((id) => id > catalog.through))
-    throw refusal('a live data blob is above through; raise that in dataBlobOpened');
+    throw refusal('a live data blob is above through; raise that in packOpened');
   const killed = open.find(deadBy(catalog));
   if (killed !== undefined)
     throw refusal(`data blob ${killed} takes out-of-line values after entry ${catalog.index}; list it in open`);

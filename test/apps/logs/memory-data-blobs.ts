@@ -38,7 +38,7 @@ export class MemoryDataBlobs implements DataBlobStore {
   open(machine: BuiltInStateMachine, index: number, dataBlob: number): void {
     this.#open = dataBlob;
     if (dataBlob !== 0) this.stored.set(dataBlob, Buffer.alloc(0));
-    machine.dataBlobOpened?.(dataBlob, new Entry(index, 1, 0));
+    machine.packOpened?.(dataBlob, new Entry(index, 1, 0));
   }
 
   async write(id: number, bytes: readonly Uint8Array[]): Promise<void> {

@@ -1,7 +1,7 @@
 /** Keeps documents by name. Their bytes come as out-of-line values and stay on the scribes, so the state has only their places. */
 
 import type { DataBlobRange } from '../../../src/core/types.ts';
-import type { BuiltInStateMachine } from '../../../src/node/machine/built-in-contract.ts';
+import { type BuiltInStateMachine, outOfLineValueOf } from '../../../src/node/machine/built-in-contract.ts';
 import type { DataBlobCatalog } from '../../../src/wire/data-blob.ts';
 
 export const encode = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));
@@ -19,15 +19,16 @@ export default function documents(): BuiltInStateMachine {
   return {
     requiredServices: ['documents'],
     /** A command is `{ put: name }` with an out-of-line value, or `{ remove: name }`. */
-    apply(command, { index, body: outOfLineValue }) {
+    apply(command, context) {
+      const outOfLineValue = outOfLineValueOf(context);
       const { put, remove } = decode(command);
       if (put === undefined) stored.delete(remove);
       else if (outOfLineValue === undefined) throw new Error('a document needs an out-of-line value');
       else stored.set(put, outOfLineValue);
-      dataBlobs.index = index;
+      dataBlobs.index = context.index;
       return undefined;
     },
-    dataBlobOpened(open, { index }) {
+    packOpened(open, { index }) {
       dataBlobs = { index, through: Math.max(dataBlobs.through, open), open };
     },
     /** The place of a document; for an empty query, which data blobs are needed. */

@@ -1,6 +1,6 @@
 /** The named logs as a state machine. A command holds operations of many callers, and each has its own result. */
 
-import type { BuiltInStateMachine } from '../../../node/machine/built-in-contract.ts';
+import { type BuiltInStateMachine, outOfLineValueOf } from '../../../node/machine/built-in-contract.ts';
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { EPOCHS, logIdAt } from '../format/epochs.ts';
@@ -38,7 +38,8 @@ export default function createNamedLogs(): BuiltInStateMachine {
 export function namedLogsOf(table: LogTable): BuiltInStateMachine {
   return {
     apply(command, context) {
-      const { index, body: outOfLineValue } = context;
+      const { index } = context;
+      const outOfLineValue = outOfLineValueOf(context);
       const operations = decodeCommand(command, outOfLineValue?.length);
       if (outOfLineValue !== undefined) table.ledger.noteOutOfLineValue(outOfLineValue, index);
       table.ledger.source = { index, command, outOfLineValue };
@@ -47,7 +48,7 @@ export function namedLogsOf(table: LogTable): BuiltInStateMachine {
       return encodeAnswers(answers);
     },
     read: (query) => (isGroupKind(query[0] ?? 0) ? table.groups.answer(query) : answer(table, query)),
-    dataBlobOpened: (dataBlob, context) => table.dataBlobOpened(dataBlob, context),
+    packOpened: (dataBlob, context) => table.dataBlobOpened(dataBlob, context),
     clusterRestored: (mark, context) => table.clusterRestored(mark, context),
     requiredServices: ['logs'],
     report: () => ({ logs: table.reportOf(table.takeChanged()) }),

@@ -130,7 +130,7 @@ export class LogTable {
     return this.#names.from(name);
   }
 
-  /** See `BuiltInStateMachine.dataBlobOpened`. */
+  /** See `BuiltInStateMachine.packOpened`. */
   dataBlobOpened(dataBlob: number, { index }: EntryContext): void {
     if (this.ledger.openForOutOfLineValues(dataBlob, index)) this.#changed ??= new Set();
   }

@@ -94,7 +94,7 @@ export class TypedMachine implements BuiltInStateMachine {
     });
   }
 
-  dataBlobOpened(dataBlob: number, entry: EntryContext): void {
+  packOpened(dataBlob: number, entry: EntryContext): void {
     this.#parts.logs.dataBlobOpened(dataBlob, entry);
   }
 

@@ -14,7 +14,7 @@ import { Peers, type StatusWatch } from '../../../net/rpc/peers.ts';
 import { listSnapshots, readSnapshot } from '../../../net/rpc/snapshots.ts';
 import { askEach, type FoundScribe, workerIn } from '../../../net/rpc/status-queries.ts';
 import { type Access, openSecurity, TLS } from '../../../net/security.ts';
-import type { BuiltInEntryContext } from '../../../node/machine/built-in-contract.ts';
+import { type BuiltInEntryContext, outOfLineValueOf } from '../../../node/machine/built-in-contract.ts';
 import { CrashLocation } from '../../../node/machine/crash-location.ts';
 import { machinePieces, Runner } from '../../../node/machine/runner.ts';
 import { machineBatch } from '../../../node/machine/tasks.ts';
@@ -401,7 +401,7 @@ class CommandReader {
           index: place.index,
           term: place.term,
           timestampMillis: place.timestampMillis,
-          ...(place.body && { outOfLineValue: place.body }),
+          ...(place.body && { outOfLineValue: outOfLineValueOf(place) }),
           command: new Uint8Array(command),
         });
     };

@@ -62,7 +62,7 @@ export class Ledger {
     return this.index;
   }
 
-  /** See `BuiltInStateMachine.dataBlobOpened`. Returns whether anything has changed. */
+  /** See `BuiltInStateMachine.packOpened`. Returns whether anything has changed. */
   openForOutOfLineValues(id: number, index: number): boolean {
     if (id === this.#outOfLineDataBlob) return false;
     this.#outOfLineDataBlob = id;
