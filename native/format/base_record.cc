@@ -1,3 +1,4 @@
+// Encodes and decodes base records, which hold the state of each sublog at the start of a segment (base_record.h).
 #include "format/base_record.h"
 
 #include <cstring>
@@ -7,6 +8,7 @@
 namespace scriptorium {
 namespace {
 
+// The first byte of a base record's payload says whether the record is the head or describes a sublog.
 constexpr uint8_t kHead = 0;
 constexpr uint8_t kSublog = 1;
 
@@ -22,7 +24,9 @@ IndexTerm NextIndexTerm(VarintReader* from) {
   return {index, from->NextUpTo(kMaxInteger)};
 }
 
-bool Possible(const SublogBase& base) {
+// Returns true if `base` describes a log that can exist. The term runs must cover exactly the entries from the start of
+// the log to its tail, terms must never decrease, and no configuration may lie beyond the tail.
+bool IsConsistent(const SublogBase& base) {
   if (base.tail.index < base.log_start.index || base.tail.term < base.log_start.term) return false;
   if (base.tail.index == base.log_start.index) {
     return base.tail == base.log_start && base.term_runs.empty() && base.configurations.empty();
@@ -66,7 +70,7 @@ std::vector<uint8_t> EncodeSublogBase(const SublogBase& base) {
 }
 
 Result<SublogBase> DecodeSublogBase(std::span<const uint8_t> payload) {
-  if (payload.empty() || payload[0] != kSublog) return CorruptBase("is of no known kind");
+  if (payload.empty() || payload[0] != kSublog) return CorruptBase("has an unknown kind");
   VarintReader reader(payload.subspan(1));
   SublogBase base;
   base.log_start = NextIndexTerm(&reader);
@@ -77,7 +81,7 @@ Result<SublogBase> DecodeSublogBase(std::span<const uint8_t> payload) {
   if (const auto vote = reader.Bytes(base.hard_state.voted_for.size()); !vote.empty()) {
     std::memcpy(base.hard_state.voted_for.data(), vote.data(), vote.size());
   }
-  // Limit the number of terms and configurations by the input size, so that a damaged number cannot use up the memory.
+  // Both counts below are limited by the remaining input, so that a damaged count cannot exhaust the memory.
   const uint64_t runs = reader.NextUpTo(reader.left() / 2);
   TermRun last{0, 0};
   for (uint64_t run = 0; run < runs && reader.ok(); ++run) {
@@ -101,7 +105,7 @@ Result<SublogBase> DecodeSublogBase(std::span<const uint8_t> payload) {
     base.value.assign(value.begin(), value.end());
   }
   if (!reader.done()) return CorruptBase("has the wrong length");
-  if (!Possible(base)) return CorruptBase("tells of a log that cannot be");
+  if (!IsConsistent(base)) return CorruptBase("describes an impossible log");
   return base;
 }
 
@@ -114,7 +118,7 @@ std::vector<uint8_t> EncodeBaseHead(const BaseHead& head) {
 bool IsBaseHead(std::span<const uint8_t> payload) { return !payload.empty() && payload[0] == kHead; }
 
 Result<BaseHead> DecodeBaseHead(std::span<const uint8_t> payload) {
-  if (!IsBaseHead(payload)) return CorruptBase("is not the head where one must stand");
+  if (!IsBaseHead(payload)) return CorruptBase("at the start of a segment is not the head record");
   VarintReader reader(payload.subspan(1));
   BaseHead head;
   head.sublogs = reader.Next();

@@ -1,12 +1,14 @@
+// Checks and rewrites the headers of batches (batch.h). The byte offsets are those of docs/internals/wire-format.md.
 #include "format/batch.h"
 
+#include "base/assert.h"
 #include "base/crc32c.h"
 #include "base/little_endian.h"
 
 namespace scriptorium {
 namespace {
 
-constexpr uint8_t kNoop = 0;
+constexpr uint8_t kNoop = 0;  // The kind of a batch whose entries carry no command.
 
 Status Bad(const char* what) { return Status(Code::kBadBatch, std::string("batch refused: ") + what); }
 
@@ -31,26 +33,31 @@ Result<BatchHeader> ReadFields(std::span<const uint8_t> bytes) {
     return Bad("sublog, term or index beyond 2^53");
   }
   if (header.bytes() > kMaxBatchBytes) return Bad("longer than 4 MiB");
-  // Each log entry takes at least 4 bytes, for its length. So the size of the batch content limits the number of
-  // entries. Only a no-op may stand for more, so that indexes can jump.
+  // Each log entry takes at least 4 bytes, for its length, so the size of the content limits the number of entries.
+  // A no-op batch is exempt. It stores one entry but may count many, which lets the log skip a range of indexes.
   const uint32_t stored = header.kind == kNoop ? 1 : header.count;
   if (header.content_bytes / 4 < stored) return Bad("more entries than its content can hold");
   if (header.bytes() > bytes.size()) return Bad("shorter than its header says");
   return header;
 }
 
-bool HasSoundPlace(const uint8_t* batch) {
+// Returns true if the place field of a bulk batch (see IsBulk in batch.h) matches the checksum that follows it.
+bool HasValidPlace(const uint8_t* batch) {
   return Load<uint32_t>(batch + kPlaceOffset + kPlaceBytes) == Crc32c(batch + kPlaceOffset, kPlaceBytes);
 }
 
 }  // namespace
 
 bool IsWholeBulk(const BatchHeader& header, std::span<const uint8_t> batch) {
-  constexpr uint64_t kBlockBytes = 4096, kSumBytes = 4, kMaxDataBlobBytes = 64 << 20;
-  if (header.count != 1 || header.bytes() < kStubBytes || !HasSoundPlace(batch.data())) return false;
+  // An out-of-line value consists of whole blocks, and carries one checksum for each block.
+  constexpr uint64_t kBlockBytes = 4096;
+  constexpr uint64_t kSumBytes = 4;
+  constexpr uint64_t kMaxDataBlobBytes = 64 << 20;
+  if (header.count != 1 || header.bytes() < kStubBytes || !HasValidPlace(batch.data())) return false;
   if (Load<uint32_t>(&batch[kBatchHeaderBytes]) != header.bytes() - kPlaceOffset) return false;
   const uint64_t data_blob = Load<uint64_t>(&batch[kPlaceOffset]);
-  const uint64_t offset = Load<uint32_t>(&batch[kPlaceOffset + 8]), length = Load<uint32_t>(&batch[kPlaceOffset + 12]);
+  const uint64_t offset = Load<uint32_t>(&batch[kPlaceOffset + 8]);
+  const uint64_t length = Load<uint32_t>(&batch[kPlaceOffset + 12]);
   if (data_blob > kMaxInteger || offset + length > kMaxDataBlobBytes) return false;
   if (header.kind == kBatchPlan) return header.bytes() == kStubBytes + length;
   return (offset | length) % kBlockBytes == 0 &&
@@ -58,8 +65,9 @@ bool IsWholeBulk(const BatchHeader& header, std::span<const uint8_t> batch) {
 }
 
 bool MakeStub(std::span<uint8_t> start) {
+  SCRIPTORIUM_ASSERT(start.size() >= kStubBytes, "the buffer has room for a stub");
   uint8_t* at = start.data();
-  if (Load<uint32_t>(at + 52) != Crc32c(at, 52) || !IsBulk(at[5]) || !HasSoundPlace(at)) return false;
+  if (Load<uint32_t>(at + 52) != Crc32c(at, 52) || !IsBulk(at[5]) || !HasValidPlace(at)) return false;
   Store<uint32_t>(at + 44, kStubBytes - kBatchHeaderBytes);
   Store<uint32_t>(at + kBatchHeaderBytes, kStubBytes - kPlaceOffset);
   return FinishBatch(start).ok();
@@ -92,6 +100,7 @@ void LimitCount(uint8_t* batch, uint32_t count) {
 }
 
 void WriteLostHeader(const BatchHeader& known, std::span<uint8_t> bytes) {
+  SCRIPTORIUM_ASSERT(bytes.size() >= known.bytes(), "the buffer holds the whole lost batch");
   uint8_t* at = bytes.data();
   std::memset(at, 0, kBatchHeaderBytes);
   Store<uint32_t>(at, kBatchMagic);

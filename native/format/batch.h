@@ -1,6 +1,6 @@
-// The header of a batch: a run of log entries that the leader encodes once, and that is sent and stored unchanged. The
-// engine checks each batch before storing it and after reading it, but never decodes the entries
-// (docs/internals/disk-format.md).
+// A batch is a run of log entries of one term. The leader encodes a batch once, and it is then sent and stored
+// unchanged. This file describes the header of a batch. The journal checks each batch before storing it and after
+// reading it, but never decodes the entries. docs/internals/wire-format.md has the layout.
 #ifndef SCRIPTORIUM_BATCH_H_
 #define SCRIPTORIUM_BATCH_H_
 
@@ -19,6 +19,7 @@ inline constexpr size_t kMaxBatchBytes = 4 << 20;
 // Indexes, terms and sublogs become JavaScript numbers, which are exact only up to 2^53 - 1.
 inline constexpr uint64_t kMaxInteger = (uint64_t{1} << 53) - 1;
 
+// Some values of BatchHeader::kind. docs/internals/wire-format.md lists all kinds.
 inline constexpr uint8_t kBatchCommand = 1;
 inline constexpr uint8_t kBatchConfiguration = 2;
 inline constexpr uint8_t kBatchSynthetic = 5;
@@ -26,14 +27,17 @@ inline constexpr uint8_t kBatchOutOfLineValue = 6;
 inline constexpr uint8_t kBatchPlan = 7;
 inline constexpr uint8_t kBatchLastKind = 7;
 
-// Bulk batches hold bytes that only scribes need (src/wire/batch/bulk.ts). Their one entry begins with a place, which
-// has a checksum of its own. Such a batch that ends after the place is a stub.
+// Returns true for a bulk batch: one that carries an out-of-line value, or the plan from which scribes build a data
+// blob. Only scribes need that content (src/wire/batch/bulk.ts).
+//
+// A bulk batch has exactly one entry. The entry begins with a "place": the number of a data blob, an offset and a
+// length, followed by a checksum of these three. A stub is a bulk batch that was cut off after this checksum.
 constexpr bool IsBulk(uint8_t kind) { return kind == kBatchOutOfLineValue || kind == kBatchPlan; }
 inline constexpr size_t kPlaceOffset = kBatchHeaderBytes + 4;
 inline constexpr size_t kPlaceBytes = 16;
 inline constexpr size_t kStubBytes = kPlaceOffset + kPlaceBytes + 4;
 
-// This timestamp marks a batch whose content was lost through disk damage.
+// The timestamp that marks a batch as lost: its content was damaged on disk, and WriteLostHeader gave it a new header.
 inline constexpr uint64_t kLostTime = UINT64_MAX;
 
 struct BatchHeader {
@@ -42,15 +46,16 @@ struct BatchHeader {
   uint64_t term;
   uint64_t first_index;
   uint64_t timestamp_millis;
-  uint32_t count;
-  uint32_t content_bytes;
+  uint32_t count;          // Number of log entries.
+  uint32_t content_bytes;  // Size of the batch without its header.
   uint32_t content_crc;
 
   uint64_t bytes() const { return kBatchHeaderBytes + uint64_t{content_bytes}; }
   uint64_t last_index() const { return first_index + count - 1; }
   bool lost() const { return timestamp_millis == kLostTime; }
-  // Checksum of the batch content as it is on disk now, even if the content is damaged.
+  // Returns the checksum of the content as it was written. A lost batch stores the complement of this checksum.
   uint32_t written_crc() const { return lost() ? ~content_crc : content_crc; }
+  // Returns the checksum of the original, undamaged content, or nothing if the batch is lost.
   std::optional<uint32_t> known_content_crc() const { return lost() ? std::nullopt : std::optional(content_crc); }
 };
 
@@ -63,16 +68,19 @@ Result<BatchHeader> ParseBatch(std::span<const uint8_t> bytes);
 // Adds the checksums to the batch at the start of `bytes`. The caller must have filled in all other header fields.
 Result<BatchHeader> FinishBatch(std::span<uint8_t> bytes);
 
-// True if a bulk batch has a sound place, and all the bytes that this announces.
+// Returns true if the place field of a bulk batch is valid, and the batch holds as many bytes as that field announces.
 bool IsWholeBulk(const BatchHeader& header, std::span<const uint8_t> batch);
 
-// Turns the first kStubBytes of a bulk batch into its stub. Returns false if they are damaged.
+// Turns `start`, a copy of the first kStubBytes of a bulk batch, into the stub of that batch. Returns false if the
+// header or the place field is damaged.
 bool MakeStub(std::span<uint8_t> start);
 
-// Makes a valid batch count at most `count` entries. The bytes of the others stay in its content, and mean nothing.
+// Lowers the entry count of a valid batch to at most `count`, and updates the header's checksum. This serves a log that
+// was truncated inside the batch. The bytes of the dropped entries stay in the content, where readers ignore them.
 void LimitCount(uint8_t* batch, uint32_t count);
 
-// Writes a header that marks a damaged batch as lost. The checksum is wrong on purpose, so readers reject the batch.
+// Overwrites the header of the damaged batch in `bytes` with one that marks the batch as lost. The other fields come
+// from `known`. The content checksum is wrong on purpose, so that readers keep rejecting the batch after it is moved.
 void WriteLostHeader(const BatchHeader& known, std::span<uint8_t> bytes);
 
 }  // namespace scriptorium

@@ -1,8 +1,10 @@
+// Builds blocks in memory, and decodes blocks that were read from disk (block.h). The byte offsets are those of
+// docs/internals/disk-format.md.
 #include "format/block.h"
 
 #include <algorithm>
-#include <cassert>
 
+#include "base/assert.h"
 #include "base/crc32c.h"
 #include "base/little_endian.h"
 #include "format/prior_content.h"
@@ -92,7 +94,7 @@ Status WalkRecords(std::span<const uint8_t> block, const BlockHeader& header,
 }
 
 void BlockBuffer::Begin(Position position, uint64_t sequence, size_t limit, size_t alignment) {
-  assert(limit <= bytes_.size());
+  SCRIPTORIUM_ASSERT(limit <= bytes_.size(), "a block's size limit fits its buffer");
   position_ = position;
   sequence_ = sequence;
   last_ordinal_ = 0;
@@ -104,6 +106,7 @@ void BlockBuffer::Begin(Position position, uint64_t sequence, size_t limit, size
 }
 
 uint32_t BlockBuffer::Append(RecordType type, uint64_t sublog, uint64_t ordinal, std::span<const uint8_t> payload) {
+  SCRIPTORIUM_ASSERT(used_ + RecordBytes(payload.size()) <= bytes_.size(), "a record fits the buffer of its block");
   uint8_t* to = bytes_.data() + used_;
   to[0] = static_cast<uint8_t>(type);
   to[1] = 0;
@@ -128,6 +131,7 @@ uint32_t BlockBuffer::Append(RecordType type, uint64_t sublog, uint64_t ordinal,
 
 BlockHeader BlockBuffer::Finish(uint64_t nonce, uint64_t durable_through, uint32_t previous_crc,
                                 const PriorContent& prior, SectorSums* sums) {
+  SCRIPTORIUM_ASSERT(block_bytes() <= bytes_.size(), "a block with its padding fits its buffer");
   BlockHeader header;
   header.sequence = sequence_;
   header.nonce = nonce;
@@ -143,7 +147,7 @@ BlockHeader BlockBuffer::Finish(uint64_t nonce, uint64_t durable_through, uint32
   SumSectors(header.block_bytes);
   const std::span<uint32_t> crcs = std::span(crcs_).first(header.block_bytes / kSectorBytes);
   header.content_crc = ContentCrc(header.content_bytes);
-  // Count the sectors whose content is already on disk. The first one never is, as it contains the new block header.
+  // Count the sectors that equal the file's old content. The first sector has the new header, so it differs.
   const auto rest_offset = header.offset + static_cast<uint32_t>(kSectorBytes);
   header.same_sectors = prior.in_table()
                             ? prior.CountUnwritten(crcs.subspan(1), rest_offset)
@@ -156,7 +160,8 @@ BlockHeader BlockBuffer::Finish(uint64_t nonce, uint64_t durable_through, uint32
   return header;
 }
 
-// Computes the checksum of each complete sector up to `end`. Skips the first sector, whose header can still change.
+// Computes the checksums of the complete sectors before `end` that have none yet. The first sector is skipped, because
+// it contains the block header, which is written last.
 void BlockBuffer::SumSectors(size_t end) {
   if (end < summed_ + kSectorBytes) return;
   const size_t sectors = (end - summed_) / kSectorBytes;

@@ -1,7 +1,9 @@
+// Builds and decodes the footer, which lists the records of a full segment (footer.h).
 #include "format/footer.h"
 
 #include <algorithm>
 
+#include "base/assert.h"
 #include "base/little_endian.h"
 #include "base/varint.h"
 
@@ -10,7 +12,8 @@ namespace {
 
 // Maximum size of a batch entry in the footer, in bytes: tag, sublog, term, first index, count, offset and length.
 constexpr size_t kMaxBatchEntryBytes = 1 + 3 * 8 + 3 * 5;
-constexpr size_t kMaxPrefixBytes = kMaxVarintBytes;  // Each footer block starts with a record count.
+constexpr size_t kMaxPrefixBytes = kMaxVarintBytes;  // Each footer record starts with a count of base records.
+// Maximum size of the entries in one footer block.
 constexpr size_t kMaxChunkBytes = kMaxFooterBlockBytes - kMaxAlignment - kMaxPrefixBytes;
 // The first byte of a footer entry holds the record type in its low 4 bits and the kind of batch in its high 4 bits.
 constexpr int kKindShift = 4;
@@ -26,7 +29,8 @@ void FooterBuilder::Note(RecordType type, uint64_t sublog, std::span<const uint8
   }
   const size_t begin = entries_.size();
   if (HoldsBatch(type)) {
-    // The caller has already checked that `payload` is a valid batch.
+    SCRIPTORIUM_ASSERT(payload.size() >= kBatchHeaderBytes, "a batch is checked before the footer lists it");
+    // The fields at offsets 5, 16, 24 and 40 of a batch are its kind, term, first index and entry count.
     const uint8_t* at = payload.data();
     entries_.push_back(static_cast<uint8_t>(static_cast<int>(type) | (at[5] << kKindShift)));
     PutVarint(&entries_, sublog);
@@ -91,7 +95,7 @@ Status FooterReader::Read(std::span<const uint8_t> payload, const std::function<
       const uint64_t bytes = reader.NextUpTo(kMaxBatchBytes);
       if (!reader.ok() || kind > kBatchLastKind || bytes < kBatchHeaderBytes || batch.count == 0 ||
           batch.first_index == 0 || batch.first_index > kMaxInteger - batch.count || batch.sublog > kMaxInteger) {
-        return CorruptFooter("names a batch that cannot be");
+        return CorruptFooter("lists an impossible batch");
       }
       if (bytes > end_ - next_offset_ - gap || next_offset_ + gap < begin_) {
         return CorruptFooter("points outside its segment");
@@ -100,7 +104,7 @@ Status FooterReader::Read(std::span<const uint8_t> payload, const std::function<
       entry.offset = next_offset_ + static_cast<uint32_t>(gap);
       next_offset_ = entry.offset + static_cast<uint32_t>(bytes);
     } else {
-      if (kind != 0) return CorruptFooter("holds an entry of no known kind");
+      if (kind != 0) return CorruptFooter("has an entry of an unknown kind");
       entry.payload = reader.Bytes(reader.Next());
     }
     if (!reader.ok()) break;

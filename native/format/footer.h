@@ -1,6 +1,6 @@
-// The footer of a full segment lists all records in order. So a journal can be opened without reading all blocks. The
-// footer says where each batch is, and holds a copy of all other records, which are small. FooterReader checks every
-// length from disk and never points outside the segment.
+// The footer of a full segment lists the segment's records in order, so that a journal can be opened without reading
+// all of its blocks. For a batch, the footer has only the position and a few header fields. The base records at the
+// start of the segment (base_record.h) are only counted. All other records are small, and are copied into the footer.
 #ifndef SCRIPTORIUM_FOOTER_H_
 #define SCRIPTORIUM_FOOTER_H_
 
@@ -17,6 +17,7 @@ namespace scriptorium {
 
 inline constexpr size_t kMaxFooterBlockBytes = 1 << 20;
 
+// One record of a segment, as the footer lists it.
 struct FooterEntry {
   RecordType type;
   uint64_t ordinal;
@@ -26,13 +27,15 @@ struct FooterEntry {
   std::span<const uint8_t> payload;  // The complete payload. Set for all records except batches.
 };
 
+// Collects the footer in memory while a segment is written.
 class FooterBuilder {
  public:
-  // `offset` is the position of the payload in the segment, in bytes.
+  // Adds a record to the footer. `offset` is the position of the record's payload in the segment, in bytes.
   void Note(RecordType type, uint64_t sublog, std::span<const uint8_t> payload, uint32_t offset);
   void Clear();
 
-  // Returns the maximum size of a footer that lists `records` more records and copies `payload_bytes` of their data.
+  // Returns an upper bound for the footer's size on disk, in bytes, after `records` more records are added.
+  // `payload_bytes` is the total size of the payloads that the footer must copy from these records.
   uint64_t SpaceWith(size_t records, size_t payload_bytes, uint32_t alignment) const;
   // Returns the payloads of the records that form the footer. Each record must be written to a separate block.
   std::vector<std::vector<uint8_t>> Payloads() const;
@@ -44,19 +47,22 @@ class FooterBuilder {
   uint32_t next_offset_ = 0;  // End of the last batch. The offset of the next batch is stored relative to this end.
 };
 
+// What the writer must remember about an unfinished segment in order to write its footer and trailer later.
 struct SegmentProgress {
-  uint64_t first_sequence = 0;
-  uint64_t first_ordinal = 0;
-  uint32_t previous_crc = 0;  // Header checksum of the last block in the previous segment.
+  uint64_t first_sequence = 0;  // Sequence number of the segment's first block.
+  uint64_t first_ordinal = 0;   // Ordinal of the segment's first record.
+  uint32_t previous_crc = 0;    // Header checksum of the last block in the previous segment.
   FooterBuilder footer;
 };
 
+// Decodes a footer from disk. Checks every length, and never reports a batch that lies outside the segment.
 class FooterReader {
  public:
   // Batches must lie between the offsets `begin` and `end`. `first_ordinal` is the number of the first record.
   FooterReader(uint32_t begin, uint32_t end, uint64_t first_ordinal)
       : begin_(begin), end_(end), next_ordinal_(first_ordinal) {}
-  // Call Read() for each part of the footer, in order. It passes each record that the part lists to `visit`.
+  // Decodes the payload of one footer record, and calls `visit` for each entry. A large footer consists of several
+  // records, which must be passed in order. Returns CORRUPT if the payload is invalid.
   Status Read(std::span<const uint8_t> payload, const std::function<Status(const FooterEntry&)>& visit);
 
   uint64_t next_ordinal() const { return next_ordinal_; }

@@ -1,3 +1,4 @@
+// Turns a free segment file into the journal's next segment (free_segment.h).
 #include "format/free_segment.h"
 
 #include <algorithm>
@@ -8,18 +9,20 @@
 namespace scriptorium {
 namespace {
 
+// These spellings are part of the format on disk.
 constexpr char kFreeSegmentPrefix[] = "spare-";
 constexpr char kFreeSegmentSuffix[] = ".seg";
 constexpr size_t kReadChunkBytes = 256 << 10;
 
-// Copies the checksums at the end of a full segment file to `table`. Returns false if they are missing or invalid.
+// Fills `table` from the sector checksums that were stored when the file was last a full segment (sector_sums.h).
+// Returns false if they are missing or unusable. `next` is the header that the file is about to get.
 bool FillFromSums(File& file, uint64_t free_segment, const SegmentHeader& next, uint8_t* table) {
   Identity identity;
   identity.cluster_id = next.cluster_id;
   identity.storage_uuid = next.storage_uuid;
   Result<ReadSegmentHeader> former = LoadSegmentHeader(file, free_segment, identity);
   if (!former.ok() || former.value().header.segment_bytes != next.segment_bytes) return false;
-  // If new blocks will overwrite the file's old headers, compute all checksums again: none are stored for the headers.
+  // The stored checksums are valid only from the old segment's first block on. The new blocks must not begin earlier.
   if (former.value().header.blocks_begin() > next.blocks_begin()) return false;
   Result<bool> loaded = LoadSectorSums(file, former.value().header, table);
   return loaded.ok() && loaded.value();
@@ -39,7 +42,7 @@ Status NoteContent(File& file, uint64_t free_segment, const SegmentHeader& next,
   return Status();
 }
 
-// Writes new headers and the checksums of the old data to the front of a file that was a segment, and syncs the file.
+// Prepares a former segment for reuse. Writes new headers and the checksums of the old content, and syncs the file.
 Status Recycle(File& file, uint64_t free_segment, SegmentHeader* header, PriorContent* prior,
                const std::atomic<bool>* abandon) {
   const uint64_t table_bytes = PriorTableBytes(header->segment_bytes);
@@ -57,7 +60,8 @@ Status Recycle(File& file, uint64_t free_segment, SegmentHeader* header, PriorCo
   return status.ok() ? file.Sync() : status;
 }
 
-// Makes a segment of a file that never was one. It needs only headers, if the rest is known to read as zeros.
+// Prepares a file that has never been a segment. If the file system reports the rest of the file as a hole, which
+// reads as zeros, only the headers are written. Otherwise the whole file is filled with zeros.
 Status UseNew(File& file, const SegmentHeader& header, const std::atomic<bool>* abandon) {
   const uint64_t front = RoundUp(2 * kSegmentHeaderBytes, header.alignment);
   const Hole hole = file.NextHole(front);
@@ -80,7 +84,7 @@ Status CheckFreeSegment(FileSystem& files, const std::string& directory, uint64_
   if (!file.ok()) return file.status();
   Result<uint64_t> size = file.value()->Size();
   if (!size.ok()) return size.status();
-  if (size.value() != bytes) return Status(Code::kBadOption, path + ": has another size");
+  if (size.value() != bytes) return Status(Code::kBadOption, path + ": does not have the size of a segment");
   return file.value()->Reuse(bytes);
 }
 

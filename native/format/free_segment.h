@@ -1,6 +1,9 @@
-// Free segments: disk space for the next segments. Most were segments that are no longer needed. New headers with a new
-// random number make the old blocks in such a file invalid. Checksums of the old sectors show after a crash which
-// sectors were not overwritten yet.
+// A free segment is a file that holds disk space for a future segment. Most free segments are former segments that the
+// journal no longer needs. Reusing such a file is cheaper than allocating a new one, but its old content stays in it.
+//
+// Two measures keep recovery from being misled by the old content. The file gets headers with a new random nonce, which
+// makes all old blocks invalid. It also gets a table with a checksum of each old sector, from which recovery can see
+// which sectors a crash left unwritten (prior_content.h).
 #ifndef SCRIPTORIUM_FREE_SEGMENT_H_
 #define SCRIPTORIUM_FREE_SEGMENT_H_
 
@@ -14,21 +17,23 @@
 
 namespace scriptorium {
 
-// A free segment has the number of the segment that it was. Numbers from this one on are for files that were none.
+// A former segment keeps its number as a free segment. Newly allocated free segments are numbered from here on.
 inline constexpr uint64_t kFirstNewFreeSegment = uint64_t{1} << 63;
 
 std::string FreeSegmentName(uint64_t number);
 std::optional<uint64_t> ParseFreeSegmentName(const std::string& name);
 
+// A segment that is ready for its first block.
 struct MadeSegment {
   SegmentHeader header;
-  PriorContent prior;
+  PriorContent prior;  // What the file held before it became this segment.
 };
 
 // Returns OK if the free segment can become a segment of this size without more disk space.
 Status CheckFreeSegment(FileSystem& files, const std::string& directory, uint64_t free_segment, uint64_t bytes,
                         bool direct);
-// Makes free segment number `free_segment` a new segment. Stops and returns CLOSED if `*abandon` becomes true.
+// Turns the free segment with the number `free_segment` into the segment that `header` describes. On success, the
+// file's content and new name are durable. Another thread may set `*abandon` to make the call stop and return CLOSED.
 Result<MadeSegment> UseFreeSegment(FileSystem& files, const std::string& directory, uint64_t free_segment,
                                    SegmentHeader header, bool direct, const std::atomic<bool>* abandon);
 

@@ -1,5 +1,7 @@
+// Reads, writes and checks the file IDENTITY, which says who owns a journal directory (identity.h).
 #include "format/identity.h"
 
+#include "base/assert.h"
 #include "base/crc32c.h"
 #include "base/little_endian.h"
 
@@ -32,6 +34,7 @@ Status CheckFormatVersion(uint32_t version, const std::string& path) {
 }
 
 std::array<uint8_t, kIdentityBytes> EncodeIdentity(const Identity& identity) {
+  SCRIPTORIUM_ASSERT(identity.scribe_id.size() <= kMaxScribeIdBytes, "a scribe id is checked before it is encoded");
   std::array<uint8_t, kIdentityBytes> bytes{};
   uint8_t* to = bytes.data();
   Store<uint64_t>(to, kIdentityMagic);
@@ -76,12 +79,13 @@ Result<LoadedIdentity> ReadIdentity(FileSystem& files, const std::string& path) 
   if (!read.ok()) return read.status();
   Result<Identity> identity = DecodeIdentity({bytes.data(), read.value()}, path);
   if (identity.ok()) return LoadedIdentity{identity.value(), false};
+  // The file is damaged. Flip each bit in turn, and accept the result if its checksum is then right.
   for (size_t bit = 0; identity.status().code() == Code::kCorrupt && bit < 8 * read.value(); ++bit) {
-    const auto turn = [&] { bytes[bit / 8] ^= static_cast<uint8_t>(1 << bit % 8); };
-    turn();
+    const auto flip = [&] { bytes[bit / 8] ^= static_cast<uint8_t>(1 << bit % 8); };
+    flip();
     Result<Identity> repaired = DecodeIdentity({bytes.data(), read.value()}, path);
     if (repaired.ok()) return LoadedIdentity{repaired.value(), true};
-    turn();
+    flip();
   }
   return identity.status();
 }

@@ -1,5 +1,8 @@
-// The identity of a journal directory. A scribe with a new disk is a new member of the cluster, even if it keeps its
-// name (R26). Each segment repeats the ids, to detect segments of other directories.
+// The file IDENTITY says which cluster and which scribe own a journal directory. It also holds the storage uuid, a
+// random id of the directory itself. A scribe with a new disk has forgotten its votes, so the cluster must treat it as
+// a new member even if it keeps its name (R26). The storage uuid makes that visible.
+//
+// Each segment header repeats the cluster id and the storage uuid, so that a segment from elsewhere is detected.
 #ifndef SCRIPTORIUM_IDENTITY_H_
 #define SCRIPTORIUM_IDENTITY_H_
 
@@ -14,8 +17,9 @@
 namespace scriptorium {
 
 inline constexpr uint32_t kFormatVersion = 2;
-// The version in the identity of a directory that may have values, cuts inside batches and small segments. A build that
-// knows none of these would take them for damage, and offer to cut them off.
+// The version in the identity of a DurableLog's directory. Such a directory may use three newer features: value
+// records, truncations inside a batch, and small segments. The higher version makes older builds refuse the directory.
+// They would otherwise mistake these features for damage, and offer a repair that removes data.
 inline constexpr uint32_t kExtendedFormatVersion = 3;
 inline constexpr size_t kIdentityBytes = 128;
 inline constexpr size_t kMaxScribeIdBytes = 64;
@@ -30,9 +34,10 @@ struct Identity {
   std::string scribe_id;
   Id128 storage_uuid{};
   uint64_t created_millis = 0;
-  bool is_extended = false;
+  bool is_extended = false;  // True if the directory has kExtendedFormatVersion.
 };
 
+// The owner that the caller expects a directory to have. A field that is not set matches any value.
 struct ExpectedIdentity {
   std::optional<Id128> cluster_id;
   std::optional<std::string> scribe_id;
@@ -55,6 +60,7 @@ struct LoadedIdentity {
 Result<LoadedIdentity> ReadIdentity(FileSystem& files, const std::string& path);
 // Writes the identity file and syncs its content. The caller must sync the directory to make the file name durable.
 Status WriteIdentity(FileSystem& files, const std::string& path, const Identity& identity);
+// Returns WRONG_IDENTITY if `found` differs from `expected`. `directory` is used only in the error message.
 Status CheckIdentity(const Identity& found, const ExpectedIdentity& expected, const std::string& directory);
 
 }  // namespace scriptorium

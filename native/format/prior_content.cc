@@ -1,7 +1,9 @@
+// Compares sectors with what a segment file held before the segment was made (prior_content.h).
 #include "format/prior_content.h"
 
 #include <vector>
 
+#include "base/assert.h"
 #include "base/crc32c.h"
 #include "base/little_endian.h"
 
@@ -27,6 +29,7 @@ uint32_t PriorContent::CountUnwritten(std::span<const uint8_t> bytes, uint32_t o
 }
 
 uint32_t PriorContent::CountUnwritten(std::span<const uint32_t> crcs, uint32_t offset) const {
+  SCRIPTORIUM_ASSERT(table_ != nullptr, "checksums are compared only for a reused segment file");
   const size_t first = offset / kSectorBytes;
   uint32_t count = 0;
   for (size_t at = 0; at < crcs.size() && (first + at + 1) * sizeof(uint32_t) <= table_->size(); ++at) {

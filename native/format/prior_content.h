@@ -1,6 +1,8 @@
-// Remembers what each 512-byte sector of a segment file held before the segment was made: zeros in a new file, data
-// with a known checksum in a reused file. A sector with unchanged content was not written since. So recovery can tell a
-// torn write from later damage (recovery.h).
+// Recovery must tell a write that a crash interrupted from a block that was damaged later (recovery/recovery.h). An
+// interrupted write leaves some 512-byte sectors with the content that they had before the segment was made.
+//
+// PriorContent recognizes that content. In a new file it is zeros. In a reused file it is old data, and the segment
+// stores a table with the checksum of each old sector.
 #ifndef SCRIPTORIUM_PRIOR_CONTENT_H_
 #define SCRIPTORIUM_PRIOR_CONTENT_H_
 
@@ -13,18 +15,23 @@
 
 namespace scriptorium {
 
+// Returns the size of a table that has one checksum for each sector of `segment_bytes` bytes.
 constexpr uint64_t PriorTableBytes(uint64_t segment_bytes) { return segment_bytes / kSectorBytes * sizeof(uint32_t); }
 
 class PriorContent {
  public:
+  // Describes a new file, which held only zeros.
   PriorContent() = default;
+  // Describes a reused file. `table` has the checksum of each old sector, from the start of the file.
   explicit PriorContent(std::shared_ptr<const AlignedBuffer> table) : table_(std::move(table)) {}
 
-  // True if the sector was not written since the segment file was created or reused. `offset` is its place in the file.
+  // Returns true if `sector`, which belongs at `offset` in the file, equals the prior content there.
   bool Unwritten(const uint8_t* sector, uint32_t offset) const;
+  // Returns how many sectors of `bytes`, which belong at `offset` in the file, equal the prior content.
   uint32_t CountUnwritten(std::span<const uint8_t> bytes, uint32_t offset) const;
-  // Counts sectors whose checksums still match the old data of a reused segment file. Do not call this for a new file.
+  // The same count for sectors whose checksums are already known. Requires in_table().
   uint32_t CountUnwritten(std::span<const uint32_t> crcs, uint32_t offset) const;
+  // Returns true for a reused file, and false for a new file.
   bool in_table() const { return table_ != nullptr; }
   bool AllUnwritten(std::span<const uint8_t> bytes, uint32_t offset) const {
     return CountUnwritten(bytes, offset) == bytes.size() / kSectorBytes;

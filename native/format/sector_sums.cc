@@ -1,3 +1,4 @@
+// Stores and loads the checksums of all sectors of a full segment (sector_sums.h).
 #include "format/sector_sums.h"
 
 #include "base/crc32c.h"
@@ -34,6 +35,7 @@ Result<bool> LoadSectorSums(File& file, const SegmentHeader& header, uint8_t* ta
   AlignedBuffer behind(behind_bytes, kMaxAlignment);
   if (Status status = ReadFully(file, behind.data(), behind_bytes, trailer.footer_end); !status.ok()) return status;
   if (Crc32c(behind.data(), sums_bytes) != trailer.sums_crc) return false;
+  // The stored checksums end with the footer. Compute the others from the rest of the file, which was just read.
   std::memcpy(table, behind.data(), sums_bytes);
   NotePriorContent({behind.data(), behind_bytes}, trailer.footer_end, table);
   NotePriorContent({last.data(), last_bytes}, end, table);

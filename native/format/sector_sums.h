@@ -1,5 +1,6 @@
-// Stores a checksum for each sector of a full segment file. When the file is reused for a new segment, recovery
-// compares its sectors with these checksums, to see which sectors have been overwritten.
+// Before a segment file is reused, the journal needs a checksum of each of its old sectors (prior_content.h). Computing
+// them would mean reading the whole file. To avoid that, the writer collects the checksums while it fills a segment,
+// and stores them after the segment's footer.
 #ifndef SCRIPTORIUM_SECTOR_SUMS_H_
 #define SCRIPTORIUM_SECTOR_SUMS_H_
 
@@ -12,6 +13,7 @@
 
 namespace scriptorium {
 
+// Returns the space on disk for the checksums of all sectors before the offset `blocks_end`.
 constexpr uint64_t SectorSumsBytes(uint64_t blocks_end, uint32_t alignment) {
   return RoundUp(PriorTableBytes(blocks_end), alignment);
 }
@@ -29,8 +31,8 @@ class SectorSums {
   AlignedBuffer table_;  // Little-endian checksum of each sector, from the segment's first sector on.
 };
 
-// Returns false if the segment has no valid checksums. The caller must then compute them from the whole file
-// (free_segment.h).
+// Fills `table` with the checksum of each sector of a full segment, reading only the end of the file. Returns false if
+// the segment has no valid stored checksums. The caller must then compute them from the whole file.
 Result<bool> LoadSectorSums(File& file, const SegmentHeader& header, uint8_t* table);
 
 }  // namespace scriptorium

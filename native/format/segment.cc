@@ -1,3 +1,4 @@
+// Names, creates and opens segment files (segment.h). The byte offsets are those of docs/internals/disk-format.md.
 #include "format/segment.h"
 
 #include <algorithm>
@@ -139,7 +140,8 @@ Result<PriorContent> LoadPriorContent(File& file, const SegmentHeader& header) {
   auto table = std::make_shared<AlignedBuffer>(table_bytes, kSectorBytes);
   std::memcpy(table->data(), bytes.data() + 2 * kSegmentHeaderBytes, table_bytes);
   if (Crc32c(table->data(), table_bytes) != header.prior_crc) {
-    return Status::At(Code::kCorrupt, file.path(), 2 * kSegmentHeaderBytes, "the table of prior content does not hold");
+    return Status::At(Code::kCorrupt, file.path(), 2 * kSegmentHeaderBytes,
+                      "the table of prior content fails its checksum");
   }
   return PriorContent(std::move(table));
 }
@@ -149,7 +151,7 @@ Result<std::unique_ptr<File>> EnsureSpace(FileSystem& files, const std::string& 
   if (!file.ok()) return file;
   Status status = file.value()->Allocate(bytes);
   if (status.ok()) return file;
-  // A file system may have reserved a part of the space. Give it back.
+  // The failed allocation may have reserved part of the space. Removing the file frees that part.
   (void)files.Remove(path);
   return status;
 }
@@ -173,11 +175,13 @@ Status PrepareSegment(FileSystem& files, const std::string& directory, const Seg
   const std::string temporary = JoinPath(directory, kPrepareName);
   Result<std::unique_ptr<File>> file = EnsureSpace(files, temporary, header.segment_bytes, direct);
   if (!file.ok()) return file.status();
-  // No append can wait for these zeros, and with them the very first ones cost one flush each.
+  // Write zeros to the whole file. No append is waiting yet, so this delays none. The first appends then overwrite
+  // existing data, which spares the file system a second flush for its own metadata.
   Status status = FillSegment(*file.value(), header, header.segment_bytes, nullptr);
   if (status.ok()) status = files.Rename(temporary, JoinPath(directory, SegmentName(header.number)));
   if (status.ok()) status = files.SyncDirectory(directory);
-  // Free the space of an unfinished file. After the renaming there is none: the next attempt replaces the segment.
+  // If space or another resource ran out, free the unfinished file. If the rename has already happened, there is no
+  // such file, and the next attempt replaces the segment.
   if (status.is_short()) (void)files.Remove(temporary);
   return status;
 }

@@ -1,6 +1,11 @@
-// A segment is a file of fixed size. Its whole content is durable before the first block is written: zeros in a new
-// file, old data in a reused one (prior_content.h). The zeros may be reserved space that was never written
-// (zero_filler.h). Each segment starts with two identical headers, in case one is damaged.
+// A segment is one file of the journal, and has a fixed size. From front to back, it contains:
+//   - two identical headers, in case one gets damaged;
+//   - room for a table of checksums, which describes the old content of a reused file (prior_content.h);
+//   - the blocks, which hold the journal's records (block.h);
+//   - a trailer, which is written when the segment is full (trailer.h).
+//
+// The whole content of the file is durable before the first block is written: zeros in a new file, old data in a reused
+// one. The zeros may be allocated space that was never written (write/zero_filler.h).
 #ifndef SCRIPTORIUM_SEGMENT_H_
 #define SCRIPTORIUM_SEGMENT_H_
 
@@ -25,28 +30,31 @@ inline constexpr uint64_t kDefaultSegmentBytes = 64 << 20;
 inline constexpr uint64_t kMaxSegmentBytes = 1 << 30;
 // Minimum size of a segment, enough for headers at any alignment. The Node.js addon has a higher minimum.
 inline constexpr uint64_t kMinSegmentBytes = kMaxAlignment;
-// With a first segment of this size, a whole directory takes less than 1 MiB.
+// An embedded log starts with small segments. With a first segment of this size, its directory takes less than 1 MiB.
 inline constexpr uint64_t kSmallSegmentBytes = 896 << 10;
-// The next one must hold the largest batch, and the state of as many sublogs as the first can begin. Later ones double.
+// Size of the segment after a small first segment. It must have room for the largest batch, and for the base records of
+// as many sublogs as can be created in the first segment. Each later segment doubles in size, up to the full size.
 inline constexpr uint64_t kSecondSegmentBytes = 8 << 20;
 
+// The name under which a file is written before it is renamed to its final name.
 inline constexpr char kPrepareName[] = "prepare.tmp";
 
 struct SegmentHeader {
   Id128 cluster_id{};
   Id128 storage_uuid{};
   uint64_t number = 0;
-  uint64_t nonce = 0;
+  uint64_t nonce = 0;  // A random number, new for each use of the file. Every block of the segment repeats it.
   uint64_t segment_bytes = 0;
-  uint32_t alignment = 0;
+  uint32_t alignment = 0;  // The offset and size of each block are multiples of this number of bytes.
   uint64_t created_millis = 0;
   bool used_before = false;  // True if the file was reused, so it may still contain data of an older segment.
-  uint32_t prior_crc = 0;    // Checksum of the table that tells old data from new in a reused file.
-  uint64_t grown_bytes = 0;  // In the small segments of a young log, the size that they grow to. Otherwise 0.
+  uint32_t prior_crc = 0;    // Checksum of the table of prior content, which only a reused file has.
+  uint64_t grown_bytes = 0;  // If this is one of a log's first, small segments, the size of a full one. Otherwise 0.
 
   bool is_small() const { return grown_bytes != 0; }
   uint64_t full_bytes() const { return is_small() ? grown_bytes : segment_bytes; }
-  // New files reserve room for the table, too: positions of blocks must not depend on whether a file is used again.
+  // Returns the offset of the first block. A new file also leaves room for the table of prior content, because the
+  // writer assigns positions to blocks before it knows whether their file will be new or reused.
   uint32_t blocks_begin() const {
     return static_cast<uint32_t>(RoundUp(2 * kSegmentHeaderBytes + PriorTableBytes(segment_bytes), alignment));
   }
@@ -60,14 +68,16 @@ std::string HexNumber(uint64_t number);
 std::optional<uint64_t> ParseNumberedName(const std::string& name, const std::string& prefix,
                                           const std::string& suffix);
 std::string SegmentName(uint64_t number);
-// If a file of this name exists when the journal is done with a segment, the segment takes its place, unchanged. The
-// journal's owner makes an empty one to keep a segment (src/storage/blobs/kept-segments.ts).
+// Returns the name "kept-N.log". To keep segment N for its out-of-line values, the journal's owner creates an empty
+// file with this name (src/storage/blobs/kept-segments.ts). When the journal no longer needs the segment, it then
+// renames the segment to this name instead of reusing or deleting it.
 std::string KeptSegmentName(uint64_t number);
 std::optional<uint64_t> ParseSegmentName(const std::string& name);
 // Returns the numbers of the segments among these file names, in ascending order.
 std::vector<uint64_t> SegmentNumbers(const std::vector<std::string>& names);
 std::string JoinPath(const std::string& directory, const std::string& name);
 
+// Writes one copy of the header. `to` must have room for kSegmentHeaderBytes.
 void EncodeSegmentHeader(const SegmentHeader& header, uint8_t* to);
 
 struct ReadSegmentHeader {

@@ -1,3 +1,4 @@
+// Reads and writes the superblock, which records how far the journal was durable (superblock.h).
 #include "format/superblock.h"
 
 #include <array>
@@ -15,12 +16,13 @@ constexpr uint32_t kSuperblockVersion = 1;
 constexpr size_t kIdentityOffset = 32;
 constexpr size_t kChecksumOffset = kSuperblockSlotBytes - 4;
 
-// The superblock names the last durable block. It has two slots, written in turn; `next` is the slot to overwrite.
+// The state of the superblock's two slots, which are written in turn.
 struct Slots {
-  std::optional<Superblock> last;
-  size_t next = 0;
+  std::optional<Superblock> last;  // The content of the newest valid slot, or nothing if neither slot is valid.
+  size_t next = 0;                 // The slot that the next write must overwrite.
 };
 
+// Reads both slots. A slot that cannot be read counts as invalid.
 Slots Inspect(File& file) {
   Slots found;
   for (size_t slot = 0; slot < std::size(kSuperblockSlots); ++slot) {
@@ -34,6 +36,7 @@ Slots Inspect(File& file) {
   return found;
 }
 
+// Atomically creates or replaces the whole file, with `superblock` in both slots.
 Status Replace(FileSystem& files, const std::string& directory, const Superblock& superblock) {
   const std::string temporary = JoinPath(directory, kPrepareName);
   {

@@ -1,6 +1,9 @@
-// The superblock stores a copy of the journal's identity, and the last block known to be durable. If a segment is
-// missing, cut or replaced by an old copy, the stream ends before that block, and recovery reports the loss (S18). The
-// file has two slots, written in turn, so a torn write leaves the older one. Only offline repair lowers the value.
+// If a journal's newest segment is deleted, emptied or replaced by an old copy, the remaining files still look like a
+// complete log. The superblock reveals such a loss. It is a small file that names a block known to be durable, and
+// recovery refuses a journal that ends before that block (S18). Only offline repair ever lowers the block's number.
+//
+// The superblock also holds a backup of the journal's identity. The file has two slots, which are written in turn, so
+// that one slot stays valid if a crash interrupts a write.
 #ifndef SCRIPTORIUM_SUPERBLOCK_H_
 #define SCRIPTORIUM_SUPERBLOCK_H_
 
@@ -14,17 +17,19 @@ namespace scriptorium {
 
 inline constexpr char kSuperblockName[] = "WITNESS";  // The name on disk is part of the format.
 inline constexpr size_t kSuperblockSlotBytes = 512;
-inline constexpr uint64_t kSuperblockSlots[] = {0, 4096};
+inline constexpr uint64_t kSuperblockSlots[] = {0, 4096};  // Byte offsets of the slots in the file.
 
 struct Superblock {
   Identity identity;
-  uint64_t sequence = 0;    // Last block known to be durable; 0 if there is none.
+  uint64_t sequence = 0;     // Last block known to be durable; 0 if there is none.
   uint64_t write_count = 0;  // Counts the writes to the file; the slot with the higher number is newer.
 };
 
-// Returns nothing if the file is missing or invalid. The only error is RESOURCE_EXHAUSTED.
+// Returns the newest valid slot, or nothing if the file is missing or invalid. Fails only if the process is short of a
+// resource, such as file descriptors, because nothing is then known about the file.
 Result<std::optional<Superblock>> ReadSuperblock(FileSystem& files, const std::string& directory);
-// All blocks up to `sequence` must already be durable, or a crash could make recovery report them as lost.
+// Durably records that all blocks up to `sequence` are durable. That must already be true, or recovery could report
+// these blocks as lost after a crash.
 Status WriteSuperblock(FileSystem& files, const std::string& directory, const Identity& identity, uint64_t sequence);
 
 void EncodeSuperblock(const Superblock& superblock, uint8_t* to);

@@ -1,3 +1,4 @@
+// Encodes, decodes and writes the trailer of a full segment (trailer.h).
 #include "format/trailer.h"
 
 #include "base/aligned_buffer.h"

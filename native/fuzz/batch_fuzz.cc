@@ -1,4 +1,5 @@
-// The batch as it arrives from a leader. First byte: odd for sealed checksums.
+// Fuzzes the decoder of batches, which receives its bytes from the leader. If the first byte of the input is odd, the
+// remaining bytes get correct checksums first, so that the checks after the checksums are reached.
 #include "format/batch.h"
 #include "fuzz/fuzz.h"
 
@@ -7,11 +8,11 @@ using namespace scriptorium::fuzz;
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   Input input(data, size);
-  const bool sealed = input.Take<uint8_t>() % 2 == 1;
+  const bool fix_checksums = input.Take<uint8_t>() % 2 == 1;
   std::vector<uint8_t> bytes = input.Rest();
-  if (sealed && bytes.size() >= kBatchHeaderBytes) {
+  if (fix_checksums && bytes.size() >= kBatchHeaderBytes) {
     Store<uint32_t>(&bytes[48], Crc32c(bytes.data() + kBatchHeaderBytes, bytes.size() - kBatchHeaderBytes));
-    Seal(&bytes, 52);
+    StoreChecksum(&bytes, 52);
   }
   const Result<BatchHeader> header = ParseBatchHeader(bytes);
   const Result<BatchHeader> batch = ParseBatch(bytes);

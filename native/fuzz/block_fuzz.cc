@@ -1,4 +1,5 @@
-// A block and its records, taken into an index as recovery does. First byte: odd for sealed checksums.
+// Fuzzes the decoder of blocks, and replays the block's records into a log index as recovery does. If the first byte of
+// the input is odd, the block header gets a correct checksum first, so that the checks after the checksum are reached.
 #include "format/block.h"
 #include "fuzz/fuzz.h"
 #include "index/log_index.h"
@@ -8,10 +9,10 @@ using namespace scriptorium::fuzz;
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   Input input(data, size);
-  const bool sealed = input.Take<uint8_t>() % 2 == 1;
+  const bool fix_checksums = input.Take<uint8_t>() % 2 == 1;
   std::vector<uint8_t> bytes = input.Rest();
   if (bytes.size() < kBlockHeaderBytes) return 0;
-  if (sealed) Seal(&bytes, kBlockHeaderBytes - 4);
+  if (fix_checksums) StoreChecksum(&bytes, kBlockHeaderBytes - 4);
   BlockHeader header;
   if (!ParseBlockHeader(bytes.data(), &header)) return 0;
   REQUIRE(header.block_bytes <= kMaxBlockBytes && header.content_bytes < header.block_bytes);
@@ -22,7 +23,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     REQUIRE(record.payload.data() >= bytes.data() + kBlockHeaderBytes && end <= bytes.data() + bytes.size());
     REQUIRE(record.payload.data() == bytes.data() + record.offset);
     ++records;
-    (void)index.Replay(record, {1, 8192});  // May refuse what it is given; must survive it.
+    (void)index.Replay(record, {1, 8192});  // The index may refuse the record, but must not crash.
     return Status();
   });
   if (status.ok()) REQUIRE(records == header.record_count);

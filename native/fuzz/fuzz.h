@@ -1,5 +1,8 @@
-// What the fuzz targets share. A target is one function that may be given any bytes: it must not crash, hang, or read
-// or write outside what it was given, and it requires of the answer what its callers rely on.
+// Helpers for the fuzz targets in this folder. Each file *_fuzz.cc defines one target, a function that libFuzzer calls
+// with arbitrary bytes. The code under test must not crash, hang or access memory out of bounds. A target also checks,
+// with REQUIRE, the properties of the result that real callers rely on.
+//
+// run.sh builds and runs the targets. The folder corpus/ holds their first inputs, which make_seeds.cc generates.
 #ifndef SCRIPTORIUM_FUZZ_FUZZ_H_
 #define SCRIPTORIUM_FUZZ_FUZZ_H_
 
@@ -24,7 +27,7 @@
 
 namespace scriptorium::fuzz {
 
-// Takes an input apart from its front. What is not there any more reads as zeros.
+// Consumes a fuzzer's input from the front. Once the input is used up, numbers read as zero.
 class Input {
  public:
   Input(const uint8_t* data, size_t size) : data_(data), size_(size) {}
@@ -38,7 +41,7 @@ class Input {
     size_ -= count;
     return Load<T>(bytes);
   }
-  // A copy of its own on the heap, so that one byte too many is noticed.
+  // Returns up to `bytes` bytes in a separate heap allocation, so that AddressSanitizer detects a read past their end.
   std::vector<uint8_t> Take(size_t bytes) {
     const size_t count = std::min(bytes, size_);
     std::vector<uint8_t> taken(data_, data_ + count);
@@ -53,8 +56,9 @@ class Input {
   size_t size_;
 };
 
-// Puts the checksum of the bytes before `at` there, as whoever wrote them would have: random mutation does not find checksums.
-inline void Seal(std::vector<uint8_t>* bytes, size_t at) {
+// Stores the checksum of the first `at` bytes at offset `at`. Random mutation would almost never produce a correct
+// checksum, so without this the fuzzer would not get past a decoder's first check.
+inline void StoreChecksum(std::vector<uint8_t>* bytes, size_t at) {
   if (bytes->size() >= at + 4) Store<uint32_t>(bytes->data() + at, Crc32c(bytes->data(), at));
 }
 

@@ -1,4 +1,5 @@
-// The file IDENTITY, or, if it is longer, a slot of the superblock. First byte: odd for sealed checksums.
+// Fuzzes the decoders of the file IDENTITY and of the superblock. An input that is too long for an identity is treated
+// as a slot of the superblock. If the first byte of the input is odd, the remaining bytes get a correct checksum first.
 #include "format/superblock.h"
 #include "fuzz/fuzz.h"
 
@@ -7,11 +8,11 @@ using namespace scriptorium::fuzz;
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   Input input(data, size);
-  const bool sealed = input.Take<uint8_t>() % 2 == 1;
+  const bool fix_checksums = input.Take<uint8_t>() % 2 == 1;
   std::vector<uint8_t> bytes = input.Rest();
   if (bytes.size() > kIdentityBytes) {
     bytes.resize(kSuperblockSlotBytes);
-    if (sealed) Seal(&bytes, kSuperblockSlotBytes - 4);
+    if (fix_checksums) StoreChecksum(&bytes, kSuperblockSlotBytes - 4);
     const std::optional<Superblock> superblock = DecodeSuperblock(bytes);
     if (!superblock) return 0;
     std::vector<uint8_t> again(kSuperblockSlotBytes);
@@ -20,7 +21,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     REQUIRE(same && same->sequence == superblock->sequence && same->write_count == superblock->write_count);
     return 0;
   }
-  if (sealed) Seal(&bytes, kIdentityBytes - 4);
+  if (fix_checksums) StoreChecksum(&bytes, kIdentityBytes - 4);
   const Result<Identity> identity = DecodeIdentity(bytes, "IDENTITY");
   if (!identity.ok()) return 0;
   REQUIRE(!identity.value().scribe_id.empty() && identity.value().scribe_id.size() <= kMaxScribeIdBytes);

@@ -1,5 +1,8 @@
-// The bytes of a link: the frame reader, and the rule of the fast path behind it. First byte: bit 0 for masked frames,
-// bit 1 for sealed checksums, and the rest is the size of the pieces in which the bytes arrive.
+// Fuzzes what a scribe does with bytes from the network. The bytes are split into WebSocket messages, and each message
+// is offered to the fast path, which stores the leader's appends without involving the core (link/fast_path.h).
+//
+// The first byte of the input selects the setup. Bit 0 says that frames are masked. Bit 1 gives the messages correct
+// checksums. The other bits set the size of the pieces in which the bytes arrive.
 #include <tuple>
 
 #include "format/batch.h"
@@ -19,6 +22,7 @@ using Items = std::vector<std::tuple<FrameReader::Kind, uint16_t, Bytes>>;
 constexpr size_t kMaxMessageBytes = 1000;
 constexpr uint64_t kTerm = 2;
 
+// Feeds `bytes` to a frame reader in pieces of `piece_bytes`, and returns everything that the reader produces.
 Items Read(std::span<const uint8_t> bytes, bool is_masked, size_t piece_bytes) {
   FrameReader reader(is_masked, kMaxMessageBytes, 1);
   Items items;
@@ -29,11 +33,13 @@ Items Read(std::span<const uint8_t> bytes, bool is_masked, size_t piece_bytes) {
       REQUIRE(item.bytes.size() <= kMaxMessageBytes);
       items.emplace_back(item.kind, item.code, Bytes(item.bytes.begin(), item.bytes.end()));
     }
+    // The reader buffers less than one frame. A WebSocket frame header has at most 14 bytes.
     REQUIRE(reader.input().size() < kMaxMessageBytes + 14);
   }
   return items;
 }
 
+// Stands in for the journal. Checks that appended batches continue the log, and that replies report the durable index.
 struct Log final : FastPath::Effects {
   uint64_t Append(std::span<const uint8_t> batches, uint64_t) override {
     while (!batches.empty()) {
@@ -49,7 +55,9 @@ struct Log final : FastPath::Effects {
     return ++write_sequence;
   }
   void Reply(std::span<const uint8_t> frame) override { REQUIRE(test::DurableIn(frame) == durable); }
-  uint64_t tail = 4, durable = 4, write_sequence = 0;
+  uint64_t tail = 4;
+  uint64_t durable = 4;
+  uint64_t write_sequence = 0;
 };
 
 }  // namespace
@@ -59,6 +67,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const uint8_t first = input.Take<uint8_t>();
   const Bytes bytes = input.Rest();
   Items items = Read(bytes, first % 2 == 1, 1 + first / 4);
+  // The result must not depend on how the bytes were split.
   REQUIRE(items == Read(bytes, first % 2 == 1, bytes.size()));
   Log log;
   FastPath rule(test::QuietGrant(kTerm, log.tail), log);

@@ -1,4 +1,5 @@
-// Any sequence of records, as recovery would meet them; what the index says afterwards must hang together.
+// Fuzzes the log index. The input is turned into a sequence of records, which are replayed as recovery would replay
+// them. After each record, accepted or refused, the index must still be consistent.
 #include "fuzz/fuzz.h"
 #include "index/log_index.h"
 
@@ -37,13 +38,14 @@ void CheckLog(const Sublog& log) {
   }
 }
 
-// Mostly what might come next, now and then any number at all.
+// Usually returns a number close to `value`, so that many records are valid. Sometimes returns an arbitrary number.
 uint64_t Near(Input* input, uint64_t value) {
   const auto chosen = input->Take<uint8_t>();
   if (chosen < 200) return value + chosen % 4 - (chosen % 16 == 7 ? 2 : 0);
   return chosen < 250 ? chosen : input->Take<uint64_t>();
 }
 
+// Builds the payload of a record of this type, with an index and a term near the tail of `log`.
 std::vector<uint8_t> Payload(RecordType type, uint64_t sublog, const Sublog& log, Input* input) {
   const auto filled = [](std::span<const uint8_t> bytes) { return std::vector<uint8_t>(bytes.begin(), bytes.end()); };
   const uint64_t index = Near(input, log.tail().index);
@@ -62,7 +64,7 @@ std::vector<uint8_t> Payload(RecordType type, uint64_t sublog, const Sublog& log
   Store<uint64_t>(&batch[24], index);
   Store<uint32_t>(&batch[40], count);
   Store<uint32_t>(&batch[44], 4 * count);
-  Seal(&batch, 52);
+  StoreChecksum(&batch, 52);
   return batch;
 }
 

@@ -1,5 +1,7 @@
-// Writes the inputs that fuzzing starts from, made by the engine itself: make_seeds FOLDER. The folder holds one folder
-// for each target. Run when a format changes, and keep what it writes.
+// Generates the seed inputs from which the fuzz targets start, using the journal's own encoders.
+//
+// Usage: make_seeds FOLDER, where FOLDER has one subfolder for each target. After a format has changed, run this
+// program on native/fuzz/corpus and commit the files that it writes.
 #include <fstream>
 
 #include "format/base_record.h"
@@ -16,7 +18,7 @@ namespace {
 
 std::string folder;
 
-// `first` is the byte that tells the target what to do with the rest.
+// Writes one seed file: the byte `first`, which most targets read as their options, followed by `bytes`.
 void Write(const std::string& target, const std::string& name, uint8_t first, std::span<const uint8_t> bytes) {
   std::ofstream out(folder + "/" + target + "/" + name, std::ios::binary);
   out.put(static_cast<char>(first));

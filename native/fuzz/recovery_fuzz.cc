@@ -1,5 +1,7 @@
-// The recovery of a small directory that was changed anywhere. The input is a list of changes to a healthy directory of
-// several segments: bytes put somewhere, ranges zeroed, copied or cut off, and blocks given checksums that hold.
+// Fuzzes recovery. The input is a list of changes to a healthy journal directory of several segments. A change
+// overwrites, zeroes or copies a range of a file, truncates the file, or gives a block correct checksums again.
+//
+// Inspecting the changed directory must not modify it, and must agree with opening it about whether it is usable.
 #include "fuzz/fuzz.h"
 #include "test/support/fixture.h"
 #include "tools/inspect.h"
@@ -28,7 +30,7 @@ DiskImage MakeDirectoryImage() {
 void ChangeContent(std::vector<uint8_t>* content, Input* input) {
   const auto kind = input->Take<uint8_t>();
   if (content->empty()) return;
-  // Blocks stand at pages, and most of what matters is at their beginning.
+  // Blocks start at multiples of 4096 and their headers matter most, so favour offsets just after such a multiple.
   const size_t at =
       (input->Take<uint8_t>() * size_t{4096} + input->Take<uint8_t>() * size_t{kind % 2 == 0 ? 1U : 16U}) %
       content->size();
@@ -51,7 +53,7 @@ void ChangeContent(std::vector<uint8_t>* content, Input* input) {
       content->resize(at);
       return;
     default: {
-      // A block whose checksums hold, whatever else it says.
+      // Recompute a block's checksums, so that recovery trusts whatever earlier changes have put into the block.
       const size_t block = at / 4096 * 4096;
       if (content->size() - block < kBlockHeaderBytes) return;
       uint8_t* header = content->data() + block;
@@ -83,7 +85,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (!journal.ok()) {
     REQUIRE(!inspection.verdict.ok());
   } else {
-    // Inspection reads the blocks of full segments as well, which opening leaves to their footers.
+    // Inspection reads every block, but opening reads only the footer of a full segment. So inspection may find damage
+    // that opening does not.
     REQUIRE(inspection.verdict.ok() || journal.value()->report().footers > 0);
     (void)Describe(*journal.value());
   }

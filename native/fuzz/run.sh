@@ -1,12 +1,13 @@
 #!/bin/sh
-# Builds the fuzz targets with clang and runs each for a while: run.sh [seconds [name…]]. Starts from the kept inputs under
-# native/fuzz/corpus and adds what it finds new to build/fuzz/corpus; an input that fails is left in build/fuzz.
-# With BUILD_ONLY=1 nothing is run.
+# Builds the fuzz targets with clang, and runs each for a number of seconds. Usage: run.sh [seconds [name…]]
+#
+# Fuzzing starts from the inputs in native/fuzz/corpus, and saves new inputs in build/fuzz/corpus. An input that fails
+# is saved in build/fuzz. With BUILD_ONLY=1, the targets are built but not run.
 set -eu
 cd "$(dirname "$0")/../.."
 seconds=${1:-10}
 [ $# -gt 0 ] && shift
-# OPTIMIZE=0 is for short runs: with sanitizers, optimizing takes most of their time.
+# OPTIMIZE=0 suits short runs, which would otherwise spend most of their time compiling with sanitizers.
 level=${OPTIMIZE:-1}
 out=build/fuzz
 built=$out/O$level

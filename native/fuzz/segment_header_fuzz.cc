@@ -1,4 +1,5 @@
-// The two headers of a segment file. First byte: bit 0 seals the first, bit 1 the second.
+// Fuzzes the decoder of the two header copies at the start of a segment file. In the first byte of the input, bit 0
+// gives the first copy a correct checksum, and bit 1 does the same for the second copy.
 #include "format/segment.h"
 #include "fuzz/fuzz.h"
 #include "testing/file_fault.h"
@@ -8,19 +9,19 @@ using namespace scriptorium::fuzz;
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   Input input(data, size);
-  const auto sealed = input.Take<uint8_t>();
+  const auto fix_checksums = input.Take<uint8_t>();
   std::vector<uint8_t> file;
   for (const uint8_t bit : {1, 2}) {
-    // The rest of a header is zeros, so an input needs no more than its beginning.
+    // All fields lie in the first 128 bytes of a header, so only these bytes come from the input.
     std::vector<uint8_t> header = input.Take(128);
     header.resize(kSegmentHeaderBytes);
-    if ((sealed & bit) != 0) Seal(&header, kSegmentHeaderBytes - 4);
+    if ((fix_checksums & bit) != 0) StoreChecksum(&header, kSegmentHeaderBytes - 4);
     file.insert(file.end(), header.begin(), header.end());
   }
   file.resize(kMinSegmentBytes);
   Identity identity;
-  if (sealed % 4 != 0) std::memcpy(identity.cluster_id.data(), &file[16], 16);
-  if (sealed % 4 != 0) std::memcpy(identity.storage_uuid.data(), &file[32], 16);
+  if (fix_checksums % 4 != 0) std::memcpy(identity.cluster_id.data(), &file[16], 16);
+  if (fix_checksums % 4 != 0) std::memcpy(identity.storage_uuid.data(), &file[32], 16);
   const uint64_t number = Load<uint64_t>(&file[48]);
   FaultFileSystem disk(1);
   disk.SetContent("/disk/segment", file);

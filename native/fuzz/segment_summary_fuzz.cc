@@ -1,4 +1,5 @@
-// What a segment says about itself: base records, footer, trailer. First byte: which of them.
+// Fuzzes the decoders of the three structures that summarize a segment: footer, base records and trailer. The first
+// byte of the input selects the decoder, and whether a trailer gets a correct checksum first.
 #include "format/base_record.h"
 #include "format/footer.h"
 #include "format/trailer.h"
@@ -42,13 +43,13 @@ void TryBase(const std::vector<uint8_t>& bytes) {
   REQUIRE(base.value().log_start.index <= base.value().tail.index);
 }
 
-void TryTrailer(std::vector<uint8_t> bytes, bool sealed) {
+void TryTrailer(std::vector<uint8_t> bytes, bool fix_checksums) {
   bytes.resize(kSegmentFooterBytes);
-  if (sealed) Seal(&bytes, kSegmentFooterBytes - 4);
+  if (fix_checksums) StoreChecksum(&bytes, kSegmentFooterBytes - 4);
   SegmentHeader header;
   header.segment_bytes = kEnd;
   header.alignment = 4096;
-  // Its own number and nonce, wherever in the trailer they stand, so that more than those is tried.
+  // Give the segment the trailer's own number and nonce. Otherwise almost every input would fail that comparison.
   header.number = Load<uint64_t>(&bytes[16]);
   header.nonce = Load<uint64_t>(&bytes[24]);
   Trailer trailer;

@@ -1,3 +1,4 @@
+// Opens files with the help of a process-wide reserve of file descriptors (descriptor.h).
 #include "io/descriptor.h"
 
 #include <fcntl.h>
@@ -5,6 +6,8 @@
 #include <unistd.h>
 
 #include <cerrno>
+
+#include "base/assert.h"
 
 namespace scriptorium {
 
@@ -14,14 +17,15 @@ DescriptorReserve& DescriptorReserve::Instance() {
   return *reserve;
 }
 
-void DescriptorReserve::Keep() {
+void DescriptorReserve::AddUser() {
   const std::lock_guard lock(mutex_);
   ++users_;
   Fill();
 }
 
-void DescriptorReserve::LetGo() {
+void DescriptorReserve::RemoveUser() {
   const std::lock_guard lock(mutex_);
+  SCRIPTORIUM_ASSERT(users_ > 0, "each user of the descriptor reserve is removed only once");
   if (--users_ > 0) return;
   for (const int number : kept_) close(number);
   kept_.clear();

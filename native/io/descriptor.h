@@ -1,6 +1,7 @@
 // File descriptors, and a small reserve of them, which keeps a journal working while the rest of the program has too
 // many files open. If a file cannot be opened (EMFILE or ENFILE), one reserved descriptor is closed, and the open is
-// tried again. The second attempt can also fail, because another thread can take the free descriptor (space.h).
+// tried again. The second attempt can also fail, because another thread may take the freed descriptor first. The
+// journal then treats the error as a temporary shortage, and retries later (write/space.h).
 #ifndef SCRIPTORIUM_DESCRIPTOR_H_
 #define SCRIPTORIUM_DESCRIPTOR_H_
 
@@ -15,17 +16,19 @@
 
 namespace scriptorium {
 
+// The reserve of the whole process. All methods are thread-safe.
 class DescriptorReserve {
  public:
   static DescriptorReserve& Instance();
 
-  // Each user of the reserve calls Keep() first and LetGo() last. The last LetGo() closes the reserved descriptors.
-  void Keep();
-  void LetGo();
+  // The reserve exists only while it has users. AddUser() fills it, and the last RemoveUser() closes its descriptors.
+  void AddUser();
+  void RemoveUser();
   // Closes one reserved file descriptor, so that another file can be opened. Returns false if the reserve is empty.
   bool Spend();
   // Closes a file. Adds its descriptor to the reserve for later files, unless the reserve is full.
   void Close(int number);
+  // Fills the reserve again, as far as possible. Call this after a file was closed by other means than Close().
   void Refill();
 
  private:
@@ -40,6 +43,7 @@ class DescriptorReserve {
   std::vector<int> kept_;
 };
 
+// Owns a file descriptor, and closes it through the reserve. The number -1 means that there is no descriptor.
 class Descriptor {
  public:
   explicit Descriptor(int number = -1) : number_(number) {}
@@ -52,16 +56,19 @@ class Descriptor {
     if (number_ >= 0) DescriptorReserve::Instance().Close(number_);
   }
   int number() const { return number_; }
+  // Returns the descriptor without closing it. The caller becomes its owner.
   int Release() { return std::exchange(number_, -1); }
 
  private:
   int number_;
 };
 
-// Calls openat(2). If no file descriptor is free, uses one from the reserve. On failure, returns -1 and sets errno.
+// Calls openat(2). If the process has no free file descriptor, uses one from the reserve. On failure, sets errno and
+// returns a Descriptor whose number is -1.
 Descriptor OpenDescriptor(int directory, const std::string& path, int flags, mode_t mode = 0);
 
-// Returns the alignment in bytes that direct I/O needs: 0 if direct I/O is impossible, nothing if it is unknown.
+// Returns the alignment in bytes that direct I/O needs for a file. Returns 0 if the file does not support direct I/O,
+// and nothing if the kernel does not report the alignment.
 std::optional<uint32_t> DirectAlignment(int descriptor);
 
 }  // namespace scriptorium

@@ -1,7 +1,10 @@
+// Helpers that work on any File: complete reads and writes, and the translation of errno values (file.h).
 #include "io/file.h"
 
 #include <cerrno>
 #include <cstring>
+
+#include "base/assert.h"
 
 namespace scriptorium {
 namespace {
@@ -18,6 +21,7 @@ Status ShortWrite(const File& file, uint64_t offset, size_t written, size_t want
 }
 
 Status WriteFully(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment) {
+  SCRIPTORIUM_ASSERT(alignment > 0, "the alignment of a write is at least one byte");
   size_t done = 0;
   while (done < bytes) {
     Result<size_t> written = file.WriteAt(from + done, bytes - done, offset + done);
@@ -36,7 +40,7 @@ Status ReadFully(File& file, uint8_t* to, size_t bytes, uint64_t offset) {
     Result<size_t> read = file.ReadAt(to + done, bytes - done, offset + done);
     if (!read.ok()) return read.status();
     if (read.value() == 0) {
-      return Status::At(Code::kIoError, file.path(), offset + done, "the file ends before the bytes asked for");
+      return Status::At(Code::kIoError, file.path(), offset + done, "the file ends before the requested bytes");
     }
     done += read.value();
   }

@@ -1,6 +1,13 @@
-// The interface to the operating system: disks, locks, random numbers and the wall clock. Tests use a simulated disk
-// that fails (file_fault.h). A failed fsync is never retried, and a short read or write is never hidden. With O_DIRECT,
-// offsets, lengths and memory must be aligned to `Volume::alignment`.
+// The journal's interface to the operating system: files, locks, random numbers and the wall clock. The journal uses
+// only the abstract classes File and FileSystem, so that tests can substitute a simulated disk that fails on purpose
+// (testing/file_fault.h). The rest of this folder implements the interface for Linux:
+//   file_posix.cc   files and directories, helped by descriptor.h and in_place.h
+//   lock_posix.cc   the lock that keeps two journals out of one directory
+//   volume.cc       what kind of disk a directory is on, helped by mount.h
+//   write_queue.h   durable writes, through io_uring or through blocking calls
+//
+// A failed fsync is never retried, because the kernel may have dropped the data and would report success the second
+// time. With O_DIRECT, offsets, lengths and memory must be aligned to `Volume::alignment`.
 #ifndef SCRIPTORIUM_FILE_H_
 #define SCRIPTORIUM_FILE_H_
 
@@ -32,9 +39,11 @@ class File {
   virtual Status Sync() = 0;
   // Reserves disk space for a new file, so that later writes can overwrite this space in place (in_place.h).
   virtual Status Allocate(uint64_t bytes) = 0;
-  // Prepares an old file of the given length for reuse. If this fails, the caller must create a new file instead.
+  // Prepares an old file of the given length to be overwritten without needing new disk space. If this fails, the
+  // caller must create a new file instead.
   virtual Status Reuse(uint64_t) { return Status(); }
-  // Returns the first hole at or after `offset`. It is empty if there is none, or if the file system does not tell.
+  // Returns the first hole at or after the given offset. The result is an empty range if there is no hole, or if the
+  // file system does not report holes.
   virtual Hole NextHole(uint64_t) { return {}; }
   virtual Result<uint64_t> Size() = 0;
   virtual const std::string& path() const = 0;
@@ -48,26 +57,29 @@ enum class OpenMode {
   kCreateOrReplace,  // Open for reading and writing. Create a missing file, and empty an existing file.
 };
 
+// The properties of the file system and disk on which a directory lies.
 struct Volume {
   std::string file_system;    // Type of the file system: "ext4", "xfs", "tmpfs", …
   bool direct = false;        // Whether files on this volume can be opened with O_DIRECT.
   uint32_t alignment = 4096;  // Offsets, lengths and memory for O_DIRECT must be multiples of this number of bytes.
   bool syncs_writes = false;  // True if a write with the flag RWF_DSYNC is durable as soon as the write returns.
-  bool forgets = false;       // True if a power cut erases all files, as on tmpfs.
+  bool forgets = false;       // True if a power cut may erase even synced files, as on tmpfs.
   std::string durability_warning;  // Reason why acknowledged data may be lost on this volume; empty if there is none.
 };
 
+// Holds the exclusive lock on a journal directory until it is destroyed.
 class DirectoryLock {
  public:
   virtual ~DirectoryLock() = default;
-  // Returns an error if the directory was moved or replaced, or if another process has the lock (S56).
+  // Checks that the locked directory is still at its path. Returns an error if the directory was moved, removed or
+  // replaced, or if another process has taken the lock (S56).
   virtual Status CheckPlace() { return Status(); }
 };
 
 class FileSystem {
  public:
   virtual ~FileSystem() = default;
-  // Opens a regular file. Returns an error for anything else, such as a directory, a symbolic link or a FIFO.
+  // Opens a regular file, with O_DIRECT if `direct` is set. Refuses a directory, a symbolic link or any other type.
   virtual Result<std::unique_ptr<File>> Open(const std::string& path, OpenMode mode, bool direct) = 0;
   // Lists the names in a directory, in any order. Omits "." and "..".
   virtual Result<std::vector<std::string>> List(const std::string& directory) = 0;
@@ -76,11 +88,13 @@ class FileSystem {
   virtual Status SyncDirectory(const std::string& directory) = 0;
   virtual Status Rename(const std::string& from, const std::string& to) = 0;
   virtual Status Remove(const std::string& path) = 0;
-  // Locks the file at `path` and its directory. If another process has the lock, returns LOCKED and the process id.
+  // Locks the file at `path` and its directory. If another process has the lock, returns LOCKED and names the process.
   virtual Result<std::unique_ptr<DirectoryLock>> Lock(const std::string& path) = 0;
-  // Returns access to the files of a locked directory, which still works if the directory is moved. Valid while locked.
+  // Returns a FileSystem whose paths inside the locked directory keep leading to that directory, even if it is moved
+  // or replaced. The result is valid for as long as the lock is held.
   virtual FileSystem& Within(DirectoryLock&) { return *this; }
-  // Whether any process may still write to the file. Even a dead process can have writes in flight (late_writes.h).
+  // Returns true if a process may still write to the file. Even a dead process can have writes in flight
+  // (recovery/late_writes.h).
   virtual Result<bool> BeingWritten(const std::string&) { return false; }
   virtual Result<Volume> Describe(const std::string& directory) = 0;
   // Opens a queue for up to `depth` writes at a time. Returns an error if the system does not support the write mode.
@@ -89,17 +103,24 @@ class FileSystem {
   virtual uint64_t NowMillis() = 0;
 };
 
-// Tests whether the disk that holds `directory` supports direct I/O. Opens the file LOCK there, which must exist.
+// Implements FileSystem::Describe for Linux. Uses the file LOCK in `directory` for its tests, so that file must exist.
 Result<Volume> DescribeVolume(const std::string& directory);
+// Returns a queue whose Submit() blocks until the write is durable. `mode` must be kDataSync or kSync.
 std::unique_ptr<WriteQueue> BlockingWriteQueue(WriteMode mode);
+// Returns a queue that uses io_uring, or an error if the kernel refuses to set one up.
 Result<std::unique_ptr<WriteQueue>> RingWriteQueue(uint32_t depth);
 
+// Returns the real file system.
 FileSystem& PosixFileSystem();
 
-// Writes all bytes, with several writes if needed. Fails if a partial write stops at an unaligned offset (S29).
+// Writes all bytes, with several calls if needed. Fails if a partial write is not a multiple of `alignment`, because
+// direct I/O cannot continue from an unaligned offset (S29). Pass 1 for a file without direct I/O.
 Status WriteFully(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment);
+// Returns the error for a write that stored only `written` of `wanted` bytes.
 Status ShortWrite(const File& file, uint64_t offset, size_t written, size_t wanted);
+// Reads exactly `bytes` bytes. Returns an error if the file ends earlier.
 Status ReadFully(File& file, uint8_t* to, size_t bytes, uint64_t offset);
+// Converts an errno value to a Status whose message names the operation and the path.
 Status FromErrno(int error, const std::string& operation, const std::string& path);
 
 }  // namespace scriptorium

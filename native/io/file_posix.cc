@@ -57,7 +57,8 @@ class PosixFile final : public File {
 
   Status Allocate(uint64_t bytes) override {
     AskForWritesInPlace(descriptor_.number());
-    // Not posix_fallocate: where the file system cannot allocate, glibc writes single bytes, which direct I/O refuses.
+    // posix_fallocate is avoided on purpose. If the file system cannot allocate, glibc emulates the call by writing
+    // single bytes, which fails on a file that is open for direct I/O.
     while (fallocate(descriptor_.number(), 0, 0, static_cast<off_t>(bytes)) != 0) {
       if (errno == EOPNOTSUPP || errno == ENOSYS || errno == EINVAL) return GrowByZeros(bytes);
       if (errno != EINTR) return FromErrno(errno, "allocate", path_);
@@ -88,7 +89,8 @@ class PosixFile final : public File {
   int descriptor() const override { return descriptor_.number(); }
 
  private:
-  // Takes the space by writing it, so that a full disk shows now and not during an append.
+  // Allocates space by writing zeros, for file systems without fallocate. A full disk is then detected now, and not
+  // during an append.
   Status GrowByZeros(uint64_t bytes) {
     constexpr size_t kChunkBytes = 1 << 20;
     Result<uint64_t> size = Size();
@@ -108,6 +110,7 @@ class PosixFile final : public File {
 class PosixFileSystemImplementation final : public FileSystem {
  public:
   PosixFileSystemImplementation() = default;
+  // Resolves all paths under `path` relative to `directory`, which is an open descriptor of that directory.
   PosixFileSystemImplementation(int directory, std::string path) : directory_(directory), path_(std::move(path)) {}
 
   Result<std::unique_ptr<File>> Open(const std::string& path, OpenMode mode, bool direct) override {
@@ -126,7 +129,8 @@ class PosixFileSystemImplementation final : public FileSystem {
     }
     if (fstat(descriptor.number(), &info) != 0) return FromErrno(errno, "stat", path);
     if (!S_ISREG(info.st_mode)) return NotAFile(path);
-    // The kernel keeps this lock until all writes to the file end, so BeingWritten() can detect unfinished writes.
+    // Take a shared lock on each file that is opened for direct writes. The kernel keeps the lock until all writes have
+    // ended, even if this process is killed. BeingWritten() in the next process tests for this lock.
     while (direct && mode != OpenMode::kRead && flock(descriptor.number(), LOCK_SH) != 0) {
       if (errno != EINTR) return FromErrno(errno, "lock", path);
     }
@@ -187,7 +191,8 @@ class PosixFileSystemImplementation final : public FileSystem {
   Result<std::unique_ptr<DirectoryLock>> Lock(const std::string& path) override { return LockPosixDirectory(path); }
   FileSystem& Within(DirectoryLock& lock) override { return static_cast<LockedDirectory&>(lock).files(); }
 
-  // If the file cannot be opened for lack of descriptors or memory, nothing is known about it. Returns an error then.
+  // Tests for the shared lock that Open() takes. If a shortage of descriptors or memory prevents opening the file, the
+  // answer is unknown and an error is returned. A file that cannot be opened for another reason counts as not written.
   Result<bool> BeingWritten(const std::string& path) override {
     const Location place = Find(path);
     const Descriptor descriptor = OpenDescriptor(place.directory, place.name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
@@ -222,10 +227,12 @@ class PosixFileSystemImplementation final : public FileSystem {
     DescriptorReserve::Instance().Refill();
   }
 
+  // The first two arguments of openat(2) and similar calls.
   struct Location {
     int directory;
     std::string name;
   };
+  // Returns a location relative to `directory_` if `path` lies in that directory. Otherwise returns `path` unchanged.
   Location Find(const std::string& path) const {
     if (directory_ == AT_FDCWD || !path.starts_with(path_)) return {AT_FDCWD, path};
     if (path.size() == path_.size()) return {directory_, "."};
@@ -239,7 +246,7 @@ class PosixFileSystemImplementation final : public FileSystem {
   const std::string path_;
 
   static Status NotAFile(const std::string& path) {
-    return Status(Code::kCorrupt, path + ": not a regular file, so not one of the journal");
+    return Status(Code::kCorrupt, path + ": not a regular file, so it cannot be a file of the journal");
   }
 };
 

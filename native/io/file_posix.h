@@ -1,4 +1,5 @@
-// Locks a journal directory on Linux. Opens files in a locked directory even after the directory was moved.
+// Declarations that the Linux implementations of files (file_posix.cc) and of directory locks (lock_posix.cc) share.
+// Other code uses the interface in file.h.
 #ifndef SCRIPTORIUM_FILE_POSIX_H_
 #define SCRIPTORIUM_FILE_POSIX_H_
 
@@ -9,9 +10,11 @@
 
 namespace scriptorium {
 
-// Opens files through `directory`, a descriptor of the directory at `path`, so that the directory can be renamed.
+// Returns a FileSystem that resolves paths under `path` through `directory`, an open descriptor of that directory. It
+// therefore keeps using the same directory even if that directory is renamed or replaced.
 std::unique_ptr<FileSystem> PosixFileSystemWithin(int directory, const std::string& path);
 
+// A directory lock that also gives access to the files in the locked directory. Implements FileSystem::Within.
 class LockedDirectory : public DirectoryLock {
  public:
   virtual FileSystem& files() = 0;

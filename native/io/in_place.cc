@@ -1,3 +1,4 @@
+// Turns off copy-on-write for segment files on btrfs, and undoes the sharing of their disk blocks on XFS (in_place.h).
 #include "io/in_place.h"
 
 #include <fcntl.h>
@@ -19,6 +20,7 @@
 namespace scriptorium {
 namespace {
 
+// How many kinds of block group to request from btrfs. A file system has only a few, such as data and metadata.
 constexpr uint64_t kMaxSpaces = 32;
 
 uint32_t FileSystemOf(int descriptor) {
@@ -26,7 +28,7 @@ uint32_t FileSystemOf(int descriptor) {
   return fstatfs(descriptor, &info) == 0 ? static_cast<uint32_t>(info.f_type) : 0;
 }
 
-// True if btrfs stores only one copy of the data and no parity. Returns false if btrfs does not answer.
+// Returns true if btrfs stores file data only once, without mirrors or parity. Returns false if the query fails.
 bool KeepsDataOnce(int descriptor) {
   alignas(8) std::array<uint8_t, sizeof(btrfs_ioctl_space_args) + kMaxSpaces * sizeof(btrfs_ioctl_space_info)> bytes{};
   Store<uint64_t>(bytes.data(), kMaxSpaces);
@@ -49,7 +51,7 @@ void AskForWritesInPlace(int descriptor) {
   if (FileSystemOf(descriptor) != BTRFS_SUPER_MAGIC || !KeepsDataOnce(descriptor)) return;
   int flags = 0;
   if (ioctl(descriptor, FS_IOC_GETFLAGS, &flags) != 0) return;
-  // btrfs cannot overwrite compressed data in place. So turn off compression, which a directory passes to its files.
+  // btrfs cannot overwrite compressed data in place, so clear the compression flag, which the file may have inherited.
   flags = (flags & ~FS_COMPR_FL) | FS_NOCOW_FL;
   (void)ioctl(descriptor, FS_IOC_SETFLAGS, &flags);
 }

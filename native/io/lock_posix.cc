@@ -1,5 +1,7 @@
-// Locks a directory, so that only one journal uses it. Locking a file in it is not enough, because a file can be
-// replaced. The file LOCK is locked too, for NFS, where other hosts see no locks on directories.
+// Locks a journal directory with flock(2), so that only one journal uses it at a time.
+//
+// Two locks are taken. The first is on the directory itself, because a lock file could be deleted and created again
+// while it is locked. The second is on the file LOCK, because on NFS other hosts do not see locks on directories.
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -40,9 +42,9 @@ class PosixLock final : public LockedDirectory {
         absolute_(Absolute(path_)),
         name_(std::move(name)),
         files_(PosixFileSystemWithin(directory_.number(), path_)) {
-    DescriptorReserve::Instance().Keep();
+    DescriptorReserve::Instance().AddUser();
   }
-  ~PosixLock() override { DescriptorReserve::Instance().LetGo(); }
+  ~PosixLock() override { DescriptorReserve::Instance().RemoveUser(); }
 
   FileSystem& files() override { return *files_; }
 
@@ -53,8 +55,8 @@ class PosixLock final : public LockedDirectory {
     if (errno != EWOULDBLOCK) return Status();
     const Descriptor file = OpenDescriptor(directory_.number(), name_, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
     // The file LOCK names the process that last locked it. Report that process only if the file is still locked.
-    const bool owners = file.number() >= 0 && flock(file.number(), LOCK_SH | LOCK_NB) != 0;
-    return LockedBy(FilePath(), owners ? OwnerIn(file) : "another process");
+    const bool is_file_locked = file.number() >= 0 && flock(file.number(), LOCK_SH | LOCK_NB) != 0;
+    return LockedBy(FilePath(), is_file_locked ? OwnerIn(file) : "another process");
   }
 
   Status TakeFile() {
@@ -80,7 +82,7 @@ class PosixLock final : public LockedDirectory {
     if (there ? !SameFile(held, found) : errno == ENOENT || errno == ENOTDIR) {
       return Status(Code::kIoError, path_ +
                                         ": the directory was moved, removed or replaced while the journal was open; " +
-                                        "what was acknowledged is where it is now");
+                                        "all acknowledged data is in the original directory, wherever that is now");
     }
     const bool named = fstatat(directory_.number(), name_.c_str(), &found, AT_SYMLINK_NOFOLLOW) == 0;
     if (named && fstat(file_.number(), &held) == 0 && SameFile(held, found)) return Status();
@@ -92,6 +94,7 @@ class PosixLock final : public LockedDirectory {
  private:
   std::string FilePath() const { return path_ + "/" + name_; }
 
+  // Reads the process id from the file LOCK, and returns it as text for an error message.
   static std::string OwnerIn(const Descriptor& file) {
     char text[32] = {};
     const ssize_t bytes = pread(file.number(), text, sizeof text - 1, 0);

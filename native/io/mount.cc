@@ -1,3 +1,4 @@
+// Parses the kernel's list of mounts in /proc/self/mountinfo (mount.h).
 #include "io/mount.h"
 
 #include <charconv>
@@ -13,6 +14,7 @@ std::optional<uint64_t> ToNumber(std::string_view digits) {
   return number;
 }
 
+// Removes the text up to and including the first `separator` from `rest`, and returns the text before the separator.
 std::string_view Next(std::string_view* rest, char separator) {
   const size_t end = rest->find(separator);
   const std::string_view part = rest->substr(0, end);
@@ -38,7 +40,8 @@ std::string Unescape(std::string_view text) {
   return plain;
 }
 
-// Reads the mount id from /proc/self/fdinfo. Every kernel with io_uring has it there; statx needs a newer kernel.
+// Returns the id of the mount that holds an open file. The id is read from /proc/self/fdinfo, because statx reports it
+// only on newer kernels.
 std::optional<uint64_t> MountNumberOf(int descriptor) {
   constexpr std::string_view kLabel = "mnt_id:";
   std::ifstream lines("/proc/self/fdinfo/" + std::to_string(descriptor));
@@ -68,7 +71,8 @@ std::optional<std::string> Mount::Value(std::string_view name) const {
   return std::nullopt;
 }
 
-// mountinfo line: number parent major:minor root place options [optional…] - type source options-of-the-file-system
+// The fields of a line are separated by spaces (see proc(5)):
+//   id parent-id major:minor root mount-point mount-options [optional fields…] - type source file-system-options
 std::optional<Mount> ParseMount(std::string_view line) {
   Mount mount;
   const std::optional<uint64_t> number = ToNumber(Next(&line, ' '));

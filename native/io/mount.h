@@ -1,4 +1,6 @@
-// Finds the mount of an open file by its mount id. Unlike a search by path, this works with stacked and bind mounts.
+// Finds the type and options of the mount that holds an open file. volume.cc uses them to detect mounts on which an
+// fsync does not make data durable. The mount is found by its id, because a search by path can pick the wrong one when
+// there are bind mounts or several mounts on one path.
 #ifndef SCRIPTORIUM_MOUNT_H_
 #define SCRIPTORIUM_MOUNT_H_
 
@@ -10,12 +12,15 @@
 namespace scriptorium {
 
 struct Mount {
-  uint64_t number = 0;
+  uint64_t number = 0;  // The kernel's mount id.
   std::string device;   // Major and minor device number, such as "7:0".
   std::string type;     // File system type, such as "ext4" or "fuse.sshfs".
   std::string source;   // Device, such as "/dev/sda1"; an arbitrary name for a file system without one, such as tmpfs.
-  std::string options;  // Options of the file system, not of this mount. A space is written as \040.
+  // Comma-separated options of the whole file system, as opposed to those of one mount point. The kernel's escapes are
+  // kept, such as \040 for a space.
+  std::string options;
 
+  // Returns true if one of the options equals `option`, including any "=value" part.
   bool Has(std::string_view option) const;
   // Returns the unescaped value of the first option with this name.
   std::optional<std::string> Value(std::string_view name) const;
@@ -24,7 +29,7 @@ struct Mount {
 // Parses one line of /proc/self/mountinfo; returns nothing if the line is invalid.
 std::optional<Mount> ParseMount(std::string_view line);
 
-// Finds the mount of an open file. Returns nothing if the kernel does not tell, for example if /proc is not mounted.
+// Returns the mount of an open file, or nothing if it cannot be determined, for example because /proc is not mounted.
 std::optional<Mount> MountOf(int descriptor);
 
 }  // namespace scriptorium

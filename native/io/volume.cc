@@ -1,4 +1,8 @@
-// Finds out what disk a directory is on. No test shows what a power cut loses, so only known file systems are trusted.
+// Finds out what kind of file system and disk a directory is on, and fills in a Volume (file.h). The journal uses the
+// result to choose how it writes, and to refuse or warn about storage that loses synced data in a power cut.
+//
+// A running program cannot test what would survive a power cut. So this file goes by the type of the file system and by
+// its mount options, and relies on writes with the flag RWF_DSYNC only where they are known to be durable.
 #include <fcntl.h>
 #include <linux/fiemap.h>
 #include <linux/fs.h>
@@ -23,6 +27,7 @@
 namespace scriptorium {
 namespace {
 
+// Returns the name for a magic number from statfs(2), or the number in hexadecimal if it is unknown.
 std::string FileSystemName(long type) {
   switch (static_cast<uint32_t>(type)) {
     case 0xEF53:
@@ -60,8 +65,10 @@ std::string FileSystemOf(const std::string& path) {
 
 bool IsMemory(const std::string& file_system) { return file_system == "tmpfs" || file_system == "ramfs"; }
 
-// ext4 with `inline_data` keeps a tiny file in its inode, and denies direct I/O for that file alone. Then an empty file
-// is asked instead, which has no name and so needs no removal.
+// Returns the alignment that direct I/O needs in `directory`, like DirectAlignment() for the open file `tiny_file`.
+//
+// With the feature `inline_data`, ext4 stores a tiny file in its inode, and reports that this one file does not support
+// direct I/O. In that case the query is repeated on an empty, unnamed temporary file.
 std::optional<uint32_t> DirectAlignmentIn(const std::string& directory, int tiny_file) {
   const std::optional<uint32_t> alignment = DirectAlignment(tiny_file);
   int flags = 0;
@@ -72,14 +79,17 @@ std::optional<uint32_t> DirectAlignmentIn(const std::string& directory, int tiny
   return empty.number() < 0 ? std::nullopt : DirectAlignment(empty.number());
 }
 
-// True if the file is on disk: yes on ext4, XFS, btrfs and f2fs, no on tmpfs and FUSE. Overlays ask the layer below.
+// Returns true if the file is stored on a block device. The test is whether the file system can list the file's
+// extents: ext4, XFS, btrfs and f2fs can, tmpfs and FUSE cannot. An overlay passes the request to the file system below
+// it.
 bool LiesOnDevice(int descriptor) {
   fiemap extents{};
   extents.fm_length = FIEMAP_MAX_OFFSET;
   return ioctl(descriptor, FS_IOC_FIEMAP, &extents) == 0;
 }
 
-void Forgets(Volume* volume, std::string reason) {
+// Marks the volume as one that loses its files in a power cut.
+void MarkVolatile(Volume* volume, std::string reason) {
   volume->forgets = true;
   volume->durability_warning = std::move(reason);
 }
@@ -94,10 +104,12 @@ std::string Unescaped(const std::string& path) {
   return plain;
 }
 
+// Describes an overlay file system, as containers use. Its durability is that of its upper directory, which takes the
+// writes. `descriptor` is an open file in the overlay.
 void DescribeOverlay(int descriptor, const std::optional<Mount>& mount, Volume* volume) {
   // The mount option "volatile" turns off syncs. Newer kernels show this option as "fsync=volatile".
   if (mount && (mount->Has("volatile") || mount->Has("fsync=volatile"))) {
-    Forgets(volume, "the overlay is mounted volatile: it never syncs");
+    MarkVolatile(volume, "the overlay is mounted volatile: it never syncs");
     return;
   }
   volume->syncs_writes = LiesOnDevice(descriptor);
@@ -107,10 +119,11 @@ void DescribeOverlay(int descriptor, const std::optional<Mount>& mount, Volume* 
   const std::string under = upper.empty() ? "" : FileSystemOf(upper);
   const std::string named = upper.empty() ? "" : " (" + upper + ")";
   if (IsMemory(under)) {
-    Forgets(volume, "the overlay lies on " + under + named + ", which is memory");
+    MarkVolatile(volume, "the overlay lies on " + under + named + ", which is memory");
   } else if (under.empty() || under == "overlay") {
-    // The directory below the overlay is in another mount namespace, so this process cannot check its file system.
-    Forgets(volume, "the overlay lies on no disk, as far as can be seen from here" + named);
+    // The upper directory is not visible to this process, as is usual in a container. The file was not found on a block
+    // device either, so assume that it is in memory.
+    MarkVolatile(volume, "the overlay lies on no disk, as far as can be seen from here" + named);
   }
 }
 
@@ -123,7 +136,8 @@ std::string DeviceOf(const Mount& mount) {
   return std::to_string(major(info.st_rdev)) + ":" + std::to_string(minor(info.st_rdev));
 }
 
-// Returns a warning if a power cut may lose data. This is no error: the disk cache may have a battery, for example.
+// Returns a warning if a power cut may lose synced data on this mount, or else an empty string. It is only a warning,
+// because the setup may still be safe. For example, a disk cache with a battery needs no barriers.
 std::string WarnAbout(const Mount& mount) {
   if (mount.Has("nobarrier") || mount.Has("barrier=0") || mount.Has("fsync_mode=nobarrier")) {
     return mount.type + " is mounted without barriers: a power cut loses what the disk has in its cache";
@@ -147,6 +161,7 @@ std::optional<uint32_t> DirectAlignment(int descriptor) {
   std::array<uint8_t, 256> answer{};
   if (syscall(SYS_statx, descriptor, "", AT_EMPTY_PATH, kDirectAlignmentMask, answer.data()) != 0) return std::nullopt;
   if ((Load<uint32_t>(answer.data()) & kDirectAlignmentMask) == 0) return std::nullopt;
+  // These are the fields stx_dio_mem_align and stx_dio_offset_align of struct statx.
   const auto memory = Load<uint32_t>(answer.data() + 0x98);
   const auto offset = Load<uint32_t>(answer.data() + 0x9c);
   return offset == 0 ? 0 : std::max(memory, offset);
@@ -159,7 +174,7 @@ Result<Volume> DescribeVolume(const std::string& directory) {
   volume.file_system = FileSystemName(info.f_type);
   // Recent kernels accept O_DIRECT on memory file systems, but there is no disk behind them.
   if (IsMemory(volume.file_system)) {
-    Forgets(&volume, volume.file_system + " is memory");
+    MarkVolatile(&volume, volume.file_system + " is memory");
     return volume;
   }
   const std::string probe = directory + "/LOCK";

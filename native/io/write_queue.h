@@ -1,5 +1,7 @@
-// A queue of disk writes. A write is durable when its completion reports OK, and not before. Completions arrive in any
-// order. The file and the memory of a write must stay valid until its completion.
+// The queue through which the journal writes its blocks. The caller submits writes, and later collects one completion
+// for each. A write is durable when its completion reports OK, and not before. Completions may arrive in any order.
+//
+// The file and the memory of a write must stay valid until its completion. A queue is not thread-safe.
 #ifndef SCRIPTORIUM_WRITE_QUEUE_H_
 #define SCRIPTORIUM_WRITE_QUEUE_H_
 
@@ -34,25 +36,30 @@ constexpr const char* WriteModeName(WriteMode mode) {
 // The value of RWF_DSYNC. The C library's header may be too old to define it.
 inline constexpr int kDsyncFlag = 0x2;
 
+// The result of one write.
 struct Completion {
-  uint64_t tag;
+  uint64_t tag;  // The number that the caller passed to Submit().
   Status status;
 };
 
 class WriteQueue {
  public:
   virtual ~WriteQueue() = default;
-  // At most `depth` writes may be in flight. `alignment` is the required alignment of file offsets and lengths.
+  // Starts a write. `tag` identifies the write in its completion, which also reports any error. `alignment` is the
+  // unit of offsets and lengths for this file. The caller must not have more writes in flight than the depth with which
+  // the queue was opened.
   virtual void Submit(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment,
                       uint64_t tag) = 0;
-  // Submits the write, and sleeps in the same system call until a write completes, or for `micros` at most.
+  // Like Submit(), but may then sleep for up to `micros` microseconds, until any write completes. Doing both at once
+  // saves a system call.
   virtual void SubmitAndWait(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment,
                              uint64_t tag, uint32_t /* micros */) {
     Submit(file, from, bytes, offset, alignment, tag);
   }
-  // Adds the results of all finished writes to `completions`. With `wait`, first waits for a write in flight, if any.
+  // Appends the results of all finished writes to `completions`. If `wait` is set and writes are in flight, blocks
+  // until there is at least one result.
   virtual void Reap(bool wait, std::vector<Completion>* completions) = 0;
-  // Returns a descriptor that is readable while completions wait for Reap(); -1 if the queue blocks in Submit().
+  // Returns a descriptor for poll(2) that is readable while Reap() has results. Returns -1 if Submit() itself blocks.
   virtual int event_descriptor() const { return -1; }
 };
 

@@ -1,24 +1,28 @@
-// Write queues that use blocking calls: each write has ended when Submit() returns.
+// The write queue (write_queue.h) for systems on which io_uring is unavailable or unsuitable. Submit() blocks until the
+// write is durable or has failed, and Reap() only hands over the stored results.
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
 #include <cerrno>
 
+#include "base/assert.h"
 #include "io/file.h"
 
 namespace scriptorium {
 namespace {
 
-// A direct system call, because musl has this function only since 1.2.5. The kernel takes the offset in two words, of
-// which 64-bit systems need only the first.
+// Calls pwritev2 as a raw system call, because musl has a wrapper only since version 1.2.5. The kernel takes the offset
+// as a low and a high word. On 64-bit systems, the low word holds all of it.
 ssize_t WriteWithFlags(int descriptor, const iovec& part, uint64_t offset, int flags) {
   return syscall(SYS_pwritev2, descriptor, &part, 1, offset, uint64_t{0}, flags);
 }
 
 class Blocking final : public WriteQueue {
  public:
-  explicit Blocking(WriteMode mode) : mode_(mode) {}
+  explicit Blocking(WriteMode mode) : mode_(mode) {
+    SCRIPTORIUM_ASSERT(mode != WriteMode::kRing, "a blocking queue has a blocking write mode");
+  }
 
   void Submit(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment, uint64_t tag) override {
     completions_.push_back({tag, mode_ == WriteMode::kDataSync ? WriteDurably(file, from, bytes, offset, alignment)
@@ -36,7 +40,8 @@ class Blocking final : public WriteQueue {
     return file.DataSync();
   }
 
-  // Do not retry: the write includes a sync, and after a failed sync the state of the disk is unknown (R30).
+  // Writes with the flag RWF_DSYNC. A failed call is never retried, not even after EINTR. The call includes a sync, and
+  // after a failed sync the content of the disk is unknown (R30).
   static Status WriteDurably(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment) {
     for (size_t done = 0; done < bytes;) {
       iovec part{const_cast<uint8_t*>(from + done), bytes - done};

@@ -1,6 +1,8 @@
-// A write queue on io_uring, through direct system calls, so no library is needed. Each write has the flag RWF_DSYNC,
-// so it is durable when it completes. The completion ring has twice as many places as writes in flight. If the kernel
-// still reports an overflow, all writes in flight fail, because their state is unknown.
+// The write queue (write_queue.h) that uses io_uring, so that several writes can be in flight at once. It makes raw
+// system calls, and needs no liburing. Each write has the flag RWF_DSYNC, so it is durable when it completes.
+//
+// The kernel's completion ring has at least twice as many entries as there can be writes in flight, so it should never
+// overflow. If the kernel reports an overflow anyway, all writes in flight fail, because their results may be lost.
 #include <linux/io_uring.h>
 #include <sys/eventfd.h>
 #include <sys/mman.h>
@@ -11,6 +13,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "base/assert.h"
 #include "io/file.h"
 
 namespace scriptorium {
@@ -19,7 +22,8 @@ namespace {
 constexpr int kMaxRetries = 64;
 constexpr useconds_t kRetryPauseMicros = 5000;
 
-// Waiting with a timeout, since Linux 5.11. The kernel's headers may be too old to define these.
+// IORING_FEAT_EXT_ARG, IORING_ENTER_EXT_ARG and struct io_uring_getevents_arg, which allow a wait with a timeout since
+// Linux 5.11. They are defined here because the installed kernel headers may be older.
 constexpr uint32_t kHasWaitArgument = 1U << 8;
 constexpr uint32_t kEnterWithWaitArgument = 1U << 3;
 struct WaitArgument {
@@ -33,14 +37,16 @@ bool HasFreeDescriptor() {
   return descriptor >= 0 && close(descriptor) == 0;
 }
 
-// Only a lack of descriptors is a shortage that passes. A ring counts as locked memory on some kernels, and other
-// programs of the same user may hold all of that for as long as they run.
-Status Refusal(int error, const char* operation) {
+// Returns the error for a ring that could not be set up. Callers retry after RESOURCE_EXHAUSTED, so that code is used
+// only if the process is out of file descriptors. ENOMEM becomes a plain I/O error, because waiting may never help:
+// some kernels count a ring as locked memory, and other programs of the same user may hold the whole allowance.
+Status SetupError(int error, const char* operation) {
   const Status status =
       FromErrno(error, operation, error == ENOMEM ? "io_uring (in locked memory, see `ulimit -l`)" : "io_uring");
   return status.code() == Code::kExhausted && HasFreeDescriptor() ? status.As(Code::kIoError) : status;
 }
 
+// Owns a range of memory that is shared with the kernel through mmap(2).
 class Mapping {
  public:
   Mapping() = default;
@@ -76,10 +82,11 @@ class Ring final : public WriteQueue {
     if (ring_ >= 0) close(ring_);
   }
 
+  // Creates the kernel's submission and completion rings for `depth` writes, and maps them into this process.
   Status SetUp(uint32_t depth) {
     io_uring_params parameters{};
     ring_ = static_cast<int>(syscall(SYS_io_uring_setup, depth, &parameters));
-    if (ring_ < 0) return Refusal(errno, "set up");
+    if (ring_ < 0) return SetupError(errno, "set up");
     const io_sqring_offsets& submission = parameters.sq_off;
     const io_cqring_offsets& completion = parameters.cq_off;
     if ((parameters.features & IORING_FEAT_SINGLE_MMAP) == 0) return FromErrno(ENOSYS, "set up", "io_uring");
@@ -87,7 +94,7 @@ class Ring final : public WriteQueue {
                                                completion.cqes + size_t{parameters.cq_entries} * sizeof(io_uring_cqe));
     if (!rings_.Map(ring_, ring_bytes, IORING_OFF_SQ_RING) ||
         !entries_.Map(ring_, parameters.sq_entries * sizeof(io_uring_sqe), IORING_OFF_SQES)) {
-      return Refusal(errno, "map");
+      return SetupError(errno, "map");
     }
     submission_tail_ = rings_.At<uint32_t>(submission.tail);
     submission_mask_ = *rings_.At<uint32_t>(submission.ring_mask);
@@ -115,6 +122,7 @@ class Ring final : public WriteQueue {
       return;
     }
     slots_[slot] = {&file, from, bytes, offset, alignment, tag, 0};
+    SCRIPTORIUM_ASSERT(in_flight_ < slots_.size(), "a free slot means that the queue is not full");
     ++in_flight_;
     Start(slot, micros);
   }
@@ -130,12 +138,13 @@ class Ring final : public WriteQueue {
     }
   }
 
-  // A ring is readable for as long as it holds completions, so there is no signal to reset.
+  // The ring's descriptor is readable exactly while the ring holds completions, so nobody has to reset it.
   int event_descriptor() const override { return ring_; }
 
  private:
+  // One write in flight. After a partial write, `from`, `bytes` and `offset` describe the part that remains.
   struct Slot {
-    File* file = nullptr;  // The file that is being written; null if none is.
+    File* file = nullptr;  // The file that is being written, or null if the slot is free.
     const uint8_t* from = nullptr;
     size_t bytes = 0;
     uint64_t offset = 0;
@@ -144,7 +153,8 @@ class Ring final : public WriteQueue {
     int retries = 0;
   };
 
-  // Returns 1 if the kernel has taken the request, also if the wait was cut short.
+  // Submits one request, and waits up to `wait_micros` for a completion if the kernel supports timeouts. Returns 1 if
+  // the kernel has accepted the request, even if the wait timed out or was interrupted.
   long Enter(uint32_t wait_micros) const {
     if (wait_micros == 0 || !can_wait_) return syscall(SYS_io_uring_enter, ring_, 1, 0, 0, nullptr, 0);
     const int64_t timeout[] = {0, int64_t{wait_micros} * 1000};
@@ -153,8 +163,10 @@ class Ring final : public WriteQueue {
                    sizeof argument);
   }
 
+  // Puts the write of a slot into the submission ring, and hands it to the kernel.
   void Start(size_t slot, uint32_t wait_micros = 0) {
     const Slot& write = slots_[slot];
+    SCRIPTORIUM_ASSERT(write.file != nullptr, "only a slot that holds a write is submitted");
     const uint32_t tail = *submission_tail_;
     const uint32_t index = tail & submission_mask_;
     io_uring_sqe& entry = entries_.At<io_uring_sqe>(0)[index];
@@ -180,6 +192,7 @@ class Ring final : public WriteQueue {
     FailAll(FromErrno(errno, "submit to", "io_uring"));
   }
 
+  // Empties the kernel's completion ring, and moves the results of all finished writes to `completions`.
   void Collect(std::vector<Completion>* completions) {
     uint32_t head = *completion_head_;
     while (head != __atomic_load_n(completion_tail_, __ATOMIC_ACQUIRE)) {
@@ -194,6 +207,8 @@ class Ring final : public WriteQueue {
     settled_.clear();
   }
 
+  // Handles the kernel's result for a slot: a number of bytes, or a negative errno. Submits the write again if it was
+  // interrupted or is only partly done, and otherwise finishes it.
   void Settle(uint64_t slot, int32_t result) {
     if (slot >= slots_.size() || slots_[slot].file == nullptr) return;
     Slot& write = slots_[slot];
@@ -213,7 +228,9 @@ class Ring final : public WriteQueue {
     Start(slot);
   }
 
+  // Stores the final result of a write, and frees its slot.
   void Finish(Slot& write, Status status) {
+    SCRIPTORIUM_ASSERT(write.file != nullptr && in_flight_ > 0, "each write is finished exactly once");
     settled_.push_back({write.tag, std::move(status)});
     write.file = nullptr;
     --in_flight_;
@@ -225,8 +242,8 @@ class Ring final : public WriteQueue {
     }
   }
 
-  int ring_ = -1;
-  bool can_wait_ = false;
+  int ring_ = -1;          // The descriptor of the io_uring instance.
+  bool can_wait_ = false;  // True if the kernel supports waiting with a timeout.
   Mapping rings_;
   Mapping entries_;
   uint32_t* submission_tail_ = nullptr;
@@ -239,7 +256,7 @@ class Ring final : public WriteQueue {
   io_uring_cqe* completions_ = nullptr;
   std::vector<Slot> slots_;
   size_t in_flight_ = 0;
-  std::vector<Completion> settled_;
+  std::vector<Completion> settled_;  // Results that Reap() has not returned yet.
 };
 
 }  // namespace

@@ -1,3 +1,5 @@
+// Uses the redundancy among checksums to verify the intact parts of a damaged block. checksum_reconstruction.h explains
+// the method.
 #include "recovery/checksum_reconstruction.h"
 
 #include <array>
@@ -9,10 +11,11 @@
 namespace scriptorium {
 namespace {
 
-// A block's header names the newest durable block, at most 64 blocks older: no more than 64 are written at a time.
+// The journal has at most 64 blocks in flight. So a block's `durable_through` is at most this far below its sequence.
 constexpr uint64_t kMaxLag = 64;
 
-// Combines the checksums of two adjacent pieces of data. `second_bytes` is the length of the second piece.
+// Returns the checksum of two concatenated pieces of data, given the checksum of each and the length of the second.
+// The data itself is not needed, because a CRC is linear.
 uint32_t JoinCrc(uint32_t first, uint32_t second, size_t second_bytes) {
   static constexpr std::array<uint8_t, 4096> kZeros{};
   uint32_t moved = first;
@@ -26,8 +29,9 @@ uint32_t JoinCrc(uint32_t first, uint32_t second, size_t second_bytes) {
   return second ^ moved ^ zeros;
 }
 
-// Calculates the checksum that a block would have if no batch content were damaged, from the checksums in batch
-// headers.
+// Returns the content checksum that the block would have if the contents of all its batches were intact. For a damaged
+// batch, the checksum in the batch's header stands in for the content, and the batch's offset is added to `damaged`.
+// Returns nothing if the records cannot be decoded, or if their ordinals do not count up from `first_ordinal`.
 std::optional<uint32_t> ContentCrc(std::span<const uint8_t> block, const BlockHeader& header, uint64_t first_ordinal,
                                    std::vector<uint32_t>* damaged) {
   uint32_t crc = 0;
@@ -52,10 +56,10 @@ std::optional<uint32_t> ContentCrc(std::span<const uint8_t> block, const BlockHe
   return Crc32c(block.data() + covered, kBlockHeaderBytes + header.content_bytes - covered, crc);
 }
 
-// What later blocks tell about a damaged block: whether it was durable, and the header of the next block, if valid.
+// What the later blocks of the same segment reveal about a damaged block.
 struct LaterBlocks {
-  bool durable = false;
-  std::optional<BlockHeader> next;
+  bool durable = false;             // True if a later block records that the damaged block was durable.
+  std::optional<BlockHeader> next;  // The header of the directly following block, if that header is valid.
 };
 
 Result<LaterBlocks> FindLaterBlocks(SegmentScanner& scanner, uint32_t offset, uint64_t sequence) {
@@ -72,7 +76,8 @@ Result<LaterBlocks> FindLaterBlocks(SegmentScanner& scanner, uint32_t offset, ui
   return found;
 }
 
-// Rebuilds a block's lost header from its records. `next_crc`: the lost header's checksum, which the next block stores.
+// Rebuilds the lost header of the block at the start of `bytes` from the block's records. `next_crc` is the checksum of
+// the lost header, as the next block stores it. Returns nothing unless the rebuilt header has exactly this checksum.
 std::optional<BlockHeader> RebuildHeader(std::span<const uint8_t> bytes, uint32_t next_crc,
                                          const ExpectedBlock& expected, uint32_t offset, const SegmentHeader& segment,
                                          const PriorContent& prior, std::vector<uint32_t>* damaged) {
@@ -99,6 +104,7 @@ std::optional<BlockHeader> RebuildHeader(std::span<const uint8_t> bytes, uint32_
   if (!content_crc) return std::nullopt;
   header.content_crc = *content_crc;
   header.same_sectors = prior.CountUnwritten(block.subspan(kSectorBytes), offset + static_cast<uint32_t>(kSectorBytes));
+  // `durable_through` is the only field that cannot be derived, so try each value that it can have.
   for (uint64_t lag = 1; lag <= std::min(kMaxLag, expected.sequence); ++lag) {
     std::array<uint8_t, kBlockHeaderBytes> encoded{};
     header.durable_through = expected.sequence - lag;
@@ -110,7 +116,7 @@ std::optional<BlockHeader> RebuildHeader(std::span<const uint8_t> bytes, uint32_
 
 // Accepts a block with a valid header and an invalid content if checksums show that only batch contents are damaged.
 Result<std::optional<VerifiedBlock>> VerifyContent(SegmentScanner& scanner, const BlockHeader& header,
-                                                std::optional<uint64_t> first_ordinal) {
+                                                   std::optional<uint64_t> first_ordinal) {
   Result<std::span<const uint8_t>> block = scanner.View(header.offset, header.block_bytes);
   if (!block.ok()) return block.status();
   VerifiedBlock verified;
@@ -122,16 +128,18 @@ Result<std::optional<VerifiedBlock>> VerifyContent(SegmentScanner& scanner, cons
   return std::optional<VerifiedBlock>(std::move(verified));
 }
 
-// Returns a damaged block if checksums show that only batch contents are lost. If needed, first rebuilds the header.
-Result<std::optional<VerifiedBlock>> Reconstruct(SegmentScanner& scanner, uint32_t offset, const ExpectedBlock& expected,
-                                               const PriorContent& prior, const std::optional<BlockHeader>& next) {
+// Returns the damaged block at `offset` if checksums verify all of it except the contents of batches. If the block's
+// header is lost, it is rebuilt with the help of `next`, the header of the following block.
+Result<std::optional<VerifiedBlock>> Reconstruct(SegmentScanner& scanner, uint32_t offset,
+                                                 const ExpectedBlock& expected, const PriorContent& prior,
+                                                 const std::optional<BlockHeader>& next) {
   const std::optional<VerifiedBlock> unverified;
   Result<Found> found = scanner.BlockAt(offset);
   if (!found.ok()) return found.status();
   if (found.value().kind == Found::Kind::kDamagedContent) {
     const BlockHeader& header = found.value().header;
-    const bool next_one = header.sequence == expected.sequence && header.previous_crc == expected.previous_crc;
-    return next_one ? VerifyContent(scanner, header, expected.first_ordinal) : unverified;
+    const bool is_expected = header.sequence == expected.sequence && header.previous_crc == expected.previous_crc;
+    return is_expected ? VerifyContent(scanner, header, expected.first_ordinal) : unverified;
   }
   if (found.value().kind != Found::Kind::kNothing || !next) return unverified;
   const bool same_segment = next->nonce == scanner.header().nonce;
@@ -155,8 +163,9 @@ Result<std::optional<VerifiedBlock>> VerifyByItself(SegmentScanner& scanner, con
   return VerifyContent(scanner, header, std::nullopt);
 }
 
-Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32_t offset, const ExpectedBlock& expected,
-                                              const PriorContent& prior, const std::optional<BlockHeader>& successor) {
+Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32_t offset,
+                                                 const ExpectedBlock& expected, const PriorContent& prior,
+                                                 const std::optional<BlockHeader>& successor) {
   const std::optional<VerifiedBlock> unverified;
   if (offset >= scanner.header().blocks_end()) return unverified;
   Result<LaterBlocks> later = FindLaterBlocks(scanner, offset, expected.sequence);
@@ -171,6 +180,7 @@ Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32
   const BlockHeader& header = verified.value()->header;
   // A segment is begun only when all earlier blocks are durable. The next segment exists, so this block was durable.
   if (follows && successor->previous_crc == header.header_crc) return verified;
+  // Nothing shows that the block was durable. If some of its sectors were never written, it is torn and not damaged.
   if (prior.CountUnwritten(verified.value()->bytes, offset) > header.same_sectors) return unverified;
   return verified;
 }

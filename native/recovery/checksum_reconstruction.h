@@ -1,9 +1,12 @@
 // Verifies the content of damaged blocks, so that one damaged batch does not make the whole journal unusable (R29).
 //
-// A batch's header stores the checksum of the batch's content. So if only the content is damaged, the block's checksum
-// can be calculated as if the content were intact. If the result equals the stored checksum, everything else in the
-// block is verified. A lost block header is rebuilt from the block's records, and verified by its checksum in the next
-// block.
+// A block has one checksum over all its records. If that checksum fails, recovery cannot trust any record in the block,
+// not even a vote. But the header of each batch stores a checksum of the batch's own content. From these, the block's
+// checksum can be calculated as if all batch contents were intact. If the result equals the stored checksum, everything
+// else in the block is verified, and only the damaged batches need repair.
+//
+// If the header of a block is lost, it is rebuilt from the block's records. The next block stores the checksum of that
+// header, which verifies the result.
 #ifndef SCRIPTORIUM_CHECKSUM_RECONSTRUCTION_H_
 #define SCRIPTORIUM_CHECKSUM_RECONSTRUCTION_H_
 
@@ -23,6 +26,8 @@ struct VerifiedBlock {
   std::vector<uint32_t> damaged;  // Offsets, in the block, of the batches with damaged contents.
 };
 
+// What the preceding blocks require of the next block: its sequence number, the ordinal of its first record, and the
+// header checksum of the block before it.
 struct ExpectedBlock {
   uint64_t sequence;
   uint64_t first_ordinal;
@@ -30,11 +35,14 @@ struct ExpectedBlock {
 };
 
 // Returns the damaged block at `offset` if checksums show that only the content of batches is damaged. Returns nothing
-// if a crash may have left the block partly written. `successor`: first block of the next segment, if any.
-Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32_t offset, const ExpectedBlock& expected,
-                                              const PriorContent& prior, const std::optional<BlockHeader>& successor);
+// if they do not, or if a crash may have left the block partly written. `prior` describes the file's old content.
+// `successor` is the header of the first block in the next segment, if there is one.
+Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32_t offset,
+                                                 const ExpectedBlock& expected, const PriorContent& prior,
+                                                 const std::optional<BlockHeader>& successor);
 
-// Returns the block of a valid `header` if only its batches are damaged. Works even if the previous block was deleted.
+// Like VerifyBlock, for a block whose `header` is valid, but without comparing the block with its neighbours. Recovery
+// uses this at the start of the oldest segment, where the preceding blocks have been deleted.
 Result<std::optional<VerifiedBlock>> VerifyByItself(SegmentScanner& scanner, const BlockHeader& header);
 
 }  // namespace scriptorium

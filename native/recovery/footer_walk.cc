@@ -1,3 +1,4 @@
+// Reads the trailer and the footer of a full segment, and checks that they agree (footer_walk.h).
 #include "recovery/footer_walk.h"
 
 namespace scriptorium {
@@ -37,6 +38,7 @@ Result<bool> WalkFooter(SegmentScanner& scanner, const Trailer& trailer,
     offset += header.block_bytes;
     if (offset > trailer.footer_end) return false;
   }
+  // The footer must end with the block that the trailer names, and must account for every record of the segment.
   return last.sequence == trailer.last_sequence && last.header_crc == trailer.last_crc && reader.base_records() > 0 &&
          reader.next_ordinal() + records == trailer.next_ordinal;
 }

@@ -1,4 +1,5 @@
-// Lists the records of a full segment from its footer, without reading all blocks.
+// A full segment ends with a footer that lists all its records (format/footer.h). Recovery reads this list instead of
+// the segment's blocks, which makes opening a large journal fast.
 #ifndef SCRIPTORIUM_FOOTER_WALK_H_
 #define SCRIPTORIUM_FOOTER_WALK_H_
 
@@ -13,7 +14,8 @@ namespace scriptorium {
 // Reads the trailer: the last part of a segment, which says where the footer is. Returns false if it is invalid.
 Result<bool> ReadTrailer(SegmentScanner& scanner, Trailer* trailer);
 
-// Returns false if the footer is invalid. The caller must then ignore all visited records and read the blocks.
+// Calls `visit` for each record that the footer lists. Returns false if the footer is invalid, which may show only
+// after some records were visited. The caller must then disregard these records, and read the segment's blocks instead.
 Result<bool> WalkFooter(SegmentScanner& scanner, const Trailer& trailer,
                         const std::function<Status(const FooterEntry&)>& visit);
 

@@ -1,3 +1,4 @@
+// Waits until the disk writes of a killed process have ended. late_writes.h explains why.
 #include "recovery/late_writes.h"
 
 #include <chrono>
@@ -30,7 +31,7 @@ Status AwaitLateWrites(FileSystem& files, const std::string& directory) {
       if (!written.value()) break;
       if (++polls == kPolls) {
         return Status(Code::kStillWritten,
-                      path + ": writes of a process that is gone are still on their way to the disk");
+                      path + ": writes of a process that has exited are still on their way to the disk");
       }
       std::this_thread::sleep_for(kBetweenPolls);
     }

@@ -1,7 +1,11 @@
+// Recovers a journal directory when it is opened. recovery.h explains the rules, and Recovery::Run() lists the steps.
+//
+// In this file, the parameter `at` is a position in `segments_`, and not the number of a segment.
 #include "recovery/recovery.h"
 
 #include <algorithm>
 
+#include "base/assert.h"
 #include "base/little_endian.h"
 #include "format/superblock.h"
 #include "recovery/checksum_reconstruction.h"
@@ -13,7 +17,7 @@
 namespace scriptorium {
 namespace {
 
-// Read size for the list of records at a segment's end. With large batches the list is short and needs only one read.
+// Read size for a segment's footer, the list of its records. If batches are large, the whole footer fits in one read.
 constexpr size_t kFooterWindowBytes = 64 << 10;
 
 class Recovery {
@@ -26,7 +30,8 @@ class Recovery {
         set_(files, directory, identity, options.direct) {}
 
   Status Run() {
-    // Read the last durable block's number before the segments. Otherwise a block written in between would seem lost.
+    // Read the superblock, which names a durable block, before the segments. If another process is writing, a
+    // superblock that is read later could name a block that was not there yet, and that block would seem lost.
     Result<std::optional<Superblock>> superblock = ReadSuperblock(files_, directory_);
     if (!superblock.ok()) return superblock.status();
     if (superblock.value() && superblock.value()->identity.storage_uuid == identity_.storage_uuid) {
@@ -40,6 +45,7 @@ class Recovery {
       if (Status status = CheckAgainstSuperblock(); !status.ok()) return status;
     }
     if (Status status = CheckComplete(); !status.ok()) return status;
+    AssertResult();
     return options_.make_durable ? MakeDurable() : Status();
   }
 
@@ -51,7 +57,7 @@ class Recovery {
   Result<bool> WalkByFooter(size_t at);
   Status WalkBlocks(size_t at);
   Result<bool> Continues(size_t at, SegmentScanner& scanner, uint32_t offset, Found* found);
-  Status Keep(size_t at, SegmentScanner& scanner, const Found& found, SegmentWalk* walk);
+  Status ApplyBlock(size_t at, SegmentScanner& scanner, const Found& found, SegmentWalk* walk);
   Result<std::optional<VerifiedBlock>> VerifyDamaged(size_t at, SegmentScanner& scanner, uint32_t offset);
   void MarkDamaged(size_t at, const VerifiedBlock& verified);
   Status EndSegment(size_t at, const SegmentWalk& walk);
@@ -62,7 +68,8 @@ class Recovery {
   bool HasArrived(size_t at, uint32_t offset);
   Status CheckAgainstSuperblock() const;
   Status CheckSegment(size_t at, uint32_t from, bool* untouched);
-  Status CheckPlace(SegmentScanner& scanner, const PriorContent& prior, uint32_t offset);
+  Status ClassifyInvalidBlock(SegmentScanner& scanner, const PriorContent& prior, uint32_t offset);
+  void AssertResult() const;
   Status MakeDurable();
 
   SegmentScanner Scanner(size_t at, size_t window_bytes = SegmentScanner::kWindowBytes) {
@@ -83,7 +90,8 @@ class Recovery {
   bool open_ = false;                    // True if the segment with the last valid block can take more blocks.
 };
 
-// Finds the first segment to read. This is segment 1, or else the oldest one that begins with the state of all sublogs.
+// Finds the first segment to read. This is segment 1 if it still exists. Otherwise it is the oldest segment with a
+// complete base, the records that repeat the state of all sublogs. That state is then loaded into the index.
 Status Recovery::FindStart() {
   const std::vector<uint64_t>& numbers = set_.numbers();
   result_.report.segments = numbers.size();
@@ -114,6 +122,7 @@ Status Recovery::FindStart() {
   return Status(Code::kCorrupt, set_.PathOf(numbers.front() - 1) + ": this segment is missing");
 }
 
+// Applies the records of all segments to the index, from a segment's footer if possible and otherwise from its blocks.
 Status Recovery::Walk() {
   for (const uint64_t number : set_.numbers()) {
     if (number < start_) continue;
@@ -127,16 +136,18 @@ Status Recovery::Walk() {
     segments_.push_back(std::move(opened.value()));
     if (at == 0) MoveTo(0, segments_[0].header.blocks_begin());
     if (options_.use_footers) {
-      Result<bool> held = WalkByFooter(at);
-      if (!held.ok()) return held.status();
-      if (held.value()) continue;
+      Result<bool> used_footer = WalkByFooter(at);
+      if (!used_footer.ok()) return used_footer.status();
+      if (used_footer.value()) continue;
     }
     if (Status status = WalkBlocks(at); !status.ok()) return status;
   }
   return Status();
 }
 
+// Records that the valid blocks now end at `offset` of this segment, and closes the files of earlier segments.
 void Recovery::MoveTo(size_t at, uint32_t offset) {
+  SCRIPTORIUM_ASSERT(at >= current_ && at < segments_.size(), "recovery moves forward through opened segments");
   for (size_t before = current_; before < at; ++before) segments_[before].file.reset();
   current_ = at;
   offset_ = offset;
@@ -144,17 +155,20 @@ void Recovery::MoveTo(size_t at, uint32_t offset) {
   result_.report.finished = false;
 }
 
+// Applies the records of a full segment from its footer. Returns false, with nothing applied, if the segment has no
+// valid footer or does not continue the preceding blocks.
 Result<bool> Recovery::WalkByFooter(size_t at) {
   SegmentScanner scanner = Scanner(at, kFooterWindowBytes);
   Trailer trailer;
-  Result<bool> has = ReadTrailer(scanner, &trailer);
-  if (!has.ok() || !has.value()) return has;
+  Result<bool> has_trailer = ReadTrailer(scanner, &trailer);
+  if (!has_trailer.ok() || !has_trailer.value()) return has_trailer;
   if (trailer.first_sequence != NextSequence() || trailer.previous_crc != result_.previous_crc ||
       trailer.first_ordinal != result_.next_ordinal) {
     return false;
   }
-  Result<bool> holds = WalkFooter(scanner, trailer, [](const FooterEntry&) { return Status(); });
-  if (!holds.ok() || !holds.value()) return holds;
+  // Check the whole footer first, because changes to the index cannot be undone.
+  Result<bool> is_valid = WalkFooter(scanner, trailer, [](const FooterEntry&) { return Status(); });
+  if (!is_valid.ok() || !is_valid.value()) return is_valid;
   const uint64_t number = segments_[at].header.number;
   RecoveryReport& report = result_.report;
   Result<bool> applied = WalkFooter(scanner, trailer, [&](const FooterEntry& entry) {
@@ -166,7 +180,7 @@ Result<bool> Recovery::WalkByFooter(size_t at) {
   });
   if (!applied.ok() || !applied.value()) {
     return Status::At(Code::kCorrupt, scanner.file().path(), trailer.footer_offset,
-                      "the footer holds, but " + applied.status().message());
+                      "the footer has valid checksums, but " + applied.status().message());
   }
   ++report.footers;
   report.blocks += trailer.last_sequence - trailer.first_sequence + 1;
@@ -183,6 +197,8 @@ Result<bool> Recovery::WalkByFooter(size_t at) {
   return true;
 }
 
+// Applies the blocks of a segment in order. Stops at the first block that is neither valid nor verifiable by checksum
+// reconstruction. CheckTail() later decides what the data from there on means.
 Status Recovery::WalkBlocks(size_t at) {
   SegmentScanner scanner = Scanner(at);
   SegmentWalk walk(segments_[at].header, NextSequence(), result_.next_ordinal, result_.previous_crc);
@@ -200,7 +216,7 @@ Status Recovery::WalkBlocks(size_t at) {
       verified = std::move(damaged.value());
       found = {Found::Kind::kBlock, verified->header, verified->bytes};
     }
-    if (Status status = Keep(at, scanner, found, &walk); !status.ok()) return status;
+    if (Status status = ApplyBlock(at, scanner, found, &walk); !status.ok()) return status;
     if (verified) MarkDamaged(at, *verified);
     offset += found.header.block_bytes;
     MoveTo(at, offset);
@@ -209,6 +225,8 @@ Status Recovery::WalkBlocks(size_t at) {
   return any ? EndSegment(at, walk) : Status();
 }
 
+// Reads the block at `offset` into `found`, and returns true if it is valid and is the next block of the journal. An
+// invalid block is read a second time, in case the first read was faulty.
 Result<bool> Recovery::Continues(size_t at, SegmentScanner& scanner, uint32_t offset, Found* found) {
   for (int attempt = 0; attempt < 2; ++attempt) {
     Result<Found> block = scanner.BlockAt(offset);
@@ -227,7 +245,8 @@ Result<bool> Recovery::Continues(size_t at, SegmentScanner& scanner, uint32_t of
   return false;
 }
 
-Status Recovery::Keep(size_t at, SegmentScanner& scanner, const Found& found, SegmentWalk* walk) {
+// Applies the records of one accepted block to the index, and counts the block in the report.
+Status Recovery::ApplyBlock(size_t at, SegmentScanner& scanner, const Found& found, SegmentWalk* walk) {
   const Position block{static_cast<uint32_t>(segments_[at].header.number), found.header.offset};
   RecoveryReport& report = result_.report;
   bool sealed = true;
@@ -236,15 +255,16 @@ Status Recovery::Keep(size_t at, SegmentScanner& scanner, const Found& found, Se
     ++result_.next_ordinal;
     ++report.records;
     if (HoldsBatch(record.type)) ++report.batches;
-    // Some records only describe earlier records. A block that holds nothing else can be lost without harm.
+    // Seal, base and footer records only repeat what earlier records say. A block with no others can be lost safely.
     sealed = sealed && (record.type == RecordType::kSeal || record.type == RecordType::kBase ||
                         record.type == RecordType::kFooter);
     return walk->Take(record, block, &result_.index);
   });
   if (!status.ok()) {
     const Code code = status.code() == Code::kUnsupportedFormat ? Code::kUnsupportedFormat : Code::kCorrupt;
-    return Status::At(code, scanner.file().path(), found.header.offset,
-                      "block " + std::to_string(found.header.sequence) + " holds, but " + status.message());
+    return Status::At(
+        code, scanner.file().path(), found.header.offset,
+        "block " + std::to_string(found.header.sequence) + " has valid checksums, but " + status.message());
   }
   walk->EndBlock(found.header);
   ++report.blocks;
@@ -256,6 +276,7 @@ Status Recovery::Keep(size_t at, SegmentScanner& scanner, const Found& found, Se
   return Status();
 }
 
+// Tries checksum reconstruction on the invalid block at `offset`. Returns nothing if the block cannot be verified.
 Result<std::optional<VerifiedBlock>> Recovery::VerifyDamaged(size_t at, SegmentScanner& scanner, uint32_t offset) {
   Result<PriorContent> prior = LoadPriorContent(*segments_[at].file, segments_[at].header);
   if (!prior.ok()) return prior.status();
@@ -265,18 +286,23 @@ Result<std::optional<VerifiedBlock>> Recovery::VerifyDamaged(size_t at, SegmentS
   return VerifyBlock(scanner, offset, expected, prior.value(), successor.value());
 }
 
+// Marks the damaged batches of a reconstructed block in the index, so that they can be repaired later.
 void Recovery::MarkDamaged(size_t at, const VerifiedBlock& verified) {
   ++result_.report.damaged_blocks;
   if (verified.rebuilt) ++result_.report.rebuilt_blocks;
   const auto number = static_cast<uint32_t>(segments_[at].header.number);
   for (const uint32_t offset : verified.damaged) {
-    const BatchHeader batch = ParseBatchHeader(std::span(verified.bytes).subspan(offset)).value();
+    const Result<BatchHeader> parsed = ParseBatchHeader(std::span(verified.bytes).subspan(offset));
+    SCRIPTORIUM_ASSERT(parsed.ok(), "checksum reconstruction has verified the header of each damaged batch");
+    const BatchHeader& batch = parsed.value();
     result_.index.Make(batch.sublog)
         .value()
         ->MarkDamaged(batch.first_index, {number, verified.header.offset + offset}, batch.known_content_crc());
   }
 }
 
+// Copies what `walk` found in a segment to the result. If the segment is full but has no valid trailer, notes the
+// trailer that the journal must write.
 Status Recovery::EndSegment(size_t at, const SegmentWalk& walk) {
   open_ = walk.open();
   result_.released = std::max(result_.released, walk.released());
@@ -287,17 +313,19 @@ Status Recovery::EndSegment(size_t at, const SegmentWalk& walk) {
   if (!finished) return Status();
   SegmentScanner scanner = Scanner(at, kFooterWindowBytes);
   Trailer trailer;
-  Result<bool> has = ReadTrailer(scanner, &trailer);
-  if (!has.ok()) return has.status();
-  if (!has.value()) result_.missing_trailers.push_back(*finished);
+  Result<bool> has_trailer = ReadTrailer(scanner, &trailer);
+  if (!has_trailer.ok()) return has_trailer.status();
+  if (!has_trailer.value()) result_.missing_trailers.push_back(*finished);
   return Status();
 }
 
+// Returns CORRUPT if needed data is missing. A release record must account for each deleted segment, and every entry of
+// every sublog must be in a segment that remains.
 Status Recovery::CheckComplete() {
   const uint64_t lowest = set_.numbers().front();
   if (start_ > 1 && result_.released < start_) {
     if (start_ == lowest) return Status(Code::kCorrupt, set_.PathOf(start_ - 1) + ": this segment is missing");
-    return Status(Code::kCorrupt, set_.PathOf(lowest) + ": does not begin with a base that holds");
+    return Status(Code::kCorrupt, set_.PathOf(lowest) + ": does not begin with valid base records");
   }
   if (result_.released > set_.numbers().back()) {
     return Status(Code::kCorrupt, directory_ + ": a release record says that no segment is needed");
@@ -328,7 +356,8 @@ Status Recovery::CheckTail() {
     } else if (!status.ok()) {
       return status;
     }
-    // Continue in the next segment if this one is full or ends with a torn write, which could be mistaken for new data.
+    // Continue in the next segment if this one is full, or was laid out for a smaller alignment than the disk needs. Do
+    // the same after a torn write, because its remains could later be mistaken for part of a new block.
     const bool full = at == current_ && result_.report.blocks > 0 && !open_;
     if (!untouched || full || header.alignment < options_.alignment) {
       result_.report.torn = result_.report.torn || !untouched;
@@ -340,7 +369,8 @@ Status Recovery::CheckTail() {
   return uncertain;
 }
 
-// True if a writer has meanwhile put the next block here. Then it was not acknowledged before recovery began.
+// Returns true if another process has written the expected block at `offset` since recovery first looked there. Such a
+// block is not damaged. It was still being written, so it had not been acknowledged when recovery began.
 bool Recovery::HasArrived(size_t at, uint32_t offset) {
   if (!options_.beside_writer) return false;
   SegmentScanner scanner = Scanner(at, kFooterWindowBytes);
@@ -349,7 +379,9 @@ bool Recovery::HasArrived(size_t at, uint32_t offset) {
   return continues.ok() && continues.value();
 }
 
-// Ask this after a later block has called the next one durable: if that is still invalid then, it is damaged.
+// Returns true if another process has meanwhile written the block that recovery found missing. Call this only after
+// CheckTail() has failed. If that check saw evidence that the block was durable, the write has ended by now, so a block
+// that is still invalid is really damaged.
 bool Recovery::HasGrown() {
   for (size_t at = current_; at < segments_.size(); ++at) {
     if (HasArrived(at, at == current_ ? offset_ : segments_[at].header.blocks_begin())) return true;
@@ -357,6 +389,7 @@ bool Recovery::HasGrown() {
   return false;
 }
 
+// Returns CORRUPT if the journal ends before the block that the superblock records as durable.
 Status Recovery::CheckAgainstSuperblock() const {
   const RecoveryReport& report = result_.report;
   if (report.last_sequence >= result_.superblock_sequence.value_or(0)) return Status();
@@ -367,7 +400,9 @@ Status Recovery::CheckAgainstSuperblock() const {
                     durable + "; a later segment is missing, or this is an older copy");
 }
 
-// Looks for data after the last valid block. Returns CORRUPT if this data shows that a durable block was lost.
+// Scans a segment from the offset `from` on, which lies after the last valid block. Sets `untouched` if nothing was
+// written there. Returns CORRUPT if a block there records that the missing block was durable, and UNCERTAIN_TAIL if the
+// missing block may have been durable.
 Status Recovery::CheckSegment(size_t at, uint32_t from, bool* untouched) {
   SegmentScanner scanner = Scanner(at);
   const SegmentHeader& header = segments_[at].header;
@@ -383,7 +418,7 @@ Status Recovery::CheckSegment(size_t at, uint32_t from, bool* untouched) {
     // A later block alone does not show that the missing one was durable: both may have been in flight together.
     if (is_header.value() && block.durable_through >= missing) {
       return Status::At(Code::kCorrupt, damaged_file, offset_,
-                        "block " + std::to_string(missing) + " was durable and does not hold; block " +
+                        "block " + std::to_string(missing) + " was durable and is now invalid; block " +
                             std::to_string(block.sequence) + " records that it was durable");
     }
     if (is_header.value() && block.sequence > missing) ++result_.report.dropped_blocks;
@@ -393,18 +428,19 @@ Status Recovery::CheckSegment(size_t at, uint32_t from, bool* untouched) {
   }
   *untouched = written_end == from;
   result_.report.torn_bytes += written_end - from;
-  return *untouched ? Status() : CheckPlace(scanner, prior.value(), from);
+  return *untouched ? Status() : ClassifyInvalidBlock(scanner, prior.value(), from);
 }
 
-// Returns OK if the invalid block was written only in part, and UNCERTAIN_TAIL if it may have been acknowledged.
-Status Recovery::CheckPlace(SegmentScanner& scanner, const PriorContent& prior, uint32_t offset) {
+// Classifies the invalid block at `offset`. Returns OK if the block was written only in part or not at all, so that it
+// cannot have been acknowledged. Otherwise returns UNCERTAIN_TAIL.
+Status Recovery::ClassifyInvalidBlock(SegmentScanner& scanner, const PriorContent& prior, uint32_t offset) {
   if (offset >= scanner.header().blocks_end()) return Status();
   Result<Found> found = scanner.BlockAt(offset);
   if (!found.ok()) return found.status();
   const Status uncertain =
       Status::At(Code::kUncertainTail, scanner.file().path(), offset,
                  "block " + std::to_string(NextSequence()) +
-                     " was written whole and fails its checksum; nothing tells whether it was acknowledged");
+                     " was written whole and fails its checksum; it is unknown whether the block was acknowledged");
   if (found.value().kind == Found::Kind::kNothing) {
     Result<std::span<const uint8_t>> sector = scanner.View(offset, kSectorBytes);
     if (!sector.ok()) return sector.status();
@@ -419,6 +455,19 @@ Status Recovery::CheckPlace(SegmentScanner& scanner, const PriorContent& prior, 
   return found.value().kind == Found::Kind::kDamagedContent && unwritten_sectors ? Status() : uncertain;
 }
 
+// Asserts what the journal relies on in a successful result. The earlier steps refuse any disk that would violate it.
+void Recovery::AssertResult() const {
+  const std::vector<SegmentHeader>& segments = result_.segments;
+  SCRIPTORIUM_ASSERT(!segments.empty(), "a recovered journal has a segment");
+  SCRIPTORIUM_ASSERT(segments.front().number == start_ && segments.back().number == start_ + segments.size() - 1,
+                     "the recovered segments have consecutive numbers");
+  SCRIPTORIUM_ASSERT(result_.report.end.segment == segments[current_].number && result_.report.end.offset == offset_,
+                     "the reported end is the end of the last valid block");
+  SCRIPTORIUM_ASSERT(result_.dead.empty() || result_.dead.back() < start_, "no segment in use is listed as unneeded");
+}
+
+// Syncs what recovery has read. The previous process may have written it without syncing, and a power cut must not
+// take away data that this process is about to report as durable.
 Status Recovery::MakeDurable() {
   // Earlier segments need no sync: the writer starts a segment only after all earlier blocks are durable.
   for (size_t at = current_; at < segments_.size(); ++at) {

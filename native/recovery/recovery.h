@@ -1,9 +1,13 @@
-// Finds out what a directory holds after a restart, from its bytes alone. Recovery never changes or deletes a file, so
-// a crash during recovery is harmless.
+// Recovery runs when a journal is opened. It finds out from the directory's bytes alone which records are durable,
+// builds the in-memory index of the logs, and says where the next block goes. Recovery never changes or deletes a file,
+// so a crash during recovery is harmless. format/block.h introduces segments, blocks and records.
 //
-// Normal case. Recovery reads all blocks in order. It checks each block's place, its segment's nonce, the chain of
-// header checksums, and the checksums of header and content. Each record passes the same checks as when it was appended
-// (log_index.h). Finally, recovery calls fsync, so that a power failure cannot remove data that it has read (R30).
+// The other files of this folder list the segment files (segment_set.h), read their blocks (segment_scanner.h), and
+// apply their records (segment_walk.h, footer_walk.h). late_writes.h waits for a killed process's writes beforehand.
+//
+// Normal case. Recovery reads all blocks in order. It checks their checksums, and that each block belongs at its place
+// and follows the previous block. Each record passes the same checks as when it was appended (index/log_index.h).
+// Finally, recovery calls fsync, so that a power failure cannot remove data that it has read (R30).
 //
 // Invalid blocks. Each block says which earlier blocks were durable. If the block with the next expected number, s, is
 // missing or invalid, there are three cases (R29):
@@ -11,7 +15,7 @@
 //              interrupted the write, and s was never acknowledged. Recovery drops s and the later blocks, which were
 //              being written at the same time. The journal continues in the next unused segment, so that dropped data
 //              cannot return to the log.
-//   corrupt     A later block says that s was durable, so the disk has lost or damaged s. If checksums still verify all
+//   corrupt    A later block says that s was durable, so the disk has lost or damaged s. If checksums still verify all
 //              of s except some batch contents (checksum_reconstruction.h), recovery keeps s and marks those batches as
 //              damaged. Otherwise recovery refuses the directory and names file and offset.
 //   uncertain  All sectors of s were written, but no later block says that s was durable. So s was damaged after the
@@ -44,19 +48,20 @@
 
 namespace scriptorium {
 
+// What recovery found, for statistics and for the tools that inspect a directory.
 struct RecoveryReport {
   uint64_t segments = 0;
   uint64_t blocks = 0;
   uint64_t records = 0;
   uint64_t batches = 0;
-  uint64_t bytes = 0;  // Total size of all valid blocks.
-  uint64_t last_sequence = 0;
-  Position end;                     // Segment and offset where the last valid block ends; both 0 if no segment exists.
-  bool finished = false;            // True if the last segment is full: it ends with a complete footer.
-  bool torn = false;                // True if data after the last valid block was dropped.
-  uint64_t torn_bytes = 0;          // Bytes from the end of the last valid block to the last byte written.
-  uint64_t dropped_blocks = 0;      // Number of blocks that were dropped because an earlier block is invalid.
-  bool sealed = false;              // True if the last block holds only internal records, so its loss is harmless.
+  uint64_t bytes = 0;           // Total size of all valid blocks.
+  uint64_t last_sequence = 0;   // Sequence number of the last valid block.
+  Position end;                 // Segment and offset where the last valid block ends; both 0 if no segment exists.
+  bool finished = false;        // True if the last segment is full: it ends with a complete footer.
+  bool torn = false;            // True if data after the last valid block was dropped.
+  uint64_t torn_bytes = 0;      // Bytes from the end of the last valid block to the last byte written.
+  uint64_t dropped_blocks = 0;  // Number of blocks that were dropped because an earlier block is invalid.
+  bool sealed = false;  // True if the last block only repeats what earlier blocks say, so that losing it is harmless.
   uint64_t damaged_blocks = 0;      // Number of damaged blocks kept because checksums show which data is still intact.
   uint64_t rebuilt_blocks = 0;      // Number of damaged blocks whose lost header was rebuilt from their records.
   uint64_t header_copies_used = 0;  // Number of segments whose first header copy was damaged.
@@ -69,31 +74,34 @@ struct BlockSummary {
 };
 
 struct RecoveryOptions {
-  bool direct = true;
-  uint32_t alignment = 4096;
-  bool make_durable = true;
-  bool use_footers = true;
-  // Another process may be writing. A block that becomes valid while it is classified was then on its way, and not damaged.
+  bool direct = true;         // Read with O_DIRECT.
+  uint32_t alignment = 4096;  // The alignment in bytes that the disk needs for direct I/O.
+  bool make_durable = true;   // Sync the files at the end.
+  bool use_footers = true;    // Read only the footer of a full segment. If false, every block is read and checked.
+  // Set this if another process may be writing to the journal. Recovery then reads an invalid block once more before it
+  // reports damage, because the block may just have been in the middle of its write.
   bool beside_writer = false;
   // Ignores all data after this position, to find out what would remain if it were removed (offline_repair.h).
   std::optional<Position> end_at;
+  // If set, called for each accepted block, except in segments of which only the footer is read.
   std::function<void(const BlockSummary&)> on_block;
 };
 
 struct Recovered {
   RecoveryReport report;
   LogIndex index;
-  std::vector<SegmentHeader> segments;    // All segments that are in use, in order and without gaps.
-  Position resume;                        // Position of the next block to write. Its segment may not exist yet.
-  SegmentProgress progress;               // State of the segment that gets the next block.
-  std::vector<uint64_t> based;            // Segments that begin with the state of all sublogs.
-  std::optional<uint64_t> superblock_sequence;      // Last block that the superblock calls durable.
-  uint64_t released = 0;                  // Segments below this number are no longer needed.
-  std::vector<Trailer> missing_trailers;  // Trailers that full segments lack. The journal writes them later.
-  std::vector<uint64_t> dead;             // Numbers of old segments that are no longer needed.
-  std::vector<uint64_t> free_segments;    // Numbers of free segments, which can become new segments.
-  uint32_t previous_crc = 0;
-  uint64_t next_ordinal = 1;
+  std::vector<SegmentHeader> segments;  // All segments that are in use, in order and without gaps.
+  // Position of the next block to write. Its segment may not exist yet, and the offset is then 0.
+  Position resume;
+  SegmentProgress progress;  // What the writer needs in order to finish the last segment that was read block by block.
+  std::vector<uint64_t> based;                  // Segments that begin with the state of all sublogs.
+  std::optional<uint64_t> superblock_sequence;  // The block that the superblock records as durable, if there is one.
+  uint64_t released = 0;                        // Segments below this number are no longer needed.
+  std::vector<Trailer> missing_trailers;        // Trailers that full segments lack. The journal writes them later.
+  std::vector<uint64_t> dead;                   // Numbers of old segments that are no longer needed.
+  std::vector<uint64_t> free_segments;          // Numbers of free segments, which can become new segments.
+  uint32_t previous_crc = 0;  // Header checksum of the last valid block, which the next block must repeat.
+  uint64_t next_ordinal = 1;  // Ordinal of the next record to write.
 };
 
 // Recovers a directory. `partial` is optional and receives the report even if recovery refuses the directory.

@@ -1,7 +1,9 @@
+// Reads the blocks of a segment file through a buffer, the "window" (segment_scanner.h).
 #include "recovery/segment_scanner.h"
 
 #include <algorithm>
 
+#include "base/assert.h"
 #include "base/crc32c.h"
 
 namespace scriptorium {
@@ -16,9 +18,9 @@ Result<Found> SegmentScanner::BlockAt(uint32_t offset) {
   Result<std::span<const uint8_t>> block = View(offset, found.header.block_bytes);
   if (!block.ok()) return block.status();
   found.block = block.value();
-  const bool holds =
+  const bool is_intact =
       Crc32c(found.block.data() + kBlockHeaderBytes, found.header.content_bytes) == found.header.content_crc;
-  found.kind = holds ? Found::Kind::kBlock : Found::Kind::kDamagedContent;
+  found.kind = is_intact ? Found::Kind::kBlock : Found::Kind::kDamagedContent;
   return found;
 }
 
@@ -46,6 +48,8 @@ Result<std::span<const uint8_t>> SegmentScanner::View(uint32_t offset, uint32_t 
     window_offset_ = begin;
     window_bytes_ = count;
   }
+  SCRIPTORIUM_ASSERT(offset >= window_offset_ && end <= window_offset_ + window_bytes_,
+                     "the scanner's buffer covers the requested range");
   return std::span<const uint8_t>(window_.data() + (offset - window_offset_), bytes);
 }
 

@@ -1,4 +1,5 @@
-// Reads one segment from front to back. Returned data lies in the scanner's buffer and is valid until the next call.
+// Reads the blocks of one segment file for recovery and for the repair tools. The scanner reads large pieces into a
+// buffer, so it is fastest from front to back. Returned bytes lie in that buffer, and are valid until the next call.
 #ifndef SCRIPTORIUM_SEGMENT_SCANNER_H_
 #define SCRIPTORIUM_SEGMENT_SCANNER_H_
 
@@ -12,6 +13,7 @@
 
 namespace scriptorium {
 
+// What the scanner found at an offset.
 struct Found {
   enum class Kind {
     kBlock,           // header and content are valid; `block` holds the whole block
@@ -37,9 +39,11 @@ class SegmentScanner {
 
   // Looks for a block of this segment at `offset`. The caller must check the block's sequence and checksum chain.
   Result<Found> BlockAt(uint32_t offset);
+  // Decodes the block header at `offset`. Returns false unless it is valid and was written for this segment and offset.
   Result<bool> HeaderAt(uint32_t offset, BlockHeader* header);
+  // Returns a range of the file's bytes. Returns CORRUPT if the range leaves the segment or is larger than any block.
   Result<std::span<const uint8_t>> View(uint32_t offset, uint32_t bytes);
-  // Discards the buffer, so that the next call reads from the disk again: one bad read is not conclusive.
+  // Discards the buffer, so that the next call reads from the disk again. This lets a caller rule out a faulty read.
   void Forget() { window_bytes_ = 0; }
 
   const SegmentHeader& header() const { return header_; }
@@ -50,8 +54,8 @@ class SegmentScanner {
   SegmentHeader header_;
   size_t alignment_;
   AlignedBuffer window_;
-  uint64_t window_offset_ = 0;
-  size_t window_bytes_ = 0;
+  uint64_t window_offset_ = 0;  // Offset in the file of the first byte in `window_`.
+  size_t window_bytes_ = 0;     // Number of valid bytes in `window_`.
 };
 
 }  // namespace scriptorium

@@ -1,3 +1,4 @@
+// Lists and opens the segment files of a journal directory for recovery (segment_set.h).
 #include "recovery/segment_set.h"
 
 #include <algorithm>
@@ -17,7 +18,7 @@ Status SegmentSet::List() {
   std::sort(free_segments_.begin(), free_segments_.end());
   if (numbers_.empty()) return Status(Code::kCorrupt, PathOf(1) + ": this segment is missing");
   if (numbers_.back() > UINT32_MAX || numbers_.front() == 0) {
-    return Status(Code::kCorrupt, directory_ + ": a segment number that cannot be");
+    return Status(Code::kCorrupt, directory_ + ": the name of a segment file has an impossible number");
   }
   size_t first = numbers_.size() - 1;
   while (first > 0 && numbers_[first - 1] + 1 == numbers_[first]) --first;

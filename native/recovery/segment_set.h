@@ -1,4 +1,6 @@
-// Finds the segment files of a directory: the newest one, and all older ones down to the first gap in their numbers.
+// Lists and opens the segment files of a directory for recovery. The segments in use have consecutive numbers. So the
+// set consists of the newest segment and all older ones down to the first gap. Files before a gap are left over from an
+// interrupted deletion. If they were in fact still needed, recovery notices that later.
 #ifndef SCRIPTORIUM_SEGMENT_SET_H_
 #define SCRIPTORIUM_SEGMENT_SET_H_
 
@@ -15,7 +17,7 @@ namespace scriptorium {
 struct OpenedSegment {
   SegmentHeader header;
   std::unique_ptr<File> file;
-  bool from_copy = false;
+  bool from_copy = false;  // True if the first copy of the header was damaged, so that the second was used.
 };
 
 class SegmentSet {
@@ -25,12 +27,15 @@ class SegmentSet {
 
   // Lists the segment files of the directory. Returns CORRUPT if there is none.
   Status List();
-  // Segments before a gap in the numbers are unused. Of 1, 2, 5 and 6, numbers() has 5 and 6, left_over() has 1 and 2.
+  // The segments after the last gap, and those before it. Given the files 1, 2, 5 and 6, numbers() returns 5 and 6, and
+  // left_over() returns 1 and 2.
   const std::vector<uint64_t>& numbers() const { return numbers_; }
   const std::vector<uint64_t>& left_over() const { return left_over_; }
   const std::vector<uint64_t>& free_segments() const { return free_segments_; }
-  // Opens a segment file. Returns none if it is the newest and empty: then it counts as missing and is replaced (S17).
+  // Opens a segment file and checks its header and size. If the newest file is empty and is not segment 1, the result
+  // has a null `file`. Recovery treats such a segment as not yet created, and the journal replaces it (S17).
   Result<OpenedSegment> Open(uint64_t number) const;
+  // Returns the header of a segment's first block, or nothing if the segment or that header is missing or invalid.
   Result<std::optional<BlockHeader>> FirstBlockOf(uint64_t number, uint32_t alignment) const;
   std::string PathOf(uint64_t number) const { return JoinPath(directory_, SegmentName(number)); }
 

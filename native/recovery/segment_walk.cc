@@ -1,5 +1,7 @@
+// Checks the order of the records in one segment, and applies them to the log index (segment_walk.h).
 #include "recovery/segment_walk.h"
 
+#include "base/assert.h"
 #include "recovery/checksum_reconstruction.h"
 #include "recovery/segment_scanner.h"
 
@@ -14,7 +16,7 @@ Status SegmentWalk::Take(const Record& record, Position block, LogIndex* index) 
     footer_.emplace_back(record.payload.begin(), record.payload.end());
     return Status();
   } else if (record.type == RecordType::kBase || !footer_.empty()) {
-    return Status(Code::kCorrupt, "a record stands out of place");
+    return Status(Code::kCorrupt, "a record is not allowed at this place in its segment");
   } else if (Status status = index->Replay(record, block); !status.ok()) {
     return status;
   }
@@ -26,17 +28,19 @@ Status SegmentWalk::Take(const Record& record, Position block, LogIndex* index) 
   return Status();
 }
 
+// Checks one record of the segment's base against the state that the earlier segments have built up in `index`.
 Status SegmentWalk::TakeBase(const Record& record, LogIndex* index) {
-  if (record.type != RecordType::kBase) return Status(Code::kCorrupt, "a record stands before the end of the base");
+  if (record.type != RecordType::kBase) return Status(Code::kCorrupt, "the base records of the segment are incomplete");
   if (base_ == Base::kNone) {
     Result<BaseHead> head = DecodeBaseHead(record.payload);
     if (!head.ok()) return head.status();
     if (head.value().sublogs != index->CountBases()) {
-      return Status(Code::kCorrupt, "the base has not as many sublogs as the records before it came to");
+      return Status(Code::kCorrupt, "the base records and the earlier records disagree about the number of sublogs");
     }
     base_sublogs_left_ = head.value().sublogs;
     base_ = Base::kPart;
   } else {
+    SCRIPTORIUM_ASSERT(base_sublogs_left_ > 0, "an incomplete base still expects a sublog");
     Result<SublogBase> base = DecodeSublogBase(record.payload);
     if (!base.ok()) return base.status();
     if (Status status = index->ReplayBase(record.sublog, base.value(), false); !status.ok()) return status;

@@ -1,6 +1,8 @@
-// Checks the records of one segment and applies them to the index. The segment must start with the state of all
-// sublogs, as it was after all earlier records. Other records follow, then possibly a footer that lists exactly these
-// records.
+// Recovery passes the records of one segment to a SegmentWalk, which checks them and applies them to the log index.
+//
+// A valid segment has three parts, in this order. First comes the base: records that repeat the state of all sublogs,
+// and that must agree with the earlier segments (format/base_record.h). Ordinary records follow. A full segment ends
+// with a footer, which lists these records (format/footer.h).
 #ifndef SCRIPTORIUM_SEGMENT_WALK_H_
 #define SCRIPTORIUM_SEGMENT_WALK_H_
 
@@ -19,21 +21,25 @@ class SegmentWalk {
   SegmentWalk(const SegmentHeader& header, uint64_t next_sequence, uint64_t next_ordinal, uint32_t previous_crc)
       : header_(header), progress_{next_sequence, next_ordinal, previous_crc, {}} {}
 
+  // Checks the next record and applies it to `index`. `block` is the position of the block that contains the record.
   Status Take(const Record& record, Position block, LogIndex* index);
   // Must be called after the last record of each block.
   void EndBlock(const BlockHeader& header);
 
+  // True if all base records of the segment have been read.
   bool based() const { return base_ == Base::kWhole; }
   // True if the segment can take more records.
   bool open() const { return based() && footer_.empty(); }
-  // Number of the oldest segment that is still needed; 0 if unknown. The journal records it before deleting older ones.
+  // Returns the highest number in this segment's release records, or 0 if it has none. A release record says that all
+  // segments below its number may be deleted.
   uint64_t released() const { return released_; }
   const SegmentProgress& progress() const { return progress_; }
-  // Returns the trailer to write at the segment's end, or nothing if the segment is not full.
+  // Returns the trailer that belongs at the segment's end. Returns nothing unless the segment has a complete footer
+  // that matches its records.
   std::optional<Trailer> Finished() const;
 
  private:
-  enum class Base { kNone, kPart, kWhole };
+  enum class Base { kNone, kPart, kWhole };  // How much of the base has been read.
 
   Status TakeBase(const Record& record, LogIndex* index);
 
@@ -42,14 +48,16 @@ class SegmentWalk {
   Base base_ = Base::kNone;
   uint64_t base_sublogs_left_ = 0;
   uint64_t released_ = 0;
-  std::vector<std::vector<uint8_t>> footer_;
+  std::vector<std::vector<uint8_t>> footer_;  // Payloads of the footer records that have been read.
   uint32_t footer_offset_ = 0;
   uint64_t next_ordinal_ = 0;
   BlockHeader last_;
 };
 
-// Loads the state of all sublogs from a segment's start into an empty index. Returns nothing if this state is invalid.
 class SegmentScanner;
+
+// Loads the base of a segment into an empty index, so that recovery can start there after older segments were deleted.
+// Returns the numbers of the segment's first block and record, or nothing if the base is incomplete or invalid.
 Result<std::optional<SegmentProgress>> AdoptBase(SegmentScanner& scanner, LogIndex* index);
 
 }  // namespace scriptorium

@@ -17,6 +17,7 @@
 
 namespace scriptorium {
 
+// The content of one file, stored in pages of 4096 bytes. A copy shares each page until one side writes to it.
 class PagedBytes {
  public:
   uint64_t size() const { return size_; }
@@ -53,6 +54,7 @@ class PagedBytes {
   // True if nothing was ever written to the page at `offset`.
   bool IsBlank(uint64_t offset) const { return offset >= size_ || pages_[offset / kPageBytes] == nullptr; }
 
+  // Returns a hash of the content, with which tests compare files cheaply.
   uint64_t Fingerprint() const {
     uint64_t mixed = size_;
     for (const auto& page : pages_) {
@@ -74,6 +76,7 @@ class PagedBytes {
     }
   };
 
+  // Returns a page for writing. Creates the page if it is missing, and copies it first if it is shared.
   Page& Own(size_t number) {
     std::shared_ptr<Page>& page = pages_[number];
     if (page == nullptr) {
@@ -90,7 +93,7 @@ class PagedBytes {
   }
 
   uint64_t size_ = 0;
-  std::vector<std::shared_ptr<Page>> pages_;
+  std::vector<std::shared_ptr<Page>> pages_;  // Null for a page that was never written, which reads as zeros.
 };
 
 // All files and directories of a simulated disk, by full path.

@@ -1,3 +1,5 @@
+// Implements the directories, the planned faults and the crashes of the simulated disk (file_fault.h). Reads and writes
+// of open files are in file_fault_io.cc.
 #include "testing/file_fault.h"
 
 #include <algorithm>

@@ -1,6 +1,11 @@
-// A simulated disk in memory that fails on purpose, for tests. A test chooses by number which disk operation fails, and
-// how. A simulated crash can lose any sector or file name that is not synced. The disk is stricter than many real
-// disks, to find more bugs: a new file name needs a directory fsync, and direct reads and writes must be aligned.
+// A simulated disk in memory that fails on purpose, for tests. The disk numbers its operations, and a test chooses
+// which operation fails, and how. By repeating a scenario for each number, a test covers a failure at every step.
+//
+// The disk keeps synced and unsynced data apart, so that a simulated crash can lose any sector or file name that was
+// not synced. It is stricter than many real disks, to find more bugs: a new file name is durable only after an fsync of
+// its directory, and direct reads and writes must be aligned.
+//
+// The other files of this folder copy a disk's content (disk_image.h), and record its operations (file_trace.h).
 #ifndef SCRIPTORIUM_FILE_FAULT_H_
 #define SCRIPTORIUM_FILE_FAULT_H_
 
@@ -53,6 +58,7 @@ class FaultFileSystem final : public FileSystem {
   Result<std::unique_ptr<WriteQueue>> OpenQueue(WriteMode mode, uint32_t depth) override;
   // Makes OpenQueue() return queues from `make`, for tests that decide when each write completes.
   void UseQueues(std::function<std::unique_ptr<WriteQueue>()> make) { make_queue_ = std::move(make); }
+  // Makes a range of a simulated file durable, as the completion of a queued write does. Counts as one operation.
   static Status MakeDurable(File& file, uint64_t offset, size_t bytes);
   uint64_t RandomNumber() override;
   uint64_t NowMillis() override { return now_millis_; }
@@ -64,16 +70,20 @@ class FaultFileSystem final : public FileSystem {
   void SetFull(bool full);
   // Makes disk operations `from` to `to` - 1 fail for lack of space, as on a full copy-on-write file system.
   void FillBetween(uint64_t from, uint64_t to);
+  // Returns the number of disk operations so far.
   uint64_t operations() const;
   // Describes disk operation number `operation` by action and kind of file, for example "write segment-".
   std::string SiteOf(uint64_t operation) const;
   bool crashed() const;
 
+  // Returns a new disk with what a power cut at this moment would leave. `seed` makes the choices of Survival::kRandom.
   std::unique_ptr<FaultFileSystem> AfterCrash(Survival survival, uint64_t seed) const;
   std::unique_ptr<FaultFileSystem> AfterRestart() const { return AfterCrash(Survival::kEverything, 0); }
+  // Returns the current content of all files, including data that is not durable yet.
   DiskImage Image() const;
   static std::unique_ptr<FaultFileSystem> FromImage(const DiskImage& image, uint64_t seed);
 
+  // These methods let a test examine or tamper with files. They do not count as operations, and changes are durable.
   std::vector<uint8_t> Content(const std::string& path) const;
   void SetContent(const std::string& path, std::vector<uint8_t> bytes);
   void Erase(const std::string& path);
@@ -85,6 +95,7 @@ class FaultFileSystem final : public FileSystem {
   friend class FaultLock;
   using Sector = std::array<uint8_t, kSectorBytes>;
 
+  // One file, independent of its name, like an inode.
   struct Node {
     PagedBytes durable;
     uint64_t size = 0;                    // File length in bytes, including data that is not durable yet.
@@ -101,12 +112,13 @@ class FaultFileSystem final : public FileSystem {
 
   // Counts a new disk operation and returns the fault to simulate for this operation, if any.
   Fault Next(const char* operation, const std::string& path);
-  // True if this fault prevents a disk operation entirely. Do not call this for writes, which a crash can cut short.
+  // Returns true if the fault keeps an operation from having any effect. This does not apply to writes, because a
+  // write that a crash interrupts may still reach the disk in part.
   static bool Prevents(Fault fault) {
     return fault == Fault::kError || fault == Fault::kCrash || fault == Fault::kCrashBefore;
   }
   static Status Failed(Fault fault, const std::string& operation, const std::string& path);
-  // The simulated disk has done an operation. Returns OK, or an error if the test cuts the power before the reply.
+  // Returns the result of an operation that has taken effect: OK, or an error if the fault is kCrashAfter.
   static Status Done(Fault fault, const std::string& operation, const std::string& path) {
     return fault == Fault::kCrashAfter ? Failed(fault, operation, path) : Status();
   }
@@ -141,6 +153,7 @@ class FaultFileSystem final : public FileSystem {
   std::function<std::unique_ptr<WriteQueue>()> make_queue_;
 };
 
+// Advances `state` and returns the next pseudo-random number (SplitMix64).
 uint64_t NextRandom(uint64_t* state);
 
 }  // namespace scriptorium

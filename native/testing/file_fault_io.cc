@@ -107,6 +107,7 @@ class FaultFile final : public File {
            (reinterpret_cast<uintptr_t>(memory) % alignment == 0 && bytes % alignment == 0 && offset % alignment == 0);
   }
 
+  // Returns the wrong offset for a misdirected read or write: the next page, or the previous one at the file's end.
   uint64_t Elsewhere(uint64_t offset, size_t bytes) const {
     const uint64_t page = std::max<uint64_t>(disk_.alignment_, 4096);
     if (offset + bytes + page <= node_->size) return offset + page;
@@ -120,6 +121,8 @@ class FaultFile final : public File {
   bool direct_;
 };
 
+// Simulates io_uring. Submit() writes the data without syncing it. Reap() picks one write at random, makes it durable,
+// and reports its completion.
 class FaultQueue final : public WriteQueue {
  public:
   explicit FaultQueue(FaultFileSystem& disk) : disk_(disk) {}

@@ -1,3 +1,4 @@
+// Wraps files and write queues, so that their changes and syncs are recorded for crash tests (file_trace.h).
 #include "testing/file_trace.h"
 
 namespace scriptorium {
@@ -120,7 +121,8 @@ Status TraceFileSystem::Remove(const std::string& path) {
 Result<std::unique_ptr<DirectoryLock>> TraceFileSystem::Lock(const std::string& path) { return inner_.Lock(path); }
 
 Result<std::unique_ptr<WriteQueue>> TraceFileSystem::OpenQueue(WriteMode mode, uint32_t depth) {
-  // Tests record every disk write. The file object already records blocking writes, so do not record them again here.
+  // In this mode the queue calls WriteAt() and DataSync() of a TraceFile, which record themselves. A TraceQueue would
+  // record each write a second time.
   if (mode == WriteMode::kSync) return BlockingWriteQueue(mode);
   Result<std::unique_ptr<WriteQueue>> inner = inner_.OpenQueue(mode, depth);
   if (!inner.ok()) return inner.status();

@@ -1,5 +1,6 @@
-// Records all file changes and syncs, so that tests can build every disk content that a crash could leave
-// (native/test/support/crash_images.h). Failed operations are not recorded. Not thread-safe.
+// A file system for crash tests. It passes all calls to another file system, and records each change and each sync in
+// a trace. From it, tests build every disk content that a crash could leave (native/test/support/crash_images.h).
+// Calls that fail are not recorded, but a queued write is recorded as soon as it is submitted. Not thread-safe.
 #ifndef SCRIPTORIUM_FILE_TRACE_H_
 #define SCRIPTORIUM_FILE_TRACE_H_
 
@@ -18,7 +19,7 @@ struct TracedOperation {
     kWrite,          // `bytes` are written at `offset` of `file`. This can make the file longer.
     kAllocate,       // The length of `file` becomes at least `offset` bytes.
     kSync,           // All earlier changes to the content of `file` become durable.
-    kWriteDurable,   // The write with operation number `write` becomes durable.
+    kWriteDurable,   // The write at position `write` in Trace::operations becomes durable.
     kRename,         // The file at `path` is renamed to `to`.
     kRemove,         // The file at `path` is removed.
     kSyncDirectory,  // All earlier name changes in the directory `path` become durable.
@@ -34,7 +35,8 @@ struct TracedOperation {
 
 struct Trace {
   std::vector<TracedOperation> operations;
-  // File number → path of the file when the trace began; empty if the file was created later.
+  // Operations refer to a file by its position in this list, because a file can be renamed. Each element is the path
+  // that the file had when the trace began, or is empty if the file was created later.
   std::vector<std::string> files;
 };
 
@@ -44,7 +46,7 @@ class TraceFileSystem final : public FileSystem {
 
   Result<std::unique_ptr<File>> Open(const std::string& path, OpenMode mode, bool direct) override;
   Result<std::vector<std::string>> List(const std::string& directory) override { return inner_.List(directory); }
-  // The trace for crash tests does not include new directories, because no data exists yet when they are created.
+  // New directories are not recorded. The crash tests assume that a directory survives every crash.
   Status MakeDirectory(const std::string& directory) override { return inner_.MakeDirectory(directory); }
   Status SyncDirectory(const std::string& directory) override;
   Status Rename(const std::string& from, const std::string& to) override;
@@ -61,7 +63,9 @@ class TraceFileSystem final : public FileSystem {
   friend class TraceFile;
   friend class TraceQueue;
 
+  // Returns the number of the file at `path`. A path that is new to the trace is added as a file that existed before.
   size_t FileAt(const std::string& path);
+  // Appends an operation to the trace, and returns its position there.
   size_t Record(TracedOperation operation);
 
   FileSystem& inner_;

@@ -1,3 +1,4 @@
+// Inspects a journal directory by running recovery on it without writing or syncing anything (inspect.h).
 #include "tools/inspect.h"
 
 #include <algorithm>
@@ -26,7 +27,8 @@ std::vector<SegmentHeader> ReadableSegments(FileSystem& files, const std::string
   return segments;
 }
 
-bool Holds(File& file, const RecoveryOptions& options, uint64_t sublog, const BatchEntry& entry) {
+// Reads the batch that `entry` points to. Returns true if it passes its checksums and is the batch that was expected.
+bool IsBatchIntact(File& file, const RecoveryOptions& options, uint64_t sublog, const BatchEntry& entry) {
   const uint64_t begin = RoundDown(entry.offset, options.alignment);
   const size_t bytes = RoundUp(entry.offset + entry.bytes - begin, options.alignment);
   AlignedBuffer buffer(bytes, kMaxAlignment);
@@ -50,7 +52,7 @@ void MarkEveryDamage(FileSystem& files, const std::string& directory, const Reco
         file = std::move(opened.value());
         open_segment = entry.segment;
       }
-      if (Holds(*file, options, sublog, entry) || Holds(*file, options, sublog, entry)) continue;
+      if (IsBatchIntact(*file, options, sublog, entry) || IsBatchIntact(*file, options, sublog, entry)) continue;
       damage.push_back({sublog, entry.first_index, 0, {entry.segment, entry.offset}});
     }
   }
@@ -84,6 +86,8 @@ Inspection InspectDirectory(FileSystem& files, const std::string& directory, siz
   };
   Result<Recovered> recovered = Recover(files, directory, identity, options, &inspection.report);
   inspection.blocks.assign(newest.begin(), newest.end());
+  // The first pass read every block. A real opening reads only the footers of full segments, so it may succeed despite
+  // a corrupt block. Recover that way too, and if it succeeds, find the damaged batches by reading each of them.
   if (recovered.status().code() == Code::kCorrupt) {
     options.use_footers = true;
     options.on_block = nullptr;

@@ -1,5 +1,9 @@
-// Inspects a journal's directory without writing to it, even while a process has the journal open. Reads all blocks and
-// lists every damaged batch. Opening a journal reads less, so opening can succeed although a block is damaged.
+// Inspects a journal's directory without writing to it, even while a process has the journal open. Inspection reads all
+// blocks and lists every damaged batch. It can find damage that opening the journal misses, because opening reads only
+// a summary of each full segment.
+//
+// This folder holds the native parts of the operator's commands. The others repair a directory (offline_repair.h,
+// trailing_data.h) and measure a disk (probe_disk.h).
 #ifndef SCRIPTORIUM_INSPECT_H_
 #define SCRIPTORIUM_INSPECT_H_
 
@@ -11,25 +15,26 @@
 
 namespace scriptorium {
 
-// A log holds the entries after `start`, up to `tail`. Earlier entries were dropped.
+// Describes one sublog. It holds the entries after `start`, up to and including `tail`.
 struct InspectedLog {
   uint64_t sublog;
   IndexTerm start;
   IndexTerm tail;
-  uint64_t bytes;
-  std::vector<uint8_t> value;
+  uint64_t bytes;              // Total size of the sublog's batches.
+  std::vector<uint8_t> value;  // Opaque bytes that the sublog's user stores beside the entries.
 };
 
 struct Inspection {
-  std::optional<Identity> identity;
-  std::vector<SegmentHeader> segments;
-  std::vector<InspectedLog> logs;    // By sublog; empty if the directory cannot be opened.
-  std::vector<BlockSummary> blocks;  // The newest blocks. The caller limits how many are listed.
+  std::optional<Identity> identity;     // Not set if the directory has no readable identity.
+  std::vector<SegmentHeader> segments;  // The segments whose header is readable, oldest first.
+  std::vector<InspectedLog> logs;       // Ordered by sublog number. Empty if the directory cannot be opened.
+  std::vector<BlockSummary> blocks;     // The newest blocks. The caller limits how many are listed.
   RecoveryReport report;
   Status verdict;                    // OK if the journal can be opened, else the error of opening it.
   std::vector<DamagedRange> damage;  // Damaged batches in the logs; empty if the directory cannot be opened.
 };
 
+// Inspects `directory`, and lists at most `max_blocks` of its newest blocks. Errors are reported in `verdict`.
 Inspection InspectDirectory(FileSystem& files, const std::string& directory, size_t max_blocks);
 
 }  // namespace scriptorium

@@ -1,3 +1,5 @@
+// Plans and carries out the repair of a journal that no process has open (offline_repair.h). To "set aside" a segment
+// means to save it under a name that ends in ".corrupt", which the journal never reads.
 #include "tools/offline_repair.h"
 
 #include <algorithm>
@@ -17,8 +19,8 @@ constexpr char kAsideTemporary[] = "aside.tmp";
 constexpr size_t kCopyBytes = 256 << 10;
 
 // Each segment stores its header twice. Returns the segments in which one of the two copies is damaged.
-Result<std::vector<uint64_t>> HalfHeaders(FileSystem& files, const std::string& directory, const Identity& identity,
-                                          const std::vector<SegmentHeader>& segments) {
+Result<std::vector<uint64_t>> FindDamagedHeaders(FileSystem& files, const std::string& directory,
+                                                 const Identity& identity, const std::vector<SegmentHeader>& segments) {
   std::vector<uint64_t> numbers;
   for (const SegmentHeader& segment : segments) {
     Result<std::unique_ptr<File>> file =
@@ -30,7 +32,8 @@ Result<std::vector<uint64_t>> HalfHeaders(FileSystem& files, const std::string& 
   return numbers;
 }
 
-// Plans to remove all data after the last valid block, if the journal cannot be opened now but could be afterwards.
+// Plans a cut, which removes all data after the last valid block. Returns nothing if the journal opens without a cut,
+// if no block would remain, or if the journal would not open after the cut either.
 Result<std::optional<Cut>> PlanCut(FileSystem& files, const std::string& directory, const Identity& identity,
                                    const Volume& volume) {
   const std::optional<Cut> none;
@@ -49,12 +52,13 @@ Result<std::optional<Cut>> PlanCut(FileSystem& files, const std::string& directo
   for (const auto& [sublog, log] : kept.value().index.sublogs()) cut.keeps.push_back({sublog, log.tail()});
   // No blocks follow the footer that ends a full segment, so look for lost data from the next segment on.
   const Position trailing_data = refused.finished ? Position{refused.end.segment + 1, 0} : refused.end;
-  Result<TrailingData> behind = ScanTrailingData(files, directory, identity, volume, trailing_data);
-  if (!behind.ok()) return behind.status();
-  cut.loses = std::move(behind.value());
+  Result<TrailingData> trailing = ScanTrailingData(files, directory, identity, volume, trailing_data);
+  if (!trailing.ok()) return trailing.status();
+  cut.loses = std::move(trailing.value());
   return std::optional<Cut>(std::move(cut));
 }
 
+// Makes the changes on disk. The caller must hold the directory's lock.
 class Repairer {
  public:
   Repairer(FileSystem& files, const std::string& directory, const Volume& volume)
@@ -66,7 +70,7 @@ class Repairer {
 
  private:
   std::string PathOf(uint64_t number) const { return JoinPath(directory_, SegmentName(number)); }
-  Result<std::string> FreeName(uint64_t number);
+  Result<std::string> ChooseAsidePath(uint64_t number);
   Status RenameAside(uint64_t number);
   Status CopyAside(uint64_t number);
   Status EndSegmentAt(Position end, const Identity& identity);
@@ -77,7 +81,7 @@ class Repairer {
   std::vector<std::string> set_aside_;
 };
 
-// Overwrites only the damaged header copy, so a crash during the write leaves the valid copy.
+// Copies a segment's valid header over its damaged header. The valid copy is not written, so a crash cannot harm it.
 Status Repairer::RestoreHeader(uint64_t number, const Identity& identity) {
   Result<std::unique_ptr<File>> file = files_.Open(PathOf(number), OpenMode::kReadWrite, false);
   if (!file.ok()) return file.status();
@@ -90,8 +94,9 @@ Status Repairer::RestoreHeader(uint64_t number, const Identity& identity) {
   return status.ok() ? file.value()->Sync() : status;
 }
 
-// Chooses a file name that is not in use, so that data saved by an earlier repair is never overwritten.
-Result<std::string> Repairer::FreeName(uint64_t number) {
+// Returns the path under which to set a segment aside, and adds its name to `set_aside_`. The name is one that is not
+// in use, so that data saved by an earlier repair is never overwritten.
+Result<std::string> Repairer::ChooseAsidePath(uint64_t number) {
   Result<std::vector<std::string>> names = files_.List(directory_);
   if (!names.ok()) return names.status();
   const std::string plain = SegmentName(number) + kAsideSuffix;
@@ -104,14 +109,14 @@ Result<std::string> Repairer::FreeName(uint64_t number) {
 }
 
 Status Repairer::RenameAside(uint64_t number) {
-  Result<std::string> aside = FreeName(number);
+  Result<std::string> aside = ChooseAsidePath(number);
   if (!aside.ok()) return aside.status();
   Status status = files_.Rename(PathOf(number), aside.value());
   return status.ok() ? files_.SyncDirectory(directory_) : status;
 }
 
 Status Repairer::CopyAside(uint64_t number) {
-  Result<std::string> aside = FreeName(number);
+  Result<std::string> aside = ChooseAsidePath(number);
   if (!aside.ok()) return aside.status();
   const std::string temporary = JoinPath(directory_, kAsideTemporary);
   // Read from the disk, not from the page cache: the cache may show data that never reached the disk.
@@ -133,8 +138,8 @@ Status Repairer::CopyAside(uint64_t number) {
   return status.ok() ? files_.SyncDirectory(directory_) : status;
 }
 
-// Writes a segment file again, with zeros after `end`. Its random nonce stays the same, because the kept blocks contain
-// it too. Checksums of the zeros are also stored, so that recovery knows that nothing was written there.
+// Atomically replaces a segment file by a copy that has zeros from `end` on. The copy keeps the segment's nonce,
+// because the remaining blocks are valid only with that nonce.
 Status Repairer::EndSegmentAt(Position end, const Identity& identity) {
   const std::string path = PathOf(end.segment);
   Result<std::unique_ptr<File>> from = files_.Open(path, OpenMode::kRead, volume_.direct);
@@ -149,6 +154,8 @@ Status Repairer::EndSegmentAt(Position end, const Identity& identity) {
   }
   std::memset(bytes.data() + end.offset, 0, header.segment_bytes - end.offset);
   if (header.used_before) {
+    // Recovery takes a sector for unwritten if it matches the table of prior content (format/prior_content.h). So store
+    // the checksum of the new zeros for the sectors from `end` on, and a wrong checksum for each sector that is kept.
     uint8_t* table = bytes.data() + 2 * kSegmentHeaderBytes;
     std::vector<uint8_t> prior(PriorTableBytes(header.segment_bytes));
     NotePriorContent({bytes.data(), header.segment_bytes}, 0, prior.data());
@@ -176,11 +183,12 @@ Status Repairer::EndSegmentAt(Position end, const Identity& identity) {
 
 Status Repairer::CutAt(const Cut& cut, const Identity& identity) {
   const std::vector<uint64_t>& touched = cut.loses.segments;
+  // True if the last segment that stays has data after the cut.
   const bool partly = !touched.empty() && touched.front() == cut.at.segment;
   if (partly) {
     if (Status status = CopyAside(cut.at.segment); !status.ok()) return status;
   }
-  // Segments beyond the journal's new end are renamed, not deleted: the newest first, so that a crash leaves no gap.
+  // Set aside the segments after the cut. Begin with the newest, so that a crash leaves no gap in the numbers.
   if (!touched.empty() && touched.back() != cut.at.segment) {
     Result<std::vector<std::string>> names = files_.List(directory_);
     if (!names.ok()) return names.status();
@@ -192,7 +200,8 @@ Status Repairer::CutAt(const Cut& cut, const Identity& identity) {
   if (partly) {
     if (Status status = EndSegmentAt(cut.at, identity); !status.ok()) return status;
   }
-  // Correct both copies of the last block's number in the superblock, or the removed blocks will be reported as lost.
+  // The superblock may still record a removed block as durable, and recovery would report that block as lost. Write
+  // the new last block twice, because the superblock has two slots and each call overwrites one.
   Status status = WriteSuperblock(files_, directory_, identity, cut.last_sequence);
   return status.ok() ? WriteSuperblock(files_, directory_, identity, cut.last_sequence) : status;
 }
@@ -204,7 +213,7 @@ Result<RepairPlan> PlanRepair(FileSystem& files, const std::string& directory) {
   plan.inspection = InspectDirectory(files, directory, 0);
   if (!plan.inspection.identity) return plan.inspection.verdict;
   const Identity& identity = *plan.inspection.identity;
-  Result<std::vector<uint64_t>> headers = HalfHeaders(files, directory, identity, plan.inspection.segments);
+  Result<std::vector<uint64_t>> headers = FindDamagedHeaders(files, directory, identity, plan.inspection.segments);
   if (!headers.ok()) return headers.status();
   plan.headers = std::move(headers.value());
   const Code verdict = plan.inspection.verdict.code();

@@ -23,8 +23,8 @@ struct Cut {
     uint64_t sublog;
     IndexTerm tail;
   };
-  std::vector<Kept> keeps;
-  TrailingData loses;
+  std::vector<Kept> keeps;  // The last entry of each sublog after the cut.
+  TrailingData loses;       // The data that the cut removes.
 };
 
 struct RepairPlan {
@@ -41,8 +41,9 @@ struct Repaired {
   std::vector<std::string> set_aside;  // Files that now hold the data removed from the journal.
 };
 
-// Removes all data after the position `cut`, if given. Returns BAD_OPTION if PlanRepair did not propose this position,
-// and LOCKED if a process has the directory open. After these errors, the directory is unchanged.
+// Replaces damaged header copies, and removes all data after the position `cut` if it is given. Returns BAD_OPTION if
+// PlanRepair does not propose that position, and LOCKED if a process has the directory open. After either of these
+// errors, the journal is unchanged.
 Result<Repaired> RepairDirectory(FileSystem& files, const std::string& directory, std::optional<Position> cut);
 
 }  // namespace scriptorium

@@ -1,3 +1,4 @@
+// Measures how fast a disk makes writes durable, for each write mode, queue depth and write size (probe_disk.h).
 #include "tools/probe_disk.h"
 
 #include <algorithm>
@@ -17,26 +18,30 @@ constexpr uint64_t kScratchBytes = 64 << 20;
 constexpr uint32_t kSizes[] = {4 << 10, 64 << 10, 128 << 10, 1 << 20};
 constexpr uint32_t kDepths[] = {1, 2, 4, 8};
 constexpr uint32_t kMinWrites = 3;
-// Filling the file may take as long as so many measurements.
+// Filling the scratch file may take this many times the time limit of one measurement.
 constexpr uint64_t kFillMeasurements = 10;
-// A throttle hands out its budget in slices of up to 100 ms, and the rows that tell the bandwidth must span several.
+// The measurements of bandwidth, which use the largest writes and deep queues, run this many times longer than the
+// others. A throttled disk gets its I/O budget in slices of up to 100 ms, and a measurement must span several slices.
 constexpr uint64_t kBandwidthMeasurements = 5;
 
 double MicrosBetween(Clock::time_point from, Clock::time_point to) {
   return std::chrono::duration<double, std::micro>(to - from).count();
 }
 
-bool IsOver(Clock::time_point start, uint64_t millis) {
+// Returns true if more than `millis` milliseconds have passed since `start`. A limit of 0 never expires.
+bool HasTimedOut(Clock::time_point start, uint64_t millis) {
   return millis > 0 && MicrosBetween(start, Clock::now()) > millis * 1e3;
 }
 
 struct Scratch {
   File& file;
   uint32_t alignment;
-  // How much of the file was written before. Like the journal, the probe only overwrites.
+  // Number of bytes that Fill() has written. Measurements stay in this range, because overwriting is faster than
+  // writing to new space, and the journal's small blocks usually overwrite too.
   uint64_t filled = 0;
 };
 
+// Runs the measurement that the mode, depth and size in `row` describe, and stores the results in `row`.
 void Measure(FileSystem& files, const Scratch& scratch, const uint8_t* bytes, ProbeLength length, ProbedWrites* row) {
   uint32_t writes = length.writes;
   Result<std::unique_ptr<WriteQueue>> queue = files.OpenQueue(row->mode, row->in_flight);
@@ -61,7 +66,7 @@ void Measure(FileSystem& files, const Scratch& scratch, const uint8_t* bytes, Pr
       if (!completion.status.ok()) row->status = completion.status;
       micros.push_back(MicrosBetween(submitted[completion.tag], now));
     }
-    if (next >= kMinWrites && IsOver(start, length.millis)) writes = next;
+    if (next >= kMinWrites && HasTimedOut(start, length.millis)) writes = next;
   }
   if (!row->status.ok()) return;
   row->writes_per_second = writes * 1e6 / MicrosBetween(start, Clock::now());
@@ -70,12 +75,14 @@ void Measure(FileSystem& files, const Scratch& scratch, const uint8_t* bytes, Pr
   row->p99_micros = micros[micros.size() * 99 / 100];
 }
 
+// Writes the scratch file in pieces of `chunk` bytes, until it is full or `millis` milliseconds have passed.
 Status Fill(Scratch& scratch, const uint8_t* bytes, size_t chunk, uint64_t millis) {
   if (Status status = scratch.file.Allocate(kScratchBytes); !status.ok()) return status;
   const Clock::time_point start = Clock::now();
-  // Writes in flight must not overlap.
+  // Even on a slow disk, fill enough for the deepest queue, so that writes in flight never overlap.
   const uint64_t min = kDepths[3] * chunk;
-  for (; scratch.filled < kScratchBytes && (scratch.filled < min || !IsOver(start, millis)); scratch.filled += chunk) {
+  for (; scratch.filled < kScratchBytes && (scratch.filled < min || !HasTimedOut(start, millis));
+       scratch.filled += chunk) {
     if (Status status = WriteFully(scratch.file, bytes, chunk, scratch.filled, scratch.alignment); !status.ok())
       return status;
   }
@@ -95,7 +102,7 @@ Result<DiskProbe> ProbeDisk(FileSystem& files, const std::string& directory, Pro
   if (!file.ok()) return file.status();
   Scratch scratch{*file.value(), alignment};
   AlignedBuffer bytes(std::max(kSizes[3], alignment), kMaxAlignment);
-  // A disk that compresses would hardly write a pattern.
+  // Write random bytes. A disk that compresses data would look too fast with a regular pattern.
   std::generate_n(bytes.data(), bytes.size(),
                   [random = std::minstd_rand()]() mutable { return static_cast<uint8_t>(random() >> 8); });
   if (Status status = Fill(scratch, bytes.data(), kSizes[3], kFillMeasurements * length.millis); !status.ok())

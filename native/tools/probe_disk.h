@@ -1,4 +1,5 @@
-// Measures the speed of each write mode, queue depth and block size, on a scratch file that is filled like a segment.
+// Measures the latency and throughput of durable writes, so that an operator can assess a disk before using it. Each
+// combination of write mode, queue depth and write size is measured on a scratch file, which is filled beforehand.
 #ifndef SCRIPTORIUM_PROBE_DISK_H_
 #define SCRIPTORIUM_PROBE_DISK_H_
 
@@ -9,10 +10,11 @@
 
 namespace scriptorium {
 
+// The result of one measurement.
 struct ProbedWrites {
   WriteMode mode;
-  uint32_t in_flight;
-  uint32_t bytes;
+  uint32_t in_flight;  // Number of writes that were kept in flight at once.
+  uint32_t bytes;      // Size of each write.
   // Duration of a write (median and 99th percentile), and writes per second. All are zero if `status` is an error.
   double p50_micros = 0;
   double p99_micros = 0;
@@ -25,14 +27,14 @@ struct DiskProbe {
   std::vector<ProbedWrites> rows;
 };
 
-// Each measurement ends after so many writes, or soon after so many milliseconds, unless these are 0.
-// Those of the bandwidth get several times as long.
+// Limits the length of each measurement. It ends after `writes` writes, or soon after `millis` milliseconds, whichever
+// comes first. If `millis` is 0, there is no time limit. The measurements of bandwidth get five times as much time.
 struct ProbeLength {
   uint32_t writes;
   uint64_t millis;
 };
 
-// Writes to a 64 MiB file, which stays in `directory`. The directory must be empty.
+// Runs all measurements in `directory`, which must be empty. The caller must remove the 64 MiB scratch file afterwards.
 Result<DiskProbe> ProbeDisk(FileSystem& files, const std::string& directory, ProbeLength length);
 
 }  // namespace scriptorium

@@ -1,3 +1,4 @@
+// Scans the data that an offline repair would cut off, to show the operator what would be lost (trailing_data.h).
 #include "tools/trailing_data.h"
 
 #include <algorithm>
@@ -8,30 +9,33 @@
 namespace scriptorium {
 namespace {
 
-void NoteBatch(const BatchHeader& batch, TrailingData* behind) {
+// Widens the range of lost indexes of the batch's sublog, so that it includes the batch.
+void NoteBatch(const BatchHeader& batch, TrailingData* trailing) {
   const uint64_t last = batch.last_index();
-  const auto [at, fresh] = behind->lost.try_emplace(batch.sublog, TrailingData::Range{batch.first_index, last});
+  const auto [at, fresh] = trailing->lost.try_emplace(batch.sublog, TrailingData::Range{batch.first_index, last});
   if (fresh) return;
   at->second.from = std::min(at->second.from, batch.first_index);
   at->second.to = std::max(at->second.to, last);
 }
 
-void NoteBlock(std::span<const uint8_t> block, const BlockHeader& header, TrailingData* behind) {
-  ++behind->blocks;
+// Adds the records of a block to the summary, as far as they can be decoded. The block's content may be damaged.
+void NoteBlock(std::span<const uint8_t> block, const BlockHeader& header, TrailingData* trailing) {
+  ++trailing->blocks;
   (void)WalkRecords(block, header, [&](const Record& record) {
-    if (record.type == RecordType::kHardState) behind->votes = true;
-    if (record.type == RecordType::kValue) behind->values.insert(record.sublog);
-    if (record.type == RecordType::kTruncateSuffix) behind->cuts.insert(record.sublog);
+    if (record.type == RecordType::kHardState) trailing->votes = true;
+    if (record.type == RecordType::kValue) trailing->values.insert(record.sublog);
+    if (record.type == RecordType::kTruncateSuffix) trailing->cuts.insert(record.sublog);
     if (record.type != RecordType::kBatch) return Status();
     Result<BatchHeader> batch = ParseBatchHeader(record.payload);
-    if (batch.ok()) NoteBatch(batch.value(), behind);
+    if (batch.ok()) NoteBatch(batch.value(), trailing);
     return Status();
   });
 }
 
-Status ScanSegment(SegmentScanner& scanner, uint32_t from, TrailingData* behind) {
+Status ScanSegment(SegmentScanner& scanner, uint32_t from, TrailingData* trailing) {
   const SegmentHeader& header = scanner.header();
-  // Do not count old data in a reused segment file. If the checksums that identify old data are damaged, count it too.
+  // Old data in a reused segment file is no loss, and the table of prior content identifies it. If that table is
+  // damaged, everything but zeros counts as lost, which can only overstate the loss.
   Result<PriorContent> loaded = LoadPriorContent(scanner.file(), header);
   if (!loaded.ok() && loaded.status().code() != Code::kCorrupt) return loaded.status();
   const PriorContent prior = loaded.ok() ? loaded.value() : PriorContent();
@@ -48,11 +52,11 @@ Status ScanSegment(SegmentScanner& scanner, uint32_t from, TrailingData* behind)
     if (!is_header.value()) continue;
     Result<std::span<const uint8_t>> whole = scanner.View(offset, block.block_bytes);
     if (!whole.ok()) return whole.status();
-    NoteBlock(whole.value(), block, behind);
+    NoteBlock(whole.value(), block, trailing);
     block_end = offset + block.block_bytes;
   }
-  behind->bytes += written_end - from;
-  if (written_end > from) behind->segments.push_back(header.number);
+  trailing->bytes += written_end - from;
+  if (written_end > from) trailing->segments.push_back(header.number);
   return Status();
 }
 
@@ -62,7 +66,7 @@ Result<TrailingData> ScanTrailingData(FileSystem& files, const std::string& dire
                                       const Volume& volume, Position end) {
   Result<std::vector<std::string>> names = files.List(directory);
   if (!names.ok()) return names.status();
-  TrailingData behind;
+  TrailingData trailing;
   for (const uint64_t number : SegmentNumbers(names.value())) {
     if (number < end.segment) continue;
     const std::string path = JoinPath(directory, SegmentName(number));
@@ -76,16 +80,16 @@ Result<TrailingData> ScanTrailingData(FileSystem& files, const std::string& dire
       SegmentScanner scanner(*file.value(), header.value().header, volume.alignment);
       const uint32_t begin = header.value().header.blocks_begin();
       const uint32_t from = number == end.segment ? std::max(end.offset, begin) : begin;
-      if (Status status = ScanSegment(scanner, from, &behind); !status.ok()) return status;
+      if (Status status = ScanSegment(scanner, from, &trailing); !status.ok()) return status;
     } else if (header.ok() || header.status().code() == Code::kCorrupt) {
-      // This segment file has no valid header, so a repair would cut off the whole file.
-      behind.bytes += size.value();
-      behind.segments.push_back(number);
+      // The file has no valid header or is too short, so a repair would remove all of it.
+      trailing.bytes += size.value();
+      trailing.segments.push_back(number);
     } else {
       return header.status();
     }
   }
-  return behind;
+  return trailing;
 }
 
 }  // namespace scriptorium
