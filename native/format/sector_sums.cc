@@ -27,7 +27,7 @@ Result<bool> LoadSectorSums(File& file, const SegmentHeader& header, uint8_t* ta
   AlignedBuffer last(last_bytes, kMaxAlignment);
   if (Status status = ReadFully(file, last.data(), last_bytes, end); !status.ok()) return status;
   Trailer trailer;
-  if (!DecodeTrailer(last.data() + last_bytes - kSegmentFooterBytes, header, &trailer) || !trailer.has_sums)
+  if (!DecodeTrailer(last.data() + last_bytes - kSegmentTrailerBytes, header, &trailer) || !trailer.has_sums)
     return false;
   const uint64_t sums_bytes = PriorTableBytes(trailer.footer_end);
   const uint64_t behind_bytes = end - trailer.footer_end;

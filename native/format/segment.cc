@@ -94,7 +94,7 @@ void EncodeSegmentHeader(const SegmentHeader& header, uint8_t* to) {
   Store<uint64_t>(to + 56, header.nonce);
   Store<uint64_t>(to + 64, header.segment_bytes);
   Store<uint32_t>(to + 72, header.alignment);
-  Store<uint32_t>(to + 76, kSegmentFooterBytes);
+  Store<uint32_t>(to + 76, kSegmentTrailerBytes);
   Store<uint64_t>(to + 80, header.created_millis);
   Store<uint32_t>(to + 88, header.used_before ? static_cast<uint32_t>(PriorTableBytes(header.segment_bytes)) : 0);
   Store<uint32_t>(to + 92, header.prior_crc);

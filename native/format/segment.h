@@ -25,7 +25,7 @@ namespace scriptorium {
 
 inline constexpr size_t kSegmentHeaderBytes = 4096;
 // Space at the end of a segment that is reserved for its trailer.
-inline constexpr size_t kSegmentFooterBytes = 4096;
+inline constexpr size_t kSegmentTrailerBytes = 4096;
 inline constexpr uint64_t kDefaultSegmentBytes = 64 << 20;
 inline constexpr uint64_t kMaxSegmentBytes = 1 << 30;
 // Minimum size of a segment, enough for headers at any alignment. The Node.js addon has a higher minimum.
@@ -59,7 +59,7 @@ struct SegmentHeader {
     return static_cast<uint32_t>(RoundUp(2 * kSegmentHeaderBytes + PriorTableBytes(segment_bytes), alignment));
   }
   uint32_t blocks_end() const {
-    return static_cast<uint32_t>(RoundDown(segment_bytes - kSegmentFooterBytes, alignment));
+    return static_cast<uint32_t>(RoundDown(segment_bytes - kSegmentTrailerBytes, alignment));
   }
 };
 

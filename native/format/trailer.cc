@@ -13,7 +13,7 @@ constexpr uint32_t kTrailerVersion = 1;
 }  // namespace
 
 void EncodeTrailer(const Trailer& trailer, uint8_t* to) {
-  std::memset(to, 0, kSegmentFooterBytes);
+  std::memset(to, 0, kSegmentTrailerBytes);
   Store<uint64_t>(to, kTrailerMagic);
   Store<uint32_t>(to + 8, kTrailerVersion);
   Store<uint64_t>(to + 16, trailer.number);
@@ -28,12 +28,12 @@ void EncodeTrailer(const Trailer& trailer, uint8_t* to) {
   Store<uint32_t>(to + 76, trailer.footer_end);
   Store<uint32_t>(to + 80, trailer.has_sums ? 1 : 0);
   Store<uint32_t>(to + 84, trailer.sums_crc);
-  Store<uint32_t>(to + kSegmentFooterBytes - 4, Crc32c(to, kSegmentFooterBytes - 4));
+  Store<uint32_t>(to + kSegmentTrailerBytes - 4, Crc32c(to, kSegmentTrailerBytes - 4));
 }
 
 bool DecodeTrailer(const uint8_t* at, const SegmentHeader& header, Trailer* trailer) {
   if (Load<uint64_t>(at) != kTrailerMagic || Load<uint32_t>(at + 8) != kTrailerVersion) return false;
-  if (Load<uint32_t>(at + kSegmentFooterBytes - 4) != Crc32c(at, kSegmentFooterBytes - 4)) return false;
+  if (Load<uint32_t>(at + kSegmentTrailerBytes - 4) != Crc32c(at, kSegmentTrailerBytes - 4)) return false;
   trailer->number = Load<uint64_t>(at + 16);
   trailer->nonce = Load<uint64_t>(at + 24);
   trailer->first_sequence = Load<uint64_t>(at + 32);
@@ -61,7 +61,7 @@ Status WriteTrailer(File& file, const SegmentHeader& header, const Trailer& trai
   const uint64_t begin = header.blocks_end();
   AlignedBuffer bytes(header.segment_bytes - begin, kMaxAlignment);
   const size_t count = header.segment_bytes - begin;
-  EncodeTrailer(trailer, bytes.data() + count - kSegmentFooterBytes);
+  EncodeTrailer(trailer, bytes.data() + count - kSegmentTrailerBytes);
   if (Status status = WriteFully(file, bytes.data(), count, begin, header.alignment); !status.ok()) return status;
   return file.DataSync();
 }

@@ -73,7 +73,7 @@ void WriteSummary() {
   Write("segment_summary_fuzz", "base", 1, EncodeSublogBase(base));
   Write("segment_summary_fuzz", "base-head", 1, EncodeBaseHead({.sublogs = 3}));
   Trailer trailer{1, 77, 1, 9, 1, 12, 0, 0x1234, 12288, 16384};
-  Bytes bytes(kSegmentFooterBytes);
+  Bytes bytes(kSegmentTrailerBytes);
   EncodeTrailer(trailer, bytes.data());
   bytes.resize(128);
   Write("segment_summary_fuzz", "trailer", 3, bytes);

@@ -44,8 +44,8 @@ void TryBase(const std::vector<uint8_t>& bytes) {
 }
 
 void TryTrailer(std::vector<uint8_t> bytes, bool fix_checksums) {
-  bytes.resize(kSegmentFooterBytes);
-  if (fix_checksums) StoreChecksum(&bytes, kSegmentFooterBytes - 4);
+  bytes.resize(kSegmentTrailerBytes);
+  if (fix_checksums) StoreChecksum(&bytes, kSegmentTrailerBytes - 4);
   SegmentHeader header;
   header.segment_bytes = kEnd;
   header.alignment = 4096;

@@ -5,8 +5,8 @@ namespace scriptorium {
 
 Result<bool> ReadTrailer(SegmentScanner& scanner, Trailer* trailer) {
   const SegmentHeader& header = scanner.header();
-  const auto offset = static_cast<uint32_t>(header.segment_bytes - kSegmentFooterBytes);
-  Result<std::span<const uint8_t>> bytes = scanner.View(offset, kSegmentFooterBytes);
+  const auto offset = static_cast<uint32_t>(header.segment_bytes - kSegmentTrailerBytes);
+  Result<std::span<const uint8_t>> bytes = scanner.View(offset, kSegmentTrailerBytes);
   if (!bytes.ok()) return bytes.status();
   return DecodeTrailer(bytes.value().data(), header, trailer);
 }

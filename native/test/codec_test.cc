@@ -270,7 +270,7 @@ TEST("S09: a footer that was changed never points outside its segment") {
 TEST("S21: a trailer holds for one life of one segment, and not with any bit of it flipped") {
   const SegmentHeader header = SomeHeader();
   const Trailer trailer{5, 0x1234, 100, 120, 1000, 1500, 7, 8, 900 << 10, 908 << 10};
-  Bytes bytes(kSegmentFooterBytes);
+  Bytes bytes(kSegmentTrailerBytes);
   EncodeTrailer(trailer, bytes.data());
   Trailer read;
   CHECK(DecodeTrailer(bytes.data(), header, &read));

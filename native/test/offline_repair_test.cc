@@ -53,7 +53,7 @@ void CheckGoesOn(FaultFileSystem& disk, uint32_t next_index) {
 Healthy MakeCorruptInTheMiddle() {
   Healthy made = Make(16, true);
   Bytes first = made.disk->Content(kFirst);
-  std::fill(first.end() - static_cast<ptrdiff_t>(kSegmentFooterBytes), first.end(), uint8_t{0});
+  std::fill(first.end() - static_cast<ptrdiff_t>(kSegmentTrailerBytes), first.end(), uint8_t{0});
   const BlockSummary& block = made.blocks[3];
   CHECK_EQUAL(block.segment, 1U);
   first[block.header.offset + 100] ^= 1;

@@ -88,9 +88,9 @@ TEST("full segments are opened by their footers, to what walking them gives; a b
     CHECK_EQUAL(Describe(*opened), holds);
     Finish(*opened);
     Bytes unsummed = whole;
-    const size_t trailer = whole.size() - kSegmentFooterBytes;
+    const size_t trailer = whole.size() - kSegmentTrailerBytes;
     std::fill_n(unsummed.begin() + trailer + 80, 8, uint8_t{0});
-    Store<uint32_t>(&unsummed[whole.size() - 4], Crc32c(&unsummed[trailer], kSegmentFooterBytes - 4));
+    Store<uint32_t>(&unsummed[whole.size() - 4], Crc32c(&unsummed[trailer], kSegmentTrailerBytes - 4));
     CHECK(disk.Content(first) == unsummed);
   }
   CHECK_EQUAL(MustOpen(disk)->report().footers, full);
@@ -205,7 +205,7 @@ TEST("S21: the sums behind a footer are those of what lies in the segment, and c
   CHECK(std::equal(read.begin() + blocks, read.end(), summed.begin() + blocks));
 
   Trailer trailer;
-  CHECK(DecodeTrailer(&whole[whole.size() - kSegmentFooterBytes], header.value().header, &trailer));
+  CHECK(DecodeTrailer(&whole[whole.size() - kSegmentTrailerBytes], header.value().header, &trailer));
   for (size_t at = trailer.footer_end; at < trailer.footer_end + PriorTableBytes(trailer.footer_end); at += 7) {
     Bytes damaged = whole;
     damaged[at] ^= 0x10;
