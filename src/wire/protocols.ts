@@ -13,7 +13,7 @@ import { configurationVersion } from './configuration.ts';
 import type { FRAME_TYPES } from './frame.ts';
 import { manifestOf } from './objects.ts';
 import type { Snapshot } from './snapshot.ts';
-import { withStatusNamesOf } from './status-of-protocol-18.ts';
+import { withWireStatusNames } from './status-names.ts';
 
 /** A build speaks its own protocol and that of its predecessor. Builds without a common one refuse each other. */
 export const PROTOCOL_MIN = 18;
@@ -113,7 +113,7 @@ export function inOldestProtocol(batch: Batch): Batch {
 /** The reply, or a failure that a client of this protocol can read in its place. Either tells the true outcome. */
 export function replyIn(protocol: number, reply: ClientReply): ClientReply {
   const tooNew = whyTooNew(protocol, reply);
-  if (tooNew === null) return withStatusNamesOf(protocol, reply);
+  if (tooNew === null) return withWireStatusNames(reply);
   if (reply.kind === 'failure') return { ...reply, code: 'IO_ERROR', message: `${reply.code}: ${reply.message}` };
   // Of the replies that can be too new, only this one follows a request that changes anything.
   const outcome = reply.kind === 'snapshotDescription' ? 'executed' : 'not-executed';

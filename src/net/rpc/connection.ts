@@ -22,7 +22,7 @@ import {
   type Welcome,
 } from '../../wire/handshake.ts';
 import { PROTOCOL_MAX, whyTooNew } from '../../wire/protocols.ts';
-import { withCurrentStatusNames } from '../../wire/status-of-protocol-18.ts';
+import { withCodeStatusNames } from '../../wire/status-names.ts';
 import { hostAndPort, namesWorker, workerAt } from '../address.ts';
 import { checkServer } from '../links/permission.ts';
 import { CLOSE_NORMAL, CLOSE_POLICY, CLOSE_PROTOCOL_ERROR, CLOSE_TRY_LATER } from '../links/transport/close-codes.ts';
@@ -262,7 +262,7 @@ export class Connection {
       this.#listening.clear();
     }
     if (livenessOf(frame) !== undefined) return;
-    const reply = withCurrentStatusNames(this.protocol, decodeReply(keptFrame(this.#link, frame)));
+    const reply = withCodeStatusNames(decodeReply(keptFrame(this.#link, frame)));
     const tooNew = whyTooNew(this.protocol, reply);
     if (tooNew !== null) throw tooNew;
     if (reply.kind === 'workers') {
