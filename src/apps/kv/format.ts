@@ -1,6 +1,8 @@
 /**
- * Log entries, queries and answers of the key-value store, as bytes. Integers are little-endian. A word is `u32 length, bytes`,
- * and a list is `u32 count, items`. A command such as `SET key value` is a list of words. Replies are in the Redis protocol.
+ * Encodes and decodes the log entries, queries and answers of the key-value store (machine.ts).
+ *
+ * Integers are little-endian. A word is `u32 length, bytes`, and a list is `u32 count, items`. A command such as `SET
+ * key value` is a list of words. Replies are in the Redis protocol.
  */
 
 import { keepShape } from '../../base/keep-shape.ts';
@@ -13,7 +15,10 @@ export const ENTRY = {
   command: 1,
   /** A list of commands follows. The result is an array of their replies. */
   transaction: 2,
-  /** A word follows, which is the result. It holds the place of a request such as PING in a pipeline. */
+  /**
+   * One word follows, and is returned as the result. This keeps the reply to a request such as PING in its place in a
+   * pipeline.
+   */
   reply: 3,
   /** A list of entries of the other kinds follows. The result is an `Answer`. */
   pipeline: 4,
@@ -27,22 +32,31 @@ export const QUERY = {
   keys: 2,
 } as const;
 
-/** What one request of a Redis client comes to. `Word` is bytes before it is encoded, and latin1 text afterwards. */
+/**
+ * The work for one request of a Redis client. `Word` is bytes before a step is encoded, and latin1 text after it is
+ * decoded.
+ */
 export type Step<Word = Uint8Array> =
   | { readonly kind: 'command'; readonly words: readonly Word[] }
   | { readonly kind: 'transaction'; readonly commands: readonly (readonly Word[])[] }
   | { readonly kind: 'reply'; readonly reply: string };
 
-/** A step as it is in the log. That takes far less memory than many small words, and keeps no bytes around them alive. */
+/**
+ * A step that is already encoded for the log. It takes far less memory than many small words, and does not keep the
+ * socket buffers from which the words were cut alive.
+ */
 export type Encoded = { readonly kind: 'encoded'; readonly bytes: Uint8Array };
 
-/** `u32 answered`, then the replies. The store stops early if they grow large, and the rest must be sent again. */
+/**
+ * The result of a pipeline or a query: `u32 answered`, then that many replies. The store stops early if the replies
+ * grow large, and the caller must send the unanswered requests again.
+ */
 interface Answer {
   readonly answered: number;
   readonly replies: Uint8Array;
 }
 
-/** The beginnings of the keys from position `start` on, in the order of their creation. */
+/** One page of the store's keys, in the order of their creation, from position `start` on. Long keys are truncated. */
 interface KeyPage {
   readonly start: number;
   readonly keys: readonly string[];
@@ -96,7 +110,7 @@ export const encodeCommand = (words: Words): Buffer => encodeStep({ kind: 'comma
 
 export const encodeTransaction = (commands: readonly Words[]): Buffer => encodeStep({ kind: 'transaction', commands });
 
-/** `commands` is what `writeWords` has written for each of the `count` commands. */
+/** Encodes a transaction of `count` commands. `commands` holds the output of `writeWords` for each command. */
 export function transactionOf(count: number, commands: Uint8Array): Encoded {
   const bytes = Buffer.alloc(5 + commands.length, ENTRY.transaction);
   bytes.set(commands, bytes.writeUInt32LE(count, 1));
@@ -129,8 +143,8 @@ export function decodeAnswer(answer: Uint8Array): Answer {
 }
 
 /**
- * Asks for the page of keys before position `end`; by default for the last one. A deletion moves keys only towards the start,
- * so whoever pages backwards meets every key that exists throughout.
+ * Encodes a query for the page of keys before position `end`, by default for the last page. A deletion moves keys only
+ * towards the start, so a caller that pages backwards sees every key that exists during the whole walk.
  */
 export function encodeKeysQuery(end = 0xffff_ffff): Buffer {
   const bytes = Buffer.alloc(5, QUERY.keys);
@@ -161,7 +175,7 @@ export function encodeTexts(texts: readonly string[]): Buffer {
   return bytes;
 }
 
-/** This method of Buffer works on any Uint8Array. Making a Buffer of each log entry would take as long as a SET. */
+/** This method of Buffer works on any Uint8Array. Wrapping each log entry in a Buffer would cost as much as a SET. */
 const { latin1Slice } = Buffer.prototype as { latin1Slice(start: number, end: number): string };
 
 /** Reads words as latin1 text. Every length is checked before bytes are read or memory is allocated. */
@@ -179,7 +193,8 @@ export class WordReader extends ByteReader {
   }
 
   words(): string[] {
-    // Not by `list`: almost every log entry comes here, and its callback would cost as much as a word.
+    // This avoids `list`, because almost every log entry passes here, and the callback would cost as much as reading a
+    // word.
     const words = new Array<string>(this.#count());
     for (let at = 0; at < words.length; at++) words[at] = this.word();
     return words;
@@ -191,7 +206,7 @@ export class WordReader extends ByteReader {
     return items;
   }
 
-  /** Reads what follows the byte `kind`. */
+  /** Reads one step. The caller has already read its first byte, `kind`. */
   step(kind: number): Step<string> {
     if (kind === ENTRY.command) return { kind: 'command', words: this.words() };
     if (kind === ENTRY.transaction) return { kind: 'transaction', commands: this.list(() => this.words()) };
@@ -199,7 +214,10 @@ export class WordReader extends ByteReader {
     throw new Error('not an entry of the key-value store');
   }
 
-  /** Every item of a list takes at least 4 bytes. */
+  /**
+   * Reads the count of a list. Every item takes at least 4 bytes, so a count that the remaining bytes cannot hold is
+   * refused.
+   */
   #count(): number {
     const count = this.u32();
     if (4 * count > this.#bytes.length - this.offset) throw new Error('the list ends too early');

@@ -1,12 +1,20 @@
 /**
- * The key-value store: a small state machine for `dev`, `bench` and `stress`, whose commands and replies are those of Redis.
- * Keys and values are strings in which each character stands for one byte. No request may take unbounded time or memory.
+ * The key-value store: a small state machine for the commands `dev`, `bench` and `stress`. Its commands and replies are
+ * a subset of those of Redis. Keys and values are latin1 strings, in which each character stands for one byte. No
+ * request may take unbounded time or memory.
+ *
+ * A request passes through the files of this folder as follows. server.ts reads it from a client's socket. session.ts
+ * answers it at once if it needs no data. Otherwise format.ts encodes it, as a log entry if it writes and as a query if
+ * it only reads, and this file executes it.
  */
 import type { StateMachine } from '../../node/machine/contract.ts';
 import * as resp from '../resp/encode.ts';
 import { ENTRY, encodeAnswer, encodeKeyPage, encodeTexts, QUERY, type Step, WordReader } from './format.ts';
 
-/** The option `machine` of a worker. Any change of a result or of the snapshot needs a new version. */
+/**
+ * Pass this as a worker's option `machine` to run the store. Raise `version` if a result or the snapshot format
+ * changes.
+ */
 export const KEY_VALUE_STORE = {
   name: 'key-value store',
   version: 2,
@@ -15,14 +23,24 @@ export const KEY_VALUE_STORE = {
 
 const MAX_KEY_BYTES = 64 * 1024;
 const MAX_VALUE_BYTES = 1024 * 1024;
-/** From 2^23 keys on, a `Map` may refuse to grow, depending on past deletions that a restored store has not seen. */
+/**
+ * Stays below 2^23 keys, where a `Map` may refuse to grow. That refusal depends on past deletions, so a store restored
+ * from a snapshot could behave differently from the others.
+ */
 const MAX_KEYS = 8_000_000;
-/** A query or pipeline stops when its replies are this large. With one more reply, they still fit into a result. */
+/**
+ * A query or pipeline stops when its replies reach this size. Even with one more reply, they fit the size limit of a
+ * result.
+ */
 const ANSWER_BYTES = 1024 * 1024;
 const MAX_TRANSACTION_REPLY_BYTES = 2 * 1024 * 1024;
-/** A pipeline stops before a read that takes its replies beyond this. It is low, as a log batch may hold 1000 pipelines. */
+/**
+ * A pipeline stops before a read that would take its replies beyond this size. The limit is low, because one log batch
+ * may hold 1000 pipelines.
+ */
 const PIPELINE_READ_BYTES = 16 * 1024;
 const SNAPSHOT_PIECE_BYTES = 64 * 1024;
+/** The most keys in one page of a key listing, and the length to which each key is truncated. */
 const KEY_PAGE = { keys: 10_000, bytesOfKey: 128 } as const;
 
 /** The result of most writes. It is shared, because encoding it again would take as long as the write. */
@@ -36,7 +54,7 @@ type Words = readonly string[];
 interface Command {
   /** Number of words, including the name. A negative number is a minimum: -3 means 3 or more. */
   readonly arity: number;
-  /** Commands that shrink the store are the way out when memory is full. */
+  /** What the command does to the store. Commands that shrink it are accepted even when memory is full. */
   readonly effect: 'reads' | 'grows' | 'shrinks';
   /** Returns the reply. `key` is the second of `words`. */
   run(values: Values, key: string, words: Words): string;
@@ -54,7 +72,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   GETDEL: { arity: 2, effect: 'shrinks', run: take },
 };
 
-/** Clients write names in small or in capital letters; these are found without a conversion. */
+/** Each command under its upper-case and its lower-case name, so that the usual spellings need no case conversion. */
 const SPELLINGS = new Map<string, Command>();
 for (const [name, command] of Object.entries(COMMANDS)) SPELLINGS.set(name, command).set(name.toLowerCase(), command);
 
@@ -83,9 +101,11 @@ function set(values: Values, key: string, words: Words): string {
 
 const fits64 = (value: bigint): boolean => BigInt.asIntN(64, value) === value;
 
-/** Takes signed 64-bit decimal numbers without a plus sign, leading zeros or spaces. */
+/**
+ * Parses a signed 64-bit decimal number without a plus sign, leading zeros or spaces. Returns null for any other text.
+ */
 function parseInteger(text: string): bigint | null {
-  // The length comes first: looking into a text that APPEND has made copies all of it.
+  // Check the length first. V8 keeps a value built by APPEND in pieces, and a regular expression would copy them all.
   if (text.length > 20 || !/^(?:0|-?[1-9][0-9]*)$/.test(text)) return null;
   const value = BigInt(text);
   return fits64(value) ? value : null;
@@ -105,7 +125,8 @@ function append(values: Values, key: string, tail: string): string {
   const value = before + tail;
   if (value.length > MAX_VALUE_BYTES)
     return resp.error(`ERR string exceeds maximum allowed size (${MAX_VALUE_BYTES} bytes)`);
-  // V8 keeps each appended text apart, at 32 bytes or more. So they are joined whenever the value has grown by about 1/32.
+  // V8 keeps each appended string as a separate piece, which costs 32 bytes or more. To bound that overhead, the pieces
+  // are joined whenever the value has grown by about 1/32.
   const shift = Math.max(4, 27 - Math.clz32(value.length));
   const joins = value.length >> shift !== before.length >> shift;
   values.set(key, joins ? Buffer.from(value, 'latin1').toString('latin1') : value);
@@ -132,13 +153,16 @@ function execute(values: Values, words: Words): string {
   return command.run(values, key, words);
 }
 
-/** A malformed command changes nothing either. */
+/** Returns whether a command leaves the store unchanged. That includes unknown commands and wrong argument counts. */
 function onlyReads(words: Words): boolean {
   const command = commandFor(words[0] ?? '', words.length);
   return typeof command === 'string' || command.effect === 'reads';
 }
 
-/** A command that fails in a transaction undoes nothing, and those after it are executed. */
+/**
+ * Executes a step and returns its reply. As in Redis, a command that fails in a transaction undoes nothing, and the
+ * later commands still run.
+ */
 function executeStep(values: Values, step: Step<string>): string {
   if (step.kind === 'command') return execute(values, step.words);
   if (step.kind === 'reply') return step.reply;
@@ -162,7 +186,7 @@ function executePipeline(values: Values, steps: readonly Step<string>[]): Uint8A
   return encodeAnswer(answered, replies);
 }
 
-/** All of an entry is decoded first, so a malformed one changes nothing. */
+/** Applies a log entry. The whole entry is decoded before it is executed, so a malformed entry changes nothing. */
 function apply(values: Values, entry: Uint8Array): Uint8Array {
   const reader = new WordReader(entry);
   const kind = reader.u8();
@@ -202,7 +226,7 @@ function keysBefore(values: Values, end: number): Uint8Array {
   return encodeKeyPage({ start, keys });
 }
 
-/** Each piece is a list of words: keys and their values in turn. */
+/** Yields the snapshot in pieces. Each piece is a list of words, in which keys and their values alternate. */
 function* snapshot(values: Values): Generator<Uint8Array, void> {
   const texts: string[] = [];
   let bytes = 0;

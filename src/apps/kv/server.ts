@@ -1,7 +1,12 @@
 /**
- * The Redis port of the key-value store. Successive requests of a client share one log entry or one query. For backpressure, the
- * port stops reading while too many requests wait, and stops executing while the client does not read its replies. It has no
- * passwords, so beyond loopback it must admit only holders of certificates, unless the worker is `insecure`.
+ * The TCP port on which a worker serves the key-value store (machine.ts) to Redis clients.
+ *
+ * Each request becomes a task (session.ts) in its connection's queue. A connection executes its tasks in rounds, one
+ * round at a time: a round is a run of consecutive tasks that share one log entry or one query. For backpressure, the
+ * port stops reading while too many tasks wait, and stops executing while the client does not read its replies.
+ *
+ * The port has no passwords. On any address but loopback it therefore admits only clients with a certificate, unless
+ * the worker is `insecure`.
  */
 
 import type { Socket } from 'node:net';
@@ -23,13 +28,19 @@ import { ProtocolError, type Request, RequestParser } from '../resp/request-pars
 import { decodeAnswer, encodePipeline, encodeQuery, encodeStep, sizeOfStep } from './format.ts';
 import { known, Session, type Task } from './session.ts';
 
-/** The port stops reading from a client while so much of it waits, and sends at most so much to the store at once. */
+/**
+ * The port stops reading from a client when this many tasks or bytes are queued. The same limits apply to one round.
+ */
 const MAX_TASKS = 1024;
 const MAX_BYTES = 512 * 1024;
-/** Other work gets a turn when so much of a client is parsed. Blank lines, for example, take time but make no task. */
+/**
+ * After parsing this many bytes from one client, the port yields to the event loop. The queue limits alone are not
+ * enough, because input such as blank lines takes time but creates no task.
+ */
 const TURN_BYTES = 128 * 1024;
+/** A queued word may keep alive a socket buffer of at most this many times the bytes queued from it. See `#detach`. */
 const MAX_PINNED_RATIO = 8;
-/** After the end of its input, a client is taken for gone if a write is not answered in this time. */
+/** A client that has closed its sending side counts as gone if one of its writes is not answered within this time. */
 const LEFT_MILLIS = 1000;
 
 /** Errors that Redis clients receive as CLUSTERDOWN. Most others are sent as TRYAGAIN. */
@@ -43,17 +54,19 @@ export interface RespServerOptions {
   readonly security: Security;
   /** Maximum number of clients; default 1000; fewer if the process may open only few files. */
   readonly maxConnections?: number;
-  /** Its state machine must be the key-value store. */
+  /** The worker whose state is served. Its state machine must be the key-value store. */
   readonly worker: Pick<LogService, 'proposeBatch' | 'read'> & { readonly alarms?: Alarms; status(): WorkerStatus };
 }
 
 export interface RespServer {
   readonly address: string;
-  /** Stops listening, finishes the current replies, and closes all connections: those of slow readers within 10 s. */
+  /** Stops listening, finishes the current replies, and closes all connections. Slow readers get at most 10 s. */
   close(): Promise<void>;
 }
 
-/** Rejects with PORT_IN_USE, or with BAD_OPTION if it would let everybody in. */
+/**
+ * Opens the port. Rejects with PORT_IN_USE, or with BAD_OPTION if the port would be open to the network unprotected.
+ */
 export async function startRespServer(options: RespServerOptions): Promise<RespServer> {
   const { host, security, worker, maxConnections = 1000 } = options;
   checkHost(host, 'the Redis port', security);
@@ -89,7 +102,10 @@ export async function startRespServer(options: RespServerOptions): Promise<RespS
   };
 }
 
-/** For what takes too long to be built for each request. */
+/**
+ * Caches the result of `build` for one turn of the event loop. Used for values that are too costly to build for each
+ * request.
+ */
 function oncePerTurn<Value>(build: () => Value): () => Value {
   let value: Value | null = null;
   return () => {
@@ -99,13 +115,16 @@ function oncePerTurn<Value>(build: () => Value): () => Value {
   };
 }
 
+/** One client's connection. It parses requests into a queue of tasks, executes them in rounds, and replies in order. */
 class Connection {
   readonly #socket: Socket;
   readonly #worker: RespServerOptions['worker'];
   readonly #status: () => WorkerStatus;
   readonly #session = new Session(() => this.#status());
   readonly #parser = new RequestParser();
-  /** Gives up the writes of a client that has left. Those that have not reached a leader are never executed. */
+  /**
+   * Aborts the pending writes of a client that has left. A write that has not reached a leader is then never executed.
+   */
   readonly #withdrawal = new AbortController();
   readonly #ifSpace: ProposeOptions = { signal: this.#withdrawal.signal };
   readonly #evenIfFull: ProposeOptions = { ...this.#ifSpace, evenIfFull: true };
@@ -115,17 +134,23 @@ class Connection {
   #awaitsTurn = false;
   readonly #waiting: Task[] = [];
   #waitingBytes = 0;
-  /** What the store leaves unanswered is sent again, so a round takes twice as much as the last one got answered. */
+  /**
+   * The most tasks in the next round. Tasks that the store leaves unanswered must be sent again, so after a round that
+   * stopped early, the limit drops to twice the number that were answered.
+   */
   #roundTasks = MAX_TASKS;
   #protocol = 2;
   #withdrawalTimer: NodeJS.Timeout | undefined;
   #isServing = false;
-  /** No more requests are taken, and the connection ends when those that wait are answered. */
+  /** Set by QUIT or a protocol error. No more requests are read, and the connection ends once the queue is answered. */
   #hasEnded = false;
-  /** The connection ends when the requests that were begun are answered. */
+  /** Set when the port closes. The connection ends once the current round is answered. */
   #isClosing = false;
 
-  /** `socket` must allow half-open connections. `admit` is called at the first request. */
+  /**
+   * `socket` must allow half-open connections. `admit` is called at the first request, and tells the port to keep the
+   * connection.
+   */
   constructor(socket: Socket, worker: RespServerOptions['worker'], status: () => WorkerStatus, admit: () => void) {
     this.#socket = socket;
     this.#worker = worker;
@@ -146,7 +171,7 @@ class Connection {
 
   close(): void {
     this.#isClosing = true;
-    this.#socket.resume(); // a client may read only when it has written everything
+    this.#socket.resume(); // discard further input, because a client may not read until it has written everything
     this.#wake();
   }
 
@@ -188,7 +213,10 @@ class Connection {
     }
   }
 
-  /** A word keeps alive all that came with it. From the task `first` on, this copies words that pin more than `maxBytes`. */
+  /**
+   * Copies the words of queued tasks, from position `first` on, out of any buffer larger than `maxBytes`. A word is a
+   * view into the buffer that it arrived in, and would otherwise keep that whole buffer alive.
+   */
   #detach(first: number, maxBytes: number): void {
     for (let at = first; at < this.#waiting.length; at++) {
       const task = this.#waiting[at]!;
@@ -197,7 +225,10 @@ class Connection {
     }
   }
 
-  /** Reads only when all is parsed. The rest is parsed in a later turn, since known replies are sent without any wait. */
+  /**
+   * Pauses the socket while input is unparsed, and resumes it otherwise. Leftover input is parsed in a later turn of
+   * the event loop, because a flood of requests such as PING never waits and would starve other clients.
+   */
   #regulate(): void {
     if (this.#unparsed.length === 0) this.#socket.resume();
     else this.#socket.pause();
@@ -250,10 +281,11 @@ class Connection {
     }
     this.#isServing = false;
     if (this.#waiting.length === 0) this.#roundTasks = MAX_TASKS;
-    const isOver = this.#hasEnded || (socket.readableEnded && this.#unparsed.length === 0);
-    if (this.#isClosing || (isOver && this.#waiting.length === 0)) endGently(socket);
+    const hasNoMoreInput = this.#hasEnded || (socket.readableEnded && this.#unparsed.length === 0);
+    if (this.#isClosing || (hasNoMoreInput && this.#waiting.length === 0)) endGently(socket);
   }
 
+  /** Dequeues the leading tasks whose replies are known without the store, and returns those replies. */
   #takeKnownReplies(): string {
     let replies = '';
     for (let task = this.#waiting[0]; task?.kind === 'reply'; task = this.#waiting[0]) {
@@ -264,7 +296,10 @@ class Connection {
     return replies;
   }
 
-  /** Takes reads, which need no log entry, or a write with all that follows it in the same version of the protocol. */
+  /**
+   * Dequeues the tasks of the next round. A round is either a run of reads, which needs no log entry, or a write and
+   * the tasks after it, up to the next HELLO that sets the protocol version.
+   */
   #takeRound(): Task[] {
     const tasks: Task[] = [];
     const isQuery = this.#waiting[0]?.effect === 'reads';
@@ -278,7 +313,10 @@ class Connection {
     return tasks;
   }
 
-  /** Resolves to the replies to the first of `tasks`, usually to all. The others wait again. */
+  /**
+   * Executes one round, and resolves with the replies. Tasks that the store left unanswered go back to the queue.
+   * Resolves with null if the whole round went back because the leader's memory is full.
+   */
   async #execute(tasks: readonly Task[]): Promise<Uint8Array | null> {
     const grows = tasks.some(({ effect }) => effect === 'grows');
     if (this.#socket.readableEnded) this.#limitWait();
@@ -310,7 +348,11 @@ class Connection {
     return replies;
   }
 
-  /** A client that has ended its side may still read, as `nc` does, or may have left. So its writes wait for no leader. */
+  /**
+   * Limits how long the writes of a client that has closed its sending side may wait. Such a client may still be
+   * reading, as `nc` does, or may be gone. Its writes are aborted at once if there is no leader, and otherwise after
+   * LEFT_MILLIS.
+   */
   #limitWait(): void {
     clearTimeout(this.#withdrawalTimer);
     const { role, leader } = this.#status();
@@ -319,13 +361,16 @@ class Connection {
   }
 }
 
-/** The reply to a task whose log entry or query has failed. It says whether the task may have taken effect. */
+/**
+ * Returns the reply to a task whose log entry or query has failed. The reply says whether the task may have taken
+ * effect.
+ */
 function failure(task: Task, isFirst: boolean, error: unknown): string {
   if (task.kind === 'reply') return task.reply;
   const { code, outcome } = isScriptoriumError(error) ? error : { code: null, outcome: 'unknown' };
   const message = error instanceof Error ? error.message : String(error);
   if (task.effect !== 'reads' && outcome !== 'not-executed') {
-    // A pipeline may stop early, so of an entry that was executed only the first task is sure to be.
+    // A pipeline may stop early. So even if the entry was executed, only its first task is certain to have run.
     return resp.error(`${outcome === 'executed' && isFirst ? 'ERR' : 'UNKNOWN outcome:'} ${message}`);
   }
   if (code === 'TOO_LARGE' || code === 'COMMAND_FAILED') return resp.error(`ERR ${message}`);

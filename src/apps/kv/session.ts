@@ -1,4 +1,8 @@
-/** Turns the requests of one Redis client into steps for the store, and answers those that need no data. */
+/**
+ * The protocol state of one client of the key-value store: its protocol version and its open transaction. A session
+ * turns each request into a task, which server.ts queues and executes. For requests that need no data, such as PING,
+ * the task already holds the reply.
+ */
 
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
@@ -8,29 +12,30 @@ import { type Request, TooLarge } from '../resp/request-parser.ts';
 import { type Encoded, type Step, sizeOfStep, sizeOfWords, transactionOf, writeWords } from './format.ts';
 import { commandFor } from './machine.ts';
 
-/** A request that waits for its turn. */
+/** A queued request: a step (format.ts), and what that step does to the store. */
 export type Task = (Step | Encoded) & {
   readonly effect: 'none' | 'reads' | 'grows' | 'shrinks';
-  /** The version of the Redis protocol from this reply on. */
+  /** Set by HELLO: the version of the Redis protocol for this reply and all later replies. */
   readonly protocol?: 2 | 3;
 };
 
 interface Transaction {
   readonly commands: ByteWriter;
   count: number;
-  /** Size of its log entry. */
+  /** The size of the transaction's log entry so far. */
   bytes: number;
   effect: 'grows' | 'shrinks';
-  /** True if one of its requests was refused. EXEC then executes nothing. */
+  /** True if a request in the transaction was refused. EXEC then executes nothing. */
   isBroken: boolean;
 }
 
-/** `redis-benchmark` asks for these, and complains without them. */
+/** The answers to `CONFIG GET`. `redis-benchmark` asks for these settings, and prints a warning if it gets none. */
 const SETTINGS = new Map([
   ['save', ''],
   ['appendonly', 'yes'],
 ]);
 
+/** Returns a task whose reply is already known, so the store has nothing to execute. */
 export const known = (reply: string): Task => ({ kind: 'reply', reply, effect: 'none' });
 
 export class Session {
@@ -43,6 +48,9 @@ export class Session {
     this.#describe = describe;
   }
 
+  /**
+   * Returns the task for a request. Between MULTI and EXEC, commands are collected, and EXEC becomes one task for all.
+   */
   interpret(request: Request): Task {
     if (request instanceof TooLarge) return this.#refuse(resp.error(`ERR ${request.reason}`));
     const name = request[0]?.toString('latin1') ?? '';
@@ -60,7 +68,10 @@ export class Session {
     return known(resp.status('QUEUED'));
   }
 
-  /** Returns null for an unknown command. Within a transaction, PING and others that need no data are unknown too. */
+  /**
+   * Handles the commands that the store does not execute, such as MULTI and PING. Returns null for an unknown command.
+   * Inside a transaction, only MULTI, EXEC, DISCARD and QUIT are known.
+   */
   #control(name: string, request: readonly Buffer[]): Task | null {
     switch (name) {
       case 'MULTI':
@@ -77,7 +88,7 @@ export class Session {
     switch (name) {
       case 'PING':
         return known(first === undefined ? resp.status('PONG') : resp.bulk(first));
-      case 'ECHO': // `redis-cli --pipe` ends with it
+      case 'ECHO': // `redis-cli --pipe` sends this as its last command
         return known(request.length === 2 ? resp.bulk(first!) : resp.wrongArity('echo'));
       case 'HELLO':
         return this.#hello(first, second);

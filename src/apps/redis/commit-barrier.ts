@@ -1,61 +1,87 @@
 /**
- * Decides when replies of the leader's Redis server may go to clients. A round takes all replies that have come, and then asks
- * the server where its stream of effects ends: all that these replies show or acknowledge lies before that offset. They are
- * released when the effects up to there are committed, and the worker is known to have led after they came.
+ * Holds back the replies of the leader's Redis server until the writes behind them are committed.
+ *
+ * Redis executes a command at once, and only then reports its changes (its "effects") in the replication stream. A
+ * reply sent right away could acknowledge or show a write that a failover then loses. So the leader's worker passes all
+ * replies and the replication stream through this barrier, which works in rounds:
+ *
+ * 1. A round takes all replies that have arrived.
+ * 2. It asks the server for the byte offset at which the replication stream now ends. Every write that these replies
+ * show or acknowledge lies before that offset.
+ * 3. It appends the effects up to that offset to the log.
+ * 4. It releases the replies when those entries are committed. A round without effects instead confirms that this
+ * worker is still the leader, so that reads are never stale.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Repair } from './exactness/repair.ts';
 import { replicationEntries } from './replication/entries.ts';
 
-/** Rounds that wait for their commit at a time. Further replies are collected for the next round. */
+/** The most rounds that may wait for their commit at a time. Further replies are collected for the next round. */
 const MAX_ROUNDS = 2;
-/** When so many bytes of effects are not committed, clients should wait. */
+/** When more bytes of effects than this are uncommitted, the connections stop reading requests. */
 const CROWDED_BYTES = 32 * 1024 * 1024;
-/** Small scripts can have huge effects. Beyond this, the server is given up. It is more than the largest request to Redis. */
+/**
+ * With more uncommitted bytes than this, the worker abandons the Redis server. Pausing requests is not enough, because
+ * a small script can have huge effects. The limit exceeds the largest request that Redis accepts.
+ */
 const MAX_UNCOMMITTED_BYTES = 1280 * 1024 * 1024;
 /** Pause before an entry is offered again to a log that had no room. */
 const RETRY_MILLIS = 2;
-/** A server sends this to its replicas every ten seconds. Alone, it is not worth an entry. */
+/** A Redis server sends this to its replicas every ten seconds. A round with no other effects appends no entry. */
 const HEARTBEAT = Buffer.from('*1\r\n$4\r\nping\r\n');
 
 export interface CommitBarrierOptions {
   readonly clock: Pick<Clock, 'soon' | 'setTimer'>;
-  /** The offset at which the stream of effects begins. */
+  /** The offset in the replication stream at which this leader's effects begin. */
   readonly offset: number;
-  /** The entry that comes before all effects. */
+  /** An entry to append before all effects. */
   readonly firstEntry: Uint8Array;
-  /** Asks the server for the offset at which its stream ends now. That is never inside a command or a transaction. */
+  /**
+   * Asks the server for the offset at which its stream ends now. That offset is never inside a command or a
+   * transaction.
+   */
   askOffset(): Promise<number>;
-  /** Completes effects that are inexact. What it adds is committed with them. */
+  /**
+   * Makes the server replicate changes that its effects leave out. The added effects are committed in the same round.
+   */
   readonly repair?: Pick<Repair, 'catchUp' | 'see' | 'isDue' | 'run'>;
-  /** Returns false if the log has no room now. */
+  /** Appends an entry to the log. Returns false if the log has no room now. */
   append(entry: Uint8Array): boolean;
-  /** The same for a state hash. */
+  /** Appends a state hash to the log. Returns false if the log has no room now. */
   appendStateHash(hashes: Uint8Array): boolean;
   /** Resolves if no other worker had begun to lead before the call. */
   confirm(): Promise<void>;
   /** Called when the effects up to `offset` are committed. */
   committed(offset: number): void;
-  /** Called when replies were dropped, because `confirm` has failed. Their connections must be closed at once. */
+  /**
+   * Called when `confirm` has failed. The callee must close all client connections at once, so that no held reply gets
+   * out.
+   */
   dropped(): void;
   failed(error: unknown): void;
 }
 
-/** A round that ends where the state was copied or digested. */
+/** A request for a round that ends exactly at the offset where the server's state is copied or hashed. */
 export interface Mark {
-  /** Resolves with an offset that is not below `min`; with null if it has failed. */
+  /**
+   * Copies or hashes the state, and resolves with the offset of that state, which is at least `min`. Resolves with null
+   * on failure.
+   */
   make(min: number): Promise<Marked | null>;
-  /** Called at the moment when the effects up to this offset are committed, and no later ones. */
+  /** Called at the moment when the effects up to the mark's offset are committed, and no later effects are. */
   reached(): void;
 }
 
 interface Marked {
   readonly offset: number;
-  /** Gives the hashes for a state hash at the offset. Called when `repair` has seen the effects up to there. */
+  /**
+   * Returns the state hash to log at `offset`, or null for none. Called after `repair` has seen the effects up to
+   * there.
+   */
   readonly stateHash?: () => Uint8Array | null;
 }
 
-/** What is to be appended to the log: effects, or a state hash. */
+/** An item to append to the log: an entry with effects, or a state hash. */
 type Entry = Uint8Array | { readonly hashes: Uint8Array };
 
 interface Round {
@@ -63,13 +89,16 @@ interface Round {
   readonly releases: readonly (() => void)[];
   readonly mark: Mark | null;
   uncommittedEntries: number;
-  /** Whether the worker is known to have led after the replies came. The commit of an entry shows that too. */
+  /**
+   * Whether the worker is known to have been the leader after the replies arrived. A round with entries starts as
+   * confirmed, because their commit shows the same.
+   */
   isConfirmed: boolean;
 }
 
 export class CommitBarrier {
   readonly #options: CommitBarrierOptions;
-  /** What waits for the next round. */
+  /** The callbacks that release replies, collected for the next round. */
   #releases: (() => void)[] = [];
   readonly #marks: Mark[] = [];
   /** The effects from the offset `#cut` to `#received`. They belong to no round yet. */
@@ -77,13 +106,14 @@ export class CommitBarrier {
   #cut: number;
   #received: number;
   #committed: number;
+  /** Wakes `#effectsUpTo`, which waits for more of the replication stream. */
   #moreReceived: (() => void) | null = null;
   #isAsking = false;
   #unsent: Entry[];
   #uncommitted: Round[];
   #unreleased: Round[] = [];
   #cancelRetry: (() => void) | null = null;
-  #isOver = false;
+  #hasEnded = false;
 
   constructor(options: CommitBarrierOptions) {
     const { offset, firstEntry } = options;
@@ -105,7 +135,10 @@ export class CommitBarrier {
     return this.#received - this.#committed > CROWDED_BYTES;
   }
 
-  /** Calls `release` when all that the server has done so far is committed; in the order of the calls, or never. */
+  /**
+   * Calls `release` once everything that the server has executed so far is committed. Callbacks run in the order of
+   * these calls, and never run after `end`.
+   */
   after(release: () => void): void {
     this.#releases.push(release);
     this.#askSoon();
@@ -116,7 +149,7 @@ export class CommitBarrier {
     this.#askSoon();
   }
 
-  /** Takes the next bytes of the stream of effects. */
+  /** Takes the next bytes of the server's replication stream. */
   receive(bytes: Buffer): void {
     if (this.#received - this.#committed > MAX_UNCOMMITTED_BYTES) {
       this.#options.failed(new Error(`more than ${MAX_UNCOMMITTED_BYTES} bytes of effects are not committed`));
@@ -128,32 +161,34 @@ export class CommitBarrier {
     this.#askSoon();
   }
 
-  /** Notes that the oldest entry or state hash that was appended is committed. */
+  /** Notes that the oldest uncommitted entry or state hash of this barrier is now committed. */
   entryCommitted(): void {
     (this.#uncommitted[0] as Round).uncommittedEntries -= 1;
     this.#send();
     this.#settle();
   }
 
-  /** Nothing is appended or released from now on. */
+  /** Stops the barrier. Nothing is appended or released from now on. */
   end(): void {
-    this.#isOver = true;
+    this.#hasEnded = true;
     this.#cancelRetry?.();
   }
 
+  /** Schedules the next round, if there is work for one and not too many rounds are in flight. */
   #askSoon(): void {
-    if (this.#isAsking || this.#isOver || this.#uncommitted.length + this.#unreleased.length >= MAX_ROUNDS) return;
+    if (this.#isAsking || this.#hasEnded || this.#uncommitted.length + this.#unreleased.length >= MAX_ROUNDS) return;
     if (this.#releases.length === 0 && this.#received === this.#cut && this.#marks.length === 0) return;
     this.#isAsking = true;
     this.#options.clock.soon(() => void this.#ask().catch(this.#options.failed));
   }
 
   async #ask(): Promise<void> {
-    if (this.#isOver) return;
+    if (this.#hasEnded) return;
     const releases = this.#releases;
     const mark = this.#marks.shift() ?? null;
     this.#releases = [];
-    // The replies get a round of their own. The server may hand out a copy that it began before they came.
+    // The replies get their own round after the mark's. The mark's offset may not cover them, because the server can
+    // hand out a copy of its state that it began before they arrived.
     const marked = mark === null ? null : await mark.make(this.#cut);
     if (marked !== null) await this.#begin(marked.offset, [], mark, marked.stateHash);
     await this.#begin(await this.#options.askOffset(), releases, null);
@@ -161,6 +196,10 @@ export class CommitBarrier {
     this.#askSoon();
   }
 
+  /**
+   * Starts a round with the effects up to offset `end`. Unless the round is a mark's, it also takes the effects of due
+   * repairs.
+   */
   async #begin(
     end: number,
     releases: Round['releases'],
@@ -169,12 +208,12 @@ export class CommitBarrier {
   ): Promise<void> {
     const { repair, askOffset } = this.#options;
     let effects = await this.#effectsUpTo(end);
-    if (mark === null && repair?.isDue === true && !this.#isOver) {
-      await repair.run().catch((error: unknown) => (this.#isOver ? null : Promise.reject(error)));
-      if (this.#isOver) return;
+    if (mark === null && repair?.isDue === true && !this.#hasEnded) {
+      await repair.run().catch((error: unknown) => (this.#hasEnded ? null : Promise.reject(error)));
+      if (this.#hasEnded) return;
       effects = effects.concat(await this.#effectsUpTo(await askOffset()));
     }
-    if (this.#isOver) return;
+    if (this.#hasEnded) return;
     const offset = this.#cut;
     const entries: Entry[] =
       effects.length === 1 && HEARTBEAT.equals(effects[0] as Buffer) ? [] : replicationEntries(effects);
@@ -189,6 +228,7 @@ export class CommitBarrier {
     this.#settle();
   }
 
+  /** Waits until the replication stream has arrived up to `offset`, and takes the effects up to there. */
   async #effectsUpTo(offset: number): Promise<Buffer[]> {
     if (!(offset >= this.#cut)) throw new Error(`the stream of effects ends at ${offset}, before ${this.#cut}`);
     while (this.#received < offset) {
@@ -222,14 +262,14 @@ export class CommitBarrier {
       this.#settle();
     };
     this.#options.confirm().then(confirmed, () => {
-      if (this.#isOver) return;
+      if (this.#hasEnded) return;
       this.#options.dropped();
       confirmed();
     });
   }
 
   #send(): void {
-    while (!this.#isOver && this.#unsent.length > 0) {
+    while (!this.#hasEnded && this.#unsent.length > 0) {
       const entry = this.#unsent[0] as Entry;
       if ('hashes' in entry ? this.#options.appendStateHash(entry.hashes) : this.#options.append(entry))
         this.#unsent.shift();
@@ -243,15 +283,16 @@ export class CommitBarrier {
     }
   }
 
+  /** Reports the rounds that are now committed, and releases the replies of those that are also confirmed, in order. */
   #settle(): void {
-    while (!this.#isOver && this.#uncommitted[0]?.uncommittedEntries === 0) {
+    while (!this.#hasEnded && this.#uncommitted[0]?.uncommittedEntries === 0) {
       const round = this.#uncommitted.shift() as Round;
       this.#committed = round.offset;
       this.#options.committed(round.offset);
       round.mark?.reached();
       this.#unreleased.push(round);
     }
-    while (!this.#isOver && this.#unreleased[0]?.isConfirmed === true)
+    while (!this.#hasEnded && this.#unreleased[0]?.isConfirmed === true)
       for (const release of (this.#unreleased.shift() as Round).releases) release();
     this.#askSoon();
   }

@@ -1,22 +1,32 @@
 /**
- * Ends connections to the leader's Redis server without losing a reply. Redis drops all that it has not yet written when it reads
- * the end of a connection, even the element that it has just popped for it. So a connection is ended only when the server has
- * nothing more for it, and writes are paused meanwhile if one of them could change that.
+ * Closes connections to the leader's Redis server without losing a reply.
+ *
+ * When Redis reads the end of a connection, it drops the replies that it has not yet written. That can lose data, such
+ * as a list element that `BRPOP` has just removed. So the drainer ends a connection only after a round trip to the
+ * server during which the connection got no reply. If the connection may be blocked in a command that another client's
+ * write could complete, the drainer also pauses all writes meanwhile.
  */
 import { systemClock } from '../../base/clock.ts';
 import { command } from '../resp/encode.ts';
 import type { Control } from './process/control.ts';
 
-/** The time only matters if the worker stalls: a pause is ended after a few round trips. */
+/**
+ * The timeout of 10 s matters only if the worker stalls. Normally the drainer ends the pause after a few round trips.
+ */
 const PAUSE = command('CLIENT', 'PAUSE', '10000', 'WRITE');
 const UNPAUSE = command('CLIENT', 'UNPAUSE');
 const PING = command('PING');
 
+/** A connection to the Redis server, as the drainer sees it. held-connection.ts implements this. */
 export interface Draining {
-  /** Whether a write of another client may cause a reply to this one. */
+  /** Whether another client's write may cause a reply on this connection, as with `BRPOP` or a subscription. */
   readonly mayBeWoken: boolean;
-  /** Grows with every reply. Null while bytes wait in either direction; `add` must be called again when they have moved. */
+  /**
+   * A counter that grows whenever replies arrive. It is null while bytes are stuck in either direction. The drainer
+   * then forgets the connection, which must call `add` again when the bytes have moved.
+   */
   readonly progress: number | null;
+  /** Closes the sending side of the connection to the server. */
   endRequests(): void;
 }
 
@@ -32,10 +42,10 @@ export class Drainer {
     this.#failed = failed;
   }
 
-  /** Takes a connection that passes no more requests. */
+  /** Starts draining a connection. The connection must send no further requests. */
   add(connection: Draining): void {
     this.#next.add(connection);
-    // At once: if its client has left, the very next request may be the write that would wake it.
+    // Pause at once. If the client has left, the very next request may be a write that wakes its blocked command.
     if (connection.mayBeWoken) this.#pause();
     if (!this.#isRunning) this.#run().catch(this.#failed);
   }
@@ -49,25 +59,26 @@ export class Drainer {
     while (this.#next.size > 0) {
       if (this.#isPaused) {
         await this.#pass();
-        await this.#roundTrip(); // the server reads the ends before it executes writes again
+        await this.#roundTrip(); // let the server see the closed connections before it executes writes again
         this.#isPaused = false;
         this.#control.retry(UNPAUSE).catch(this.#failed);
       }
       await this.#pass();
       if ([...this.#next].some(({ mayBeWoken }) => mayBeWoken)) this.#pause();
     }
-    // A pause may be left for a connection that has closed meanwhile.
+    // Writes may still be paused for a connection that has closed by itself meanwhile.
     if (this.#isPaused) this.#control.retry(UNPAUSE).catch(this.#failed);
     this.#isPaused = false;
     this.#isRunning = false;
   }
 
-  /** Ends those connections on which nothing moves during a whole turn of the server. */
+  /** Ends the connections that get no reply during a whole turn of the server's event loop. */
   async #pass(): Promise<void> {
     const wasPaused = this.#isPaused;
     await this.#roundTrip();
-    await this.#roundTrip(); // a new connection is accepted in one turn, and read in the next
-    // What may be woken is ended only under a pause, and anything else only without, which would hold back its last writes.
+    await this.#roundTrip(); // the server accepts a new connection in one turn, and reads it in the next
+    // A connection that may be woken is ended only while writes are paused. Any other connection is ended only while
+    // they are not, because the pause would hold back its own last writes.
     const watched = [...this.#next].filter(({ mayBeWoken }) => mayBeWoken === wasPaused);
     const before = watched.map(({ progress }) => progress);
     await this.#roundTrip();
@@ -86,7 +97,7 @@ export class Drainer {
     this.#control.retry(PAUSE).catch(this.#failed);
   }
 
-  /** Resolves when all is read that the server had written before it got the question. */
+  /** Sends a PING, and resolves when the worker has read all replies that the server wrote before it got the PING. */
   async #roundTrip(): Promise<void> {
     await this.#control.retry(PING);
     await new Promise<void>((resolve) => systemClock.soon(resolve));

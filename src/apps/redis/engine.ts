@@ -1,4 +1,22 @@
-/** An unmodified Redis or Valkey server as the state of a worker, and the ports for its clients. See docs/guides/redis-engine.md. */
+/**
+ * The Redis engine: runs an unmodified Redis or Valkey server in place of a worker's state machine, and opens the ports
+ * for its clients. docs/guides/redis-engine.md describes it for users.
+ *
+ * Each worker runs its own Redis server as a child process. Only the leader's server, the "primary", executes the
+ * commands of clients. The worker connects to it as a replica, and appends its replication stream to the log. The
+ * commands in that stream are called "effects". Replies are held back until their effects are committed. Every other
+ * worker poses as the master of its own server, and "feeds" it the committed effects.
+ *
+ * - host.ts manages one server, and switches it between being fed and being the primary (primary.ts).
+ * - router.ts connects each client to the primary, through the leader's Redis port if another worker leads.
+ * - held-connection.ts, commit-barrier.ts and drainer.ts hold and release the primary's replies.
+ * - replication/ speaks Redis' replication protocol, and defines the log entries and snapshots.
+ * - exactness/ deals with commands whose effects do not reproduce the primary's data exactly.
+ * - digests/ checks that all servers hold the same data.
+ * - process/ starts, configures and monitors the child process.
+ * - sentinel/ tells Sentinel clients where the leader is.
+ * - migration/ imports data from an existing Redis.
+ */
 
 import type { Socket } from 'node:net';
 import type { Alarms } from '../../base/alarms/alarms.ts';
@@ -29,7 +47,7 @@ import { SentinelConnection } from './sentinel/connection.ts';
 import { Sentinel } from './sentinel/sentinel.ts';
 import { ENGINE_NAME, type RedisStatus } from './status.ts';
 
-/** As in Redis itself. */
+/** The same as the default `maxclients` of Redis. */
 const MAX_CLIENTS = 10_000;
 /** A client needs two file descriptors, and may hold a third at the Sentinel port. */
 const DESCRIPTORS_PER_CLIENT = 3;
@@ -40,13 +58,13 @@ export interface RedisEngineOptions {
   readonly workerAddress: string;
   /** The name or path of the server's program. */
   readonly server: string;
-  /** File with settings for the program. */
+  /** Path of a configuration file for the Redis server. */
   readonly config?: string | undefined;
-  /** File with the users and their passwords, like Redis' `aclfile`. Default: those of the server. */
+  /** Path of a file with users and passwords, like Redis' `aclfile`. By default the server keeps its own users. */
   readonly users?: string | undefined;
   /** Write commands that clients may run although they are not known to be replicated exactly. */
   readonly allowed?: readonly string[];
-  /** The server is replaced if it does not answer for so long. */
+  /** The Redis server is replaced if it does not answer for this long. */
   readonly timeoutMillis: number;
   /** `host:port` for Redis clients. */
   readonly listen: string;
@@ -63,12 +81,14 @@ export class RedisEngine implements Engine {
   readonly #isolation: CrashIsolation;
   readonly #users: Users;
   readonly #sockets = new Set<Socket>();
-  /** The sockets that the router has taken. They are ended after their last reply. */
+  /**
+   * The sockets that were handed to the router. Their connections end them after the last reply, so `close` does not.
+   */
   readonly #routed = new WeakSet<Socket>();
   #port: Port | null = null;
   #sentinel: { readonly port: Port; readonly state: Sentinel } | null = null;
   #host: RedisHost | null = null;
-  /** The ports are opened before there is a worker. */
+  /** The worker's alarms. Null until `start`, because the ports are opened before the worker exists. */
   #alarms: Alarms | null = null;
   #refused: readonly string[] = [];
   #unfollow: () => void = () => {};
@@ -80,7 +100,7 @@ export class RedisEngine implements Engine {
     this.#router = new Router(options, () => this.#host);
   }
 
-  /** Opens the ports. A server is started when a worker asks for one. Rejects with PORT_IN_USE or BAD_OPTION. */
+  /** Opens the ports. No Redis server runs until the worker calls `start`. Rejects with PORT_IN_USE or BAD_OPTION. */
   static async open(options: RedisEngineOptions): Promise<RedisEngine> {
     const { listen, sentinel, workerAddress, users } = options;
     if (isLoopback(splitAddress(listen).host) && !isLoopback(splitAddress(workerAddress).host))
@@ -115,6 +135,9 @@ export class RedisEngine implements Engine {
     };
   }
 
+  /**
+   * Starts an empty Redis server that is ready to be fed from the log. The worker calls this again when a server dies.
+   */
   async start(worker: EngineContext): Promise<RedisHost> {
     this.#alarms = worker.alarms;
     const { config, timeoutMillis, log } = this.#options;
@@ -164,16 +187,20 @@ export class RedisEngine implements Engine {
     }
   }
 
-  /** Takes no more requests. Resolves when the worker may stop: what its server has executed is committed, and answered. */
+  /**
+   * Stops taking requests. Resolves when everything that the server has executed is committed and answered, so that the
+   * worker may stop.
+   */
   async finish(): Promise<void> {
-    // A port that closes cuts the connections that have had no reply yet, such as one that began with `BRPOP`.
+    // A closing port cuts the connections that it has not admitted, which happens only at their first reply. Admit them
+    // now, so that a client that began with a blocking command such as `BRPOP` still gets its reply.
     for (const socket of this.#sockets) if (this.#routed.has(socket)) this.#port?.admit(socket);
     void this.#port?.close();
     this.#router.close();
     await this.#host?.serving?.finish();
   }
 
-  /** Closes all connections, when their clients have got the last replies. */
+  /** Closes the ports, and closes each connection once its client has received the last replies. */
   async close(): Promise<void> {
     this.#unfollow();
     await this.finish();
@@ -198,7 +225,7 @@ export class RedisEngine implements Engine {
       capacity: Math.ceil(descriptorBudget('protocol', DESCRIPTORS_PER_CLIENT * MAX_CLIENTS) / DESCRIPTORS_PER_CLIENT),
       hasLoginTimeout,
       alarms: { raise: (...alarm) => this.#alarms?.raise(...alarm) },
-      isOpen: users !== undefined, // whoever has no certificate needs a password
+      isOpen: users !== undefined, // admit clients without a certificate, since they must give a password
       connected: (socket, name) => {
         this.#sockets.add(socket);
         socket.once('close', () => this.#sockets.delete(socket));
@@ -214,7 +241,7 @@ export class RedisEngine implements Engine {
     return port;
   }
 
-  /** A client gets a connection to a server when it has sent something. */
+  /** Waits for a client's first bytes, and only then routes it to a Redis server. */
   #accept(client: Socket, caller: Caller): void {
     const leave = (): void => endGently(client);
     client.on('error', () => {}); // the 'close' event follows
@@ -234,13 +261,15 @@ export class RedisEngine implements Engine {
       source: () => (this.#host?.hasBegun === true ? this.#host : null),
       ask: (address) => workerStatus(address, this.#options),
     });
-    // Its clients never log in, so a full port may close any connection that has no certificate.
+    // Sentinel clients never log in. So there is no login timeout, and a full port may close any connection without a
+    // certificate.
     const port = await this.#listen(listen, false, (socket) => {
       new SentinelConnection(socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MILLIS), state);
     });
     this.#sentinel = { port, state };
   }
 
+  /** Returns the address at which others reach a port. A wildcard host is replaced by the worker's own host. */
   #reachable({ host, port }: Port): string {
     return addressOf(isAnyHost(host) ? splitAddress(this.#options.workerAddress).host : host, port);
   }
@@ -252,7 +281,7 @@ export class RedisEngine implements Engine {
       this.#alarms?.clear(UNUSABLE_FILE, 'users');
       log.info({ path }, 'the users of the Redis port were read again');
     } catch (error) {
-      if (!isScriptoriumError(error)) throw error; // the server is busy or gone, so this is tried again
+      if (!isScriptoriumError(error)) throw error; // the server is busy or gone; `followFiles` tries again
       this.#alarms?.raise(UNUSABLE_FILE, 'changed users are not used', { key: 'users', cause: error });
     }
   }
@@ -262,9 +291,11 @@ const LINE_FEED = 10;
 const REPLIES_BEFORE_LOGIN = /^(?:-|\+R|\+$)/;
 
 /**
- * Tells from the replies of a Redis server when a client has logged in. Until then, each reply is one line: an error, or the
- * answer to `RESET`. (That to `QUIT` ends the connection.)
- * Returns a function that must see all replies of one connection. It calls `known` once.
+ * Detects from a Redis server's replies that a client has logged in. Returns a function that must be given all replies
+ * of one connection, and that calls `known` once at the login.
+ *
+ * Before a login, every reply is a single line: an error, or `+RESET`. Any other reply therefore shows a login. (`QUIT`
+ * is also answered, but it ends the connection.)
  */
 export function watchForLogin(known: () => void): (replies: Buffer) => void {
   let isKnown = false;

@@ -1,6 +1,8 @@
 /**
- * A proxy connection: joins a client to the leader's Redis server. Requests pass at once; replies are held until their
- * round releases them.
+ * A proxy connection between one client and the Redis server of this worker, while the worker leads. Requests pass
+ * through at once. Replies are held until commit-barrier.ts releases them, which it does once the writes behind them
+ * are committed. When the client or the worker stops, drainer.ts decides when the connection to the server can close
+ * without losing a reply.
  */
 import { connect, type Socket } from 'node:net';
 import { endGently } from '../../net/lingering-close.ts';
@@ -8,17 +10,23 @@ import { readRequests } from '../../net/request-reader.ts';
 import type { CommitBarrier } from './commit-barrier.ts';
 import type { Drainer, Draining } from './drainer.ts';
 
-/** When so many bytes of replies are held for a client, further ones wait in the server. */
+/**
+ * When this many bytes of replies are held for one client, the proxy stops reading its further replies from the server.
+ */
 const MAX_HELD_BYTES = 1024 * 1024;
 /**
- * These replies are not held. No round ends while a script runs, and its clients must learn that they can kill it. A command that
- * is answered like this was not executed, so there is nothing to commit.
+ * Matches the replies of a server that is busy with a script. They are passed on without being held, because the
+ * barrier releases nothing while a script runs, and clients must learn that they can kill the script. This is safe:
+ * such a command was not executed, so there is nothing to commit.
  */
 const BUSY =
   /^(?:-BUSY (?:Redis|Valkey) is busy running a script\. You can only call (?:SCRIPT|FUNCTION) KILL or SHUTDOWN NOSAVE\.\r\n)+$/;
 const MAX_BUSY_BYTES = 4096;
 const MINUS = 0x2d;
-/** Commands whose reply may come when another client writes. They are looked for only in the last requests of a connection. */
+/**
+ * Matches commands whose reply can be triggered by another client's write. Only the end of the last chunk of requests
+ * is searched, up to MAX_KEPT_BYTES.
+ */
 const WAITS =
   /(?:^|\*\d+\r\n\$\d+\r\n)(?:B[LR]POP|BRPOPLPUSH|BLMOVE|B[LZ]MPOP|BZPOPM(?:IN|AX)|XREAD(?:GROUP)?|[PS]?SUBSCRIBE)\s/i;
 const MAX_KEPT_BYTES = 4096;
@@ -32,13 +40,16 @@ export interface HeldConnectionOptions {
   readonly socket: string;
   readonly barrier: Pick<CommitBarrier, 'after' | 'isCrowded'>;
   readonly drainer: Pick<Drainer, 'add' | 'delete'>;
-  /** The requests that were read already. */
+  /** Requests that were read from the client before this connection was created. */
   readonly early: readonly Buffer[];
-  /** Sees all replies when they are released. */
+  /** Called with all replies as they are sent to the client. */
   watch(replies: Buffer): void;
-  /** Sees all requests. They wait for the promise that it may return. If that rejects, the connection ends without them. */
+  /**
+   * Called with all requests. If it returns a promise, the requests wait for it. If the promise rejects, the connection
+   * ends and the requests are not sent.
+   */
   inspect?(requests: Buffer): Promise<void> | null;
-  /** Gets all replies when they come, and returns what is held in their place. */
+  /** Called with all replies as they arrive from the server. Returns the bytes to hold and send in their place. */
   edit?(replies: Buffer): Buffer;
 }
 
@@ -54,10 +65,16 @@ export class HeldConnection implements Draining {
   #reads = 0;
   #lastRequests: Buffer | null = null;
   #mayBeWoken = false;
-  /** `draining`: no more requests are passed. `stopping`: and replies leave the server however slowly the client reads. */
+  /**
+   * In `draining`, no more requests are passed on. In `stopping`, replies are also read from the server without
+   * backpressure, however slowly the client reads.
+   */
   #state: 'open' | 'draining' | 'stopping' = 'open';
   #isServerPaused = false;
-  /** Why the client is not read: the server takes no more, or too many effects are not committed. */
+  /**
+   * The reasons for which reading from the client is paused: the server's socket is full, or too many writes are
+   * uncommitted.
+   */
   readonly #pauses = new Set<'server' | 'log'>();
   readonly #watch: (replies: Buffer) => void;
 
@@ -109,16 +126,16 @@ export class HeldConnection implements Draining {
     this.#server.end();
   }
 
-  /** Takes no more requests, and ends when those that the server has executed are answered. */
+  /** Takes no more requests, and ends the connection once the requests that the server has executed are answered. */
   stop(): void {
     this.#finish();
     this.#state = 'stopping';
-    this.#mayBeWoken = true; // no guess is needed: nobody waits for writes any more
+    this.#mayBeWoken = true; // assume so, since pausing writes costs nothing when all connections stop
     this.#readReplies();
     this.#drain();
   }
 
-  /** Drops the replies that are held. Those that were released are still sent. */
+  /** Closes the connection and drops the held replies. Replies that were already released are still sent. */
   destroy(): void {
     this.#server.destroy();
     endGently(this.#client);
@@ -129,8 +146,8 @@ export class HeldConnection implements Draining {
     if (this.#state !== 'open') return;
     this.#state = 'draining';
     this.#mayBeWoken = WAITS.test(this.#lastRequests?.toString('latin1') ?? '');
-    this.#client.resume(); // a client may read only when it has written everything
-    // The callback comes when all earlier requests are written.
+    this.#client.resume(); // discard further input, because a client may not read until it has written everything
+    // The callback of an empty write runs when all earlier requests are written.
     if (this.#server.writableLength > 0) this.#server.write(NOTHING, () => this.#drain());
     this.#drain();
   }
@@ -148,7 +165,7 @@ export class HeldConnection implements Draining {
     this.#barrier.after(() => this.#resume('log'));
   }
 
-  /** Returns false if the server is not to be read for now. */
+  /** Holds replies until the barrier releases them. Returns false to pause reading from the server. */
   #hold(replies: Buffer): boolean {
     const isFirst = this.#heldBytes === 0;
     this.#heldBytes += replies.length;

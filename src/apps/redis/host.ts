@@ -1,7 +1,13 @@
 /**
- * One Redis server as the state of a worker. It is fed with the effects in the log. When the worker leads and all earlier entries
- * are executed, the server becomes the primary. It is fed again when an entry of a later term comes, but only if all its effects
- * were committed. Otherwise its state is wrong, and this host dies: the worker then starts another one.
+ * Manages one Redis server that holds a worker's state. The worker calls this class in place of a state machine.
+ *
+ * The server has one of two roles. Normally it is "fed" (`Feed`): the worker replays into it the Redis commands in the
+ * log, which are called effects. When the worker leads and all earlier entries are executed, the server becomes the
+ * primary (`Primary`): it executes the commands of clients, and its effects are appended to the log.
+ *
+ * When an entry of a later term arrives, the primary goes back to being fed, but only if all its effects were
+ * committed. Otherwise it holds writes that the log lacks. The host then reports its own death, and the worker starts a
+ * new server and rebuilds the state.
  */
 
 import { ACCEPTED_DIFFERENCE, FAILING_JOB, NOTABLE_MILLIS, REBUILT_ENGINE } from '../../base/alarms/kinds.ts';
@@ -30,11 +36,11 @@ const REFUSED_EFFECTS = 'effects in the log that it has refused';
 export interface RedisHostOptions {
   readonly server: Server;
   readonly control: Control;
-  /** Feeds the server, which has no keys. */
+  /** The connection that feeds the server. The server must be empty. */
   readonly feed: Feed;
   readonly capabilities: string;
   readonly policy: Policy;
-  /** A primary counts as dead if it does not answer for so long. */
+  /** A primary counts as dead if it does not answer for this long. */
   readonly timeoutMillis: number;
   readonly isolation: CrashIsolation;
   readonly worker: EngineContext;
@@ -54,12 +60,15 @@ export class RedisHost implements EngineServer {
   #log: EngineLog | null = null;
   /** The last entry that was applied. */
   #base: SnapshotBase | null = null;
-  /** The last entry that completes a unit of effects. The snapshot of a server that is fed gets this index. */
+  /**
+   * The last entry after which no effects were left incomplete (effects can span entries). A snapshot of a fed server
+   * is taken at this entry.
+   */
   #wholeBase: SnapshotBase | null = null;
-  /** All work on the server's state takes turns. */
+  /** The end of the queue in which all work on the server's state runs, one task (a "turn") at a time. */
   #turn: Promise<unknown> = Promise.resolve();
   #crash: ScriptoriumError | null = null;
-  /** True if the server was given up because it did not answer in time. */
+  /** True if the server was abandoned because it did not answer in time. */
   #isSilent = false;
 
   constructor(options: RedisHostOptions) {
@@ -95,18 +104,18 @@ export class RedisHost implements EngineServer {
     return this.#healthCheck.whyNotReady;
   }
 
-  /** The server, while clients may use it. */
+  /** The primary, while clients may use it. Otherwise null. */
   get serving(): Primary | null {
     const role = this.#role;
     return role instanceof Primary && role.isOpen && role.term === this.#log?.leadingTerm() ? role : null;
   }
 
-  /** Whether the worker takes part in the cluster. */
+  /** Whether the worker has called `begin`, and the server has not died or been stopped since. */
   get hasBegun(): boolean {
     return this.#log !== null && this.#crash === null;
   }
 
-  /** True also while the server is still being fed the rest of the log. */
+  /** Whether the worker is the leader. This is already true while the server is still being fed the rest of the log. */
   get leads(): boolean {
     return this.leadingTerm !== null;
   }
@@ -135,7 +144,7 @@ export class RedisHost implements EngineServer {
       this.#audit.hasRefused = false;
       if (what === null) return null;
       this.#options.log.error({ index: this.#base?.id.index, what }, "the Redis server differs from the leader's");
-      // The name of a key is the user's data, which no status tells.
+      // The result appears in the worker's status. Key names are user data, so the name is removed.
       return what.replace(/^the key ".*"/s, 'a key');
     });
   }
@@ -148,7 +157,7 @@ export class RedisHost implements EngineServer {
 
   changed(): void {
     if (this.#role instanceof Primary && this.serving === null) this.#role.dropClients();
-    if (this.#mayTakeOver) this.#inTurn(() => this.#takeOver()).catch(() => {}); // reported as a death
+    if (this.#mayTakeOver) this.#inTurn(() => this.#takeOver()).catch(() => {}); // `#inTurn` reports the failure
     this.#options.changed();
   }
 
@@ -177,7 +186,7 @@ export class RedisHost implements EngineServer {
         return null;
       } catch (error) {
         if (!isScriptoriumError(error)) throw this.#blame(error, null);
-        // It is not the server that has failed, so it may be given the snapshot of another scribe.
+        // The snapshot is at fault, not the server. Empty the server, so that it can load another scribe's snapshot.
         this.#role = await Feed.load(this.control, [EMPTY_STATE]);
         return error;
       }
@@ -200,7 +209,10 @@ export class RedisHost implements EngineServer {
     await this.#options.server.stop();
   }
 
-  /** Adds to `effects` what the server is to be fed for this batch. */
+  /**
+   * Processes a committed batch. For a fed server, adds the batch's effects to `effects`. For a primary, which has
+   * already executed them, reports the commit to its barrier.
+   */
   #take(batch: EngineBatch, effects: Uint8Array[]): void {
     const role = this.#role;
     this.#base = batch.base;
@@ -219,7 +231,10 @@ export class RedisHost implements EngineServer {
     if (this.#joiner.isWhole) this.#wholeBase = this.#base;
   }
 
-  /** A leader's term begins with an entry of its own. When that is applied, no entry of an earlier term can follow. */
+  /**
+   * Whether the server may become the primary now. This requires that an entry of the leader's own term has been
+   * applied, because no entry of an earlier term can follow it.
+   */
   get #mayTakeOver(): boolean {
     const term = this.#log?.leadingTerm() ?? null;
     const isFit = this.#role instanceof Feed && this.#log?.isNamed() === true;
@@ -252,28 +267,32 @@ export class RedisHost implements EngineServer {
     this.#options.changed();
   }
 
+  /** Turns the primary back into a fed server. Throws if it has executed writes that were not committed. */
   async #stepDown(primary: Primary): Promise<void> {
     primary.close();
     await applySettings(this.control);
     const feed = await Feed.resume(this.control, primary.barrier.committedOffset);
     if (feed === null) throw new Error('the Redis server has executed commands that were never committed');
     this.#role = feed;
-    // What it has done as the primary is the measure for the others.
+    // Reset the audit. The primary's data is what the other servers follow, so its past writes and errors are no
+    // divergence.
     this.#audit.fed();
     await this.#audit.isUntouched();
     this.#audit.hasRefused = false;
     this.#options.log.info({}, 'the Redis server keeps its state, and is fed from the log again');
   }
 
+  /** Begins a copy of the server's state. Resolves with the copy and the last log entry that it includes. */
   async #dump(): Promise<readonly [Dump, SnapshotBase]> {
     // The promise is wrapped, so that its rejection does not count as a failure of the turn.
     const { dumped } = await this.#inTurn(async () => {
       const role = this.#role;
-      // This copy is ready only when later turns have applied its entries, so the turn must not wait for it.
+      // A primary's copy is ready only after later turns have applied the entries in it, so this turn must not wait for
+      // it.
       if (role instanceof Primary) return { dumped: role.dump(() => this.#base!) };
       await this.#checkUntouched();
       const dumped = this.#dumpFed(role);
-      await dumped.catch(() => {}); // nothing is fed before the server has forked
+      await dumped.catch(() => {}); // hold the turn, so that nothing is fed before the server has forked
       return { dumped };
     });
     return await dumped;
@@ -286,7 +305,7 @@ export class RedisHost implements EngineServer {
     return [await Dump.begin(this.control, position.offset), base];
   }
 
-  /** A server ends connections for replication over which nothing comes. */
+  /** Sends traffic on the replication connection, because Redis closes idle ones. Also audits a fed server. */
   async #keepAlive(): Promise<void> {
     await this.#inTurn(async () => {
       if (this.#role instanceof Primary) this.#role.keepAlive();
@@ -297,7 +316,7 @@ export class RedisHost implements EngineServer {
     });
   }
 
-  /** If `work` fails, the state is in doubt, so this host dies. */
+  /** Runs `work` after all earlier turns. If `work` fails, the server's state is in doubt, so this host dies. */
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     const turn = this.#turn.then(async () => {
       try {
@@ -324,7 +343,10 @@ export class RedisHost implements EngineServer {
     }
   }
 
-  /** Resolves with what differs from these hashes; with null if nothing does, or if the server cannot tell. */
+  /**
+   * Compares the server with a state hash from the log. Resolves with a description of the difference, or with null if
+   * there is none or no comparison was possible.
+   */
   async #compare(hashes: Uint8Array): Promise<string | null> {
     const check = decodeCheck(hashes);
     try {
@@ -337,7 +359,9 @@ export class RedisHost implements EngineServer {
     }
   }
 
-  /** Rejects if somebody else has written to the server that is fed. The worker then builds another one from the log. */
+  /**
+   * Rejects if anything but the log has written to the fed server. The worker then rebuilds the state in a new server.
+   */
   async #checkUntouched(): Promise<void> {
     if (await this.#audit.isUntouched()) return;
     const what = 'the Redis server was written to outside the log';
@@ -346,8 +370,10 @@ export class RedisHost implements EngineServer {
   }
 
   /**
-   * Counts a death over the log entry `index`, or over a snapshot. After several, the worker stops before the entry, or gives up
-   * (R33). A server that was ended for its silence does not count, since the next one gets more time.
+   * Reports to the worker that the server died while executing log entry `index`, or while loading a snapshot if
+   * `index` is null. Returns `error`. After several such reports, the worker stops before that entry or gives up, so
+   * that it does not crash forever (R33). A server that timed out is not reported, because the next server gets a
+   * longer timeout.
    */
   #blame(error: unknown, index: Index | null): unknown {
     if (!this.#isSilent && this.#crash?.code !== 'CLOSED') this.#options.worker.blame(index);
@@ -379,34 +405,39 @@ const notOurs = (index: number): ScriptoriumError =>
   );
 
 /**
- * Crash isolation: what a worker has learned from Redis servers that died while they were fed. The next server is fed with
- * more care.
+ * Remembers how earlier Redis servers of this worker died while they were fed. The next server gets a longer timeout
+ * after a timeout, and gets the suspect entries separately after a crash.
  */
 export class CrashIsolation {
   #timeoutMillis: number;
   #suspects = { from: 0, to: 0 };
 
-  /** `timeoutMillis`: how long one command of a client may take. */
+  /** `timeoutMillis` is the initial timeout: how long one command of a client may take. */
   constructor(timeoutMillis: number) {
     this.#timeoutMillis = timeoutMillis;
   }
 
-  /** How long a server that is fed may be silent. */
+  /** How long a fed server may go without answering. */
   get timeoutMillis(): number {
     return this.#timeoutMillis;
   }
 
-  /** A server that is fed executes many commands without answering in between. So it may have been at work, and not hung. */
+  /**
+   * Doubles the timeout. A fed server executes many commands without answering in between, so it may only have been
+   * busy.
+   */
   timedOut(): void {
     this.#timeoutMillis *= 2;
   }
 
-  /** A server has died over one of these log entries. */
+  /** Notes that a server died while executing one of the log entries `from` to `to`. */
   diedOver(from: Index, to: Index): void {
     this.#suspects = { from, to };
   }
 
-  /** Whether this entry is to be fed by itself, so that the next death names the guilty one. */
+  /**
+   * Whether the batch at this index must be fed separately, so that another crash identifies the entry that causes it.
+   */
   isSuspect(index: Index): boolean {
     return this.#suspects.from <= index && index <= this.#suspects.to;
   }

@@ -1,4 +1,9 @@
-/** A Redis server while it executes the commands of clients, for one term. Its state is the log and its own effects. */
+/**
+ * The leader's Redis server while it executes the commands of clients, for one term. host.ts creates a `Primary` when
+ * the worker becomes the leader. It connects the parts that make writes durable: the server's replication stream (its
+ * "effects") flows into the commit barrier, which appends it to the log, and each client gets a `HeldConnection`, whose
+ * replies the barrier releases after the commit.
+ */
 import type { Socket } from 'node:net';
 import { systemClock } from '../../base/clock.ts';
 import type { Term } from '../../core/types.ts';
@@ -16,14 +21,14 @@ import { capabilitiesEntry } from './replication/entries.ts';
 import { type Position, ReplicationStream } from './replication/replication-stream.ts';
 
 const ROLE = command('ROLE');
-/** How long a leader that stops waits for its last commands to be executed and committed. */
+/** How long a stopping leader waits for its last commands to be executed and committed. */
 const FINISH_MILLIS = 5000;
 
 export interface PrimaryOptions {
   readonly control: Control;
   readonly log: Pick<EngineLog, 'append' | 'appendStateHash' | 'catchUp'>;
   readonly term: Term;
-  /** Up to where the server was fed. */
+  /** The position in the replication stream up to which the worker has replayed the log into the server. */
   readonly position: Position;
   readonly capabilities: string;
   readonly policy: Policy;
@@ -61,8 +66,8 @@ export class Primary {
       repair: this.#repair,
       append: (entry) => log.append(term, entry),
       appendStateHash: (hashes) => log.appendStateHash(term, hashes),
-      // If another worker has led meanwhile, its entries are applied before this resolves. That closes this primary, and its
-      // rounds release nothing more.
+      // If another worker has led meanwhile, its entries are applied before `catchUp` resolves. Applying them closes
+      // this primary, so the barrier releases no stale reply.
       confirm: () => log.catchUp(),
       committed: (offset) => this.#stream.committed(offset),
       dropped: () => this.dropClients(),
@@ -97,7 +102,10 @@ export class Primary {
     return logStateHashes(this.#control, this.barrier, () => this.#repair.unrepairedKeys);
   }
 
-  /** Begins a copy of the state. Calls `place` when the effects in the copy are committed, and no later ones. */
+  /**
+   * Begins a copy of the server's state. Calls `place` at the moment when exactly the effects in the copy are
+   * committed, so that the caller can note the log position. Resolves with the copy and the result of `place`.
+   */
   dump<Place>(place: () => Place): Promise<readonly [Dump, Place]> {
     return new Promise((resolve, reject) => {
       let dump: Dump | null = null;
@@ -123,7 +131,10 @@ export class Primary {
     });
   }
 
-  /** `early`: the requests that were read already. `watch` sees all replies that the client gets. */
+  /**
+   * Connects a client to the server. `early` holds requests that were already read. `watch` is called with all replies
+   * that the client gets.
+   */
   serve(client: Socket, early: readonly Buffer[], watch: (replies: Buffer) => void): void {
     const { socket } = this.#control.login;
     const connection = new HeldConnection(client, {
@@ -139,7 +150,10 @@ export class Primary {
     void connection.ended.then(() => this.#connections.delete(connection));
   }
 
-  /** Takes no more clients or requests. Resolves when the replies to all that was executed are released, or given up. */
+  /**
+   * Takes no more clients or requests. Resolves when all executed commands are answered, or drops the clients after
+   * FINISH_MILLIS.
+   */
   async finish(): Promise<void> {
     this.#isFinishing = true;
     const cancel = systemClock.setTimer(FINISH_MILLIS, () => this.dropClients());
@@ -171,21 +185,23 @@ function offsetIn(reply: unknown): number {
 const LINE_FEED = 0x0a;
 const MINUS = 0x2d;
 const ZERO = 0x30;
-/** `$`, `=` and `!` begin a line with the length of a value. */
+/** Whether a line of this reply type (`$`, `=` or `!`) declares the length of a value that follows. */
 const hasLength = (type: number): boolean => type === 0x24 || type === 0x3d || type === 0x21;
 const REFUSAL = /no permissions to run the '([^']+)' command/;
 
 /**
- * Adds the reason and the remedy to the errors with which a server's ACL refuses an inexact command. The replies are followed
- * line by line, and values are skipped by their lengths, so a value that resembles such an error stays as it is.
- * Returns a function that must get all replies of one connection, and gives what the client is to get.
+ * Returns a filter for all replies of one connection. Commands that are not replicated exactly are blocked through the
+ * server's ACL, whose error says only "no permissions". The filter appends the real reason, from `refused`, and the
+ * remedy. It parses replies line by line and skips values by their lengths, so a value that resembles such an error is
+ * not changed.
  */
 export function explainRefusals(refused: ReadonlyMap<string, string>): (replies: Buffer) => Buffer {
   if (refused.size === 0) return (replies) => replies;
-  /** The first byte of the current line; 0 before it. */
+  /** The first byte of the current line, or 0 between lines. */
   let type = 0;
-  /** The length that the current line gives; negative for none. */
+  /** The value length that the current line declares. Negative if it declares none. */
   let length = 0;
+  /** How many bytes at the start of the next chunk still belong to a value. */
   let skip = 0;
   return (replies) => {
     let pieces: Buffer[] | null = null;

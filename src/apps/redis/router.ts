@@ -1,6 +1,10 @@
 /**
- * Leads each Redis client to the server that executes commands: this worker's own, or the leader's. A client stays with that
- * server. When another one takes over, the client's connection is closed, as it would be by a Redis that fails.
+ * Connects each Redis client to the leader's Redis server, the only one that executes commands. If this worker leads,
+ * the client goes to the local server. Otherwise its bytes are forwarded to the leader's Redis port. While no leader
+ * can be reached, the client waits for a few seconds.
+ *
+ * A client stays with one server. When the leader changes, the client's connection is closed, just as if a single Redis
+ * had failed.
  */
 
 import { once } from 'node:events';
@@ -19,26 +23,29 @@ import type { RedisHost } from './host.ts';
 import { redisIn } from './status.ts';
 
 const RETRY_MILLIS = 20;
-/** Silence after which the kernel asks whether the other side of a connection is still there. */
+/** How long a connection may be idle before the kernel sends TCP keep-alive probes. */
 export const KEEP_ALIVE_MILLIS = 60_000;
 
 type Source = Pick<RedisHost, 'serving' | 'leads' | 'otherLeader'>;
 
 export interface Caller {
-  /** True for a client without a certificate. It is passed on under this worker's, so the leader must ask for a password. */
+  /**
+   * True for a client without a certificate. Forwarding uses this worker's certificate, so such a client is forwarded
+   * only to a leader that asks for passwords.
+   */
   readonly needsPassword: boolean;
-  /** Sees all replies that the client gets. */
+  /** Called with all replies that the client gets. */
   readonly watch: (replies: Buffer) => void;
 }
 
 interface Waiting extends Caller {
   readonly client: WaitingClient;
-  /** The way on which the leader is being dialled for this client; null if it is not. */
-  dialling: Way | null;
+  /** The leader that is being dialled for this client, or null if none is. */
+  dialling: LeaderRoute | null;
 }
 
-/** The way to one leader, in one term. */
-interface Way {
+/** The route to another worker that leads in `term`. `port` caches the lookup of that worker's Redis port. */
+interface LeaderRoute {
   readonly address: string;
   readonly term: number;
   port: Promise<LeaderPort | null> | null;
@@ -48,50 +55,57 @@ export class Router {
   readonly #access: Access;
   readonly #source: () => Source | null;
   readonly #waiting = new Map<Socket, Waiting>();
-  /** The connections along `#way`. */
+  /** The connections that are forwarded to the current leader. */
   readonly #forwarded = new Set<ForwardedConnection>();
-  #way: Way | null = null;
+  #leaderRoute: LeaderRoute | null = null;
   #isClosed = false;
   #cancelRetry: (() => void) | null = null;
 
-  /** `source` gives the worker's present server; null while it has none. */
+  /** `source` returns the host of the worker's current Redis server, or null while there is none. */
   constructor(access: Access, source: () => Source | null) {
     this.#access = access;
     this.#source = source;
   }
 
-  /** Takes a client that has sent its `first` bytes. */
+  /** Routes a new client. `first` holds the bytes that were already read from it. */
   route(socket: Socket, first: Buffer, caller: Caller): void {
     socket.once('close', () => this.#waiting.delete(socket));
     this.#route(socket, { ...caller, client: new WaitingClient(socket, first), dialling: null });
   }
 
-  /** Must be called when another server may execute commands. */
+  /**
+   * Drops the connections to a replaced leader, and routes the waiting clients again. Must be called whenever the
+   * leader may have changed.
+   */
   changed(): void {
     const source = this.#source();
     const leader = source?.otherLeader ?? null;
-    // While no leader is known, the last one may well be alive. If it is not, it closes its connections itself.
-    if (source?.leads || (leader !== null && leader.term !== this.#way?.term)) {
+    // Keep the forwarded connections while no leader is known, because the last leader may still be serving. If it is
+    // not, its side closes them.
+    if (source?.leads || (leader !== null && leader.term !== this.#leaderRoute?.term)) {
       for (const connection of this.#forwarded) connection.abandon();
       this.#forwarded.clear();
-      this.#way = source?.leads || leader === null ? null : { ...leader, port: null };
+      this.#leaderRoute = source?.leads || leader === null ? null : { ...leader, port: null };
     }
     const waiting = [...this.#waiting];
     this.#waiting.clear();
     for (const [client, wait] of waiting) this.#route(client, wait);
   }
 
-  /** The Redis port of another worker that leads; null if none is known. */
+  /**
+   * Looks up the Redis port of the worker that leads. Resolves with null if no other leader is known or the lookup
+   * fails.
+   */
   async #leaderPort(): Promise<LeaderPort | null> {
-    const way = this.#way;
-    if (way === null) return null;
-    way.port ??= findLeaderPort(way.address, this.#access);
-    const port = await way.port;
-    if (port === null) way.port = null;
+    const leaderRoute = this.#leaderRoute;
+    if (leaderRoute === null) return null;
+    leaderRoute.port ??= findLeaderPort(leaderRoute.address, this.#access);
+    const port = await leaderRoute.port;
+    if (port === null) leaderRoute.port = null;
     return port;
   }
 
-  /** Refuses the clients that wait, and all later ones. Those that were passed on still get their replies. */
+  /** Refuses the waiting clients and all later clients. Forwarded clients still get their outstanding replies. */
   close(): void {
     this.#isClosed = true;
     this.#cancelRetry?.();
@@ -107,22 +121,25 @@ export class Router {
     else {
       this.#waiting.set(socket, wait);
       this.#retryLater();
-      if (this.#way === null || (wait.dialling ?? this.#way) !== this.#way) wait.client.delayed();
-      if (this.#way !== null && wait.dialling !== this.#way) void this.#forward(socket, wait, this.#way);
+      if (this.#leaderRoute === null || (wait.dialling ?? this.#leaderRoute) !== this.#leaderRoute) wait.client.delayed();
+      if (this.#leaderRoute !== null && wait.dialling !== this.#leaderRoute) void this.#forward(socket, wait, this.#leaderRoute);
     }
   }
 
-  /** The client goes on waiting meanwhile: a leader that hangs must not keep it from the next one. */
-  async #forward(socket: Socket, wait: Waiting, way: Way): Promise<void> {
-    wait.dialling = way;
+  /**
+   * Dials the leader and forwards the client to it. The client stays in `#waiting` during the dial, so that it can
+   * still go to the next leader if this one hangs.
+   */
+  async #forward(socket: Socket, wait: Waiting, leaderRoute: LeaderRoute): Promise<void> {
+    wait.dialling = leaderRoute;
     const port = await this.#leaderPort();
     const leader =
       port === null || (wait.needsPassword && !port.hasUsers)
         ? null
         : await connectToLeader(port, this.#access.security?.credentials ?? null);
-    if (wait.dialling === way) wait.dialling = null;
+    if (wait.dialling === leaderRoute) wait.dialling = null;
     if (leader === null) return wait.client.delayed();
-    if (way !== this.#way || wait.client.isOverdue || !this.#waiting.delete(socket)) return void leader.destroy();
+    if (leaderRoute !== this.#leaderRoute || wait.client.isOverdue || !this.#waiting.delete(socket)) return void leader.destroy();
     leader.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MILLIS);
     const connection = new ForwardedConnection(socket, wait.client.take(), leader, wait.watch);
     this.#forwarded.add(connection);
@@ -137,15 +154,18 @@ export class Router {
   }
 }
 
-/** A former leader has sent its last replies before it let another one lead. If it is silent for so long, it hangs. */
+/**
+ * A replaced leader that is silent for this long counts as hung. A healthy leader sends its last replies before it
+ * hands over.
+ */
 const SILENCE_MILLIS = 250;
 
-/** A proxy connection: joins a client to the Redis port of the worker that leads. Every reply that comes from there is passed on. */
+/** A proxy connection between a client and the Redis port of the worker that leads. Replies are passed on at once. */
 class ForwardedConnection {
   readonly #client: Socket;
   readonly #leader: Socket;
 
-  /** `early`: the requests that were read already. `watch` sees all replies. */
+  /** `early` holds requests that were already read. `watch` is called with all replies. */
   constructor(client: Socket, early: readonly Buffer[], leader: Socket, watch: (replies: Buffer) => void) {
     this.#client = client;
     this.#leader = leader;
@@ -162,13 +182,15 @@ class ForwardedConnection {
     });
   }
 
-  /** Passes no more requests. The leader answers those that it has executed, gives up the blocked ones, and closes. */
+  /** Forwards no more requests. The leader then answers the executed requests, cancels the blocked ones, and closes. */
   finish(): void {
     this.#leader.end();
-    this.#client.resume(); // a client may read only when it has written everything
+    this.#client.resume(); // discard further input, because a client may not read until it has written everything
   }
 
-  /** Passes no more requests, and does not wait for a leader that has been replaced and hangs. */
+  /**
+   * Like `finish`, but for a replaced leader: also closes the connection once that leader is silent for SILENCE_MILLIS.
+   */
   abandon(): void {
     const leader = this.#leader;
     const { bytesRead } = leader;
@@ -183,15 +205,18 @@ class ForwardedConnection {
 
 /** How long the first request of a client waits for a leader. */
 const WAIT_MILLIS = 5000;
-/** A leader that is known and well is reached in this time. */
+/** The time within which a known, healthy leader can be reached. */
 const AT_ONCE_MILLIS = 500;
-/** For all waiting clients of this process together. */
+/** The most request bytes that are buffered for all waiting clients of this process together. */
 const MAX_BYTES = 64 * 1024 * 1024;
 const NO_LEADER = resp.error('CLUSTERDOWN no leader can be reached; the command was not executed, connect again later');
 
-let allBytes = 0;
+let bufferedBytes = 0;
 
-/** A client whose first requests wait for a leader. It is read meanwhile, or nobody would notice that it leaves. */
+/**
+ * A client whose first requests wait for a leader. Its socket is still read, because otherwise a disconnect would go
+ * unnoticed.
+ */
 class WaitingClient {
   readonly #socket: Socket;
   readonly #since = systemClock.now();
@@ -205,8 +230,9 @@ class WaitingClient {
   }
 
   /**
-   * Whether its requests must not be executed any more. A client that has ended its side may still read, as `nc` does, or may have
-   * left. So it is served only at once. The same holds for one that is not read, since its end would not be seen.
+   * Whether the client has waited so long that its requests must not be executed. The limit is much shorter for a
+   * client that may be gone, which is served only if a leader is available at once. That applies to a client that has
+   * closed its sending side (it may still read, as `nc` does), and to a paused socket, whose end would not be seen.
    */
   get isOverdue(): boolean {
     const waited = systemClock.now() - this.#since;
@@ -214,7 +240,7 @@ class WaitingClient {
     return waited >= WAIT_MILLIS || (mayHaveLeft && (this.#isDelayed || waited >= AT_ONCE_MILLIS));
   }
 
-  /** Notes that no leader was there at once. */
+  /** Notes that no leader was available at the first attempt. */
   delayed(): void {
     this.#isDelayed = true;
   }
@@ -224,7 +250,7 @@ class WaitingClient {
     const requests = this.#requests;
     this.#requests = [];
     this.#socket.off('data', this.#keep);
-    for (const { length } of requests) allBytes -= length;
+    for (const { length } of requests) bufferedBytes -= length;
     return requests;
   }
 
@@ -236,8 +262,8 @@ class WaitingClient {
 
   readonly #keep = (bytes: Buffer): void => {
     this.#requests.push(bytes);
-    allBytes += bytes.length;
-    if (allBytes > MAX_BYTES) this.#socket.pause();
+    bufferedBytes += bytes.length;
+    if (bufferedBytes > MAX_BYTES) this.#socket.pause();
   };
 }
 
@@ -248,11 +274,14 @@ interface LeaderPort {
   readonly address: string;
   readonly workerId: string;
   readonly hasCertificate: boolean;
-  /** Whether it asks for passwords. */
+  /** Whether the port asks for passwords. */
   readonly hasUsers: boolean;
 }
 
-/** Asks the worker at `address`. Resolves with null if it does not answer, or does not lead. */
+/**
+ * Reads the Redis port from the status of the worker at `address`. Resolves with null if that worker does not answer or
+ * does not lead.
+ */
 async function findLeaderPort(address: string, access: Access): Promise<LeaderPort | null> {
   const status = await workerStatus(address, access);
   const redis = redisIn(status);
@@ -265,13 +294,14 @@ async function findLeaderPort(address: string, access: Access): Promise<LeaderPo
   };
 }
 
-/** Resolves with null if the leader cannot be reached there, or if somebody else answers. */
+/** Connects to the leader's Redis port. Resolves with null if that fails, or if the certificate is not the leader's. */
 async function connectToLeader(leader: LeaderPort, credentials: Credentials | null): Promise<Socket | null> {
   const isPlain = credentials === null || (credentials.isOptional && !leader.hasCertificate);
   let socket: Socket | undefined;
   try {
     const options = { ...splitAddress(leader.address), allowHalfOpen: true, lookup };
-    // A certificate names its holder, and not a host.
+    // Skip the host name check. A cluster's certificates name a worker rather than a host, and that name is checked
+    // below.
     socket = isPlain
       ? connect(options)
       : connectTls({ ...options, secureContext: credentials.context, checkServerIdentity: () => undefined });

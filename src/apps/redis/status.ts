@@ -1,4 +1,7 @@
-/** What a worker with the Redis engine tells of it. Workers of the previous version read this too, so it may only gain fields. */
+/**
+ * The Redis engine's part of a worker's status. Workers of the previous version also read it, so fields may be added
+ * but never renamed or removed.
+ */
 
 import type { WorkerStatus } from '../../net/status/status.ts';
 
@@ -7,14 +10,17 @@ export const ENGINE_NAME = 'Redis';
 export interface RedisStatus {
   /** `host:port` at which other workers reach the port for Redis clients. */
   readonly address: string;
-  /** Whether that port asks for passwords. */
+  /** Whether the Redis port asks for passwords. */
   readonly hasUsers: boolean;
-  /** Its Sentinel port, and the name that clients ask for there; null without `--sentinel`. */
+  /** The worker's Sentinel port, and the master name that clients ask for there. Null without `--sentinel`. */
   readonly sentinel: { readonly address: string; readonly name: string } | null;
   /** Write commands that are not known to be replicated exactly, and that `--engine-allow` does not name. */
   readonly refusedCommands?: readonly string[];
 }
 
-/** Its type is not checked. */
+/**
+ * Returns the engine's part of a worker's status. The value is cast without validation, so callers must check its
+ * fields.
+ */
 export const redisIn = (status: WorkerStatus | null | undefined): RedisStatus | undefined =>
   status?.engine as RedisStatus | undefined;

@@ -1,8 +1,14 @@
-/** A connection to a Redis server that matches replies to pipelined requests. It is never opened again, so nothing is executed twice. */
+/**
+ * A client connection to a Redis server that matches replies to pipelined requests. It never reconnects, so no command
+ * is executed twice.
+ *
+ * This folder implements RESP, the Redis protocol: encode.ts writes commands and replies, request-parser.ts reads what
+ * clients send, and reply-parser.ts reads what servers send.
+ */
 import type { Socket } from 'node:net';
 
 type Parser<Reply> = (take: (reply: Reply) => void, failed: (error: Error) => void) => (bytes: Buffer) => void;
-/** Makes the error of a call from the first error among its replies. */
+/** Creates the error with which a call rejects, from the call's first error reply and that reply's position. */
 type Refusal = (reply: Error, position: number) => Error;
 
 interface Call<Reply> {
@@ -19,7 +25,7 @@ export class RespConnection<Reply> {
   readonly #lost: (why: string) => Error;
   #failure: Error | null = null;
 
-  /** `lost` makes the error for the calls that the end of the connection leaves unanswered. */
+  /** `lost` creates the error for calls that are unanswered when the connection ends. */
   constructor(socket: Socket, parser: Parser<Reply>, lost: (why: string) => Error) {
     this.#socket = socket;
     this.#lost = lost;
@@ -29,7 +35,7 @@ export class RespConnection<Reply> {
     socket.on('close', () => this.close(lost('it closed the connection')));
   }
 
-  /** Sends `count` encoded commands, and resolves with their replies. All requests of one tick leave together. */
+  /** Sends `count` encoded commands, and resolves with their replies. All requests of one tick go out in one write. */
   send(requests: Uint8Array, count: number, refusal: Refusal): Promise<Reply[]> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     if (this.#socket.writableCorked === 0) {
@@ -40,7 +46,7 @@ export class RespConnection<Reply> {
     return new Promise((resolve, reject) => this.#calls.push({ count, replies: [], refusal, resolve, reject }));
   }
 
-  /** Calls reject with `reason` from now on, also those that wait. */
+  /** Closes the connection. Pending and later calls reject with `reason`. */
   close(reason = this.#lost('the connection was closed')): void {
     this.#failure ??= reason;
     this.#socket.destroy();

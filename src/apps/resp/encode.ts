@@ -12,7 +12,10 @@ export const bulkOrNil = (value: string | undefined): string => (value === undef
 
 export const array = (replies: readonly string[]): string => `*${replies.length}\r\n${replies.join('')}`;
 
-/** The values are encoded already. Version 2 of the protocol has no maps, and takes an array of names and values. */
+/**
+ * Encodes a map whose values are already encoded. Protocol version 2 has no maps, and gets a flat array of names and
+ * values.
+ */
 export function map(version: 2 | 3, values: Readonly<Record<string, string>>): string {
   const pairs = Object.entries(values).map(([name, value]) => bulk(name) + value);
   return `${version === 3 ? `%${pairs.length}` : `*${2 * pairs.length}`}\r\n${pairs.join('')}`;
@@ -36,7 +39,7 @@ export function unknownCommand(words: readonly string[]): string {
   return error(`ERR unknown command '${name.slice(0, 128)}', with args beginning with: ${beginnings}`);
 }
 
-/** Encodes commands for a Redis server, of any size. Text is sent as UTF-8. */
+/** Encodes one command for a Redis server. Words may have any size, and strings are sent as UTF-8. */
 export function command(...words: readonly (string | Uint8Array)[]): Buffer {
   const parts = words.flatMap((word) => [`$${Buffer.byteLength(word)}\r\n`, word, '\r\n']);
   return Buffer.concat([`*${words.length}\r\n`, ...parts].map((part) => Buffer.from(part)));

@@ -1,10 +1,16 @@
-/** Matches Redis' glob patterns, by which a client of the Sentinel port names channels. */
+/** Matches Redis' glob patterns, which clients of the Sentinel port use to subscribe to channels with `PSUBSCRIBE`. */
 
-/** A class such as `[^a-c]`, which need not be closed, or else one character, which may be escaped. */
+/**
+ * One token of a pattern: a class such as `[^a-c]`, whose closing bracket may be missing, or a possibly escaped
+ * character.
+ */
 const TOKEN = /\[(\^?)((?:\\.|[^\]])*)\]?|\\?./gs;
 const RANGE = /\\?(.)(?:-(.))?/gs;
 
-/** It never backtracks, so the time is at most the length of the text times that of the pattern. */
+/**
+ * Returns whether the whole text matches the pattern. It never backtracks, so the time is at most proportional to the
+ * length of the text times the length of the pattern.
+ */
 export function matchesGlob(pattern: string, text: string): boolean {
   // The lengths of the prefixes of the text that match the pattern so far, in ascending order.
   let ends = [0];

@@ -1,19 +1,24 @@
-/** Parses what a Redis server sends, with the library redis-parser. It trusts lengths, which a server has written and no client (decision 0073). */
+/**
+ * Parses what a Redis server sends, with the library redis-parser. That library trusts declared lengths, so it must not
+ * get input from clients; request-parser.ts is for that (decision 0073).
+ */
 import RedisParser from 'redis-parser';
 import { command } from './encode.ts';
 
-/** Text is read as UTF-8. An error reply is an Error with its text; nil is null. */
+/** A parsed reply. Strings are decoded as UTF-8, an error reply becomes an Error, and nil becomes null. */
 export type Reply = string | number | null | Error | readonly Reply[];
 
-/** Returns a function that takes the next bytes. `failed` is called if they are no reply. */
+/**
+ * Returns a function that parses the next bytes, and calls `take` for each reply. It calls `failed` on malformed input.
+ */
 export function replyParser(take: (reply: Reply) => void, failed: (error: Error) => void): (bytes: Buffer) => void {
   const parser = new RedisParser({ returnReply: take, returnError: take, returnFatalError: failed });
   return (bytes) => parser.execute(bytes);
 }
 
 /**
- * A parser of replies in which text is a Buffer and a number is a string, so both stay exact. `failed` also gets what
- * `take` throws.
+ * Like `replyParser`, but strings are returned as Buffers and numbers as strings, so that both stay exact. `failed`
+ * also gets any error that `take` throws.
  */
 export function binaryReplyParser(
   take: (reply: unknown) => void,
@@ -30,7 +35,10 @@ export function binaryReplyParser(
   };
 }
 
-/** The `SELECT` commands among these effects. They must not be skipped, because they say which database later effects are for. */
+/**
+ * Returns only the `SELECT` commands in a piece of a replication stream. When a worker skips a log entry, it must still
+ * apply these, because they set the database for later commands.
+ */
 export function selectionsIn(effects: readonly Uint8Array[]): readonly Uint8Array[] {
   const selections: Uint8Array[] = [];
   const reply = (words: Reply): void => {

@@ -1,6 +1,7 @@
 /**
- * Parses requests of Redis clients. Unlike existing parsers, this one allocates memory only for bytes that have
- * arrived, never for a length that a client declares (N01, N05). A request that exceeds a limit is refused and skipped.
+ * Parses the requests of Redis clients, which are untrusted. Unlike the available libraries, this parser allocates
+ * memory only for bytes that have arrived, never for a length that a client declares (N01, N05). A request that exceeds
+ * a size limit is reported as `TooLarge` and skipped, and the connection stays usable.
  */
 
 const MAX_WORD_BYTES = 1024 * 1024;
@@ -8,12 +9,13 @@ const MAX_REQUEST_BYTES = MAX_WORD_BYTES + 64 * 1024;
 const MAX_WORDS = 64 * 1024;
 /** Maximum length of a request that is sent as a line of text, for example typed into telnet. */
 const MAX_INLINE_BYTES = 64 * 1024;
-/** What may be sent before AUTH. */
+/** Before a client has authenticated, a request may have this many words, each of at most this many bytes. */
 const BEFORE_AUTH = { words: 10, bytes: 16 * 1024 } as const;
 
 /** Thrown if a client sends invalid data. The connection must then be closed. */
 export class ProtocolError extends Error {}
 
+/** Stands in for a request that exceeded a size limit and was skipped. */
 export class TooLarge {
   readonly reason: string;
 
@@ -28,7 +30,10 @@ const CARRIAGE_RETURN = 13;
 const LINE_FEED = 10;
 /** Maximum length in bytes of a line that declares a length, such as `$5`. */
 const MAX_LENGTH_LINE = 32;
-/** Maximum number of words in a request, and maximum length of a word. Higher values are a protocol error. */
+/**
+ * The largest word count and word length that a request may declare. Higher values are a protocol error, and are not
+ * skipped.
+ */
 const MAX_DECLARED_WORDS = 2 ** 31 - 1;
 const MAX_DECLARED_BYTES = 512 * 1024 * 1024;
 
@@ -37,12 +42,16 @@ const WORD_HEADER_BYTES = 4; // the length before each word in a log entry
 const EMPTY: Buffer = Buffer.alloc(0);
 
 export class RequestParser {
-  /** Whether only small requests are accepted, since it is not known who sends them. Others end the connection. */
+  /** Returns true while the client has not authenticated. A request beyond BEFORE_AUTH is then a protocol error. */
   readonly #isUnauthenticated: () => boolean;
   #bytes = EMPTY;
   #offset = 0;
   #chunks: Buffer[] = [];
   #chunkBytes = 0;
+  /**
+   * How many bytes `#chunks` must hold before parsing can continue. This avoids joining the chunks of a long word
+   * repeatedly.
+   */
   #needed = 0;
   /** Number of words of the current request that have not arrived yet, and the words that have arrived. */
   #missing = 0;
@@ -58,8 +67,8 @@ export class RequestParser {
   }
 
   /**
-   * Parse bytes from a client. Calls `request` for each complete request. Throws ProtocolError if data is invalid.
-   * Stops as soon as `isFull`, and then returns the bytes that are left, which must be pushed next.
+   * Parses bytes from a client, and calls `request` for each complete request. Throws ProtocolError on invalid data. If
+   * `isFull` returns true, parsing stops and the unparsed bytes are returned; the caller must push those next.
    */
   push(chunk: Buffer, request: (request: Request) => void, isFull = (): boolean => false): Buffer {
     this.#chunks.push(chunk);

@@ -1,17 +1,19 @@
-/** The headers of answers. */
+/** The HTTP response headers of the Durable Streams protocol. */
 
 import { systemClock } from '../../base/clock.ts';
 import { random } from '../../base/random.ts';
 import type { ResponseHeaders } from './http/exchange.ts';
 
-/** On every answer. */
+/** Headers for every response. */
 export const COMMON: ResponseHeaders = {
   'access-control-allow-origin': '*',
   'access-control-expose-headers': '*',
   'x-content-type-options': 'nosniff',
 };
 
-/** On answers with the content of a stream. That may be HTML, which must not run with the rights of this origin. */
+/**
+ * Headers for responses with a stream's content. The content may be HTML, which must not run with this origin's rights.
+ */
 export const CONTENT: ResponseHeaders = {
   ...COMMON,
   'cross-origin-resource-policy': 'cross-origin',
@@ -23,12 +25,15 @@ export const METHODS = 'GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS';
 export const PREFLIGHT: ResponseHeaders = {
   ...COMMON,
   'access-control-allow-methods': METHODS,
-  // The star does not stand for `authorization`, and the conformance suite looks for `if-none-match`.
+  // The wildcard does not cover `authorization`, and the protocol's conformance suite requires `if-none-match` by name.
   'access-control-allow-headers': 'authorization, content-type, if-none-match, *',
   'access-control-max-age': '7200',
 };
 
-/** The common headers, with where a stream ends and whether for good. The caller may add to them. */
+/**
+ * Returns the common headers, plus the next offset and whether the stream is closed. The caller may add further
+ * headers.
+ */
 export function tailHeaders(offset: string, isClosed: boolean): Record<string, string> {
   const headers: Record<string, string> = { ...COMMON, 'stream-next-offset': offset };
   if (isClosed) headers['stream-closed'] = 'true';
@@ -37,7 +42,11 @@ export function tailHeaders(offset: string, isClosed: boolean): Record<string, s
 
 const CURSOR = { zeroMillis: Date.UTC(2024, 9, 9), intervalMillis: 20_000, maxJitter: 180 };
 
-/** The cursor after the one that a reader has echoed (0: none). It always differs, so that no cache answers in a loop. */
+/**
+ * Returns the value for `stream-cursor`. A live reader echoes that value in its next URL, and `echoed` is the value
+ * that it sent (0 for none). The cursor normally counts 20 s intervals, so that readers share URLs that a proxy can
+ * collapse. It always exceeds `echoed`, so that a cache cannot serve the same response in a loop.
+ */
 export function nextCursor(echoed: number): number {
   const current = Math.max(1, Math.floor((systemClock.wallMillis() - CURSOR.zeroMillis) / CURSOR.intervalMillis));
   return echoed < current ? current : echoed + 1 + Math.floor(random() * CURSOR.maxJitter);

@@ -1,33 +1,43 @@
 /**
- * An offset is `ORIGIN_POSITION`, two numbers of 16 digits: the `logId` of the last record before it, and twice the number of those
- * records. So an offset is not taken for the same place among other records, after a deletion or a restore. Origin 0 fits every
- * stream. Later epochs have higher ids, so the offsets of a stream sort as text.
+ * Converts between the record indexes of a named log and the offsets that HTTP clients see.
+ *
+ * An offset is `ORIGIN_POSITION`, two numbers of 16 digits. POSITION is twice the number of records before the offset.
+ * ORIGIN is the `logId` of the last of those records. That id changes when a stream is deleted and created again, and
+ * for records appended after a restore, so an old offset is never mistaken for a place among different records. Origin
+ * 0 is valid in every stream. Later ids are higher, so the offsets of a stream sort correctly as text.
  */
 import { type Lineage, logIdAt } from '../logs/format/epochs.ts';
 import { malformed } from './refusal.ts';
 
 export interface Position {
-  /** Of the record after it. */
+  /** The index of the first record after the offset. */
   readonly index: number;
   readonly origin: number;
 }
 
 /**
- * The reference server counts bytes, and a read from within a record gets all of that record. y-durable-streams relies on it: it
- * adds 1 to the position of a snapshot, and expects the very next record. So there is a position within each record here too.
+ * Each record spans two positions, so that there is a position inside it, from which a read returns the whole record.
+ * The protocol's reference server behaves that way because it counts bytes, and the library y-durable-streams relies on
+ * it: it adds 1 to an offset, and expects the record that begins at that offset.
  */
 const POSITIONS_PER_RECORD = 2;
 const OFFSET = /^(\d{16})_(\d{16})$/;
 const digits = (value: number): string => String(value).padStart(16, '0');
 
-/** The beginning has no origin, because clients have come to know it as all zeros. */
+/**
+ * Formats the offset before record `index`. The start of a stream always gets origin 0, because clients expect it to be
+ * all zeros.
+ */
 export const formatOffset = (index: number, origin: number): string =>
   `${digits(index === 1 ? 0 : origin)}_${digits((index - 1) * POSITIONS_PER_RECORD)}`;
 
-/** The offset before the record `index`. No restore changes it, unless it loses a record before that. */
+/**
+ * Returns the offset before record `index` of a stream. A restore keeps it valid, unless the restore loses an earlier
+ * record.
+ */
 export const offsetIn = (stream: Lineage, index: number): string => formatOffset(index, logIdAt(stream, index - 1));
 
-/** `what` names the header or parameter for the refusal. */
+/** Parses an offset, or throws a 400 refusal. `what` names the header or parameter in the error message. */
 export function parseOffset(text: string, what: string): Position {
   const match = OFFSET.exec(text);
   const origin = Number(match?.[1]);

@@ -1,4 +1,11 @@
-/** GET: reads a stream at once, by a long poll, or as server-sent events. */
+/**
+ * Handles GET requests of the Durable Streams protocol. A read has one of three modes. A catch-up read returns the
+ * records that exist now. A long poll waits until there is a record. Server-sent events (SSE) deliver records for as
+ * long as the client stays. The last two are "live" reads.
+ *
+ * Records come from the store in pages, and a `Chunk` encodes a page for HTTP. Live readers at the same position share
+ * one waiting read and its chunk (`Feeds`).
+ */
 
 import { systemClock } from '../../base/clock.ts';
 import { restoredEndOf } from '../logs/format/epochs.ts';
@@ -13,35 +20,41 @@ import { absent, malformed, Refusal, refusalOf } from './refusal.ts';
 import { parseInteger } from './request.ts';
 import type { StreamStore } from './store.ts';
 
-/** The default is that of the reference server. Some clients take the first 204 for the end. */
+/**
+ * The default timeout matches the protocol's reference server. A shorter one would stop clients that treat the first
+ * 204 as the end of the stream.
+ */
 const LONG_POLL_SECONDS = { default: 30, max: 60 };
-/** An answer that needs a length has what can be measured in this time. nginx waits twice as long for its head. */
+/**
+ * The most time spent on measuring a response that needs a `Content-Length`. The response holds only the records
+ * measured by then. By default, nginx waits twice as long for the response headers.
+ */
 const MEASURING_MILLIS = 30_000;
-/** A page ends at a mebibyte, or with so many records. */
+/** The most records requested in one page. The store also ends a page at one mebibyte. */
 const MAX_RECORDS = 100_000;
 
 interface ReadRequest {
   readonly log: string;
   readonly from: Position | 'oldest' | 'now';
   readonly live: 'long-poll' | 'sse' | null;
-  /** 0: none. */
+  /** The `stream-cursor` value that the client has echoed (see `nextCursor`), or 0 for none. */
   readonly cursor: number;
   readonly timeoutMillis: number;
 }
 
-/** The records of one answer. */
+/** The range of records in one response. */
 interface Span {
-  /** Index of the first, and the index after the last. */
+  /** The index of the first record. `end` is the index after the last record. */
   readonly start: number;
   readonly end: number;
   readonly isUpToDate: boolean;
-  /** Nothing will ever follow. */
+  /** Whether the span reaches the end of a closed stream, so that nothing will ever follow. */
   readonly isLast: boolean;
 }
 
-/** A reader that may wait. `interrupt` ends its wait, whatever it is for. */
+/** The state of one live read. `interrupt` ends its current wait, whether for records or for the client to read. */
 interface LiveReader {
-  isOver: boolean;
+  isDismissed: boolean;
   interrupt(): void;
 }
 
@@ -59,7 +72,7 @@ export class Reader {
   async read(exchange: Exchange, log: string): Promise<void> {
     const request = requestIn(exchange, log);
     if (request.live === null) return await this.#catchUp(exchange, request);
-    const reader: LiveReader = { isOver: this.#isClosed, interrupt: () => {} };
+    const reader: LiveReader = { isDismissed: this.#isClosed, interrupt: () => {} };
     exchange.onAbort = () => dismiss(reader);
     this.#live.add(reader);
     try {
@@ -71,12 +84,15 @@ export class Reader {
     }
   }
 
-  /** Answers the long polls, and ends the streams of events. */
+  /** Answers all long polls and ends all event streams, because the port is stopping. */
   close(): void {
     this.#isClosed = true;
     for (const reader of this.#live) dismiss(reader);
   }
 
+  /**
+   * Reads the stream's description and the first chunk. Throws a refusal if the stream or the offset does not exist.
+   */
   async #first(exchange: Exchange, request: ReadRequest): Promise<[Description, Chunk]> {
     const { log, from, live } = request;
     const index = typeof from === 'string' ? 0 : from.index;
@@ -86,7 +102,8 @@ export class Reader {
     ]);
     if (typeof stream === 'string') throw absent(stream);
     const page: Page = found ?? { ...stream, records: [], end: stream.nextIndex };
-    // Between the questions, it may have been created or deleted, or have got its type with its first record.
+    // Start again if the two queries disagree. Between them, the stream may have been created or deleted, or its first
+    // record may have set its content type.
     if (page.id !== stream.id || (stream.nextIndex === 1 && page.nextIndex > 1))
       return await this.#first(exchange, request);
     if (!(await this.#store.renew(log, stream, exchange))) throw absent('missing');
@@ -95,8 +112,9 @@ export class Reader {
   }
 
   /**
-   * Answers with all that the stream has now, because stock clients that do not follow it ask only once. A page is read when the
-   * client has taken the one before.
+   * Answers a catch-up read with all records up to the current end of the stream, because the standard clients send
+   * only one request when they do not follow a stream. To bound memory, the next page is read only after the client has
+   * taken the previous page.
    */
   async #catchUp(exchange: Exchange, request: ReadRequest): Promise<void> {
     const [stream, first] = await this.#first(exchange, request);
@@ -112,13 +130,17 @@ export class Reader {
       for await (const { bytes } of pieces()) if (!exchange.write(bytes)) await taken(exchange);
       exchange.end();
     } catch (error) {
-      // The head has promised an offset, so the body must not look complete. The next request gets the status.
+      // The headers have already promised an end offset, so the body must not look complete. The client gets the error
+      // status when it retries.
       exchange.abort();
-      refusalOf(error, exchange); // rethrows what nobody has foreseen
+      refusalOf(error, exchange); // rethrows unexpected errors
     }
   }
 
-  /** The body with the records from `first` up to the index `end`, page by page. Stops early if the client has left. */
+  /**
+   * Yields the response body page by page, from the chunk `first` up to the index `end`. Stops early if the client has
+   * left.
+   */
   async *#pieces(
     exchange: Exchange,
     log: string,
@@ -133,7 +155,7 @@ export class Reader {
         this.#store.page(log, chunk.end, Math.min(MAX_RECORDS, end - chunk.end), 0, exchange),
         this.#store.renew(log, stream, exchange),
       ]);
-      checkSequel(stream, page, chunk.end);
+      checkContinuation(stream, page, chunk.end);
       chunk = new Chunk(stream, page);
       if (chunk.isEmpty || chunk.end > end) throw new Error('a page has other records than were asked for');
     }
@@ -143,7 +165,7 @@ export class Reader {
     const cancel = systemClock.setTimer(request.timeoutMillis, () => dismiss(reader));
     let chunk = first;
     try {
-      while (chunk.isEmpty && !chunk.isLast && !reader.isOver)
+      while (chunk.isEmpty && !chunk.isLast && !reader.isDismissed)
         chunk = (await this.#next(request.log, stream, chunk, reader)) ?? chunk;
     } finally {
       cancel();
@@ -167,13 +189,16 @@ export class Reader {
         if (chunk.isLast) break;
         if (!isFlowing) await drained(exchange, reader);
         chunk = await this.#next(request.log, stream, chunk, reader);
-        // The head has named the encoding, so the reader must connect again.
+        // If the content type has changed, the encoding announced in the headers may be wrong. End the response, so
+        // that the client reconnects.
         if (chunk?.isEmpty === false && chunk.stream.contentType !== stream.contentType) break;
-        // A comment keeps a quiet connection open through proxies, and finds out if the reader is gone.
+        // Without records, send an SSE comment. It keeps proxies from closing the connection, and reveals a client that
+        // is gone.
         bytes = chunk === null || (chunk.isEmpty && !chunk.isLast) ? ':\n\n' : chunk.events(0);
       }
     } catch (error) {
-      // The reader reconnects, and then gets the status.
+      // The status is already sent, so the error goes into an SSE comment. The client gets the real status when it
+      // reconnects.
       const { status, message } = refusalOf(error, exchange);
       exchange.write(`: ${status} ${message.replaceAll(/[\r\n]/g, ' ')}\n\n`);
     } finally {
@@ -181,9 +206,12 @@ export class Reader {
     }
   }
 
-  /** Resolves with null if the reader is dismissed. */
+  /**
+   * Waits for the chunk after `last`. Resolves with null if the read ends first, by a timeout, a disconnect or a
+   * shutdown.
+   */
   #next(log: string, stream: Description, last: Chunk, reader: LiveReader): Promise<Chunk | null> {
-    if (reader.isOver) return Promise.resolve(null);
+    if (reader.isDismissed) return Promise.resolve(null);
     return new Promise((resolve, reject) => {
       const cancel = this.#feeds.next(log, stream, last, { resolve, reject });
       reader.interrupt = () => {
@@ -195,7 +223,7 @@ export class Reader {
 }
 
 function dismiss(reader: LiveReader): void {
-  reader.isOver = true;
+  reader.isDismissed = true;
   reader.interrupt();
 }
 
@@ -203,7 +231,7 @@ const drained = (exchange: Exchange, reader: LiveReader): Promise<void> =>
   new Promise((resolve) => {
     exchange.onDrain = resolve;
     reader.interrupt = resolve;
-    if (reader.isOver) resolve();
+    if (reader.isDismissed) resolve();
   });
 
 const taken = (exchange: Exchange): Promise<void> =>
@@ -219,7 +247,10 @@ interface Piece {
   readonly end: number;
 }
 
-/** Returns as much of `span` as there was time for, and the length of its body. Logs have no index of bytes, so it is read for that. */
+/**
+ * Measures the body for `span` by reading it, because logs have no index of byte positions. Returns the part of the
+ * span that was measured within MEASURING_MILLIS, and its length in bytes.
+ */
 async function measure(span: Span, pieces: AsyncIterable<Piece>): Promise<[Span, number]> {
   const deadline = systemClock.now() + MEASURING_MILLIS;
   let length = 0;
@@ -271,6 +302,7 @@ function foreignOffset(stream: Description, origin: number): Refusal {
   );
 }
 
+/** Returns the status and the headers for a response with the records of `span`. */
 function headOf(
   exchange: Exchange,
   { from, live, cursor }: ReadRequest,
@@ -282,7 +314,7 @@ function headOf(
   if (span.isUpToDate) headers['stream-up-to-date'] = 'true';
   if (live !== null && !span.isLast) headers['stream-cursor'] = String(nextCursor(cursor));
   const isTimeout = live !== null && span.start === span.end;
-  // A cache must ask each time: the stream may have grown or be gone, and a read renews its TTL.
+  // Caches must revalidate every time, because the stream may have grown or been deleted, and a read renews its TTL.
   headers['cache-control'] = from === 'now' || isTimeout ? 'no-store' : 'no-cache';
   if (!isTimeout) headers['content-type'] = stream.contentType;
   let status = isTimeout ? 204 : 200;
@@ -300,39 +332,39 @@ const WAIT_MILLIS = { min: 100, max: 15_000 };
 const FIRST_LIMIT = 256;
 
 interface Subscriber {
-  /** The chunk is empty if nothing has happened for a while. */
+  /** Delivers the next chunk. The chunk is empty if the wait ended without new records. */
   resolve(chunk: Chunk): void;
   reject(error: unknown): void;
 }
 
 /**
- * Waits for records on behalf of live readers. All who are at one position of one stream share one waiting read and its chunk.
- * A reader asks for the next chunk when it has got rid of the last. So a slow one falls behind and reads by itself, holds one
- * chunk, and shares again when it has caught up.
+ * Waits for new records on behalf of live readers. All readers at the same position of a stream share one waiting read
+ * and the resulting chunk. A reader asks for the next chunk only after it has sent the previous chunk. So a slow reader
+ * holds just one chunk, falls behind and reads on its own, and shares again once it has caught up.
  */
 class Feeds {
   readonly #store: StreamStore;
-  /** By the id of the stream and the index that they wait for. */
+  /** The subscribers of each waiting read, by stream id and the index of the awaited record. */
   readonly #waiting = new Map<string, Set<Subscriber>>();
 
   constructor(store: StreamStore) {
     this.#store = store;
   }
 
-  /** Tells `subscriber` once what follows `last`, unless the returned function is called before. */
+  /** Delivers the chunk after `last` to `subscriber`, once. Returns a function that cancels the subscription. */
   next(log: string, stream: Description, last: Chunk, subscriber: Subscriber): () => void {
     const key = `${stream.id} ${last.end}`;
     const found = this.#waiting.get(key);
     const subscribers = (found ?? new Set<Subscriber>()).add(subscriber);
     if (found === undefined) {
       this.#waiting.set(key, subscribers);
-      const tell = (action: (subscriber: Subscriber) => void): void => {
+      const settleAll = (action: (subscriber: Subscriber) => void): void => {
         this.#waiting.delete(key);
         for (const each of subscribers) action(each);
       };
       this.#read(log, stream, last, subscribers).then(
-        (chunk) => tell((each) => each.resolve(chunk)),
-        (error: unknown) => tell((each) => each.reject(error)),
+        (chunk) => settleAll((each) => each.resolve(chunk)),
+        (error: unknown) => settleAll((each) => each.reject(error)),
       );
     }
     return () => subscribers.delete(subscriber);
@@ -348,15 +380,16 @@ class Feeds {
       this.#store.page(log, last.end, limitAfter(last), waitMillisOf(stream), waiter),
       this.#store.renew(log, stream, waiter),
     ]);
-    checkSequel(stream, page, last.end);
-    // A log that was not created as a stream gets its type with its first event or dead letter.
+    checkContinuation(stream, page, last.end);
+    // A log that was not created over HTTP gets its content type with its first record (an event or a dead letter), so
+    // read the description again then.
     const now = last.end === 1 && page.records.length > 0 ? await this.#store.describe(log, waiter) : stream;
     return new Chunk(typeof now !== 'string' && now.id === stream.id ? now : stream, page, LIVE_CHUNK_BYTES);
   }
 }
 
-/** Throws unless `page` goes on where a reader of `stream` is. */
-function checkSequel(stream: Description, page: Page, index: number): void {
+/** Throws unless `page` belongs to the same stream as before, and the record `index` has not been trimmed. */
+function checkContinuation(stream: Description, page: Page, index: number): void {
   if (page.id !== stream.id) throw absent('missing');
   checkRetained(stream, page, index);
 }
@@ -369,33 +402,42 @@ function checkRetained(stream: Description, { firstIndex }: Page, index: number)
   });
 }
 
-/** A read is limited in records and a chunk in bytes, so the last chunk tells how many to ask for. */
+/**
+ * Estimates from the previous chunk's record sizes how many records will fill LIVE_CHUNK_BYTES. Reads are limited by
+ * record count, not by bytes.
+ */
 const limitAfter = ({ isEmpty, start, end, body }: Chunk): number =>
   isEmpty ? FIRST_LIMIT : Math.min(LIVE_CHUNK_BYTES, Math.ceil((LIVE_CHUNK_BYTES * (end - start)) / (body.length + 1)));
 
-/** Each wait renews a TTL, so a stream does not expire under its live readers. */
+/**
+ * Returns how long one read may wait for records. Each read renews the stream's TTL, so waiting about half the TTL at
+ * most keeps a stream with live readers from expiring.
+ */
 const waitMillisOf = ({ expiry, expiryValue }: Description): number =>
   expiry === EXPIRY.ttl ? Math.min(WAIT_MILLIS.max, Math.max(WAIT_MILLIS.min, expiryValue * 500)) : WAIT_MILLIS.max;
 
-/** Whether events carry the bytes of such a stream as they are, and not in base64. */
+/** Returns whether server-sent events carry this stream's bytes as text. Other streams are sent in base64. */
 function isText({ contentType }: Description): boolean {
   const mediaType = mediaTypeOf(contentType);
   return mediaType === JSON_TYPE || mediaType.startsWith('text/');
 }
 
-/** Consecutive records of a stream as readers get them. Each encoding is made once, however many readers share it. */
+/**
+ * Consecutive records of a stream, encoded for HTTP. The encodings are cached, so readers that share a chunk share that
+ * work.
+ */
 export class Chunk implements Span {
   readonly start: number;
   readonly end: number;
   readonly isUpToDate: boolean;
   readonly isLast: boolean;
-  /** Its records, and all that followed them when it was read. */
+  /** The span from this chunk's first record to the end of the stream, as it was when the chunk was read. */
   readonly toTail: Span;
   readonly body: Buffer;
   readonly stream: Description;
   #events: Buffer | null = null;
 
-  /** Takes the records of `page` up to the one that reaches `enoughBytes`. */
+  /** Takes records from `page` until their total size reaches `enoughBytes`. */
   constructor(stream: Description, page: Page, enoughBytes = Number.POSITIVE_INFINITY) {
     const records: Uint8Array[] = [];
     let bytes = 0;
@@ -418,15 +460,22 @@ export class Chunk implements Span {
     return this.start === this.end;
   }
 
-  /** Its part of a body with the records from `start` up to `end`. The length does not depend on `end`. */
+  /**
+   * Returns this chunk's part of a larger body that holds the records from `start` up to `end`. The part's length does
+   * not depend on `end`, so a measured length stays valid if the body is cut short.
+   */
   asPartOf(start: number, end: number): Uint8Array {
     if (mediaTypeOf(this.stream.contentType) !== JSON_TYPE) return this.body;
-    // All parts together are one array.
+    // The parts must form one JSON array. Only the first keeps its `[`, and all but the last end with `,` instead of
+    // `]`.
     const part = this.body.subarray(this.start === start ? 0 : 1);
     return this.end === end ? part : Buffer.from(part).fill(',', part.length - 1);
   }
 
-  /** Its data event, if it has records, and its control event. Those who share them have echoed no cursor. */
+  /**
+   * Encodes the chunk as server-sent events: a data event if it has records, and a control event. The result is cached
+   * only for `echoedCursor` 0, because the control event depends on the cursor.
+   */
   events(echoedCursor: number): Buffer {
     if (echoedCursor !== 0) return this.#encode(echoedCursor);
     this.#events ??= this.#encode(0);
@@ -458,8 +507,9 @@ const SPACE = 0x20;
 const NEXT_LINE = Buffer.from('\ndata:');
 
 /**
- * Returns the length of `text` as data lines. It may have millions, so none becomes a string. A reader drops one space after the
- * colon, so a line that begins with a space gets another one.
+ * Copies `text` into `into` as the data of a server-sent event, starting a new `data:` line at each line break. Returns
+ * the length in bytes; with `into` null, it only measures. It works on bytes, because a text may have millions of
+ * lines. Clients drop one space after the colon, so a line that begins with a space gets a second space.
  */
 function copyLines(text: Uint8Array, into: Uint8Array | null): number {
   let length = 0;

@@ -1,4 +1,7 @@
-/** An HTTP error response. Handlers throw it. */
+/**
+ * The error responses of the Durable Streams protocol. Request handlers throw a `Refusal`, and server.ts sends it. This
+ * file also maps the cluster's errors and the state machine's status codes to refusals.
+ */
 import { isScriptoriumError } from '../../base/errors.ts';
 import { type Answer, STATUS } from '../logs/format/operations.ts';
 import { type Absence, STREAM_STATUS } from '../logs/format/streams.ts';
@@ -24,12 +27,17 @@ export const absent = (absence: Absence): Refusal =>
 
 export const busy = (reason: string): Refusal => new Refusal(429, `${reason}; try again`, { 'retry-after': '1' });
 
-/** What to tell a client about an error. Rethrows what nobody has foreseen. */
+/**
+ * Converts an error into the response for the client. Rethrows an error that is neither a Refusal nor a
+ * ScriptoriumError.
+ */
 export function refusalOf(error: unknown, { via }: Exchange): Refusal {
   if (error instanceof Refusal) return error;
   if (!isScriptoriumError(error)) throw error;
   const { code, outcome } = error;
-  const message = via === 'mount' ? code : error.message; // which may name servers
+  // Behind an application's server, callers may be the public. They get only the code, because messages may name
+  // servers.
+  const message = via === 'mount' ? code : error.message;
   if (outcome !== 'not-executed')
     return new Refusal(504, `${message}; read the stream before you repeat this`, {}, 'outcome unknown');
   if (code === 'TOO_LARGE') return new Refusal(413, message);
@@ -52,7 +60,7 @@ const BY_STATUS: Readonly<Record<number, readonly [status: number, reason: strin
   [STREAM_STATUS.tooManyProducers]: [429, 'the stream had too many producers within an hour; use their ids again'],
 };
 
-/** What to tell a client if the state machine has refused its operation. */
+/** Returns the response for an operation that the state machine has refused. */
 export function refusalOfAnswer({ status }: Answer, headers: ResponseHeaders = {}): Refusal {
   if (status === STREAM_STATUS.missing) return absent('missing');
   if (status === STREAM_STATUS.softDeleted) return absent('softDeleted');

@@ -1,4 +1,7 @@
-/** Reads the parts of a request. Each function throws a `Refusal` if its part is malformed. */
+/**
+ * Parses the path, headers and body of a Durable Streams request. Each function throws a `Refusal`, which becomes the
+ * error response, if its part of the request is malformed.
+ */
 import { MAX_OUT_OF_LINE_RECORDS } from '../logs/format/out-of-line.ts';
 import { JSON_TYPE, splitMessages } from '../logs/format/json.ts';
 import { EXPIRY, mediaTypeOf, type Producer, type Settings, TEXT } from '../logs/format/streams.ts';
@@ -13,7 +16,7 @@ const MEDIA_TYPE = /^[\w!#$%&'*+.^`|~-]+\/[\w!#$%&'*+.^`|~-]+$/;
 const INTEGER = /^(0|[1-9]\d{0,15})$/;
 const RFC_3339 = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/i;
 
-/** The name of the log at `path`, on which the caller must have `right`. */
+/** Returns the name of the log at `path`, after checking that the caller has `right` on that log. */
 export function nameAt(path: string, { caller }: Exchange, right: Right): string {
   if (!path.startsWith(ROOT)) throw new Refusal(404, `streams are at ${ROOT}NAME`);
   const name = nameIn(path);
@@ -47,6 +50,7 @@ export function contentTypeIn(exchange: Exchange): string | undefined {
   throw malformed('content-type is type/subtype, in at most 255 ASCII characters');
 }
 
+/** Splits the body into records. A JSON body gives one record for each message, and any other body is one record. */
 export function recordsIn({ body }: Exchange, mediaType: string): readonly Uint8Array[] {
   if (body.length === 0) return [];
   if (mediaType !== JSON_TYPE) return [body];
@@ -65,14 +69,19 @@ export function producerIn(exchange: Exchange): Producer | null {
   throw malformed('producer-id, producer-epoch and producer-seq come together');
 }
 
-/** Where `If-Match` expects the tail: it has an offset, or the ETag of a read that ended there. */
+/**
+ * Returns the position at which `If-Match` expects the stream to end, or null for no condition. The header holds an
+ * offset, or the ETag of a read that ended at that offset.
+ */
 export function expectedTailIn(exchange: Exchange): Position | null {
   const text = exchange.header('if-match');
   if (text === undefined || text === '*') return null;
   return parseOffset(text.replace(/^"(?:\d+:\d+:)?([\d_]+)(?::[cp])?"$/, '$1'), 'if-match');
 }
 
-/** Null if the request says nothing about it. 0 is no bound. */
+/**
+ * Returns the retention that the headers request, or null if neither header is present. A value of 0 means no limit.
+ */
 export function retentionIn(exchange: Exchange): Retention | null {
   const seconds = integerIn(exchange, 'stream-retention-seconds');
   const bytes = integerIn(exchange, 'stream-retention-bytes');
@@ -90,7 +99,7 @@ export function expiryIn(exchange: Exchange): Omit<Settings, 'contentType'> | nu
   if (ttl !== undefined) throw malformed('stream-ttl and stream-expires-at exclude each other');
   const day = RFC_3339.exec(at)?.[1];
   const millis = Date.parse(at);
-  // `Date` takes the 30th of February for a day in March.
+  // `Date` accepts a day such as 30 February and moves it into March, so check that the day survives a round trip.
   if (day === undefined || Number.isNaN(millis) || !new Date(day).toISOString().startsWith(day))
     throw malformed('stream-expires-at is a time of RFC 3339, such as 2030-01-31T12:00:00Z');
   return { expiry: EXPIRY.at, expiryValue: Math.max(0, millis) };

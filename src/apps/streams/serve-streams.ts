@@ -1,10 +1,13 @@
-/** Durable Streams over HTTP for a worker in the user's own program. */
+/**
+ * The public function `serveStreams`, which opens a Durable Streams HTTP port for a worker that runs in the user's own
+ * program.
+ */
 
 import { silentLogger } from '../../base/log.ts';
 import { integer, optionsCheck, required, TEXT } from '../../base/options.ts';
 import type { WorkerNode } from '../../node/worker/node.ts';
 
-/** Where `serveStreams` listens, and whom it lets in. */
+/** The address and the access control of `serveStreams`. */
 export interface ServeStreamsOptions {
   /** Address to listen on. Any but a loopback address needs `tokens`, and `certificate` or a worker with `tls`. */
   readonly host: string;

@@ -1,4 +1,11 @@
-/** The port on which a worker speaks Durable Streams. */
+/**
+ * Serves named logs over HTTP with the Durable Streams protocol, in which each named log is a "stream" at its own URL.
+ * Any worker can serve the port, and turns each request into operations and queries on the named logs' state machine.
+ *
+ * This file routes requests by method, and answers HEAD, PATCH and DELETE itself. read.ts handles GET, and write.ts
+ * handles PUT and POST. They parse requests with request.ts, reach the cluster through store.ts, and report errors by
+ * throwing a `Refusal` (refusal.ts). The folder http/ holds the HTTP server underneath.
+ */
 
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { LogService } from '../../node/client/log-service.ts';
@@ -20,9 +27,12 @@ export type StreamsServerOptions = HttpPortOptions & {
 
 export type StreamsServer = Pick<HttpPort, 'address' | 'status' | 'metrics' | 'close'>;
 
-/** Rejects with PORT_IN_USE, with BAD_CERTIFICATE, or with BAD_OPTION if it would let everybody in. */
+/**
+ * Opens the port. Rejects with PORT_IN_USE or BAD_CERTIFICATE, or with BAD_OPTION if the port would be unprotected or
+ * the state machine has no named logs.
+ */
 export async function startStreamsServer(options: StreamsServerOptions): Promise<StreamsServer> {
-  // Another state machine would take the requests for commands of its own.
+  // A state machine without named logs would misread the port's operations as its own commands.
   if (options.service.requiredServices?.includes('logs') === false)
     throw new ScriptoriumError(
       'BAD_OPTION',

@@ -1,6 +1,7 @@
 /**
- * The storage behind the HTTP handlers: reads and writes of named logs. Its calls outlast elections: they go on for as
- * long as somebody waits for them.
+ * Reads and writes named logs for the HTTP handlers. Calls are retried across leader changes for as long as that is
+ * safe and the HTTP client is still connected. Writes that arrive in the same turn of the event loop are batched into
+ * one command.
  */
 
 import { pause, systemClock } from '../../base/clock.ts';
@@ -23,29 +24,42 @@ import {
 } from '../logs/format/streams.ts';
 import { busy } from './refusal.ts';
 
-/** Whoever waits for a call. */
+/** The party that waits for a call, usually an HTTP request. Retries stop once it is aborted. */
 interface Waiter {
   readonly isAborted: boolean;
 }
 
-/** Within this time, the session of the worker sends an operation again and again without doubling it. */
+/**
+ * The deadline of one write. Until then, the worker's session resends the write, and the cluster applies it at most
+ * once.
+ */
 const WRITE_MILLIS = 300_000;
 const READ_MILLIS = 10_000;
 const RETRY_MILLIS = 100;
-/** Operations whose clients have left still wait for a quorum, so the port's own bounds do not hold them. */
+/**
+ * The most memory for writes that wait for the cluster. The port's own limits do not cover this, because a write keeps
+ * waiting for a quorum after its client has left.
+ */
 const MAX_PENDING_BYTES = 96 * 1024 * 1024;
+/** The estimated memory that each pending operation and record takes beyond its data. */
 const OVERHEAD_BYTES = { operation: 1024, record: 128 };
-/** So many of the longest answers are still kept for a command that is sent again. */
-const MAX_TOGETHER = 1900;
+/**
+ * The most operations batched into one command. Even with the longest answers, the command's result is then small
+ * enough for the session to keep, which a resent command needs.
+ */
+const MAX_BATCHED_OPERATIONS = 1900;
 const MAX_REMEMBERED_RENEWALS = 10_000;
-/** For a call that many share. */
+/** Turns off retries, for a call that many requests share. Each of those requests retries by itself. */
 const ONE_ATTEMPT: Waiter = { isAborted: true };
 
 export class StreamStore {
   readonly #service: LogService;
   readonly #sender: Sender;
   readonly #pages: PageFetcher;
-  /** By id: this worker's last renewal of a TTL, and until when it covers reads. */
+  /**
+   * This worker's last TTL renewal of each stream, by stream id. Reads before `until` reuse it instead of renewing
+   * again.
+   */
   readonly #renewals = new Map<number, { readonly until: number; readonly answer: Promise<Answer> }>();
   readonly #closing = new AbortController();
   #turn: { readonly end: Promise<void>; count: number } | null = null;
@@ -57,6 +71,10 @@ export class StreamStore {
     this.#sender = new Sender(service, { deadlineMillis: WRITE_MILLIS });
   }
 
+  /**
+   * Submits an operation, and resolves with the state machine's answer. Throws a 429 refusal if too many writes are
+   * pending.
+   */
   async apply(operation: StreamOperation, waiter: Waiter): Promise<Answer> {
     const records = 'records' in operation && !isOutOfLine(operation.records) ? operation.records : [];
     const bytes = records.reduce((sum, { length }) => sum + length + OVERHEAD_BYTES.record, OVERHEAD_BYTES.operation);
@@ -64,27 +82,30 @@ export class StreamStore {
     this.#pendingBytes += bytes;
     try {
       await this.#endOfTurn();
-      return await persist(() => this.#sender.send(operation), waiter, mayRepeat(operation));
+      return await withRetries(() => this.#sender.send(operation), waiter, mayRepeat(operation));
     } finally {
       this.#pendingBytes -= bytes;
     }
   }
 
-  /** Ends the reads that wait for records, for which a node that stops would wait in turn. */
+  /** Aborts the reads that wait for new records. Otherwise they would delay the node's shutdown. */
   close(): void {
     this.#closing.abort();
   }
 
-  /** A linearizable query. */
+  /** Runs a linearizable query, with retries. `waitMillis` is how long the query itself may wait for records. */
   #query(query: Uint8Array, waiter: Waiter, waitMillis = 0): Promise<Uint8Array> {
     const options = {
       deadlineMillis: waitMillis + READ_MILLIS,
       ...(waitMillis > 0 && { signal: this.#closing.signal }),
     };
-    return persist(() => this.#service.read(query, options), waiter, true);
+    return withRetries(() => this.#service.read(query, options), waiter, true);
   }
 
-  /** The log's clock decides whether a stream has expired, so this worker's clock only makes it ask. */
+  /**
+   * Returns a stream's description, or why the stream is absent. If the stream has expired by this worker's clock, an
+   * `expire` operation is submitted first, because only the time in the replicated log decides expiry.
+   */
   async describe(log: string, waiter: Waiter): Promise<Description | Absence> {
     const ask = async () => DESCRIPTION.decode(await this.#query(DESCRIBE_QUERY.encode(log), waiter));
     const stream = await ask();
@@ -94,18 +115,25 @@ export class StreamStore {
     return await ask();
   }
 
-  /** `from` 0 is the oldest record. */
+  /**
+   * Reads up to `limit` records from index `from`, where 0 means the oldest record. Waits up to `waitMillis` if there
+   * are none yet.
+   */
   async page(log: string, from: number, limit: number, waitMillis: number, waiter: Waiter): Promise<Page> {
     const query = { log, from, sinceMillis: 0, limit, waitMillis };
     const ask = (question: Uint8Array) => this.#query(question, waiter, waitMillis);
-    // Those who wait at the end share the worker's page. Others get the buffers that the scribes have sent.
+    // Readers that wait at the end of a stream get the page from the worker, where they can share it. Other readers use
+    // the buffers from the scribes directly.
     return await (waitMillis > 0 ? this.#pages.fromWorker(ask, query) : this.#pages.forReader(ask)(query));
   }
 
-  /** Resolves when the stream is sure to last for its TTL from now on; with false if it is too late for that. */
+  /**
+   * Renews a stream's TTL, if it has one. Resolves with true once the stream will last for its TTL from now, and with
+   * false if the stream is already gone.
+   */
   async renew(log: string, stream: Description, waiter: Waiter): Promise<boolean> {
     if (stream.expiry !== EXPIRY.ttl) return true;
-    return (await persist(() => this.#renewal(log, stream), waiter, true)).status === STATUS.done;
+    return (await withRetries(() => this.#renewal(log, stream), waiter, true)).status === STATUS.done;
   }
 
   #renewal(log: string, { id, expiryValue }: Description): Promise<Answer> {
@@ -121,9 +149,12 @@ export class StreamStore {
     return renewal.answer;
   }
 
-  /** Each request is an event of its own. Those of one turn of the event loop wait for each other, and become one command. */
+  /**
+   * Resolves at the end of the current turn of the event loop. Each HTTP request arrives in its own callback, so
+   * waiting here lets the sender batch the operations of one turn into one command.
+   */
   #endOfTurn(): Promise<void> {
-    if (this.#turn === null || this.#turn.count === MAX_TOGETHER) {
+    if (this.#turn === null || this.#turn.count === MAX_BATCHED_OPERATIONS) {
       const end = new Promise<void>((resolve) =>
         systemClock.soon(() => {
           this.#turn = null;
@@ -137,12 +168,18 @@ export class StreamStore {
   }
 }
 
-/** Whether it does no harm if the operation is applied twice, and the second answer is as true as the first. */
+/**
+ * Returns whether an operation may be sent again after an unknown outcome: applying it twice does no harm, and the
+ * second answer is still correct.
+ */
 const mayRepeat = (operation: StreamOperation): boolean =>
   operation.kind === STREAM_OPERATION.append ? operation.producer !== null : operation.kind !== STREAM_OPERATION.delete;
 
-/** Repeats `call` while that is safe, may help, and is still wanted. Once an outcome was unknown, a failure says so. */
-async function persist<Result>(call: () => Promise<Result>, waiter: Waiter, isIdempotent: boolean): Promise<Result> {
+/**
+ * Retries `call` while a retry is safe, can help, and the waiter is not aborted. If any attempt had an unknown outcome,
+ * a final failure throws that attempt's error, because the operation may have been applied.
+ */
+async function withRetries<Result>(call: () => Promise<Result>, waiter: Waiter, isIdempotent: boolean): Promise<Result> {
   let unknown: ScriptoriumError | null = null;
   for (;;) {
     try {
@@ -160,6 +197,6 @@ async function persist<Result>(call: () => Promise<Result>, waiter: Waiter, isId
 function isWorthRepeating({ code, outcome, retriable }: ScriptoriumError, isIdempotent: boolean): boolean {
   if (code === 'HALTED' || code === 'BAD_FRAME' || code === 'COMMAND_FAILED') return false;
   if (outcome !== 'not-executed') return isIdempotent;
-  // The next call opens another session.
+  // An expired session is worth a retry, because the next attempt opens a new session.
   return retriable || code === 'DEADLINE_BEFORE_SEND' || code === 'SESSION_EXPIRED';
 }

@@ -1,4 +1,8 @@
-/** PUT creates a stream or a fork; POST appends, closes, or both. Each is one operation, and the state machine checks all that needs state. */
+/**
+ * Handles the writing requests of the Durable Streams protocol. POST (`Appender`) appends to a stream, closes it, or
+ * both. PUT (`Creator`) creates a stream, or a fork: a stream that begins with the records of another. Each request
+ * becomes one operation, and every check that depends on the stream's state is left to the state machine.
+ */
 
 import { pause, systemClock } from '../../base/clock.ts';
 import { JSON_TYPE } from '../logs/format/json.ts';
@@ -32,7 +36,10 @@ import {
 } from './request.ts';
 import type { StreamStore } from './store.ts';
 
-/** How long a producer's append waits for an earlier one that it has overtaken, while the producer makes no progress. */
+/**
+ * A producer's numbered appends can arrive out of order. An append that arrives early waits this long for its
+ * predecessors, and the wait restarts whenever the producer makes progress.
+ */
 const REORDER_MILLIS = 500;
 
 interface Early {
@@ -42,7 +49,7 @@ interface Early {
 
 export class Appender {
   readonly #store: StreamStore;
-  /** The appends that have come too early, by log and producer. */
+  /** The appends that wait for an earlier append of the same producer, by log name and producer id. */
   readonly #early = new Map<string, Set<Early>>();
 
   constructor(store: StreamStore) {
@@ -51,12 +58,14 @@ export class Appender {
 
   async append(exchange: Exchange, log: string): Promise<void> {
     const producer = producerIn(exchange);
-    // The body is split anew for each attempt, because its messages take far more memory than it does.
+    // Parse the body again for each attempt, because the parsed messages take far more memory than the raw body while
+    // waiting.
     const attempt = (): Promise<Answer> => this.#store.apply(operationIn(exchange, log, producer), exchange);
     let answer = await attempt();
     if (producer !== null) {
       const key = `${log} ${producer.id}`;
-      // The earlier append may go through another worker, so there is a last attempt when the time is up.
+      // Try once more after the wait times out. The earlier append may have gone through another worker, which would
+      // not wake this one.
       for (let waits = true; waits && isEarly(answer) && !exchange.isAborted; ) {
         waits = await this.#progress(key, producer.sequence);
         answer = await attempt();
@@ -66,7 +75,9 @@ export class Appender {
     respond(exchange, producer, answer);
   }
 
-  /** Resolves with true when another append of the producer was stored, and with false if none is for a while. */
+  /**
+   * Resolves with true when this worker has stored another append of the producer, or with false after REORDER_MILLIS.
+   */
   #progress(key: string, sequence: number): Promise<boolean> {
     return new Promise((resolve) => {
       const waiting = this.#early.get(key) ?? new Set();
@@ -81,7 +92,7 @@ export class Appender {
     });
   }
 
-  /** They are sent again in their order, so one command takes them all. */
+  /** Wakes a producer's waiting appends in sequence order, so that they are all retried successfully in one command. */
   #wake(key: string): void {
     const waiting = this.#early.get(key);
     if (waiting === undefined) return;
@@ -164,7 +175,10 @@ export class Creator {
     exchange.respond(status === STATUS.done ? 201 : 200, headers);
   }
 
-  /** A fork copies the records that its source has in memory. One goes at a time, and waits while too many are there. */
+  /**
+   * Submits the creation. Forks are submitted one at a time, because a fork copies its source's unflushed records in
+   * memory. The state machine refuses a fork while too many records are unflushed, and the fork is then retried.
+   */
   #apply(operation: CreateStream, exchange: Exchange): Promise<Answer> {
     if (operation.fork === null) return this.#store.apply(operation, exchange);
     const answer = this.#lastFork.then(async () => {
@@ -179,6 +193,10 @@ export class Creator {
   }
 }
 
+/**
+ * Returns the `Location` of a new stream. It is relative behind an application's server, where the external URL is
+ * unknown.
+ */
 function locationOf(exchange: Exchange): string {
   if (exchange.via === 'mount') return `.${exchange.path.slice(exchange.path.lastIndexOf('/'))}`;
   const host = exchange.header('host') ?? '';
@@ -208,7 +226,8 @@ async function planFork(store: StreamStore, exchange: Exchange, path: string): P
   if (wantedType !== undefined && mediaTypeOf(wantedType) !== mediaType)
     throw new Refusal(409, `a fork has the type of its source, ${contentType}`);
   const index = forkIndex(source, position);
-  // In a JSON stream the sub-offset counts records. In others it counts bytes, which become a record of the fork.
+  // The sub-offset moves the fork point past the offset. In a JSON stream it counts records. In other streams it counts
+  // bytes of the next record, and those bytes become a new record of the fork.
   const lastIndex = index - 1 + (mediaType === JSON_TYPE ? subOffset : 0);
   if (lastIndex >= source.nextIndex) throw overshoot();
   const part =
@@ -229,6 +248,7 @@ function forkIndex(source: Description, position: Position | null): number {
   return position.index;
 }
 
+/** Returns the first `length` bytes of the record at `index`. */
 async function partOf(store: StreamStore, exchange: Exchange, log: string, index: number, length: number) {
   const [record] = (await store.page(log, index, 1, 0, exchange)).records;
   if (record === undefined || record.bytes.length < length) throw overshoot();

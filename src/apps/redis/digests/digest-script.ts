@@ -1,11 +1,15 @@
 /**
- * The Lua with which all servers digest a slice of a key. It reads values as clients do, so encodings and versions do not matter.
+ * The Lua functions with which every Redis server of a cluster computes the digest (a short hash) of a slice of one
+ * key's value. state-hashes.ts builds its scripts on them, to compare the learners' data with the leader's. The
+ * functions read values with ordinary commands, so a digest does not depend on internal encodings or on the Redis
+ * version.
  *
- * A probe names the slice: `[key, type, count, at]`. `count` bounds its elements; with 0, only type and expiry are read. What `at`
- * is depends on the type; `false` stands for the first slice. Growing values are walked backwards, so that the walk ends.
+ * A "probe" names a slice, as `[key, type, count, at]`. `count` is the most elements to read; with 0, only the key's
+ * type and expiry are read. `at` says where the slice is, in a form that depends on the type, and is `false` for the
+ * first slice. Values that grow at their end are walked backwards, so that the walk terminates.
  *
- * Even a replica hides what its own clock takes for expired. So all that expires before `horizon` counts as absent, and a digest
- * is valid only if it was made before then.
+ * Even a replica hides keys that have expired by its own clock, and clocks differ. So everything that expires before
+ * the time `horizon` counts as absent, and a digest is valid only if it was computed before that time.
  */
 export const DIGEST_SCRIPT = String.raw`#!lua flags=no-writes,allow-stale
 local call = redis.call

@@ -1,33 +1,37 @@
 /**
- * A Redis server that is fed from the log must execute every effect, and nothing else. Digests do not always show that it has not: they
- * leave some data out, and a leader whose own state is unchanged logs none. But the server counts its writes, and the effects that it has
- * refused. This file reads these counts. No effect may be on its way to the server meanwhile.
+ * Detects a Redis server that has diverged from the log while the worker feeds it, that is, replays the leader's logged
+ * changes ("effects") into it. Such a server must execute every effect, and no other write. State hashes can miss a
+ * violation: they leave some data out, and a leader whose own state is unchanged logs none. So this class watches two
+ * counters in the server's `INFO`: its writes, and the effects that it answered with an error.
  */
 import type { Control } from '../process/control.ts';
 
 export class FeedAudit {
   readonly #control: Control;
-  /** The count of writes at the first look after the last effects; null until then. */
+  /** The server's write count at the last check. Null if the server was fed since then. */
   #writes: number | null = null;
   #refusals = 0;
-  /** Whether the server has answered an effect with an error. The owner resets it when it has acted on that. */
+  /** Whether the server has answered an effect with an error. The owner resets this flag after acting on it. */
   hasRefused = false;
 
   constructor(control: Control) {
     this.#control = control;
   }
 
-  /** The server gets effects or another state, so its count of writes may change. */
+  /** Notes that the server is about to get effects or a snapshot, so its write count may legitimately change. */
   fed(): void {
     this.#writes = null;
   }
 
-  /** Brings `hasRefused` up to date. Resolves with false if the server was written to since the last look, although it got no effect. */
+  /**
+   * Resolves with false if the server's write count has grown since the last check, although the server was not fed.
+   * Also updates `hasRefused`. No effect may be in flight to the server during the call.
+   */
   async isUntouched(): Promise<boolean> {
     const info = new Map(await this.#control.info('stats', 'persistence'));
     const writes = Number(info.get('rdb_changes_since_last_save') ?? 0);
     const refusals = Number(info.get('unexpected_error_replies') ?? 0);
-    // Saving sets the one count back, and `CONFIG RESETSTAT` the other, so only growth tells anything.
+    // A save resets the write count, and `CONFIG RESETSTAT` resets the error count, so only an increase is meaningful.
     const isUntouched = this.#writes === null || writes <= this.#writes;
     this.hasRefused ||= refusals > this.#refusals;
     this.#writes = writes;

@@ -1,9 +1,11 @@
 /**
- * How a Redis server computes the state hashes in the log. The worker decides when, and acts on a difference.
+ * Computes and compares the state hashes of the Redis engine. The worker decides when to do so, and acts on a
+ * difference.
  *
- * Hashing all keys at once would block the server. So the leader walks them in short steps, and each step gives a check: the digests of
- * some slices of keys, which hold at one offset in the stream of effects. A check is logged as a state hash at that offset. The other
- * servers digest the same slices when they come to it.
+ * Hashing all keys at once would block the Redis server. So the leader walks its keys in short steps. Each step yields
+ * a "check": the digests of some slices of keys (see digest-script.ts), as they are at one byte offset of the server's
+ * replication stream. The leader logs the check as a state hash, right after the changes ("effects") up to that offset.
+ * When a learner reaches that entry, its server digests the same slices and compares.
  */
 
 import { idleClock, systemClock } from '../../../base/clock.ts';
@@ -13,9 +15,10 @@ import type { CommitBarrier } from '../commit-barrier.ts';
 import type { Control } from '../process/control.ts';
 import { DIGEST_SCRIPT } from './digest-script.ts';
 
-/** A check holds for so long. Keys and fields that expire sooner are not compared. */
+/** How long a check stays valid. Keys and fields that expire within this time are not compared. */
 const VALID_MILLIS = 10_000;
 
+/** The leader's script for one step. ARGV[1] is the position of the walk as JSON, or empty for the first step. */
 const STEP_SCRIPT = `${DIGEST_SCRIPT}
 local MAX_WORK, MAX_COUNT, SLICE_BYTES, MAX_NAME_BYTES = 2000, 256, 65536, 4096
 local began = now()
@@ -96,11 +99,11 @@ local millis = math.min(now() - began, work / 400) -- on a crowded machine, most
 return { offset, horizon, asText(check), walk and asText(cjson.encode(walk)) or '', math.ceil(millis) }
 `;
 
-/** What a server must hold at one place in the stream of effects. */
+/** The digests that a server's data must have at one offset of the replication stream. */
 export interface Check {
-  /** Milliseconds since 1970, after which the check says nothing. */
+  /** The time after which the check is no longer valid, in milliseconds since 1970. */
   readonly horizon: number;
-  /** JSON, in which a string may hold any bytes. */
+  /** The slices, their digests and the key counts, as JSON. Its strings may hold any bytes, not only UTF-8. */
   readonly payload: Uint8Array;
 }
 
@@ -118,40 +121,48 @@ export function decodeCheck(hashes: Uint8Array): Check {
 }
 
 export interface Step {
-  /** The place in the stream of effects at which `check` holds. */
+  /** The offset in the replication stream at which `check` holds. */
   readonly offset: number;
   readonly check: Check;
-  /** Where the walk goes on; empty at its end. */
+  /** The position at which the next step continues. Empty if the walk is complete. */
   readonly next: Uint8Array;
-  /** How long the server was busy. */
+  /** How long the step kept the server busy. */
   readonly millis: number;
 }
 
-/** The check without its probes of these keys, which are Latin-1. */
+/** Returns the check without the slices of `keys`. The key names are Latin-1 strings. */
 export function without(check: Check, keys: ReadonlySet<string>): Check {
   if (keys.size === 0) return check;
   const parsed: { probes: [key: string][]; digests: string[] } = JSON.parse(Buffer.from(check.payload).toString('latin1'));
   if (!Array.isArray(parsed.probes)) return check; // Lua writes an empty list as an object
   const isKept = parsed.probes.map(([key]) => !keys.has(key));
-  const [probes, digests] = [parsed.probes, parsed.digests].map((list) => list.filter((_, position) => isKept[position]));
+  const probes = parsed.probes.filter((_, position) => isKept[position]);
+  const digests = parsed.digests.filter((_, position) => isKept[position]);
   return { ...check, payload: Buffer.from(JSON.stringify({ ...parsed, probes, digests }), 'latin1') };
 }
 
-/** `from`: the `next` of the last step, or empty to begin. Rejects if the server refuses or is gone. */
+/**
+ * Runs one step of the walk on the leader's server. `from` is `next` of the previous step, or empty for the first step.
+ * Rejects if the server refuses or is gone.
+ */
 export async function takeStep(control: Control, from: Uint8Array): Promise<Step> {
   const reply = await control.retry(command('EVAL_RO', STEP_SCRIPT, '0', from));
   const [offset, horizon, payload, next, millis] = reply as [number, number, string, string, number];
   return { offset, check: { horizon, payload: Buffer.from(payload, 'latin1') }, next: Buffer.from(next, 'latin1'), millis };
 }
 
-/** Steps take at most this part of a server's time, and their checks at most so much of the log. */
+/**
+ * The pauses between steps keep them within this share of the server's time, and this many log bytes per millisecond.
+ */
 const TIME_SHARE = 1 / 50;
 const BYTES_PER_MILLI = 64;
 
 /**
- * Puts checks of all the leader's keys into the log, slowly enough that clients do not notice.
- * Resolves when the last check is committed. Never settles if the barrier ends before. Rejects if the server refuses or is
- * gone. `unrepaired` gives the keys that are left out, because the effects that make them exact are still to come.
+ * Logs checks that cover all the leader's keys, slowly enough that clients do not notice. Resolves when the last check
+ * is committed, and never settles if the barrier ends first. Rejects if the server refuses or is gone.
+ *
+ * `unrepaired` returns keys to leave out. These keys may rightly differ on learners until exactness/repair.ts has
+ * replicated them again.
  */
 export function logStateHashes(
   control: Control,
@@ -170,7 +181,7 @@ export function logStateHashes(
           goOn = () => idleClock.setTimer(pauseMillis, next.length > 0 ? () => stepFrom(next) : resolve);
           const stateHash = (): Uint8Array | null => {
             const bytes = encodeCheck(without(check, unrepaired()));
-            return bytes.length <= MAX_STATE_HASH_BYTES ? bytes : null; // too many long names
+            return bytes.length <= MAX_STATE_HASH_BYTES ? bytes : null; // skip a check with too many long names
           };
           return { offset, stateHash };
         },
@@ -181,6 +192,7 @@ export function logStateHashes(
   });
 }
 
+/** A learner's script for one check. Its arguments are the horizon and the payload. */
 const VERIFY_SCRIPT = `${DIGEST_SCRIPT}
 horizon = tonumber(ARGV[1])
 local check = cjson.decode(ARGV[2])
@@ -200,13 +212,13 @@ local found = difference()
 return found and now() < horizon and asText(found)
 `;
 
-/** A worker that replays the log need not verify such a check. */
+/** Returns whether a check is too old to verify, as most are when a worker replays the log. */
 export const isOutdated = ({ horizon }: Check): boolean => systemClock.wallMillis() >= horizon;
 
 /**
- * Compares a learner's Redis server with the digests that the leader has logged.
- * The server must have executed the effects before the check, and no others. Resolves with what differs; with null if nothing
- * does, or if it is too late to tell. Rejects if the server refuses or is gone.
+ * Compares a learner's Redis server with a check that the leader has logged. The server must have executed exactly the
+ * effects before the check. Resolves with a description of the difference, or with null if there is none or the check
+ * has expired. Rejects if the server refuses or is gone.
  */
 export async function verify(control: Control, { horizon, payload }: Check): Promise<string | null> {
   return (await control.retry(command('EVAL_RO', VERIFY_SCRIPT, '0', `${horizon}`, payload))) as string | null;

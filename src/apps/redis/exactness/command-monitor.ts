@@ -1,43 +1,51 @@
 /**
- * Hears from the leader's server, by `MONITOR`, which commands it executes. Nothing else tells what a script has called if that
- * leaves no effect. It slows the server down, so it is started only when it is needed.
+ * Reports selected commands that the leader's Redis server executes, by means of `MONITOR`. Some stream commands change
+ * data without appearing in the replication stream (see consumer-watch.ts). When a script calls them, `MONITOR` is the
+ * only way to find out. It slows the server down, so repair.ts starts it only when it is needed.
  */
 import type { Socket } from 'node:net';
 import { pause } from '../../../base/clock.ts';
 import { command } from '../../resp/encode.ts';
 import { dial, type Login } from '../process/login.ts';
 
-/** As in `+1700000000.123456 [0 lua] "xclaim" "jobs"`. Line breaks and quotes in the words are escaped. */
+/**
+ * Matches a `MONITOR` line such as `+1700000000.123456 [0 lua] "xclaim" "jobs"`, and captures the database and the
+ * command name. Redis escapes line breaks and quotes in the words.
+ */
 const REPORT = /^\+[\d.]+ \[(\d+) .*?\] "(\w*)/;
-/** So much of a line has the name of its command: the path of a Unix socket is short. */
+/**
+ * The command name lies within this many bytes from the start of a line, because the path of a Unix socket is short.
+ */
 const HEAD_BYTES = 256;
-/** Of the commands that are wanted, at most so much is heard between two calls of `catchUp`. */
-const MAX_HEARD_BYTES = 64 * 1024 * 1024;
+/** The monitor fails if the wanted commands add up to more bytes than this between two calls of `catchUp`. */
+const MAX_REPORTED_BYTES = 64 * 1024 * 1024;
 const BUSY_PAUSE_MILLIS = 5;
 const LINE_FEED = 0x0a;
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', a: '\x07', b: '\b' };
 const MONITOR = command('MONITOR');
 const PING = command('PING');
 
-/** `words` follow the name, and are Latin-1. */
-type Heard = (database: string, name: string, words: readonly string[]) => void;
+/** Receives one executed command. `words` are its arguments, as Latin-1 strings. */
+type CommandListener = (database: string, name: string, words: readonly string[]) => void;
 
 export class CommandMonitor {
-  /** Resolves when all further commands will be heard. Rejects if the server takes no such connection. */
+  /** Resolves once all further commands will be reported. Rejects if the server refuses the connection or `MONITOR`. */
   readonly started: Promise<void>;
   readonly #socket: Socket;
   readonly #names: readonly string[];
-  readonly #heard: Heard;
+  readonly #onCommand: CommandListener;
   readonly #awaited: { resolve(reply: string): void; reject(error: Error): void }[] = [];
   #failure: Error | null = null;
-  /** What has come of the current line; null if it is not wanted. */
+  /**
+   * The part of the current line that has arrived. Null if the line reports an unwanted command and is being skipped.
+   */
   #line: string | null = '';
-  #heardBytes = 0;
+  #reportedBytes = 0;
 
-  /** `names`: of the commands that are wanted, in lower case. */
-  constructor(login: Login, names: readonly string[], heard: Heard) {
+  /** `names` lists the commands to report, in lower case. */
+  constructor(login: Login, names: readonly string[], onCommand: CommandListener) {
     this.#names = names;
-    this.#heard = heard;
+    this.#onCommand = onCommand;
     this.#socket = dial(login);
     this.#socket.on('data', (bytes: Buffer) => this.#receive(bytes));
     this.#socket.on('error', () => {}); // the 'close' event follows
@@ -45,10 +53,12 @@ export class CommandMonitor {
     this.started = this.#start();
   }
 
-  /** Resolves when all that the server has executed was heard. Rejects if something may have been missed. */
+  /**
+   * Resolves when all commands that the server has executed so far were reported. Rejects if some may have been missed.
+   */
   async catchUp(): Promise<void> {
-    await this.#reply(PING); // also a refusal comes after the reports
-    this.#heardBytes = 0;
+    await this.#reply(PING); // any reply, even an error, arrives after the earlier `MONITOR` lines
+    this.#reportedBytes = 0;
   }
 
   close(): void {
@@ -62,6 +72,7 @@ export class CommandMonitor {
     if (reply !== '+OK') throw this.#fail(reply);
   }
 
+  /** Sends `request`, if given, and resolves with the next line that is a reply rather than a `MONITOR` line. */
   #reply(request?: Buffer): Promise<string> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     if (request !== undefined) this.#socket.write(request);
@@ -80,10 +91,13 @@ export class CommandMonitor {
     }
   }
 
-  /** Returns null for a long report that is not wanted, so that no large value is collected. */
+  /**
+   * Appends newly received text to the current line. Returns null if the line is long and reports an unwanted command,
+   * so that large values are not buffered.
+   */
   #extended(before: string, more: string): string | null {
     const line = before + more;
-    if (this.#heardBytes + line.length > MAX_HEARD_BYTES) this.#fail('too many commands came at once');
+    if (this.#reportedBytes + line.length > MAX_REPORTED_BYTES) this.#fail('too many commands came at once');
     const name = before.length < HEAD_BYTES && line.length >= HEAD_BYTES ? REPORT.exec(line)?.[2] : undefined;
     return name === undefined || this.#names.includes(name.toLowerCase()) ? line : null;
   }
@@ -92,8 +106,8 @@ export class CommandMonitor {
     const [head, database = '', name = ''] = REPORT.exec(line) ?? [];
     if (head === undefined) this.#awaited.shift()?.resolve(line);
     else if (this.#names.includes(name.toLowerCase())) {
-      this.#heardBytes += line.length;
-      this.#heard(database, name, wordsIn(line.slice(head.length + 1)));
+      this.#reportedBytes += line.length;
+      this.#onCommand(database, name, wordsIn(line.slice(head.length + 1)));
     }
   }
 
@@ -105,9 +119,10 @@ export class CommandMonitor {
   }
 }
 
-/** No word has this character, since they are Latin-1. */
+/** Stands for an unescaped quote while `wordsIn` splits a line. No word can contain it, because words are Latin-1. */
 const QUOTE = '\u0100';
 
+/** Splits the quoted arguments of a `MONITOR` line into words, and undoes their escapes. */
 function wordsIn(quoted: string): readonly string[] {
   const text = quoted.replaceAll(/\\x(..)|\\(.)|"/g, (_, hex?: string, escaped?: string) => {
     if (hex !== undefined) return String.fromCharCode(Number.parseInt(hex, 16));

@@ -1,35 +1,53 @@
 /**
- * A stream's consumer that gets nothing, and a repeated delivery, leave no effects. So they are guessed from the requests, and the
- * leader replicates what it really has of them. A wrong guess, such as a value that resembles a request, changes no contents.
- * What scripts and inline requests do cannot be guessed, and is heard from the server: see command-monitor.ts.
+ * Replicates two changes to Redis streams that Redis leaves out of its replication stream: the creation of a consumer
+ * by a command that returns no entries, and the higher delivery count of an entry that is delivered again.
+ *
+ * The leader scans the raw bytes of client requests for commands that can cause these changes. Each match is a "guess"
+ * at a stream, group and consumer. For each guess, a script looks at what the leader's server really holds, and
+ * rewrites it with commands that Redis does replicate. A wrong guess, such as a value that resembles a request, changes
+ * no data.
+ *
+ * Commands in scripts and inline requests cannot be found this way. command-monitor.ts reports them instead.
  */
 import { command } from '../../resp/encode.ts';
 import { type Effect, keyword } from './effect-scan.ts';
 
-/** The commands that can make a consumer. */
+/** The commands that can create a consumer. */
 export const CONSUMING = ['xreadgroup', 'xautoclaim', 'xclaim'];
-/** One of these names anywhere, as in a script or among its arguments. */
+/** Matches the name of a consuming command anywhere, for example in a script or among a script's arguments. */
 export const MENTION = new RegExp(String.raw`\b(?:${CONSUMING.join('|')})\b`, 'i');
-/** The start of a request, or else a mention. */
+/** Matches the start of a relevant request, and captures its word count and name. Also matches a bare MENTION. */
 const REQUEST = new RegExp(
   String.raw`\*(\d{1,3})\r\n\$\d\d?\r\n(${CONSUMING.join('|')}|select|function)(?:\r\n|\r?$)|${MENTION.source}`,
   'gi',
 );
-/** The code in such a request is compressed, so it may mention anything. A payload of 10 bytes has no library. */
+/**
+ * Matches the rest of a `FUNCTION RESTORE` request. Its code is compressed, so it may call any command unseen. A
+ * payload of 10 bytes is excluded, because it holds no library.
+ */
 const RESTORES_LIBRARY = /\$7\r\nrestore\r\n\$(?!10\r)\d+\r/iy;
-/** A request may begin in one chunk and end in the next. So much of a chunk is kept, unless it is short and ends with a line. */
+/**
+ * This many bytes at the end of a chunk are scanned again with the next chunk, because a request may span both. A short
+ * chunk that ends with a complete line is not kept, unless its last request is incomplete.
+ */
 const OVERLAP = 1024;
-/** The server may not have executed a request yet, so it is asked in so many rounds. */
+/** How many calls of `repair` try a guess before it is dropped. The server may not have executed the request yet. */
 const TRIES = 8;
 const MAX_GUESSES = 10_000;
+/** These two stand in for the connection number of a guess that comes from a renamed key, or from `MONITOR`. */
 const NO_CONNECTION = -1;
 const MONITORED = -2;
-/** Entries that the consumer may have claimed since a delivery, and that then come before the delivered ones. */
+/**
+ * How many extra pending entries to examine for a repeated delivery. The consumer may since have claimed entries that
+ * sort before the delivered ones.
+ */
 const CLAIMED_MEANWHILE = 32;
 
 /**
- * ARGV: database, key, group, consumer; and for a repeated delivery the id after which it began, and the count. The database is
- * a guess too, so all are searched. Returns 1 if that one had something to replicate.
+ * Makes the leader's server replicate one consumer, or the delivery counts of its pending entries. ARGV holds the
+ * database, key, group and consumer. For a repeated delivery it also holds the id after which the delivery began, and a
+ * count. The database may be guessed wrongly, so the script searches all databases. It returns 1 if the guessed
+ * database had something to replicate.
  */
 const REPLICATE_CONSUMER = `#!lua flags=allow-oom
 local guessed, key, group, consumer, from, count = unpack(ARGV)
@@ -61,19 +79,24 @@ for database in string.gmatch(redis.call('INFO', 'keyspace'), 'db(%d+):') do
 end
 return found[guessed]`;
 
-/** The arguments of REPLICATE_CONSUMER, as Latin-1. */
+/** The arguments of REPLICATE_CONSUMER, as Latin-1 strings. */
 type Guess = readonly [database: string, key: string, group: string, consumer: string, ...delivery: string[]];
 
 export class ConsumerWatch {
-  /** The effects that `see` must get. */
+  /** The names of the replicated commands that must be passed to `see`. */
   static readonly NAMES = ['xgroup', 'rename', 'renamenx', 'copy', 'move', 'restore', 'swapdb'];
-  /** By an id that is made of the guess and its connection. */
+  /** The guesses that still need a repair, by an id made of the guess and the number of its connection. */
   readonly #open = new Map<string, { readonly guess: Guess; tries: number }>();
-  /** Consumers that are replicated, so that their further requests cost nothing. */
+  /**
+   * The guesses whose consumers are known to be replicated, by the same id. Further requests for them need no repair.
+   */
   readonly #settled = new Map<string, Guess>();
-  /** The keys of those. */
+  /** The stream keys of the guesses in `#settled`. */
   readonly #keys = new Set<string>();
-  /** The guesses of the last `repair`, whose streams may have been copied just before it. */
+  /**
+   * The guesses of the last call of `repair`. A client may have copied or renamed their streams just before the repair
+   * ran.
+   */
   #asked: readonly Guess[] = [];
   #connections = 0;
 
@@ -81,20 +104,20 @@ export class ConsumerWatch {
     return this.#open.size === 0;
   }
 
-  /** The keys of the open guesses. */
+  /** The stream keys of the guesses that still need a repair. */
   get streams(): readonly string[] {
     return [...this.#open.values()].map(({ guess: [, key] }) => key);
   }
 
   /**
-   * Returns a function that must see all requests of one connection. That returns true if they may lead to consumers that
-   * cannot be guessed, now or later.
+   * Returns a function that must be given all request bytes of one connection, and that records guesses from them. The
+   * function returns true if the bytes may run consuming commands that it cannot parse, now or later, as a script does.
    */
   watch(): (requests: Buffer) => boolean {
     const connection = this.#connections++;
     let rest = '';
     let database = '0';
-    /** Returns false if a part of the request is still to come. */
+    /** Records the guesses of one request. Returns false if the request is incomplete. */
     const guess = (name: string, words: readonly string[] | null): boolean => {
       if (words === null) return false;
       if (name === 'select') database = words[0] ?? database;
@@ -105,7 +128,8 @@ export class ConsumerWatch {
       const text = rest + requests.toString('latin1');
       const seen = rest.length;
       rest = requests.length < OVERLAP && text.endsWith('\n') ? '' : text.slice(-OVERLAP);
-      // Only values that pose as requests can declare more words. Each would have the same words read again.
+      // Bound the work for one chunk. Real requests cannot declare more words than this. Values that imitate requests
+      // can, and each would make the scan read the same words again.
       let wordsLeft = OVERLAP + text.length / 4;
       let isHidden = false;
       for (let match = REQUEST.exec(text); match !== null; match = REQUEST.exec(text)) {
@@ -121,7 +145,7 @@ export class ConsumerWatch {
     };
   }
 
-  /** The server has executed this command, so one look at its consumer is enough. */
+  /** Records a command that `MONITOR` has reported. The server has already executed it, so one try is enough. */
   executed(database: string, name: string, words: readonly string[]): void {
     for (const guess of guessesIn(database, name, words)) {
       const id = JSON.stringify([MONITORED, guess]);
@@ -129,12 +153,15 @@ export class ConsumerWatch {
     }
   }
 
+  /** Updates the guesses for a command from the replication stream that moves, replaces or removes consumers. */
   see(effect: Effect): void {
     if (['rename', 'renamenx', 'copy'].includes(effect.name)) this.#follow(effect);
     if (this.#keys.size > 0 && ConsumerWatch.NAMES.includes(effect.name)) this.#reopen(effect);
   }
 
-  /** A consumer that is not replicated yet goes with its stream. */
+  /**
+   * Repeats the guesses for a renamed or copied stream under its new key, because unreplicated consumers move with it.
+   */
   #follow({ words }: Effect): void {
     if (this.isEmpty && this.#asked.length === 0) return;
     const [from, to = ''] = words.slice(0, 2).map((word) => word.toString('latin1'));
@@ -142,7 +169,10 @@ export class ConsumerWatch {
       if (key === from && key !== to) this.#add(NO_CONNECTION, [database, to, ...rest]);
   }
 
-  /** A consumer that was removed, or whose stream was replaced, may have been made again by a request that has passed already. */
+  /**
+   * Reopens the settled guesses for a stream that was replaced or has lost a consumer. A request that was skipped as
+   * settled may have created the consumer again.
+   */
   #reopen({ name, words }: Effect): void {
     if (name === 'xgroup' && !['create', 'delconsumer'].includes(keyword(words[0]))) return;
     const key = words[name === 'move' || name === 'restore' ? 0 : 1]?.toString('latin1') ?? '';
@@ -154,7 +184,7 @@ export class ConsumerWatch {
     }
   }
 
-  /** `call` sends a command to the leader's server. */
+  /** Runs REPLICATE_CONSUMER for every open guess. `call` sends a command to the leader's server. */
   async repair(call: (bytes: Buffer) => Promise<unknown>): Promise<void> {
     if (this.#settled.size > MAX_GUESSES) {
       this.#settled.clear();
@@ -176,20 +206,24 @@ export class ConsumerWatch {
 
   #add(connection: number, guess: Guess): void {
     const id = JSON.stringify([connection, guess]);
-    // The copy lets go of the chunk from which the words were cut.
+    // Store a copy of the guess, parsed from the id. The original words are slices that would keep their whole chunk
+    // alive.
     if (!this.#settled.has(id) && this.#open.size < MAX_GUESSES && id.length < 4 * OVERLAP)
       this.#open.set(id, { guess: JSON.parse(id)[1], tries: TRIES });
   }
 }
 
-/** Whether a match of REQUEST that ends at `end` may hide a command. The first `seen` characters were checked with the last chunk. */
+/**
+ * Returns whether a match of REQUEST that ends at `end` may stand for a consuming command that cannot be parsed. The
+ * first `seen` characters of `text` were already checked with the previous chunk.
+ */
 function hides(name: string | undefined, text: string, end: number, seen: number): boolean {
   if (name === undefined) return end > seen;
   RESTORES_LIBRARY.lastIndex = end;
   return name === 'function' && RESTORES_LIBRARY.test(text);
 }
 
-/** Null if there are not so many words. */
+/** Parses `count` bulk strings from position `start` of `text`. Returns null if fewer are there. */
 function wordsAt(text: string, start: number, count: number): readonly string[] | null {
   const header = /\$(\d{1,4})\r\n/y;
   header.lastIndex = start;
@@ -203,6 +237,7 @@ function wordsAt(text: string, start: number, count: number): readonly string[] 
   return words;
 }
 
+/** Returns the guesses for one consuming command. `words` are its arguments. */
 function guessesIn(database: string, name: string, words: readonly string[]): readonly Guess[] {
   const [first = '', second = '', third = ''] = words;
   if (name.toLowerCase() !== 'xreadgroup') return [[database, first, second, third]];

@@ -1,4 +1,7 @@
-/** Finds a few commands among many effects. All others are skipped by their lengths, and nothing is allocated for them. */
+/**
+ * Finds selected commands in a Redis server's replication stream, whose commands are called effects. The whole stream
+ * passes through here, so other commands are skipped by their declared lengths, without any allocation.
+ */
 
 const STAR = 0x2a;
 const ZERO = 0x30;
@@ -6,15 +9,19 @@ const CARRIAGE_RETURN = 0x0d;
 const LOWER_CASE = 0x20;
 
 export interface Effect {
-  /** In lower case. */
+  /** The command name, in lower case. */
   readonly name: string;
   /** The words after the name. */
   readonly words: readonly Buffer[];
+  /** The byte range of the whole command in the scanned buffer. */
   readonly start: number;
   readonly end: number;
 }
 
-/** A word as an option or name: in lower case, and cut off where none could go on. */
+/**
+ * Returns a word in lower case, for comparison with an option or command name. Only the first 32 bytes count, since no
+ * name is longer.
+ */
 export const keyword = (word: Buffer | undefined): string => word?.toString('latin1', 0, 32).toLowerCase() ?? '';
 
 export function joined(pieces: readonly Uint8Array[]): Buffer {
@@ -28,12 +35,15 @@ export class EffectScan {
   #bytes: Buffer = Buffer.alloc(0);
   #position = 0;
 
-  /** `names`: in lower case. */
+  /** `names` lists the commands to find, in lower case. */
   constructor(names: readonly string[]) {
     this.#names = new Map(names.map((name) => [hash(Buffer.from(name), 0, name.length), name]));
   }
 
-  /** `bytes` are whole commands. The scan ends at anything else. */
+  /**
+   * Returns the selected commands in `bytes`, which must hold whole commands. Stops at the first byte that begins no
+   * command.
+   */
   find(bytes: Buffer): readonly Effect[] {
     const found: Effect[] = [];
     this.#bytes = bytes;
@@ -55,7 +65,7 @@ export class EffectScan {
     return found;
   }
 
-  /** Returns where the word begins. */
+  /** Skips one bulk string, and returns the position at which its content begins. */
   #skipWord(): number {
     const length = this.#number();
     const start = this.#position;
@@ -77,6 +87,7 @@ export class EffectScan {
 
 const NOTHING = Buffer.alloc(0);
 
+/** Hashes a command name regardless of case, so that the name can be looked up without creating a string. */
 function hash(bytes: Buffer, start: number, end: number): number {
   let sum = 0;
   for (let position = start; position < Math.min(end, start + 32); position++)

@@ -1,27 +1,34 @@
-/** Applies the table of write commands to one server. */
+/**
+ * Decides which write commands one Redis server may execute. Some commands are not replicated exactly, depending on the
+ * product and its version; table.ts lists them. This file looks a server up in that table.
+ */
 
 import { covers } from '../process/capabilities.ts';
 import type { Control } from '../process/control.ts';
 import { EXACT, GUARDED, type Guard, namesIn, REFUSED, type Since, UNKNOWN_REASON } from './table.ts';
 
 export interface Policy {
+  /** The workarounds that the worker must apply for this server. */
   readonly guards: ReadonlySet<Guard>;
   /** For each command that no client may run, the reason. */
   readonly refused: ReadonlyMap<string, string>;
 }
 
-/** A part of the reply to `COMMAND`. */
+/** One command in the reply to `COMMAND`. Its subcommands are at position SUBCOMMANDS. */
 type CommandInfo = readonly [name: string, arity: number, flags: readonly string[], ...rest: unknown[]];
 const SUBCOMMANDS = 9;
 
-/** `allowed`: the commands that the operator wants although they may be inexact. Those that the server lacks are ignored. */
+/**
+ * Asks a server for its write commands, and returns its policy. `allowed` lists commands that the operator accepts
+ * although they may be replicated inexactly. Names that the server lacks are ignored.
+ */
 export async function policyOf(control: Control, capabilities: string, allowed: readonly string[]): Promise<Policy> {
   const writes = writesIn((await control.call('COMMAND')) as readonly CommandInfo[]);
   return policyFor(capabilities, writes, allowed);
 }
 
 export function policyFor(capabilities: string, writes: readonly string[], allowed: readonly string[]): Policy {
-  // Valkey also gives a version of Redis: the one from which it was forked.
+  // Test for Valkey first, because it also reports a Redis version: the version from which it was forked.
   const product = covers(capabilities, 'valkey=0') ? 'valkey' : 'redis';
   const applies = ({ since }: { readonly since: Since }): boolean =>
     since[product] !== undefined && covers(capabilities, `${product}=${since[product]}`);

@@ -1,4 +1,14 @@
-/** Has the leader's server replicate what its effects leave out, before the replies that show it are released. */
+/**
+ * Makes the leader's Redis server replicate the changes that its replication stream leaves out.
+ *
+ * The log holds that stream, whose commands are called effects. For a few Redis commands, replaying the effects does
+ * not reproduce the leader's data (table.ts lists them). This class finds the affected keys (suspect-keys.ts) and
+ * stream consumers (consumer-watch.ts), and runs scripts that write them again in a form that replicates exactly. The
+ * commit barrier commits the effects of these scripts before it releases any reply that shows the changes.
+ *
+ * The other files of this folder: policy.ts applies the table to a server, rewriter.ts corrects effects on learners,
+ * effect-scan.ts finds commands among effects, and command-monitor.ts reports what scripts call.
+ */
 import { command } from '../../resp/encode.ts';
 import { Control, Refusal } from '../process/control.ts';
 import type { Login } from '../process/login.ts';
@@ -9,12 +19,15 @@ import { SuspectKeys } from './suspect-keys.ts';
 import type { Guard } from './table.ts';
 
 export class Repair {
-  /** Its scripts write, so they wait while writes are paused. The command that ends the pause must not be queued behind them. */
+  /**
+   * A separate connection. The repair scripts write, so they block while drainer.ts has paused writes. On the shared
+   * connection, the command that ends the pause would be stuck behind them.
+   */
   readonly #control: Control;
   readonly #keys: SuspectKeys;
   readonly #consumers: ConsumerWatch | null;
   readonly #scan: EffectScan;
-  /** Runs from the first mention of a consuming command in a script to the end of the term. */
+  /** Started when a script first mentions a command that can create a consumer, and kept until the end of the term. */
   #monitor: CommandMonitor | null = null;
   #isMonitoring = false;
   #isClosed = false;
@@ -29,9 +42,13 @@ export class Repair {
     );
   }
 
-  /** Must have resolved before the first request. Scripts and functions from before were not seen in any. */
+  /**
+   * Deals with code that was loaded before this term, which `watch` has not seen. Flushes the cached scripts, and
+   * starts the monitor if a stored function mentions a consuming command. Must resolve before the first request is
+   * served.
+   */
   async start(): Promise<void> {
-    // A configuration may have taken these commands away.
+    // The server's configuration may have disabled these commands, so "unknown command" is not an error.
     const ask = (...words: readonly string[]): Promise<unknown> =>
       this.#control
         .retry(command(...words))
@@ -40,9 +57,9 @@ export class Repair {
     if (MENTION.test(String(libraries))) await this.#startMonitor();
   }
 
-  /** Keeps the connection open: a server that is full of clients would give it no new one. */
+  /** Keeps the connection open, because a server that has reached `maxclients` would not accept a new one. */
   keepAlive(): void {
-    this.#control.call('PING').catch(() => {}); // a failure that lasts shows in `run`
+    this.#control.call('PING').catch(() => {}); // a lasting failure makes `run` reject
   }
 
   close(): void {
@@ -52,8 +69,8 @@ export class Repair {
   }
 
   /**
-   * Returns a function that must see all requests of one connection before the server does. If that returns a promise, they must
-   * wait for it, and must not be executed if it rejects.
+   * Returns a function that must be given all requests of one connection before the server gets them. If the function
+   * returns a promise, the requests must wait for it, and must not be executed if it rejects.
    */
   watch(): (requests: Buffer) => Promise<void> | null {
     const hides = this.#consumers?.watch();
@@ -74,13 +91,19 @@ export class Repair {
     }
   }
 
-  /** Must be awaited before `see`; null if there is nothing to wait for. Rejects if the server's state can no longer be made exact. */
+  /**
+   * Waits until the monitor has reported all executed commands. Must be awaited before `see`. Returns null if no
+   * monitor runs. Rejects if commands may have been missed, so that exact replication is no longer certain.
+   */
   catchUp(): Promise<void> | null {
     if (!this.#isMonitoring) return null;
     return this.#monitor!.catchUp().catch((error: unknown) => (this.#isClosed ? undefined : Promise.reject(error)));
   }
 
-  /** Must get all effects in order, each time up to the end of a command. */
+  /**
+   * Scans effects for changes that need a repair. Must be given all effects in order, each time ending with a whole
+   * command.
+   */
   see(effects: readonly Buffer[]): void {
     if (effects.length === 0) return;
     for (const effect of this.#scan.find(joined(effects))) {
@@ -95,15 +118,16 @@ export class Repair {
     return !this.#keys.isEmpty || this.#consumers?.isEmpty === false;
   }
 
-  /** The keys, as Latin-1 and of any database, that may differ on other servers until `run` is called. */
+  /** The keys that may differ on other servers until `run` is called. They are Latin-1 strings, from all databases. */
   get unrepairedKeys(): ReadonlySet<string> {
     return new Set([...this.#keys.differing, ...(this.#consumers?.streams ?? [])]);
   }
 
-  /** Resolves when the server has had the effects that repair all that was seen. */
+  /** Runs the repair scripts for everything found so far. Resolves when the server has executed them. */
   async run(): Promise<void> {
     const call = (bytes: Buffer): Promise<unknown> => this.#control.retry(bytes);
-    // Any client can cause a guess, so a server that refuses to look must not be given up for it.
+    // Ignore refusals of the consumer script. Any client can trigger that script, and must not be able to make the
+    // worker abandon the server.
     const ask = (bytes: Buffer): Promise<unknown> =>
       call(bytes).catch((error: unknown) => (error instanceof Refusal ? null : Promise.reject(error)));
     await Promise.all([...this.#keys.take().map(call), this.#consumers?.repair(ask)]);

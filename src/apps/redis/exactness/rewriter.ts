@@ -1,26 +1,38 @@
-/** Rewrites effects that a server would evaluate again by its own clock, before it is fed with them. The log keeps the originals. */
+/**
+ * Rewrites the leader's logged Redis commands ("effects") just before a worker feeds them to its own Redis server. A
+ * few effects would have another result when replayed, mostly because the server evaluates them again by its own clock
+ * (see GUARDED in table.ts). The log keeps the original effects.
+ */
 import { command } from '../../resp/encode.ts';
 import { type Effect, EffectScan, joined, keyword } from './effect-scan.ts';
 import type { Guard } from './table.ts';
 
-/** Returns what is fed in place of `fed`, which is at first the effect itself. */
+/**
+ * Returns the commands to feed for an effect. `fed` is the output of the previous rule, or at first the effect itself.
+ */
 type Rewrite = (effect: Effect, fed: readonly Buffer[]) => readonly Buffer[];
 
 /** In the year 4000. */
 const FAR_AWAY_MILLIS = '64060588800000';
 
-/** The leader has made these fields persistent, so they had not expired. */
+/**
+ * Rewrites `HPERSIST` so that it first moves the fields' expiry far ahead. The fields had not expired on the leader,
+ * but may have by this server's clock, and `HPERSIST` would then skip them.
+ */
 const persist: Rewrite = ({ words }, fed) => [
   command('HPEXPIREAT', ...words.slice(0, 1), FAR_AWAY_MILLIS, 'XX', ...words.slice(1)),
   ...fed,
 ];
 
-/** It fails without harm if the entry was added, and trimmed at once. */
+/** Adds a stream entry unless its id exists. If the entry was already added and trimmed, `XADD` fails harmlessly. */
 const ADD_IF_MISSING = `if #redis.call('XRANGE', KEYS[1], ARGV[1], ARGV[1]) == 0 then
   redis.pcall('XADD', KEYS[1], unpack(ARGV, 2))
 end`;
 
-/** The original is fed too, so that the server remembers the producer's id. */
+/**
+ * Rewrites an idempotent `XADD`, which this server could wrongly drop as a duplicate, by following it with
+ * ADD_IF_MISSING. The original is still fed, so that the server remembers the producer's id.
+ */
 const addOnce: Rewrite = ({ words }, fed) => {
   const { given, end } = streamOptions(words);
   const option = given.get('idmp') ?? given.get('idmpauto');
@@ -32,6 +44,7 @@ const addOnce: Rewrite = ({ words }, fed) => {
   return [...fed, command('EVAL', ADD_IF_MISSING, '1', key, id, ...plain)];
 };
 
+/** Follows a trim by `MINID` with DROP_EMPTY_NODE. */
 const trimWholeNodes: Rewrite = ({ words }, fed) =>
   streamOptions(words).given.has('minid') ? [...fed, dropEmptyNode(words[0] as Buffer)] : fed;
 
@@ -51,7 +64,7 @@ export class Rewriter {
     this.#scan = new EffectScan(this.#rules.map(({ name }) => name));
   }
 
-  /** `effects` end with a whole command. */
+  /** Returns the bytes to feed in place of `effects`, which must end with a whole command. */
   rewrite(effects: readonly Uint8Array[]): readonly Uint8Array[] {
     if (this.#rules.length === 0 || effects.length === 0) return effects;
     const bytes = joined(effects);
@@ -70,8 +83,9 @@ export class Rewriter {
 }
 
 /**
- * A trim by id can leave a node without entries at the head of a stream, and Redis 8.8 does not load an RDB with such a node.
- * Trims up to the first entry, which removes no entry. It has no effects, so each server must run it for itself.
+ * Removes an empty node from the head of a stream, by trimming up to the first entry. Redis stores a stream in nodes, a
+ * trim by id can leave the first node empty, and Redis 8.8 cannot load a snapshot with such a node. This trim removes
+ * no entry and is therefore not replicated, so each server must run the script itself.
  */
 const DROP_EMPTY_NODE = `#!lua flags=allow-oom
 if ARGV[1] then redis.call('SELECT', ARGV[1]) end
@@ -79,11 +93,11 @@ if redis.call('TYPE', KEYS[1]).ok ~= 'stream' then return end
 local first = redis.call('XRANGE', KEYS[1], '-', '+', 'COUNT', 1)[1]
 redis.call('XTRIM', KEYS[1], 'MINID', first and first[1] or '18446744073709551615-18446744073709551615')`;
 
-/** Without `database`, for the one that is selected. */
+/** Encodes a call of DROP_EMPTY_NODE for `key`. Without `database`, it applies to the selected database. */
 export const dropEmptyNode = (key: Buffer, ...database: readonly string[]): Buffer =>
   command('EVAL', DROP_EMPTY_NODE, '1', key, ...database);
 
-/** How many words each option has, with its name. A threshold may have `=` or `~` before it. */
+/** The number of words of each option, including its name. `=` or `~` before a threshold adds one more. */
 const WIDTHS: ReadonlyMap<string, number> = new Map(
   Object.entries({
     nomkstream: 1,
@@ -101,7 +115,7 @@ const WIDTHS: ReadonlyMap<string, number> = new Map(
 interface StreamOptions {
   /** For each option that is given, where its words begin and end. */
   readonly given: ReadonlyMap<string, readonly [start: number, end: number]>;
-  /** Position of the first word that is no option: the id of a new entry. */
+  /** Position of the first word after the options. In `XADD`, that word is the id of the new entry. */
   readonly end: number;
 }
 

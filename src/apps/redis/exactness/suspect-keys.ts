@@ -1,10 +1,17 @@
-/** Notes the keys that the leader's effects may leave different on other servers, and has the leader replicate them whole. */
+/**
+ * Tracks "suspect" keys on the leader: keys that may end up different on other servers when these replay the leader's
+ * replication stream, for example the result of `SORT … BY … STORE`. repair.ts passes the relevant commands of that
+ * stream (its "effects") to `see`, and then runs the commands from `take`, which replicate each suspect's whole value.
+ */
 import { command } from '../../resp/encode.ts';
 import { type Effect, keyword } from './effect-scan.ts';
 import { dropEmptyNode, streamOptions } from './rewriter.ts';
 import type { Guard } from './table.ts';
 
-/** Writes a key over with itself. ARGV: its database. */
+/**
+ * Overwrites a key with its own value, or deletes it again if it is absent, so that Redis replicates that. ARGV[1] is
+ * the database.
+ */
 const REPLICATE_KEY = `#!lua flags=allow-oom
 redis.call('SELECT', ARGV[1])
 local value = redis.call('DUMP', KEYS[1])
@@ -16,24 +23,27 @@ else
   redis.call('DEL', KEYS[1])
 end`;
 
-/** These carry a value, or a part of it, from their first word to their second. */
+/** The commands that move or copy a value, or a part of it, from their first key to their second key. */
 const CARRIERS = ['rename', 'renamenx', 'copy', 'lmove', 'rpoplpush'];
 
 interface Suspect {
   readonly database: string;
-  /** As Latin-1. */
+  /** The key's name, as a Latin-1 string. */
   readonly key: string;
-  /** False for a stream that may only have an empty node. */
+  /** False if the contents are the same everywhere, and the key is only a stream that may need `dropEmptyNode`. */
   readonly mayDiffer: boolean;
 }
 
 export class SuspectKeys {
-  /** The effects that `see` must get. */
+  /** The names of the effects that must be passed to `see`. */
   static readonly NAMES = ['select', 'sort', 'xadd', 'xtrim', 'move', 'swapdb', ...CARRIERS];
   readonly #guards: ReadonlySet<Guard>;
   #database = '0';
   #suspects = new Map<string, Suspect>();
-  /** Those of the last `take`. A client may carry their values elsewhere before they are repaired. */
+  /**
+   * The suspects that the last `take` returned. A client may still copy their values to other keys before the repair
+   * runs.
+   */
   #taken = new Map<string, Suspect>();
 
   constructor(guards: ReadonlySet<Guard>) {
@@ -56,7 +66,7 @@ export class SuspectKeys {
     else if (!this.isEmpty || this.#taken.size > 0) this.#follow(name, words);
   }
 
-  /** Returns the commands that repair all keys which were noted, and forgets them. */
+  /** Returns the commands that repair all current suspects, and starts a new, empty set of suspects. */
   take(): readonly Buffer[] {
     this.#taken = this.#suspects;
     this.#suspects = new Map();
@@ -69,7 +79,7 @@ export class SuspectKeys {
     });
   }
 
-  /** Must be called when the effects of the commands from `take` were seen. */
+  /** Forgets the suspects of the last `take`. Must be called once `see` has had the effects of their repair. */
   repaired(): void {
     if (this.#taken.size > 0) this.#taken.clear();
   }
@@ -91,6 +101,7 @@ export class SuspectKeys {
       if (both.includes(database)) for (const one of both) this.#add(Buffer.from(key, 'latin1'), mayDiffer, one);
   }
 
+  /** Marks the destination as suspect if a command moves or copies data out of a suspect key. */
   #follow(name: string, words: readonly Buffer[]): void {
     const mayDiffer = this.#find(words[0])?.mayDiffer;
     if (mayDiffer === undefined) return;
@@ -112,6 +123,6 @@ export class SuspectKeys {
   }
 }
 
-/** The words that follow this option. */
+/** Returns each word that directly follows an occurrence of `option`. */
 const after = (option: string, words: readonly Buffer[]): readonly Buffer[] =>
   words.filter((_, position) => keyword(words[position - 1]) === option);

@@ -1,14 +1,17 @@
 /**
- * What is known of each write command: whether its effects, replayed at any later time, give the leader's contents.
+ * Lists which Redis write commands are replicated exactly. A command is exact if replaying what it adds to the
+ * replication stream, at any later time, gives the same data as on the leader. A write command that no row accepts is
+ * refused (policy.ts).
+ *
  * docs/reference/redis-commands.md shows this table, and test/e2e/engine/differential.test.ts tests it.
  */
 
 type Product = 'redis' | 'valkey';
 
-/** The ways in which the worker makes a command exact. */
+/** The workarounds with which the worker makes a command exact. repair.ts and rewriter.ts implement them. */
 export type Guard = 'field-expiry' | 'idempotent-add' | 'sort' | 'trim' | 'empty-node' | 'consumers';
 
-/** For each product, the first version that a row is about. */
+/** For each product, the first version to which a row applies. A row does not apply to a product that is missing. */
 export type Since = Readonly<Partial<Record<Product, string>>>;
 
 interface Row {
@@ -28,7 +31,7 @@ export interface RefusedRow extends Row {
 
 const ALL: Since = { redis: '7.0', valkey: '7.2' };
 
-/** Exact as the server replicates them, unless a row of GUARDED is about them. */
+/** Commands that are exact as the server replicates them, except for the cases that GUARDED lists. */
 export const EXACT: readonly Row[] = [
   {
     since: ALL,
@@ -52,6 +55,7 @@ export const EXACT: readonly Row[] = [
   { since: { valkey: '9.0' }, commands: 'delifeq' },
 ];
 
+/** Commands that are exact only with a workaround. `defect` says what would go wrong without it. */
 export const GUARDED: readonly GuardedRow[] = [
   {
     since: ALL,
@@ -91,6 +95,7 @@ export const GUARDED: readonly GuardedRow[] = [
   },
 ];
 
+/** Commands that are known to be inexact and have no workaround. Clients get `reason` in the error reply. */
 export const REFUSED: readonly RefusedRow[] = [
   {
     since: ALL,

@@ -1,20 +1,25 @@
 /**
- * Collects which keys the commands of a replication stream change. The commands are never executed again: what they do depends
- * on the time, so a key whose expiry was extended just in time would be lost.
+ * Tracks which keys change on the source server during a live import (import-server.ts), by reading the source's
+ * replication stream. The import then copies those keys again. It does not replay the commands, because their results
+ * depend on the time: a key whose expiry was extended just in time on the source could already have expired in the
+ * cluster.
  */
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Connection } from './connection.ts';
 
-/** What must be copied. */
+/** The data that has changed on the source and must be copied again. */
 export interface Changed {
-  /** True if that is all there is: at first, and after a whole database has changed. */
+  /** True if all data must be copied: at the start, and after a command that affects a whole database. */
   everything: boolean;
   functions: boolean;
-  /** For each database the names of keys, in latin1, which keeps all bytes. */
+  /** The names of the changed keys, by database. They are latin1 strings, which preserve all bytes. */
   readonly keys: Map<number, Set<string>>;
 }
 
-/** What `COMMAND` says of a command. `first`, `last` and `step` are positions of keys; a negative `last` counts from the end. */
+/**
+ * Where a command's keys are, as `COMMAND` reports it. Keys are at every `step`th word from `first` to `last`. A
+ * negative `last` counts from the end.
+ */
 interface Syntax {
   readonly flags: readonly string[];
   readonly first: number;
@@ -24,7 +29,7 @@ interface Syntax {
 
 export type CommandTable = ReadonlyMap<string, Syntax>;
 
-/** The commands of a server by their names in lower case, such as `set` and `xgroup|create`. */
+/** Asks a server for its commands. The table is keyed by lower-case names, such as `set` and `xgroup|create`. */
 export async function commandTableOf(server: Connection): Promise<CommandTable> {
   const commands = (await server.call('COMMAND')) as unknown[][];
   const all = commands.flatMap((row) => [row, ...((row[9] ?? []) as unknown[][])]);
@@ -45,13 +50,18 @@ export class Changes {
   #database = 0;
   #asked: Promise<unknown> = Promise.resolve();
 
-  /** `askForKeys` is for commands whose keys have no fixed positions. */
+  /**
+   * `askForKeys` asks the source which keys a command has. It is used for commands whose keys have no fixed positions.
+   */
   constructor(table: CommandTable, askForKeys: (words: readonly Buffer[]) => Promise<readonly Buffer[]>) {
     this.#table = table;
     this.#askForKeys = askForKeys;
   }
 
-  /** Takes the next command of the stream. Throws UNSUPPORTED_FORMAT if it may change something that cannot be copied. */
+  /**
+   * Records the keys of the next replicated command. Throws UNSUPPORTED_FORMAT if the command may change something that
+   * cannot be copied.
+   */
   note(words: readonly Buffer[]): void {
     const name = lowerCase(words[0]);
     if (name === 'select') this.#database = Number(words[1]);

@@ -1,4 +1,7 @@
-/** A connection to any Redis server, for keys and values of any bytes. */
+/**
+ * A binary-safe connection from an import to the source server or to the cluster. It turns error replies into
+ * ScriptoriumErrors that name the server and the command.
+ */
 import type { Socket } from 'node:net';
 import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
 import { RespConnection } from '../../resp/connection.ts';
@@ -8,7 +11,7 @@ import type { Endpoint } from './endpoint.ts';
 
 export type Words = readonly (string | Uint8Array)[];
 
-/** As long as Redis itself waits for the other end of a replication link. */
+/** How long a server may stay silent before its connection fails. Redis waits equally long on a replication link. */
 export const SILENCE_MILLIS = 60_000;
 
 export class Connection extends RespConnection<unknown> {
@@ -16,7 +19,7 @@ export class Connection extends RespConnection<unknown> {
   readonly #socket: Socket;
   #unanswered = 0;
 
-  /** Failures show in the first call. */
+  /** Connects and logs in. If either fails, the first call rejects. */
   constructor({ name, credentials, dial }: Endpoint) {
     const socket = dial();
     super(socket, binaryReplyParser, (why) => unreachable(name, why));
@@ -25,12 +28,18 @@ export class Connection extends RespConnection<unknown> {
     if (credentials.length > 0) this.call('AUTH', ...credentials).catch(() => {});
   }
 
-  /** Text comes as a Buffer, a number as a string. Rejects with UNREACHABLE, MEMORY_FULL, UNSUPPORTED_FORMAT or BAD_OPTION. */
+  /**
+   * Sends one command. In the reply, strings are Buffers and numbers are strings. Rejects with UNREACHABLE,
+   * MEMORY_FULL, UNSUPPORTED_FORMAT or BAD_OPTION.
+   */
   async call(...words: Words): Promise<unknown> {
     return (await this.pipeline([words]))[0];
   }
 
-  /** Sends all commands at once. Rejects with UNREACHABLE, or if any is refused; the others are executed nevertheless. */
+  /**
+   * Sends all commands at once, and resolves with their replies. Rejects if the connection fails or a command is
+   * refused. A refusal does not keep the other commands from being executed.
+   */
   async pipeline(commands: readonly Words[]): Promise<unknown[]> {
     if (commands.length === 0) return [];
     this.#unanswered++;
@@ -43,13 +52,16 @@ export class Connection extends RespConnection<unknown> {
     }).finally(() => --this.#unanswered === 0 && this.#socket.setTimeout(0));
   }
 
-  /** Names are in lower case, also those of the commands of modules. */
+  /**
+   * Returns the fields of these sections of `INFO`. Field names are converted to lower case, because the statistics of
+   * module commands may use upper case.
+   */
   async info(...sections: readonly string[]): Promise<ReadonlyMap<string, string>> {
     const lines = String(await this.call('INFO', ...sections)).matchAll(/^([^:\s]+):(.*)\r$/gm);
     return new Map([...lines].map(([, name = '', value = '']) => [name.toLowerCase(), value]));
   }
 
-  /** For each database that has keys, how many. */
+  /** Returns the number of keys in each database that is not empty. */
   async keyCounts(): Promise<ReadonlyMap<number, number>> {
     const lines = [...(await this.info('keyspace'))];
     return new Map(lines.map(([name, value]) => [Number(name.slice(2)), Number(/keys=(\d+)/.exec(value)?.[1])]));
@@ -77,7 +89,7 @@ function refusal(name: string, [verb, subject]: Words, { message }: Error): Scri
   const argument = subject === undefined ? '' : ` ${JSON.stringify(String(subject).slice(0, 100))}`;
   const what = verb === 'AUTH' ? 'the login' : `${verb}${argument}`;
   const why = HINTS.find(([pattern]) => pattern.test(message))?.[1] ?? '';
-  // The reply to a command that the server does not have quotes its arguments.
+  // The reply to an unknown command quotes the arguments. Remove them, because they may hold a password or user data.
   const reply = message.replace(/, with args beginning.*/s, '');
   return new ScriptoriumError(code, `${name} refuses ${what} (${reply})${why}`);
 }

@@ -1,24 +1,31 @@
-/** Copies keys with `DUMP` and `RESTORE`, which keep all of a value: also the expiry of fields, and the groups of a stream. */
+/**
+ * Copies keys from a source server into the cluster, for an import. It uses `DUMP` and `RESTORE`, which preserve a
+ * whole value, including the expiry of hash fields and the consumer groups of a stream.
+ */
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Changed } from './changes.ts';
 import type { Connection, Words } from './connection.ts';
 import { MARKER, type Target } from './target.ts';
 
 const BATCH_KEYS = 500;
-/** A batch ends with the key by which it has so much of the source's memory. */
+/** A batch ends once its keys take this much memory on the source. */
 const BATCH_BYTES = 8 * 1024 * 1024;
 
-/** Gets a line that says how far the work is. */
+/** Receives a line of text that describes the progress of the import. */
 export type Progress = (text: string) => void;
 
 export const totalOf = (counts: Iterable<number>): number => [...counts].reduce((sum, count) => sum + count, 0);
 
-/** Copies all keys and functions into an empty target. What changes meanwhile must be copied again. */
+/**
+ * Copies all keys and functions into an empty target. The caller must copy again whatever changes on the source
+ * meanwhile.
+ */
 export async function copyAll(source: Connection, target: Target, progress: Progress): Promise<void> {
   await source.call('SELECT', '0');
   if ((await source.call('EXISTS', MARKER)) === '1')
     throw new ScriptoriumError('BAD_OPTION', `${source.name} is itself an unfinished import: it has the key ${MARKER}`);
-  await copyFunctions(source, target); // first, because even none of them show whether the engine reads the source's format
+  // Functions go first. Even an empty dump of functions shows whether the cluster can read the source's format.
+  await copyFunctions(source, target);
   const counts = await source.keyCounts();
   const total = totalOf(counts.values());
   let copied = 0;
@@ -46,7 +53,7 @@ export async function copyChanged(source: Connection, target: Target, changed: C
   }
 }
 
-/** Selects the database, and yields at least those of its keys that exist all the while. */
+/** Selects the database, and yields its keys in batches. Every key that exists during the whole scan is included. */
 async function* scan(source: Connection, database: number, ...filter: Words): AsyncGenerator<Buffer[], void> {
   await source.call('SELECT', `${database}`);
   let cursor = '0';
@@ -61,7 +68,10 @@ async function copyFunctions(source: Connection, target: Target): Promise<void> 
   await target.write(0, [['FUNCTION', 'RESTORE', (await source.call('FUNCTION', 'DUMP')) as Buffer, 'FLUSH']]);
 }
 
-/** The source has selected the database. Keys that it no longer has are deleted. */
+/**
+ * Copies `keys` to the target, and deletes there the keys that the source no longer has. The source connection must
+ * have selected `database`.
+ */
 async function copyKeys(source: Connection, target: Target, database: number, keys: readonly Buffer[]): Promise<void> {
   const sizes = await source.pipeline(keys.map((key) => ['MEMORY', 'USAGE', key]));
   for (let start = 0, end = 0; start < keys.length; start = end) {
@@ -73,7 +83,10 @@ async function copyKeys(source: Connection, target: Target, database: number, ke
   }
 }
 
-/** `expiry` is -1 for a key that stays, and -2 for one that is gone. */
+/**
+ * Returns the command that copies or deletes one key. `expiry` is the reply to `PEXPIRETIME`: a time, -1 if the key
+ * never expires, or -2 if the key does not exist.
+ */
 const writeOf = (key: Buffer, value: Buffer | null, expiry: string): Words =>
   value === null || expiry === '-2'
     ? ['UNLINK', key]

@@ -1,11 +1,11 @@
-/** Where a Redis server is, and how to log in. Passwords never appear in messages. */
+/** Parses the URL of an import's source or target into an address and a login. Passwords never appear in messages. */
 import { readFileSync } from 'node:fs';
 import { connect, isIP, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls, createSecureContext } from 'node:tls';
 import { ScriptoriumError } from '../../../base/errors.ts';
 
 export interface Endpoint {
-  /** For messages, such as `the source at 127.0.0.1:6379`. */
+  /** Names the server in messages, for example `the source at 127.0.0.1:6379`. */
   readonly name: string;
   /** The arguments of `AUTH`; none if no login is needed. */
   readonly credentials: readonly string[];
@@ -14,12 +14,12 @@ export interface Endpoint {
 
 const DEFAULT_PORT = 6379;
 const TLS_FILES = ['ca', 'cert', 'key'];
-/** The certificates of a cluster need not name a host. */
+/** The URL parameter that turns off the check of the host name. A cluster's certificates need not name a host. */
 const ANY_HOST = 'any-host';
 
 /**
- * Reads `redis://[[user]:password@]host[:port]`, or `rediss://…[?ca=FILE&cert=FILE&key=FILE&any-host=true]` for TLS. `defaultPassword` is
- * used if the URL has none. Throws BAD_OPTION.
+ * Parses `redis://[[user]:password@]host[:port]`, or `rediss://…[?ca=FILE&cert=FILE&key=FILE&any-host=true]` for TLS.
+ * `role` names the server in messages. `defaultPassword` is used if the URL has no password. Throws BAD_OPTION.
  */
 export function endpointOf(role: string, text: string, defaultPassword = ''): Endpoint {
   try {

@@ -1,4 +1,7 @@
-/** Fills a cluster from an RDB file. A scratch server loads all of the file first, so that no part of a damaged one gets in. */
+/**
+ * Imports an RDB file (Redis' snapshot format) into an empty cluster. A temporary Redis server first loads the whole
+ * file, and the keys are then copied from that server. So no part of a damaged file reaches the cluster.
+ */
 import { type FileHandle, open } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -11,7 +14,7 @@ import { copyAll, type Progress, totalOf } from './copy.ts';
 import type { Endpoint } from './endpoint.ts';
 import { Target } from './target.ts';
 
-/** An RDB ends with this byte and a checksum of eight. */
+/** An RDB file ends with this byte and an 8-byte checksum. Its header also has 9 bytes (EDGE_BYTES). */
 const END_OF_FILE = 0xff;
 const EDGE_BYTES = 9;
 const OUTPUT_BYTES = 64 * 1024;
@@ -19,15 +22,18 @@ const OUTPUT_BYTES = 64 * 1024;
 export interface FileImport {
   readonly path: string;
   readonly cluster: Endpoint;
-  /** The program of the scratch server, and the file with its settings. */
+  /** The program to run as the temporary server. `config` is the path of its configuration file. */
   readonly server: string;
   readonly config: string | undefined;
   readonly progress: Progress;
-  /** Its reason is what the import rejects with. */
+  /** Cancels the import, which then rejects with the signal's reason. */
   readonly signal: AbortSignal;
 }
 
-/** Rejects with CORRUPT if the file is damaged, and with UNSUPPORTED_FORMAT if it is too new. */
+/**
+ * Runs the import, and resolves with the number of keys. Rejects with CORRUPT if the file is damaged, and with
+ * UNSUPPORTED_FORMAT if its format is too new.
+ */
 export async function importFile(options: FileImport): Promise<{ readonly keys: number }> {
   const { path } = options;
   const file = await open(path).catch((cause: Error) => {
@@ -44,7 +50,10 @@ export async function importFile(options: FileImport): Promise<{ readonly keys: 
   }
 }
 
-/** A server ignores what follows an RDB, such as the commands of an append-only file. */
+/**
+ * Checks that the file begins and ends like an RDB file. A Redis server would silently ignore data after the RDB part,
+ * such as the commands in an append-only file.
+ */
 async function checkEdges(file: FileHandle, path: string): Promise<void> {
   const status = await file.stat();
   const edge = async (position: number) => (await file.read(Buffer.alloc(EDGE_BYTES), 0, EDGE_BYTES, position)).buffer;
@@ -64,13 +73,13 @@ async function copyThroughServer(file: FileHandle, target: Target, options: File
   const stop = (): void => void server.stop();
   signal.addEventListener('abort', stop);
   async function* state(): AsyncGenerator<Uint8Array, void> {
-    printed = ''; // what the server says at its start is not about the file
+    printed = ''; // discard the server's startup output, which is not about the file
     yield* blocksOf(file, progress);
   }
   try {
     signal.throwIfAborted();
     if (!(await load(server, state()))) {
-      await server.stop(); // all of its output has come then
+      await server.stop(); // wait for all of its output
       throw notLoaded(options, printed);
     }
     const source = new Connection({
@@ -91,7 +100,7 @@ async function copyThroughServer(file: FileHandle, target: Target, options: File
   }
 }
 
-/** Returns whether the server has accepted the state. */
+/** Loads an RDB into the temporary server. Resolves with whether the server has accepted it. */
 async function load(server: Server, state: AsyncIterable<Uint8Array>): Promise<boolean> {
   const control = await connectWhenUp(server);
   try {

@@ -1,6 +1,13 @@
 /**
- * Moves a running Redis into a cluster: copies all keys, then in rounds those that have changed, and the last of them while
- * writes are paused. The source refuses writes before the cluster counts as complete, so it acknowledges none that is lost.
+ * Imports the data of a running Redis server (the source) into an empty cluster, while the source stays in use.
+ *
+ * The import copies all keys, and then works in rounds, each of which copies the keys that have changed since the last
+ * round. At the "cut-over", it pauses the source's writes, runs a last round, and "fences" the source: it configures
+ * the source to refuse all writes. Only then is the cluster marked as complete, so the source acknowledges no write
+ * that the cluster lacks.
+ *
+ * changes.ts tracks the changed keys, copy.ts copies them, and target.ts guards the cluster. import-file.ts imports an
+ * RDB file instead.
  */
 
 import type { Socket } from 'node:net';
@@ -15,24 +22,33 @@ import { copyAll, copyChanged, copyType, type Progress, totalOf } from './copy.t
 import type { Endpoint } from './endpoint.ts';
 import { Target } from './target.ts';
 
-/** Rest between rounds until the cut-over is wanted. A key that changes often is copied once for all of that. */
+/**
+ * The pause between rounds until the cut-over is requested. A key that changes many times within it is copied only
+ * once.
+ */
 const REST_MILLIS = 500;
-/** The cut-over is given up after so many rounds that were not the fastest so far. */
+/** The cut-over fails after this many rounds that were no faster than the fastest round before them. */
 const MAX_FUTILE_ROUNDS = 20;
-/** The last round may take this share of the pause. The rest is for the fence. */
+/** The last round may take this share of the allowed write pause. The rest is reserved for fencing the source. */
 const DRAIN_SHARE = 0.8;
-/** No server has so many replicas, so it answers writes with `NOREPLICAS`. Unlike `REPLICAOF`, this starts no Sentinel failover. */
+/**
+ * The settings that fence the source. No server has this many replicas, so the source answers writes with `NOREPLICAS`.
+ * Unlike `REPLICAOF`, these settings trigger no Sentinel failover.
+ */
 const FENCE = { 'min-replicas-to-write': '1000000', 'min-replicas-max-lag': '10' };
 
 export interface ServerImport {
   readonly source: Endpoint;
   readonly cluster: Endpoint;
-  /** The longest pause of the source's writes. If that is not enough, they go on, and the cut-over is tried again. */
+  /**
+   * The longest time for which the source's writes may be paused. If the last round needs longer, writes resume and the
+   * cut-over is tried again.
+   */
   readonly maxPauseMillis: number;
   /** Called when the first copy is complete. Resolves when the cut-over is wanted. */
   cutOverWanted(): Promise<void>;
   readonly progress: Progress;
-  /** Its reason is what the import rejects with. It has no effect once the source is being fenced. */
+  /** Cancels the import, which then rejects with the signal's reason. It has no effect once fencing has begun. */
   readonly signal: AbortSignal;
 }
 
@@ -43,7 +59,7 @@ export interface CutOver {
   readonly undo: string;
 }
 
-/** After an error whose outcome is not `unknown`, the source takes writes as before. */
+/** Runs the import. If it rejects with an error whose outcome is not `unknown`, the source accepts writes as before. */
 export async function importServer(options: ServerImport): Promise<CutOver> {
   const source = new Connection(options.source);
   const cluster = new Connection(options.cluster);
@@ -100,7 +116,7 @@ class Migration {
     this.#link.close(reason);
   }
 
-  /** Copies all that the source has changed before the call. Returns how long that took, in milliseconds. */
+  /** Copies everything that changed on the source before the call. Returns how long that took, in milliseconds. */
   async #round(changes: Changes, target: Target): Promise<number> {
     const source = this.#source;
     const began = systemClock.now();
@@ -119,6 +135,7 @@ class Migration {
     return Math.ceil(systemClock.now() - began);
   }
 
+  /** Makes the first full copy, and then runs rounds until the cut-over is requested. */
   async #follow(round: () => Promise<number>): Promise<void> {
     await round();
     let isWanted = false;
@@ -130,7 +147,10 @@ class Migration {
       this.#options.progress(`following: the latest changes took ${await round()} ms to copy`);
   }
 
-  /** Returns the time at which the pause began. It still lasts, and the cluster has everything. */
+  /**
+   * Pauses the source's writes and copies the last changes, retrying until that fits into the allowed pause. Returns
+   * the time at which the pause began. On return, writes are still paused and the cluster has all data.
+   */
   async #pauseAndDrain(round: () => Promise<number>, target: Target): Promise<number> {
     const { maxPauseMillis, progress } = this.#options;
     let fastest = Number.POSITIVE_INFINITY;
@@ -146,7 +166,7 @@ class Migration {
       await target.check();
       if (systemClock.now() - pausedAt < maxPauseMillis * DRAIN_SHARE) return pausedAt;
       await this.#source.call('CLIENT', 'UNPAUSE');
-      await pause(maxPauseMillis); // or the pauses would add up to one
+      await pause(maxPauseMillis); // let clients write, or consecutive pauses would act as one long pause
     }
     const why = `the changes of ${this.#source.name} take ${fastest} ms or more to copy`;
     throw new ScriptoriumError('OVERLOADED', `${why}; allow a longer pause, or import when it has fewer writes`);
@@ -157,7 +177,7 @@ class Migration {
     this.#isFencing = true;
     try {
       await this.#source.call('CONFIG', 'SET', ...Object.entries(FENCE).flat());
-      await round(); // finds nothing, unless somebody has ended the pause, or it has just run out
+      await round(); // finds no changes, unless the pause ended before the fence was in place
     } catch (cause) {
       const state = 'the cluster may lack the last writes, and the source may refuse new ones';
       const remedy = `run \`${undo}\` on the source, and import again`;
@@ -173,7 +193,10 @@ async function offsetOf(source: Connection): Promise<number> {
   throw new ScriptoriumError('BAD_OPTION', `${source.name} is no primary; name the server that takes the writes`);
 }
 
-/** Refuses now what would fail at the cut-over. Returns the command that undoes the fence. */
+/**
+ * Checks that the source can be imported, and tries the cut-over's commands harmlessly, so that a problem shows before
+ * the copy. Returns the command that undoes the fence.
+ */
 async function checkSource(source: Connection): Promise<string> {
   const server = await source.info('server');
   const refuse = (why: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', `${source.name} ${why}`);
@@ -191,7 +214,10 @@ async function checkSource(source: Connection): Promise<string> {
 const KEEP_ALIVE = command('REPLCONF', 'ACK', '0');
 const KEEP_ALIVE_MILLIS = 250;
 
-/** Receives the replication stream of a running server, without the state before it. It acknowledges nothing, so `WAIT` never counts it. */
+/**
+ * Connects to the source as a replica, and receives its replication stream without the initial copy of the data. It
+ * always acknowledges offset 0, so `WAIT` on the source never counts it as a replica that has a write.
+ */
 class ReplicaLink {
   readonly #endpoint: Endpoint;
   readonly #socket: Socket;
@@ -207,7 +233,10 @@ class ReplicaLink {
     this.#socket.on('close', () => this.close(new Error('it closed the replication link')));
   }
 
-  /** Resolves when all later commands will be given to `executed`. If that throws, the link is closed. */
+  /**
+   * Starts the stream. Once this resolves, every command that the source replicates is passed to `executed`. If
+   * `executed` throws, the link is closed.
+   */
   async open(executed: (words: readonly Buffer[]) => void): Promise<void> {
     try {
       await this.#skipState(await this.#handshake());
@@ -227,7 +256,10 @@ class ReplicaLink {
     this.#keepAlive();
   }
 
-  /** Resolves when the commands up to this offset were given out. Rejects if the link is closed, also after that. */
+  /**
+   * Resolves when all commands up to `offset` were passed to `executed`. Rejects if the link is closed, even if the
+   * offset was reached.
+   */
   async reach(offset: number): Promise<void> {
     const late = (): Error => this.close(new Error('its replication stream stands still'));
     while (this.#failure === null && this.#offset < offset) {
@@ -240,7 +272,7 @@ class ReplicaLink {
     if (this.#failure !== null) throw this.#failure;
   }
 
-  /** Returns the first reason for which it was closed. */
+  /** Closes the link. Returns the reason that the first call gave. */
   close(reason: Error = new Error('the replication link was closed')): Error {
     this.#failure ??= isScriptoriumError(reason) ? reason : unreachable(this.#endpoint.name, reason.message);
     this.#socket.destroy();
@@ -248,7 +280,10 @@ class ReplicaLink {
     return this.#failure;
   }
 
-  /** Returns the mark with which the state ends. The filter makes it a state without keys. */
+  /**
+   * Logs in and requests the stream. `rdb-filter-only` makes the source send an initial RDB without keys. Returns the
+   * marker with which that RDB ends.
+   */
   async #handshake(): Promise<string> {
     const { credentials } = this.#endpoint;
     const login = credentials.length === 0 ? [] : [['AUTH', ...credentials]];
@@ -261,7 +296,10 @@ class ReplicaLink {
     return (await expectLine(this.#socket, /^\$EOF:(.{40})$/))[1] as string;
   }
 
-  /** Nothing follows the mark until the first acknowledgement. */
+  /**
+   * Discards the initial RDB. The source sends nothing after `mark` until the first acknowledgement, so only the last
+   * bytes need to be compared.
+   */
   async #skipState(mark: string): Promise<void> {
     let tail = '';
     for await (const bytes of this.#socket.iterator({ destroyOnReturn: false })) {

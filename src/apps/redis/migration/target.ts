@@ -1,9 +1,16 @@
-/** The cluster while an import fills it through its Redis port. It never deletes what somebody else has written. */
+/**
+ * The cluster that an import fills through its Redis port. This class checks that the cluster starts empty and that no
+ * other client writes to it, and empties it again if the import fails. It does not empty a cluster to which another
+ * client has written.
+ */
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { type CommandTable, commandTableOf } from './changes.ts';
 import type { Connection, Words } from './connection.ts';
 
-/** This key is in database 0 from the first write of an import to its last. It keeps a second import out. */
+/**
+ * This key exists in database 0 for the whole duration of an import. It marks the data as incomplete, and keeps a
+ * second import out.
+ */
 export const MARKER = 'scriptorium:unfinished-import';
 
 const HOW_TO_EMPTY = 'if nothing in it is needed, run FLUSHALL and FUNCTION FLUSH there, and import again';
@@ -12,7 +19,10 @@ const SET_MARKER = ['SET', MARKER, 'the data of this cluster is incomplete', 'NX
 export class Target {
   readonly #cluster: Connection;
   readonly #table: CommandTable;
-  /** How many write commands the server should have executed: those before the import, and those of the import. */
+  /**
+   * How many write commands the cluster's server should have executed, before and during the import. A higher count
+   * reveals another writer.
+   */
   #expectedWrites = 0;
   #evictedBefore = '';
 
@@ -22,8 +32,9 @@ export class Target {
   }
 
   /**
-   * Lets `work` fill the cluster. Rejects with NOT_EMPTY if it has keys or functions. If `work` fails, the cluster is emptied
-   * again, unless it fails with CONNECTION_LOST: then the cluster may be in use. The message says what became of it.
+   * Marks the cluster as being imported, and runs `work` to fill it. Rejects with NOT_EMPTY if the cluster has keys or
+   * functions. If `work` fails, the cluster is emptied again, and the error message says whether that succeeded. The
+   * exception is CONNECTION_LOST, after which the cluster is left alone because it may already be in use.
    */
   static async fill<T>(cluster: Connection, work: (target: Target) => Promise<T>): Promise<T> {
     const target = new Target(cluster, await commandTableOf(cluster));
@@ -42,7 +53,8 @@ export class Target {
   }
 
   async write(database: number, commands: readonly Words[]): Promise<void> {
-    await this.#cluster.call('SELECT', `${database}`); // by itself: if it fails, the writes must not go to another database
+    // SELECT is sent separately. If it failed within the pipeline, the writes would go to another database.
+    await this.#cluster.call('SELECT', `${database}`);
     this.#expectedWrites += commands.length;
     await this.#cluster.pipeline(commands);
   }
@@ -57,7 +69,7 @@ export class Target {
     throw new ScriptoriumError('MEMORY_FULL', `${this.#cluster.name} has evicted keys; raise its maxmemory`);
   }
 
-  /** Declares the data complete. */
+  /** Removes the marker key, which declares the data complete. */
   finish(): Promise<void> {
     return this.write(0, [['DEL', MARKER]]).catch((cause: Error) => {
       const message = `all data is in the cluster, but the key ${MARKER} may be too; delete it (${cause.message})`;
@@ -82,7 +94,9 @@ export class Target {
     await this.write(0, [['FUNCTION', 'FLUSH'], ['FLUSHALL', 'ASYNC'], ...then]);
   }
 
-  /** Returns the count of evicted keys. */
+  /**
+   * Rejects with NOT_EMPTY if another client has written to the cluster. Returns the server's count of evicted keys.
+   */
   async #checkNoOtherWriter(): Promise<string> {
     const { writes, evicted } = await this.#statistics();
     if (writes <= this.#expectedWrites) return evicted;

@@ -1,12 +1,13 @@
 /**
- * What a Redis server can do, as text such as `redis=7.2 valkey=9.1 databases=16 module:search=80000`. A server that is fed a
- * command that it does not know goes on without it. So the log and snapshots say what their writer could do, and a server that
- * can do less refuses them.
+ * Describes and compares the capabilities of Redis servers, as text such as `redis=7.2 valkey=9.1 databases=16
+ * module:search=80000`. A Redis replica silently skips a replicated command that it does not know, and would lose data
+ * that way. So the log and snapshots record the capabilities of the server that wrote them, and a worker whose server
+ * has fewer refuses them.
  */
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Control } from './control.ts';
 
-/** Earlier versions replicate scripts instead of their effects. */
+/** Redis versions before 7.0 can replicate a script itself, instead of the writes that it makes. */
 export const MIN_CAPABILITIES = 'redis=7.0';
 
 const withoutPatch = (version: string): string => version.split('.').slice(0, 2).join('.');
@@ -30,7 +31,7 @@ const parse = (capabilities: string): ReadonlyMap<string, readonly number[]> =>
     }),
   );
 
-/** Whether a server with the abilities `own` can do all that one with `needed` can. */
+/** Returns whether the capabilities `own` include everything in `needed`, at the same or a later version. */
 export function covers(own: string, needed: string): boolean {
   const has = parse(own);
   return [...parse(needed)].every(([name, [major = 0, minor = 0]]) => {
@@ -39,7 +40,10 @@ export function covers(own: string, needed: string): boolean {
   });
 }
 
-/** Throws CODE_MISSING unless `own` covers the abilities of the server that has written `what`. */
+/**
+ * Throws CODE_MISSING unless `own` covers `written`, the capabilities of the server that wrote `what` (the log or a
+ * snapshot).
+ */
 export function checkCapabilities(own: string, written: Uint8Array, what: string): void {
   const needed = Buffer.from(written).toString('utf8', 0, 4096);
   if (covers(own, needed)) return;

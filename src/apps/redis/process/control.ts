@@ -1,4 +1,7 @@
-/** The worker's own connection to its Redis server. Clients can close it (`CLIENT KILL`); it is then opened again. */
+/**
+ * The worker's own connection to its Redis server, for administrative commands. A client can close this connection with
+ * `CLIENT KILL`. It is then reopened, and the unanswered commands are sent again.
+ */
 import type { Socket } from 'node:net';
 import { pause } from '../../../base/clock.ts';
 import { command } from '../../resp/encode.ts';
@@ -19,7 +22,7 @@ interface Call {
 export class Control {
   readonly login: Login;
   #socket: Socket | null = null;
-  /** Commands without a reply, in order. */
+  /** The commands that still wait for their replies, oldest first. */
   #calls: Call[] = [];
   #closed: Error | null = null;
 
@@ -28,8 +31,8 @@ export class Control {
   }
 
   /**
-   * Sends a command that does no harm if it is executed twice. Rejects with a Refusal, and with another error if the server
-   * cannot be reached.
+   * Sends a command, and resolves with its reply. The command must be safe to execute twice, because it is resent after
+   * a reconnect. Rejects with a Refusal for an error reply, and with another error if the server cannot be reached.
    */
   call(...words: readonly string[]): Promise<unknown> {
     return this.#send(command(...words));
@@ -47,7 +50,7 @@ export class Control {
     }
   }
 
-  /** The fields of these sections of `INFO`, in order. A name may come more than once. */
+  /** Returns the fields of these sections of `INFO`, in order. A name may occur more than once. */
   async info(...sections: readonly string[]): Promise<readonly (readonly [name: string, value: string])[]> {
     const text = String(await this.retry(command('INFO', ...sections)));
     return [...text.matchAll(/^(\w+):(.*)\r$/gm)].map(([, name = '', value = '']) => [name, value]);

@@ -1,4 +1,7 @@
-/** Looks after a Redis server once a second: notices if it hangs, takes no connections, or has changed. */
+/**
+ * Polls a worker's Redis server once a second. It reports to host.ts when the server hangs, when it accepts no new
+ * connections, and when its count of writes changes.
+ */
 
 import { pause, setStallAwareTimeout, systemClock } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/log.ts';
@@ -12,13 +15,15 @@ const POLL_MILLIS = 1000;
 export interface HealthCheckOptions extends AdmissionCheckOptions {
   /** How long the server may take to answer, in its present role. */
   timeoutMillis(): number;
-  /** Called once a second, unless the last call has not ended. */
+  /** Called once a second, unless the previous call is still running. */
   beat(): Promise<void>;
   /** Called when the server has not answered in time. */
   silent(cause: Error): void;
-  /** Called when the server serves the connections that it has, but will take no more. */
+  /** Called when the server still serves its existing connections, but persistently accepts no new ones. */
   unreachable(cause: unknown): void;
-  /** Called when the server's own count of writes has changed. It also counts those that the server does not replicate. */
+  /**
+   * Called when the server's count of writes has changed. The count includes writes that the server does not replicate.
+   */
   written(): void;
   failed(cause: unknown): void;
 }
@@ -62,7 +67,7 @@ export class HealthCheck {
   }
 }
 
-/** So many checks in a row must fail alike before something is done about it. */
+/** How many consecutive checks must fail for the same reason before the worker acts. */
 const MAX_FAILURES = 3;
 const ANSWER_MILLIS = 200;
 const FULL = 'max number of clients reached';
@@ -75,10 +80,13 @@ interface AdmissionCheckOptions {
   isUnused(): boolean;
 }
 
-/** Finds out whether a Redis server takes new connections. The worker's own are old, and work on when no client can get in. */
+/**
+ * Checks whether a Redis server accepts new connections. The worker's long-lived connections cannot show that, because
+ * they keep working when no client can connect.
+ */
 class AdmissionCheck {
   readonly #options: AdmissionCheckOptions;
-  /** `maxclients` as the server was started with. */
+  /** The value of `maxclients` with which the server was started. */
   readonly #maxClients: Promise<string>;
   #failures = 0;
   #refusal: string | null = null;
@@ -89,12 +97,15 @@ class AdmissionCheck {
     this.#maxClients.catch(() => {}); // reported by the check that needs it
   }
 
-  /** Why the server took no connection at the last check; null if it did. */
+  /** Why the server refused a connection at the last check, or null if it accepted the connection. */
   get whyNot(): string | null {
     return this.#refusal === null ? null : `the Redis server takes no new connections: ${this.#refusal}`;
   }
 
-  /** Rejects if the server must be replaced. One that is full of clients is not: the next one would be just as full. */
+  /**
+   * Tries a new connection, and rejects if the server must be replaced. A server that is full of real clients is kept,
+   * because its replacement would be just as full.
+   */
   async check(): Promise<void> {
     const { control, log, isUnused } = this.#options;
     const refusal = await this.#probe();
@@ -105,7 +116,7 @@ class AdmissionCheck {
       const maxClients = await this.#maxClients;
       const [, now] = (await control.retry(command('CONFIG', 'GET', 'maxclients'))) as readonly string[];
       if (Number(now) < Number(maxClients)) {
-        // Whoever has lowered it cannot connect to undo that.
+        // A client has lowered `maxclients`, and can no longer connect to undo that.
         await control.retry(command('CONFIG', 'SET', 'maxclients', maxClients));
         log.warn({ from: now, to: maxClients }, 'a lowered `maxclients` kept clients out, and was set back');
         return;
@@ -115,7 +126,7 @@ class AdmissionCheck {
     throw new Error(`${this.whyNot}`);
   }
 
-  /** Resolves with the reason if a new connection is not served. */
+  /** Opens a new connection. Resolves with null if the server serves it, and otherwise with the reason. */
   async #probe(): Promise<string | null> {
     const { control } = this.#options;
     const socket = dial(control.login);
@@ -124,20 +135,21 @@ class AdmissionCheck {
       socket.on('error', ({ code, message }: NodeJS.ErrnoException) => {
         // A full server closes at once, so the login may fail to be written before its answer is read.
         if (code === 'EPIPE' || code === 'ECONNRESET') resolve(FULL);
-        else if (code !== 'EAGAIN') resolve(message); // its backlog also fills during a long command
+        else if (code !== 'EAGAIN') resolve(message); // EAGAIN is a full backlog, which a long command also causes
       });
     });
-    // A server that is at work answers nobody. Only one that answers others meanwhile is to blame.
-    let isOver = false;
+    // A server that is busy with a long command answers nobody, which is no fault. The probe therefore fails only if
+    // the server answers PINGs on the existing connection while it ignores the new connection.
+    let isDecided = false;
     const ignored = async (): Promise<string> => {
-      for (let round = 0; round < 3 && !isOver; round++) {
+      for (let round = 0; round < 3 && !isDecided; round++) {
         await pause(ANSWER_MILLIS);
-        if (!isOver) await control.retry(PING).catch(() => {});
+        if (!isDecided) await control.retry(PING).catch(() => {});
       }
       return 'it does not accept them, and may be out of file descriptors';
     };
     return await Promise.race([answered, ignored()]).finally(() => {
-      isOver = true;
+      isDecided = true;
       socket.destroy();
     });
   }

@@ -11,7 +11,7 @@ export interface Login {
   readonly secret: string;
 }
 
-/** Connects and sends one command that logs in. Its reply is one line, which begins with `+` if it has succeeded. */
+/** Connects and sends `AUTH`. The caller must read the one-line reply, which begins with `+` on success. */
 export function dial({ socket: path, secret }: Login): Socket {
   const socket = connect(path);
   socket.write(command('AUTH', WORKER_USER, secret));

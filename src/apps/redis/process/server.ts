@@ -1,4 +1,7 @@
-/** Runs a Redis server as a child process. It listens on a Unix socket in a private directory, and never outlives the worker. */
+/**
+ * Runs a Redis server as a child process. The server listens on a Unix socket in a private directory, and never
+ * outlives the worker.
+ */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -13,26 +16,31 @@ import { Control, Refusal } from './control.ts';
 import { type Login, WORKER_USER } from './login.ts';
 
 export interface Server {
-  /** Private, and removed with the server. */
+  /** The server's private working directory. It is removed when the server ends. */
   readonly directory: string;
   readonly login: Login;
-  /** Resolves with the reason when its process has ended. */
+  /** Resolves with the reason when the server's process has ended. */
   readonly ended: Promise<string>;
   stop(): Promise<void>;
 }
 
 const START_MILLIS = 10_000;
 const POLL_MILLIS = 2;
-/** Of what the server prints, so much is kept for error messages. */
+/** How many characters from the end of the server's output are kept for error messages. */
 const OUTPUT_TAIL = 400;
 
 /**
- * A shell that reads two lines: the number of the server's process group, and an empty one when the server has ended. If its input
- * ends before the second, the worker has died, and it kills the group. Then it removes the directory.
+ * A watchdog shell script that cleans up even if the worker is killed. The worker writes two lines to its input: the
+ * server's process group id at the start, and an empty line when the server has ended. If the input ends before the
+ * second line, the worker has died, and the script kills the process group. In both cases it then removes the server's
+ * directory.
  */
 const KEEPER = 'trap "" TERM INT HUP; read group; read ended || kill -KILL "-$group"; rm -rf "$0"';
 
-/** Rejects with BAD_OPTION if there is no such program. `config`: a file with settings, of which some are overruled. */
+/**
+ * Starts the server. `config` is the path of the operator's configuration file; the worker overrides some of its
+ * settings. Rejects with BAD_OPTION if the program cannot be started.
+ */
 export async function startServer(program: string, config: string | undefined, log: Logger): Promise<Server> {
   const directory = await mkdtemp(join(tmpdir(), 'scriptorium-redis-'));
   const keeper = spawn('/bin/sh', ['-c', KEEPER, directory], { detached: true, stdio: ['pipe', 'ignore', 'ignore'] });
@@ -43,7 +51,8 @@ export async function startServer(program: string, config: string | undefined, l
   try {
     const file = join(directory, 'redis.conf');
     await writeFile(file, configuration(directory, login, config));
-    // In a process group of its own, so that Ctrl-C ends it only after the worker has handed over.
+    // The server gets its own process group, so Ctrl-C reaches only the worker, which can then hand over leadership
+    // first.
     const child = spawn(program, [file], { detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
     if (child.pid !== undefined) keeper.stdin.write(`${child.pid}\n`);
     await once(child, 'spawn').catch((cause: NodeJS.ErrnoException) => {
@@ -77,7 +86,10 @@ export async function startServer(program: string, config: string | undefined, l
   }
 }
 
-/** Waits until the server listens. Rejects with a Refusal if it refuses the login, with BAD_OPTION if it ends, or with UNREACHABLE. */
+/**
+ * Waits until the server answers, and returns a connection to it. Rejects with a Refusal if the server refuses the
+ * login, with BAD_OPTION if it exits, and with UNREACHABLE after START_MILLIS.
+ */
 export async function connectWhenUp({ login, ended }: Server): Promise<Control> {
   const control = new Control(login);
   let reason = 'it does not answer';

@@ -1,17 +1,20 @@
-/** Sets a Redis server up for its place behind the log. */
+/**
+ * The settings that a worker enforces on its Redis server, so that the server's data follows only the replicated log.
+ */
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Control } from './control.ts';
 
 const SETTINGS: Readonly<Record<string, string>> = {
-  // The log is the only copy on a disk.
+  // Redis persists nothing itself. The cluster's log and snapshots are the only copy on disk.
   save: '',
   appendonly: 'no',
   'repl-diskless-sync': 'yes',
   'repl-diskless-sync-delay': '0',
   'repl-diskless-load': 'on-empty-db',
-  // More than the worker lets wait, so that only other replicas are ever cut off.
+  // The worker reads the leader's changes as a replica, and must not be cut off. This limit is above the worker's own
+  // limit for uncommitted bytes.
   'client-output-buffer-limit': 'replica 2gb 0 0',
-  // A server that is fed changes nothing by itself.
+  // While the log is replayed into a server, the server must neither accept other writes nor evict keys.
   'replica-read-only': 'yes',
   'replica-ignore-maxmemory': 'yes',
   'repl-timeout': '60',
@@ -19,7 +22,10 @@ const SETTINGS: Readonly<Record<string, string>> = {
   'sanitize-dump-payload': 'clients',
 };
 
-/** Clients can change settings while the server leads, so this is called again before it is fed. */
+/**
+ * Applies SETTINGS, and ends any client pause. Clients can change settings on the leader, so this is called again when
+ * a leader steps down.
+ */
 export async function applySettings(control: Control): Promise<void> {
   await control.call('CLIENT', 'UNPAUSE');
   await control.call('CONFIG', 'SET', ...Object.entries(SETTINGS).flat());

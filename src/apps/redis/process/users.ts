@@ -1,23 +1,34 @@
-/** The users of a worker's Redis servers: those in a file like Redis' `aclfile`, or else those that a server has. */
+/**
+ * Sets up the ACL users of a worker's Redis servers. The users come from a file in the format of Redis' `aclfile`.
+ * Without such a file, a server keeps its own users. In both cases, every user except the worker's is denied the
+ * commands that would break replication.
+ */
 import { readFile } from 'node:fs/promises';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { type Control, Refusal } from './control.ts';
 import { WORKER_USER } from './login.ts';
 
 /**
- * No user may run these. They would take the server from the worker, or undo this list. `MONITOR` would report the worker's
- * question for the offset, and each report would need another such question.
+ * The commands that no user may run. They would take the server out of the worker's control, or undo these denials.
+ * `MONITOR` would cause an endless loop: the worker queries the replication offset before it releases any reply, and
+ * `MONITOR` would report that query in a further reply.
  */
 const FORBIDDEN = ['replicaof', 'slaveof', 'failover', 'shutdown', 'monitor', 'acl|setuser', 'acl|deluser', 'acl|load'];
-/** A selector is a second set of rules for a user, in which the denials would not count. */
+/**
+ * The rules appended to every user's rules. Selectors are cleared, because a selector is a second rule set that would
+ * bypass the denials.
+ */
 const DENIALS = ['clearselectors', 'sanitize-payload', ...FORBIDDEN.map((name) => `-${name}`)];
 
-/** For each user, the words of its rules. */
+/** Maps each user name to that user's ACL rules. */
 type Rules = ReadonlyMap<string, readonly string[]>;
 
 export class Users {
   readonly #file: string | undefined;
-  /** What the file said when a server last accepted it. A later mistake in the file must not keep the next server from starting. */
+  /**
+   * The last rules from the file that a server accepted. New servers get these, so that a later mistake in the file
+   * cannot keep them from starting.
+   */
   #accepted: Rules | null = null;
   #inexact: readonly string[] = [];
 
@@ -25,14 +36,20 @@ export class Users {
     this.#file = file;
   }
 
-  /** Sets up a new server, on which no user may run the commands `inexact`. The first time, rejects with BAD_OPTION if the file is missing or malformed. */
+  /**
+   * Sets up the users of a new server, and denies them the commands in `inexact`, which are not replicated exactly. The
+   * first call reads the file, and rejects with BAD_OPTION if it is missing or malformed.
+   */
   async giveTo(control: Control, inexact: readonly string[]): Promise<void> {
     this.#inexact = inexact;
     if (this.#accepted !== null) await this.#apply(control, this.#accepted);
     else await this.readAgain(control);
   }
 
-  /** Rejects with BAD_OPTION if the file is missing or malformed. The server then has the former users. */
+  /**
+   * Reads the file and applies it to the server. Rejects with BAD_OPTION if the file is missing or malformed, and the
+   * server then keeps its previous users.
+   */
   async readAgain(control: Control): Promise<void> {
     const rules = this.#file === undefined ? null : await readUsers(this.#file);
     try {
@@ -51,7 +68,7 @@ export class Users {
     for (const [name, words] of users) {
       await control.call('ACL', 'SETUSER', name, ...words, ...denials).catch((cause: unknown) => {
         if (!(cause instanceof Refusal && cause.message.startsWith('ERR'))) throw cause;
-        // The reply may quote a rule with a password.
+        // Leave the server's reply out of the error, because it may quote a rule with a password.
         throw new ScriptoriumError(
           'BAD_OPTION',
           `${this.#file}: the Redis server does not accept the rules of the user ${name}`,

@@ -1,4 +1,7 @@
-/** Gets the whole state of a Redis server in its format RDB. The server forks for that, and goes on meanwhile. */
+/**
+ * Copies the whole state of a Redis server, for a snapshot. The worker connects as a replica and requests a full sync.
+ * The server forks, sends its state in its own snapshot format (RDB), and keeps serving meanwhile.
+ */
 import type { Socket } from 'node:net';
 import { setStallAwareTimeout, systemClock } from '../../../base/clock.ts';
 import { SNAPSHOT_BLOCK_BYTES } from '../../../wire/snapshot.ts';
@@ -6,11 +9,14 @@ import { command } from '../../resp/encode.ts';
 import type { Control } from '../process/control.ts';
 import { expectLine, openSyncLink } from './sync-link.ts';
 
-/** If the server does not fork in this time, it is writing another copy. This one is then given up, because replies wait meanwhile. */
+/**
+ * A server that has not forked within this time is still writing another copy. The new copy is then abandoned, because
+ * the leader holds back client replies while it waits for the fork.
+ */
 const BEGIN_MILLIS = 100;
 
 export class Dump {
-  /** The state has the effects up to this offset. */
+  /** The offset in the server's replication stream up to which the copy includes all changes. */
   readonly offset: number;
   readonly #socket: Socket;
 
@@ -19,7 +25,10 @@ export class Dump {
     this.offset = offset;
   }
 
-  /** Resolves when the server has forked. Rejects if it does not do so at once, or hands out a copy from before `minOffset`. */
+  /**
+   * Requests a copy, and resolves when the server has forked. Rejects if the server does not fork at once, or offers a
+   * copy from before `minOffset`.
+   */
   static async begin(control: Control, minOffset: number): Promise<Dump> {
     const socket = await openSyncLink(control.login, 'rdb-only', '1');
     socket.write(command('PSYNC', '?', '-1'));
@@ -27,7 +36,7 @@ export class Dump {
     begun.catch(() => {}); // reported below
     let cancel = (): void => {};
     try {
-      await control.call('PING'); // a fork of much memory takes long, and this is answered after it
+      await control.call('PING'); // forking a large server is slow, so start the timeout only after this reply
       cancel = setStallAwareTimeout(systemClock, BEGIN_MILLIS, () => socket.destroy());
       const offset = Number((await begun)[1]);
       if (offset < minOffset) throw new Error('it is writing an older one');
@@ -42,9 +51,9 @@ export class Dump {
     }
   }
 
-  /** Yields the state in blocks of SNAPSHOT_BLOCK_BYTES; the last one is shorter. Throws if it is not complete. */
+  /** Yields the RDB in blocks of SNAPSHOT_BLOCK_BYTES; the last block may be shorter. Throws if the copy breaks off. */
   async *blocks(): AsyncGenerator<Uint8Array, void> {
-    // The server says either how long the state is, or with which bytes it ends.
+    // The server announces either the length of the RDB, or a 40-byte marker that will follow its end.
     const [, end = '', length] = await expectLine(this.#socket, /^\$(?:EOF:(.{40})|(\d+))$/);
     let rest = Buffer.alloc(0);
     let received = 0;

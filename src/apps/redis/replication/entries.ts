@@ -1,28 +1,32 @@
 /**
- * The log entries of the Redis engine: a u8 that says the kind, and bytes. Effects that belong together may be too long for
- * one entry. They count only when their last entry is committed in the same term.
+ * The log entries of the Redis engine. An entry is one byte from KIND, followed by a payload. Most payloads are
+ * "effects": a piece of the leader's Redis replication stream. Effects that must be applied together may be too long
+ * for one entry. They are then split, and are applied only if their last entry is committed in the same term.
  */
 import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
 
 export const KIND = {
-  /** What a server must be able to do to understand the entries that follow; see abilities.ts. */
+  /** The capabilities that a server needs to understand the following entries; see ../process/capabilities.ts. */
   capabilities: 1,
   /** Effects that continue in the next entry. */
   unfinished: 2,
   /** Effects that end with a whole command, outside a transaction. */
   effects: 3,
-  /** Earlier versions logged their state hashes as entries of this kind. They expired after seconds, so they are passed over. */
+  /**
+   * A state hash, as earlier versions logged it. Those hashes were valid only for seconds, so such entries are skipped.
+   */
   oldStateHash: 4,
 } as const;
 
 export const isKind = (byte = 0): boolean => byte >= KIND.capabilities && byte <= KIND.oldStateHash;
 
+/** The most payload bytes in one entry. */
 const HEADROOM_BYTES = MAX_ENTRY_BYTES - 1;
 
 export const capabilitiesEntry = (capabilities: string): Buffer =>
   Buffer.concat([Buffer.of(KIND.capabilities), Buffer.from(capabilities)]);
 
-/** Cuts effects into entries. No bytes give no entry. */
+/** Encodes effects as log entries, splitting them where an entry is full. Empty effects give no entry. */
 export function replicationEntries(effects: readonly Uint8Array[]): Buffer[] {
   let left = effects.reduce((bytes, { length }) => bytes + length, 0);
   const entries: Buffer[] = [];
@@ -46,17 +50,20 @@ export function replicationEntries(effects: readonly Uint8Array[]): Buffer[] {
   return entries;
 }
 
-/** Joins the effects of committed entries again. */
+/** Reassembles effects that `replicationEntries` has split over several entries. */
 export class ReplicationJoiner {
   #unfinished: Uint8Array[] = [];
   #term = 0;
 
-  /** Whether all effects so far were given out, or dropped. */
+  /** Whether no incomplete effects are waiting for their last entry. */
   get isWhole(): boolean {
     return this.#unfinished.length === 0;
   }
 
-  /** Must be called for each batch. What an earlier leader has left unfinished is dropped: no client was told of it. */
+  /**
+   * Must be called with the term of each batch, before its entries are added. A new term drops the incomplete effects
+   * of the previous leader, which is safe because they were never acknowledged to a client.
+   */
   enter(term: number): void {
     if (term !== this.#term) this.#unfinished = [];
     this.#term = term;

@@ -1,6 +1,7 @@
 /**
- * Replays the logged replication stream into a Redis server. The server takes the worker for its master, so it decides
- * nothing itself: it lets no key expire, and evicts none.
+ * Feeds a worker's Redis server: loads a snapshot into it, and replays the leader's replication stream (the "effects")
+ * from the log. The worker poses as the server's master. As a replica, the server makes no changes of its own: it
+ * neither expires nor evicts keys.
  */
 
 import { timingSafeEqual } from 'node:crypto';
@@ -14,9 +15,10 @@ import { ProtocolError, type Request, RequestParser, TooLarge } from '../../resp
 import type { Control } from '../process/control.ts';
 import type { Position } from './replication-stream.ts';
 
-const QUESTION = command('REPLCONF', 'GETACK', '*');
+/** Asks the server to report the offset up to which it has executed the stream. */
+const ACK_REQUEST = command('REPLCONF', 'GETACK', '*');
 
-/** A state without keys in Redis' format RDB: version 9, the end, and a checksum of 0, which means that there is none. */
+/** An empty snapshot in Redis' RDB format: the header for version 9, the end marker, and 0 for "no checksum". */
 export const EMPTY_STATE = Buffer.from('REDIS0009\xff\0\0\0\0\0\0\0\0', 'latin1');
 
 interface Waiting {
@@ -45,7 +47,10 @@ export class Feed {
     });
   }
 
-  /** Replaces the state of the server by one in the format RDB. Rejects with the error of `state`, or if the server fails. */
+  /**
+   * Replaces the server's data with `state`, which is in the RDB format. Rejects if reading `state` fails or the server
+   * fails.
+   */
   static async load(control: Control, state: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<Feed> {
     const server = await connectReplica(control);
     const { socket } = server;
@@ -59,7 +64,9 @@ export class Feed {
         );
       }
       socket.write(end);
-      await feed.#executed(); // the server looks for the end only in the last bytes that it has got, so nothing may follow yet
+      // Redis looks for the end marker only in the last bytes that it has received, so nothing may follow until it
+      // confirms.
+      await feed.#executed();
       return feed;
     } catch (error) {
       feed.close();
@@ -67,7 +74,10 @@ export class Feed {
     }
   }
 
-  /** Feeds a server that has executed commands. Resolves with null if it has had any effects after `offset`. */
+  /**
+   * Starts feeding a former primary, which keeps its data. Resolves with null if its replication stream does not end
+   * exactly at `offset`.
+   */
   static async resume(control: Control, offset: number): Promise<Feed | null> {
     const server = await connectReplica(control);
     if (server.position.offset !== offset) {
@@ -78,17 +88,20 @@ export class Feed {
     return new Feed(server, server.position);
   }
 
-  /** The end of what the server was fed. */
+  /** The position in the replication stream up to which the server was fed. */
   get position(): Position {
     return { id: this.#id, offset: this.#offset };
   }
 
-  /** `effects` must end with a whole command, outside a transaction. Resolves when the server has executed them. */
+  /**
+   * Sends effects, and resolves when the server has executed them. They must end with a whole command, outside a
+   * transaction.
+   */
   give(effects: readonly Uint8Array[]): Promise<void> {
     this.#socket.cork();
     for (const bytes of effects) this.#write(bytes);
     const executed = this.#executed();
-    this.#write(QUESTION);
+    this.#write(ACK_REQUEST);
     this.#socket.uncork();
     return executed;
   }
@@ -108,20 +121,26 @@ export class Feed {
   }
 }
 
-/** Connections at a time; the oldest makes room. Only the server should come, but every process of this machine could. */
+/**
+ * The most connections to the temporary port of `connectReplica`; beyond that, the oldest is closed. Only the Redis
+ * server should connect, but any local process could.
+ */
 const MAX_CALLERS = 16;
 const TIMEOUT_MILLIS = 10_000;
 
-/** A server that waits for the answer to its `PSYNC`. */
+/** The connection of a Redis server that has logged in as a replica, and waits for the answer to its `PSYNC`. */
 interface ReplicaLink {
   readonly socket: Socket;
-  /** Where its own stream ends. */
+  /** The position at which the server's own replication stream ends. */
   readonly position: Position;
-  /** Called whenever the server says up to which offset it has executed what it was fed. */
+  /** Called whenever the server reports the offset up to which it has executed the stream. */
   executed: (offset: number) => void;
 }
 
-/** Makes a Redis server connect to the worker as to its master. It can do so only over TCP, so it gets a password for that. */
+/**
+ * Makes a Redis server connect to the worker as a replica. Redis can reach a master only over TCP, so the worker opens
+ * a temporary loopback port and protects it with a random password.
+ */
 async function connectReplica(control: Control): Promise<ReplicaLink> {
   const secret = randomHex(32);
   const callers = new Set<Socket>();
@@ -157,6 +176,10 @@ async function connectReplica(control: Control): Promise<ReplicaLink> {
   }
 }
 
+/**
+ * Plays the master's part in the replication handshake. Calls `greeted` when a caller that knows `secret` sends
+ * `PSYNC`.
+ */
 function greet(socket: Socket, secret: string, greeted: (server: ReplicaLink) => void): void {
   let isKnown = false;
   let server: ReplicaLink | null = null;

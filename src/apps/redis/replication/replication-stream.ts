@@ -1,6 +1,7 @@
 /**
- * Receives the effects of a Redis server: the stream of commands that it sends to its replicas. A place in the stream is an
- * offset, which counts its bytes.
+ * Receives the replication stream of the leader's Redis server, by connecting to it as a replica. The commands in the
+ * stream are called effects, and an offset is a position in the stream, in bytes. primary.ts passes the stream to the
+ * commit barrier, which appends it to the log.
  */
 import type { Socket } from 'node:net';
 import { pause } from '../../../base/clock.ts';
@@ -8,7 +9,7 @@ import { command } from '../../resp/encode.ts';
 import type { Login } from '../process/login.ts';
 import { expectLine, openSyncLink } from './sync-link.ts';
 
-/** The end of what a server has executed: the name of its stream, and the offset. */
+/** A position in a server's replication stream: Redis' replication id, and the byte offset. */
 export interface Position {
   readonly id: string;
   readonly offset: number;
@@ -20,8 +21,8 @@ export interface ReplicationHandlers {
   failed(error: unknown): void;
 }
 
-/** The server asks with this word for an acknowledgement, when a client waits in `WAIT`. */
-const QUESTION = Buffer.from('GETACK');
+/** The server sends this word to request an acknowledgement when a client waits in `WAIT`. */
+const ACK_REQUEST = Buffer.from('GETACK');
 
 const RETRY_MILLIS = 10;
 
@@ -45,21 +46,24 @@ export class ReplicationStream {
   }
 
   /**
-   * Turns a server that was fed up to the position into one that executes commands, and follows its effects from there. It is
-   * one command, so the server does nothing in between.
+   * Promotes the server from a replica to a primary, and starts receiving its effects from the position given to the
+   * constructor. `PSYNC … FAILOVER` does both in one command, so no effect can be missed in between.
    */
   async takeOver(): Promise<void> {
     await this.#connect('FAILOVER');
   }
 
-  /** Notes that the effects up to `offset` are durable on a quorum. `WAIT` and `WAITAOF` learn nothing earlier. */
+  /**
+   * Notes that the effects up to `offset` are durable on a quorum. Only such offsets are acknowledged, so `WAIT` and
+   * `WAITAOF` never count an uncommitted write.
+   */
   committed(offset: number): void {
     const isAsked = this.#asked > this.#committed;
     this.#committed = offset;
     if (isAsked) this.acknowledge();
   }
 
-  /** Must be called regularly, or the server takes the worker for dead. */
+  /** Sends the committed offset to the server. Must be called regularly, or the server drops the connection. */
   acknowledge(): void {
     this.#socket?.write(command('REPLCONF', 'ACK', `${this.#committed}`, 'FACK', `${this.#committed}`));
   }
@@ -69,7 +73,9 @@ export class ReplicationStream {
     this.#socket?.destroy();
   }
 
-  /** Tries until this stream is closed. It is `HealthCheck` that notices a dead server. */
+  /**
+   * Reconnects, retrying until this stream is closed. There is no timeout, because `HealthCheck` detects a dead server.
+   */
   async #reconnect(): Promise<void> {
     while (!this.#isClosed) {
       try {
@@ -92,10 +98,11 @@ export class ReplicationStream {
     this.#socket = socket;
     socket.on('data', (bytes: Buffer) => {
       this.#received += bytes.length;
-      if (bytes.includes(QUESTION)) this.#asked = this.#received;
+      if (bytes.includes(ACK_REQUEST)) this.#asked = this.#received;
       this.#handlers.received(bytes);
     });
-    // A client can close this connection with `CLIENT KILL`. The server keeps its newest effects for that case.
+    // A client can close this connection with `CLIENT KILL`. The server's replication backlog lets the stream resume
+    // without a gap.
     socket.once('close', () => {
       this.#socket = null;
       void this.#reconnect();

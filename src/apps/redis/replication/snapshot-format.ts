@@ -1,4 +1,7 @@
-/** A snapshot of the Redis engine: a line with the abilities of the server that made it, then its state in the format RDB. */
+/**
+ * Writes, checks and reads the snapshots of the Redis engine. A snapshot is one line with the capabilities of the
+ * server that made it (../process/capabilities.ts), followed by the server's data in Redis' own snapshot format, RDB.
+ */
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -18,7 +21,7 @@ export async function* snapshotOf(
   yield* state;
 }
 
-/** Throws CODE_MISSING if a server with these abilities may not understand the state. */
+/** Yields the RDB in a snapshot. Throws CODE_MISSING if a server with `capabilities` may not understand it. */
 export async function* stateIn(
   snapshot: AsyncIterable<Uint8Array>,
   capabilities: string,
@@ -31,7 +34,10 @@ export async function* stateIn(
   }
 }
 
-/** The first line, and then the rest. All blocks of a stored snapshot but the last are full, so the first has that line. */
+/**
+ * Yields a snapshot's first line, and then the remaining bytes in blocks. The line lies within the first block, because
+ * every block of a stored snapshot but the last is full.
+ */
 async function* partsOf(snapshot: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
   let isFirst = true;
   for await (const block of snapshot) {
@@ -42,13 +48,15 @@ async function* partsOf(snapshot: AsyncIterable<Uint8Array>): AsyncGenerator<Uin
   }
 }
 
-/** Of what the checker prints, so much is kept for the error message. */
+/** How many characters from the end of the checker's output are kept for the error message. */
 const OUTPUT_TAIL = 600;
 
 /**
- * Has a server's program read an RDB, because a server can write one that it does not load (Redis 8.8, with an empty node in a
- * stream). Such a snapshot must not replace the log. The checker holds one value at a time, where a second server would hold all.
- * Passes an RDB on. Throws SNAPSHOT_REFUSED after the last block if the server that works in `directory` cannot load it.
+ * Yields the blocks of an RDB unchanged, and then checks that Redis can load them. Throws SNAPSHOT_REFUSED after the
+ * last block if it cannot. `directory` is the server's working directory, where a temporary copy is written.
+ *
+ * A server can write an RDB that it cannot load (Redis 8.8 does, for a stream with an empty node), and such a snapshot
+ * must not replace the log. The check uses `redis-check-rdb`, which holds only one value in memory at a time.
  */
 export async function* checkedRdb(
   blocks: AsyncIterable<Uint8Array>,
@@ -72,7 +80,10 @@ export async function* checkedRdb(
   }
 }
 
-/** The file that really runs. The one that was started may be a script, or may have been upgraded since. */
+/**
+ * Returns the path in /proc of the server's running executable. The configured program may be a wrapper script, or may
+ * have been upgraded since the start.
+ */
 async function programOf(control: Control, directory: string): Promise<string> {
   const entry = `/proc/${Number(new Map(await control.info('server')).get('process_id'))}`;
   if ((await realpath(`${entry}/cwd`).catch(() => null)) === (await realpath(directory))) return `${entry}/exe`;
@@ -80,7 +91,7 @@ async function programOf(control: Control, directory: string): Promise<string> {
 }
 
 async function check(program: string, path: string): Promise<void> {
-  // Redis and Valkey become their checker when they are called by its name.
+  // The Redis and Valkey executables act as the RDB checker when they are started under its name.
   const child = spawn(program, [path], { argv0: 'redis-check-rdb', stdio: ['ignore', 'pipe', 'ignore'] });
   let printed = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
@@ -93,7 +104,7 @@ async function check(program: string, path: string): Promise<void> {
 }
 
 interface Rdb {
-  /** Those of the server that wrote it, such as `redis=7.0 databases=16`. */
+  /** The capabilities of the server that wrote the RDB, such as `redis=7.0 databases=16`. */
   readonly capabilities: string;
   readonly blocks: AsyncIterable<Uint8Array>;
 }

@@ -1,16 +1,23 @@
-/** A connection on which the worker takes the part of a replica: a few lines of replies, and then a stream of bytes. */
+/**
+ * Opens a connection on which the worker acts as a replica of its Redis server, for dump.ts and replication-stream.ts.
+ * Such a connection carries a few reply lines and then raw bytes, so the helpers here read lines without reading past
+ * them.
+ */
 import type { Socket } from 'node:net';
 import { command } from '../../resp/encode.ts';
 import { dial, type Login } from '../process/login.ts';
 
 const MAX_LINE_BYTES = 1024;
 const LINE_FEED = 10;
-/** What every replica announces. The others that it may announce ask for a second connection, or for an RDB without a checksum. */
+/**
+ * The replica capabilities that the worker announces. It omits the others that Redis knows, because they would request
+ * a second connection or an RDB without a checksum.
+ */
 const CAPABILITIES = ['capa', 'eof', 'capa', 'psync2'];
 
 /**
- * Logs in as a replica of the server's own version, with these further options of `REPLCONF`. The socket is paused. Rejects if
- * the server refuses.
+ * Logs in and announces a replica of the server's own version. `options` are further arguments for `REPLCONF`. Resolves
+ * with the paused socket, and rejects if the server refuses.
  */
 export async function openSyncLink(login: Login, ...options: readonly string[]): Promise<Socket> {
   const socket = dial(login);
@@ -21,7 +28,10 @@ export async function openSyncLink(login: Login, ...options: readonly string[]):
   return socket;
 }
 
-/** To a replica that names no version, Valkey writes an old RDB format that cannot hold all values. Redis has no such option. */
+/**
+ * Returns the `REPLCONF` arguments that announce the server's own version. Without them, Valkey sends an old RDB format
+ * that cannot hold all values. Redis has no such option, and gets no arguments.
+ */
 async function versionOption(socket: Socket): Promise<readonly string[]> {
   socket.write(command('INFO', 'server'));
   const length = Number((await expectLine(socket, /^\$(\d{1,4})$/))[1]) + '\r\n'.length;

@@ -1,4 +1,8 @@
-/** One client at the Sentinel port: its questions, and the events that it has subscribed to. */
+/**
+ * Serves one client of the Sentinel port. It implements the part of the Redis Sentinel protocol that clients use to
+ * find the master: the `SENTINEL` queries, and subscriptions to events such as `+switch-master`. The answers come from
+ * sentinel.ts.
+ */
 
 import { createHash } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -10,8 +14,9 @@ import { ProtocolError, type Request, RequestParser, TooLarge } from '../../resp
 import type { OtherSentinel } from './other-sentinels.ts';
 import type { Leader, Sentinel } from './sentinel.ts';
 
+/** A client that sends more requests than this in one chunk is disconnected. */
 const MAX_WAITING = 64;
-/** The version of Redis whose Sentinel this port follows. */
+/** The version of Redis Sentinel that this port imitates. */
 const REDIS_VERSION = '7.0.0';
 const NO_SUCH_NAME = resp.error('ERR No such master with that name');
 const WHILE_SUBSCRIBED = /^(p?(un)?subscribe|ping|quit)$/;
@@ -22,7 +27,10 @@ export class SentinelConnection {
   readonly #subscriptions = new Subscriptions();
   #version: Version = 2;
   #clientName: string | undefined;
-  /** Where the client takes the leader to be. Null if it has asked in vain; undefined if that is not known. */
+  /**
+   * The leader's address as this client last learned it. Null if the client asked while there was no leader, and
+   * undefined if the client has learned nothing on this connection.
+   */
   #believed: string | null | undefined;
 
   constructor(socket: Socket, sentinel: Sentinel) {
@@ -51,12 +59,16 @@ export class SentinelConnection {
         const reply = await this.#answer(words);
         await new Promise((resolve) => this.#socket.write(reply, 'latin1', resolve));
         if (words[0]?.toLowerCase() === 'quit') return;
-        this.#announceLeader(); // it may have changed between the client's question and its subscription
+        this.#announceLeader(); // the leader may have changed between the client's query and its subscription
       }
-      await new Promise<void>((resolve) => systemClock.soon(resolve)); // blank lines take time, but wait for nothing
+      // Yield to the event loop. A flood of blank lines yields no request to await, and would starve other clients.
+      await new Promise<void>((resolve) => systemClock.soon(resolve));
     }
   }
 
+  /**
+   * Publishes `+switch-master` to a subscribed client if the leader differs from the one that the client last learned.
+   */
   #announceLeader(): void {
     const { name, last } = this.#sentinel;
     if (last === null || this.#subscriptions.count === 0) return;
@@ -64,7 +76,7 @@ export class SentinelConnection {
     this.#believed = last.address;
     if (before === undefined || before === last.address) return;
     this.#publish('+switch-master', `${name} ${spaced(before ?? last.address)} ${spaced(last.address)}`);
-    // A Redis Sentinel goes on to say that the old leader follows the new one. node-redis moves only on this.
+    // A real Sentinel next announces the old leader as a replica. The node-redis client switches only on that event.
     if (before !== null) this.#announce('+slave', 'slave', before, before);
   }
 
@@ -83,7 +95,7 @@ export class SentinelConnection {
   #answer(words: readonly string[]): string | Promise<string> {
     const [first = '', ...rest] = words;
     const command = first.toLowerCase();
-    // In version 2, a reply cannot be told from a message.
+    // In protocol version 2, replies and published messages look alike, so a subscriber may use only a few commands.
     const isOnlyListening = this.#version === 2 && this.#subscriptions.count > 0;
     if (isOnlyListening && !WHILE_SUBSCRIBED.test(command))
       return resp.error(
@@ -109,7 +121,7 @@ export class SentinelConnection {
         return this.#info();
       case 'client':
         return this.#client(rest);
-      case 'auth': // applications keep the password of their former Sentinels
+      case 'auth': // accept any password, since applications may still send that of their former Sentinels
       case 'quit':
         return resp.OK;
       default:
@@ -117,7 +129,10 @@ export class SentinelConnection {
     }
   }
 
-  /** Without a leader, this answers like a Sentinel that does not watch the name: on that alone all clients try the next. */
+  /**
+   * Answers a `SENTINEL` subcommand. Without a leader, it answers like a Sentinel that does not monitor the name,
+   * because that is the only answer on which all client libraries try the next Sentinel.
+   */
   async #ask([word, name]: readonly string[]): Promise<string> {
     const question = word?.toLowerCase();
     switch (question) {
@@ -149,7 +164,7 @@ export class SentinelConnection {
     }
     if (leader === null) return NO_SUCH_NAME;
     if (question === 'master') return await this.#describe(leader);
-    if (question !== 'sentinels') return resp.EMPTY_ARRAY; // only the leader's server has clients
+    if (question !== 'sentinels') return resp.EMPTY_ARRAY; // list no replicas: only the leader serves clients
     const others = await this.#sentinel.others.list();
     return resp.array(others.map((other) => description(this.#version, sentinelFields(other))));
   }
@@ -208,7 +223,9 @@ export class SentinelConnection {
   }
 }
 
-/** Anybody may subscribe, so memory and the time for matching are bounded. A Redis Sentinel has some 50 channels. */
+/**
+ * Subscribing needs no login, so these limits bound memory and matching time. A real Sentinel has about 50 channels.
+ */
 const MAX_SUBSCRIPTIONS = 128;
 const MAX_NAME_BYTES = 128;
 const TOO_MANY = resp.error(
@@ -237,7 +254,7 @@ class Subscriptions {
     return replies.join('');
   }
 
-  /** Without names, removes all. */
+  /** Unsubscribes from `names`, or from all if `names` is empty. Returns the encoded reply. */
   remove(version: Version, command: 'unsubscribe' | 'punsubscribe', names: readonly string[]): string {
     const set = command === 'unsubscribe' ? this.#channels : this.#patterns;
     const replies = (names.length > 0 ? names : [...set]).map((name) => {
@@ -247,7 +264,9 @@ class Subscriptions {
     return replies.join('') || this.#confirm(version, command, nil(version, resp.NIL));
   }
 
-  /** What the client gets of an event: a message for the channel, and one for each pattern that matches. */
+  /**
+   * Encodes an event for this client: one message if it subscribes to the channel, and one for each matching pattern.
+   */
   messages(version: Version, channel: string, text: string): string {
     const heads = [
       ...(this.#channels.has(channel) ? [['message']] : []),
@@ -269,17 +288,17 @@ const nil = (version: Version, inVersion2: string): string => (version === 3 ? '
 const push = (version: Version, items: readonly string[]): string =>
   `${version === 3 ? '>' : '*'}${items.length}\r\n${items.join('')}`;
 
-/** A Sentinel sends numbers as text too. */
+/** Encodes fields as a map of strings. A real Sentinel also sends numbers as strings. */
 const description = (version: Version, fields: Fields): string =>
   resp.map(version, Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, resp.bulk(`${value}`)])));
 
-/** An address as events have it. */
+/** Formats an address as `host port`, the form in Sentinel events. */
 function spaced(address: string): string {
   const { host, port } = splitAddress(address);
   return `${host} ${port}`;
 }
 
-/** Has the form of Redis' run id. */
+/** Derives a stable id from an address, in the form of a Redis run id (40 hex digits). */
 const idOf = (address: string): string => createHash('sha1').update(address).digest('hex');
 
 function serverFields(name: string, address: string, flags: string): Fields {
@@ -287,7 +306,7 @@ function serverFields(name: string, address: string, flags: string): Fields {
   return { name, ip: host, port, runid: idOf(address), flags };
 }
 
-/** No Sentinel has a vote, so the word of one is enough. */
+/** The fields of `SENTINEL MASTER`. `quorum` is 1, because these Sentinels do not vote on failovers. */
 const leaderFields = (name: string, { address, term }: Leader, otherSentinels: number): Fields => ({
   ...serverFields(name, address, 'master'),
   'role-reported': 'master',

@@ -1,22 +1,28 @@
-/** The Sentinel ports of the other workers. The leader knows all workers that run, and each of them tells its own port. */
+/**
+ * Discovers the Sentinel ports of the other workers, for the reply to `SENTINEL SENTINELS`. The leader's status lists
+ * all running workers, and each worker's status names its own Sentinel port.
+ */
 
 import { idleClock } from '../../../base/clock.ts';
 import { splitAddress } from '../../../net/address.ts';
 import type { workerStatus } from '../../../net/rpc/status-queries.ts';
 import { redisIn } from '../status.ts';
 
-/** However many clients ask, the workers are asked no more often than this. */
+/** Client queries trigger a refresh at most this often. */
 const FRESH_MILLIS = 250;
-/** A worker that hangs delays an answer by no more than this. */
+/** The longest that `list` waits for a refresh, so that a hung worker cannot block clients. */
 const WAIT_MILLIS = 200;
-/** A Redis Sentinel never forgets another one. But workers may come back at a new address each time. */
+/**
+ * How many unreachable Sentinels are remembered. A real Sentinel remembers all, but workers may restart at a new
+ * address each time, and the list would grow forever.
+ */
 const MAX_DOWN = 8;
 
-/** Resolves with the status of the worker at this address; with null if it does not answer. */
+/** Resolves with the status of the worker at this address, or with null if the worker does not answer. */
 export type AskWorker = (address: string) => ReturnType<typeof workerStatus>;
 
 export interface OtherSentinel {
-  /** `host:port` of its Sentinel port. */
+  /** `host:port` of the other worker's Sentinel port. */
   readonly address: string;
   readonly workerAddress: string;
   readonly isDown: boolean;
@@ -28,13 +34,13 @@ interface Options {
   readonly ask: AskWorker;
   /** The address of the worker that leads, which may be this one; null if none is known. */
   leaderAddress(): string | null;
-  /** Called for a Sentinel that is new or back. */
+  /** Called when a Sentinel is first found, or is reachable again. */
   found(address: string): void;
 }
 
 export class OtherSentinels {
   readonly #options: Options;
-  /** By the address of the worker; those that have answered last come last. */
+  /** The other Sentinels by their worker's address, ordered from the least to the most recently reached. */
   readonly #known = new Map<string, OtherSentinel>();
   readonly #asking = new Set<string>();
   #refreshed = { at: Number.NEGATIVE_INFINITY, done: Promise.resolve() };
@@ -58,7 +64,9 @@ export class OtherSentinels {
     this.#refreshed = { at: idleClock.now(), done };
   }
 
-  /** Asks these workers, and those that they know. */
+  /**
+   * Queries the status of these workers, and then of the workers that those statuses list. `asked` prevents repeats.
+   */
   async #askAll(workers: readonly string[], asked: Set<string>): Promise<void> {
     const visit = async (worker: string): Promise<void> => {
       if (asked.has(worker) || this.#asking.has(worker)) return;
@@ -94,7 +102,7 @@ export class OtherSentinels {
   }
 }
 
-/** A status is JSON from another process, and may hold anything. */
+/** Returns whether `value` is a valid `host:port`. A status is JSON from another process, so it may hold anything. */
 export function isAddress(value: unknown): value is string {
   try {
     return typeof value === 'string' && splitAddress(value).port > 0;

@@ -1,6 +1,8 @@
 /**
- * What a worker knows as a Redis Sentinel: where the leader's Redis port is, and which other Sentinels there are. It decides
- * nothing. The election does, and the worker tells it. See docs/decisions/0073-redis-clients.md.
+ * Lets a worker act as a Redis Sentinel, so that Sentinel-aware clients find the leader's Redis port. Unlike a real
+ * Sentinel, it decides no failover, and only reports the result of the cluster's election. This file tracks the leader,
+ * other-sentinels.ts tracks the other workers' Sentinel ports, and connection.ts speaks the protocol. See
+ * docs/decisions/0073-redis-clients.md.
  */
 
 import { EventEmitter, once } from 'node:events';
@@ -9,7 +11,7 @@ import type { RedisHost } from '../host.ts';
 import { redisIn } from '../status.ts';
 import { type AskWorker, isAddress, OtherSentinels } from './other-sentinels.ts';
 
-/** How long a question waits for the end of an election. Clients commonly give a Sentinel half a second or more. */
+/** How long a client's query waits for an election to end. Clients commonly time out after half a second or more. */
 const WAIT_MILLIS = 250;
 const RETRY_MILLIS = 100;
 
@@ -26,18 +28,20 @@ export interface SentinelOptions {
   readonly workerAddress: string;
   /** `host:port` of this worker's Redis port. */
   redisAddress(): string;
-  /** The worker's present server; null while it has none. */
+  /** Returns the host of the worker's current Redis server, or null while there is none. */
   source(): Pick<RedisHost, 'leadingTerm' | 'otherLeader' | 'hearsLeader'> | null;
   readonly ask: AskWorker;
 }
 
-/** Emits `leader` when a term's leader has been found, and `sentinel` for another Sentinel that is new or back. */
+/**
+ * Emits `leader` when a new term's leader is found, and `sentinel` when another Sentinel is found or reachable again.
+ */
 export class Sentinel extends EventEmitter<{ leader: [Leader]; sentinel: [address: string] }> {
   readonly name: string;
   readonly others: OtherSentinels;
   readonly #options: SentinelOptions;
   #last: Leader | null = null;
-  /** The term whose leader is being asked for its port. */
+  /** The term whose leader is being queried for its Redis port, or null if no query is running. */
   #asking: number | null = null;
   #isClosed = false;
 
@@ -58,14 +62,17 @@ export class Sentinel extends EventEmitter<{ leader: [Leader]; sentinel: [addres
     return this.#last;
   }
 
-  /** Resolves with null while this worker starts, or hears no leader: another Sentinel may know better. */
+  /**
+   * Resolves with the current leader, waiting briefly if there is none. Resolves with null while this worker starts or
+   * has no contact with a leader, so that the client tries another Sentinel.
+   */
   async leader(): Promise<Leader | null> {
     if (this.#current === null)
       await once(this, 'leader', { signal: AbortSignal.timeout(WAIT_MILLIS) }).catch(() => {});
     return this.#current;
   }
 
-  /** Must be called when another worker may lead. */
+  /** Looks up the Redis port of a newly elected leader. Must be called whenever the leader may have changed. */
   changed(): void {
     const elected = this.#elected;
     if (elected === null || elected.term === this.#last?.term || elected.term === this.#asking) return;
@@ -77,7 +84,9 @@ export class Sentinel extends EventEmitter<{ leader: [Leader]; sentinel: [addres
     this.#isClosed = true;
   }
 
-  /** `address` is that of the worker, and not of its Redis port. */
+  /**
+   * The elected worker, or null if none is known. `address` is the worker's own address, not that of its Redis port.
+   */
   get #elected(): { readonly address: string; readonly term: number; readonly isThisWorker: boolean } | null {
     const source = this.#isClosed ? null : this.#options.source();
     const term = source?.leadingTerm ?? null;

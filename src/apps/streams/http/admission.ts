@@ -1,4 +1,8 @@
-/** Admission control: checks a request by its head, before any of its body is kept. */
+/**
+ * Admission control for the HTTP port. It checks the request line and headers (the "head") before any of the body is
+ * buffered: their form and size, and then the bearer token. A port without tokens instead refuses requests from foreign
+ * web pages.
+ */
 import { isIP } from 'node:net';
 import { isLoopback } from '../../../net/address.ts';
 import { ANYBODY, type Caller, NOBODY } from './access.ts';
@@ -7,12 +11,12 @@ import type { HttpLimits } from './limits.ts';
 import type { RequestHead } from './listener.ts';
 import type { TokenEntry, Tokens } from './token-file.ts';
 
-/** An answer of the port itself. The request has not reached the handler. */
+/** An error response from the port itself, rather than from its handler. */
 export class Refusal {
   readonly status: number;
   readonly text: string;
   readonly headers: ResponseHeaders;
-  /** Whether it is unknown where the next request on the connection would begin. */
+  /** Whether the connection must be closed, because the start of the next request on it cannot be found. */
   readonly isFatal: boolean;
 
   constructor(status: number, text: string, { headers = {}, isFatal = false } = {}) {
@@ -23,7 +27,7 @@ export class Refusal {
       'content-type': 'text/plain; charset=utf-8',
       'cache-control': 'no-store',
       'x-content-type-options': 'nosniff',
-      'access-control-allow-origin': '*', // or a page could not tell a refusal from a lost connection
+      'access-control-allow-origin': '*', // without this, a web page could not tell a refusal from a lost connection
       ...headers,
     };
   }
@@ -60,10 +64,11 @@ export interface Rules {
 export interface Admitted {
   readonly caller: Caller;
   readonly token: TokenEntry | null;
-  /** Without the token. */
+  /** The query string, without the parameter `access_token`. */
   readonly query: string;
 }
 
+/** Returns the caller's rights if the request may go on to the handler, and otherwise the refusal to send. */
 export function admit(head: RequestHead, rules: Rules): Admitted | Refusal {
   const refusal = checkForm(head, rules.limits);
   if (refusal !== null) return refusal;
@@ -72,7 +77,10 @@ export function admit(head: RequestHead, rules: Rules): Admitted | Refusal {
   return checkBrowser(head, rules) ?? { caller: ANYBODY, token: null, query: head.query };
 }
 
-/** The libraries differ in what they let through. */
+/**
+ * Checks the framing, sizes and characters of a request head, and returns null if it is valid. This is not left to the
+ * HTTP libraries, because they differ in what they accept.
+ */
 export function checkForm({ path, query, headers }: RequestHead, limits: HttpLimits): Refusal | null {
   const length = headers.get('content-length');
   const coding = headers.get('transfer-encoding');
@@ -92,8 +100,9 @@ export function checkForm({ path, query, headers }: RequestHead, limits: HttpLim
 const nameIn = (authority: string): string => authority.replace(/:\d+$|^\[|\](?::\d+)?$/g, '').toLowerCase();
 
 /**
- * Without tokens, any web page that the user opens could use the port: from its own origin, or by a name of its own that leads to
- * this machine (DNS rebinding).
+ * Protects a port without tokens from web pages that the user opens. Such a page could send requests from its own
+ * origin, which the `Origin` check stops. It could also point its own domain name at this machine (DNS rebinding),
+ * which the `Host` check stops.
  */
 function checkBrowser(head: RequestHead, rules: Rules): Refusal | null {
   const host = nameIn(head.headers.get('host') ?? '');
@@ -103,15 +112,19 @@ function checkBrowser(head: RequestHead, rules: Rules): Refusal | null {
 }
 
 /**
- * nginx sends the name of its `upstream` block as `Host`. A page cannot pass for it: browsers speak HTTP/1.1 and ask to keep the
- * connection, and names on the Internet have a dot.
+ * Returns whether a request with an unknown `Host` comes from a reverse proxy. By default, nginx sends the name of its
+ * `upstream` block as `Host`. A web page cannot imitate such a request: browsers use HTTP/1.1 with keep-alive, and
+ * Internet names contain a dot.
  */
 const isFromProxy = ({ isHttp10, headers }: RequestHead, host: string): boolean =>
   isHttp10 || (/^[\w-]+$/.test(host) && !/keep-alive/i.test(headers.get('connection') ?? ''));
 
 const TOKEN_PARAMETER = 'access_token=';
 
-/** `EventSource` cannot set headers. URLs end up in histories and logs, so a token in one serves only to read. */
+/**
+ * Looks up the request's bearer token. The token may also be in the query, because a browser's `EventSource` cannot set
+ * headers. URLs end up in histories and logs, so a token there is accepted only for GET and HEAD.
+ */
 function authenticate({ method, query, headers }: RequestHead, tokens: Tokens): Admitted | Refusal {
   const parameters = query.includes(TOKEN_PARAMETER) ? query.split('&') : null;
   const isToken = (parameter: string): boolean => parameter.startsWith(TOKEN_PARAMETER);
@@ -121,5 +134,5 @@ function authenticate({ method, query, headers }: RequestHead, tokens: Tokens): 
   if (shown === undefined) return NO_TOKEN;
   const token = tokens.find(shown);
   if (token === undefined) return BAD_TOKEN;
-  return { caller: token, token, query: parameters?.filter((it) => !isToken(it)).join('&') ?? query };
+  return { caller: token, token, query: parameters?.filter((parameter) => !isToken(parameter)).join('&') ?? query };
 }

@@ -1,4 +1,8 @@
-/** One request from its head to the end of its response: collects the body within the bounds, and keeps the accounts. */
+/**
+ * A `Call` is one HTTP request, from the arrival of its headers to the end of its response. It stands between the HTTP
+ * library (listener.ts) and the handler (exchange.ts). It buffers the body within the port's limits, runs the handler,
+ * and counts the bytes that the request holds in memory. calls.ts manages all calls of a port.
+ */
 import { type Caller, NOBODY } from './access.ts';
 import { type Admitted, busy, Refusal, tooLarge } from './admission.ts';
 import type { Exchange, Handler, ResponseHeaders } from './exchange.ts';
@@ -6,22 +10,29 @@ import type { HttpLimits } from './limits.ts';
 import type { RequestEvents, RequestHead, Responder } from './listener.ts';
 import type { TokenEntry } from './token-file.ts';
 
-/** What the calls of one port share. */
+/** The state and callbacks that all calls of one port share. */
 export interface CallHost {
   readonly via: Exchange['via'];
   readonly limits: HttpLimits;
   readonly handler: Handler;
   readonly isStopping: boolean;
+  /** The memory that the request bodies of all calls hold. Each call adds and removes its own share. */
   bufferedBytes: number;
   answered(status: number): void;
-  /** The handler has thrown. */
+  /** Called when the handler has thrown. */
   failed(why: string): void;
   ended(call: Call): void;
 }
 
-/** Such a body is taken also when large ones have used up the buffer. The limit on connections bounds their sum. */
+/**
+ * Bodies up to this size are accepted even when large bodies have used up the port's buffer. The limit on connections
+ * bounds their total size.
+ */
 const SMALL_BODY_BYTES = 4096;
-/** Their bodies mean nothing and are dropped, or callers who may not write could use up the buffer of those who may. */
+/**
+ * The bodies of these methods are meaningless and are discarded. Otherwise callers without write access could use up
+ * the buffer that writers need.
+ */
 const READS = ['GET', 'HEAD', 'OPTIONS'];
 const EMPTY: Buffer = Buffer.alloc(0);
 const FULL = busy('too many bodies are on their way');
@@ -39,9 +50,9 @@ export class Call implements Exchange, RequestEvents {
   isAborted = false;
   onAbort: (() => void) | null = null;
   onDrain: (() => void) | null = null;
-  /** What was written since the client last kept up. */
+  /** The response bytes written since the client last caught up. 0 while the client keeps up. */
   unsentBytes = 0;
-  /** For how many ticks it has been the client's turn. */
+  /** For how many ticks of the port's timer (`tickMillis`) this call has been waiting for its client. */
   slowTicks = 0;
   readonly #head: RequestHead;
   readonly #responder: Responder;
@@ -50,7 +61,7 @@ export class Call implements Exchange, RequestEvents {
   #refusal: Refusal | null = null;
   #isHandling = false;
   #receivedBytes = 0;
-  /** The part of the host's `bufferedBytes` that is this call's. */
+  /** This call's share of the host's `bufferedBytes`. */
   #heldBytes = 0;
 
   constructor(head: RequestHead, verdict: Admitted | Refusal, responder: Responder, host: CallHost) {
@@ -88,14 +99,17 @@ export class Call implements Exchange, RequestEvents {
     this.#receivedBytes = bytes;
   }
 
-  /** Takes memory for what has come, not for what is announced: announcing costs a client nothing. */
+  /**
+   * Enlarges the body buffer to at least `bytes`, or refuses the request and returns false. The buffer grows with the
+   * bytes that arrive and not to the declared length, because declaring a large body costs a client nothing.
+   */
   #grow(bytes: number): boolean {
     const host = this.#host;
     const announced = Number(this.header('content-length') ?? host.limits.bodyBytes);
     const capacity = Math.max(bytes, Math.min(announced, 2 * this.body.length));
-    const more = capacity - this.#heldBytes;
+    const addedBytes = capacity - this.#heldBytes;
     if (bytes > host.limits.bodyBytes) this.#refuse(tooLarge(host.limits));
-    else if (bytes > SMALL_BODY_BYTES && host.bufferedBytes + more > host.limits.bufferedBytes) this.#refuse(FULL);
+    else if (bytes > SMALL_BODY_BYTES && host.bufferedBytes + addedBytes > host.limits.bufferedBytes) this.#refuse(FULL);
     if (this.#refusal !== null) return false;
     const larger = Buffer.allocUnsafe(capacity);
     if (this.#receivedBytes > 0) larger.set(this.body);
@@ -122,8 +136,9 @@ export class Call implements Exchange, RequestEvents {
   }
 
   /**
-   * Answers at once, and the library drops the rest of the body. But a connection that ends while its client still sends is reset,
-   * and the answer lost. So a client that has asked for the end is heard out.
+   * Refuses the request. The refusal is normally sent at once, and the HTTP library discards the rest of the body. If
+   * the client has asked to close the connection after this request, a non-fatal refusal waits for the whole body
+   * instead. Closing while the client still sends would reset the connection and lose the response.
    */
   #refuse(refusal: Refusal): void {
     this.#refusal = refusal;
@@ -182,11 +197,13 @@ export class Call implements Exchange, RequestEvents {
     this.#responder.end();
   }
 
-  /** A shared cache must not give to others what only a token may read. */
+  /**
+   * Marks the response to a request with a token as private, so that a shared cache does not serve it to other callers.
+   */
   #forCaller(headers: ResponseHeaders): ResponseHeaders {
     if (this.token === null) return headers;
     const { 'cache-control': given = '', vary } = headers;
-    const kept = given.split(/, */).filter((it) => it !== '' && !/^(?:public|private|s-maxage)/.test(it));
+    const kept = given.split(/, */).filter((directive) => directive !== '' && !/^(?:public|private|s-maxage)/.test(directive));
     return {
       ...headers,
       'cache-control': ['private', ...kept].join(', '),
@@ -194,7 +211,7 @@ export class Call implements Exchange, RequestEvents {
     };
   }
 
-  /** Whether the next step is the client's: to send the body, or to take the response. */
+  /** Whether the call is waiting for the client to send the body or to read the response. */
   get waitsForClient(): boolean {
     return this.#state === 'receiving' || this.#state === 'answered' || this.unsentBytes > 0;
   }
@@ -204,7 +221,7 @@ export class Call implements Exchange, RequestEvents {
     else this.abort();
   }
 
-  /** The body counts as buffered while the handler works on it, also if the client has left. */
+  /** Runs the handler. If the client leaves meanwhile, the body still counts as buffered until the handler is done. */
   async #handle(): Promise<void> {
     this.#isHandling = true;
     try {
@@ -236,7 +253,10 @@ export class Call implements Exchange, RequestEvents {
   }
 }
 
-/** uWebSockets.js writes whatever it is given, and some values come from logs. */
+/**
+ * Throws if a header value has a forbidden character, such as a line break. uWebSockets.js does not check that, and
+ * some values come from stored data.
+ */
 function checkHeaders(headers: ResponseHeaders): void {
   for (const name in headers)
     if (/[^\t -~\x80-\xff]/.test(headers[name]!)) throw new Error(`the header ${name} has a forbidden character`);

@@ -1,4 +1,8 @@
-/** The open requests to a handler, at a port or in an application's server: bounds them, drops slow clients, and stops in order. */
+/**
+ * Tracks the open HTTP requests (call.ts) of one handler, whether they arrive at the worker's own port or through an
+ * application's server. It limits the waiting readers, drops slow clients, collects statistics, and shuts down
+ * gracefully.
+ */
 
 import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
 import { FULL_PORT } from '../../../base/alarms/kinds.ts';
@@ -16,7 +20,7 @@ export const FAILED_REQUEST: AlarmKind = {
   remedy: 'fix your server if the error comes from it, or else report a bug',
 };
 
-/** For how long `check` shows what has happened to a request. */
+/** How long an alarm about a single request stays raised. */
 export const SHOWN_MILLIS = 60_000;
 
 const TOO_MANY_READERS = busy('too many readers wait here');
@@ -30,8 +34,9 @@ export class Calls implements CallHost {
   isStopping = false;
   bufferedBytes = 0;
   readonly #alarms: Pick<Alarms, 'raise'>;
-  /** The oldest first. */
+  /** All open calls, oldest first. */
   readonly #calls = new Set<Call>();
+  /** The open calls that are live reads: long polls and server-sent events. */
   readonly #waiting = new Set<Call>();
   readonly #responses: Record<number, number> = {};
   #dropped = 0;
@@ -59,7 +64,7 @@ export class Calls implements CallHost {
     };
   }
 
-  /** Does not use the responder before it has returned. */
+  /** Creates the call for a new request. `responder` is not used until this has returned, even for a refusal. */
   begin(head: RequestHead, admission: Admitted | Refusal, responder: Responder): Call {
     let verdict = admission;
     const waits = !(verdict instanceof Refusal) && isLive(head);
@@ -97,7 +102,10 @@ export class Calls implements CallHost {
     this.#alarms.raise(FULL_PORT, `its HTTP port has no place for further ${key}`, { key, forMillis: SHOWN_MILLIS });
   }
 
-  /** To be called at each tick of the limits. */
+  /**
+   * Times out the calls that have waited `slowMillis` for their clients. While too many response bytes are unsent, it
+   * also times out calls that have stalled for a single tick. Must be called every `tickMillis`.
+   */
   dropSlow(): void {
     const { slowMillis, tickMillis, unsentBytes } = this.limits;
     let excess = this.#unsentBytes() - unsentBytes;
@@ -112,7 +120,7 @@ export class Calls implements CallHost {
     }
   }
 
-  /** Closes the handler, and answers what is in flight for as long as the limits allow. */
+  /** Closes the handler, and waits for the open calls to end. Calls that remain after `stopMillis` are aborted. */
   async close(): Promise<void> {
     this.isStopping = true;
     this.handler.close();
@@ -127,9 +135,9 @@ export class Calls implements CallHost {
 export interface CallsStatus {
   /** Requests whose responses are not complete. */
   readonly requests: number;
-  /** Those of them that are long polls or streams of events. */
+  /** How many of the open requests are long polls or server-sent event streams. */
   readonly waitingReaders: number;
-  /** Bytes of bodies that are not answered yet. */
+  /** Bytes in the bodies of requests that are not answered yet. */
   readonly bufferedBytes: number;
   /** Bytes of responses that wait for their clients. */
   readonly unsentBytes: number;

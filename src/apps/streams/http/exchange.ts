@@ -1,27 +1,38 @@
-/** One HTTP request and its response, as the handlers see them, whichever library serves the port. */
+/**
+ * The interface between the HTTP port and its handler. An `Exchange` is one request and its response, independent of
+ * the HTTP library that serves the port.
+ */
 import type { Caller } from './access.ts';
 
 /** Names are in lower case. The port adds `content-length`, `transfer-encoding`, `date` and `connection`. */
 export type ResponseHeaders = Readonly<Record<string, string>>;
 
 /**
- * A request whose body has arrived whole. It is answered by `respond`, or by `begin`, `write` and `end`. Once it is answered or
- * aborted, these calls do nothing.
+ * A request whose body has fully arrived. The handler answers it with `respond`, or with `begin`, `write` and `end`.
+ * These methods do nothing once the request is answered or aborted.
  */
 export interface Exchange {
-  /** The scheme of the port. `mount`: an application's server has passed it on, so its URL is unknown, and it may be public. */
+  /**
+   * How the request arrived: the scheme of the worker's own port, or `mount` if an application's HTTP server passed it
+   * on. With `mount`, the external URL is unknown, and the caller may be the general public.
+   */
   readonly via: 'http' | 'https' | 'mount';
-  /** In upper case. */
+  /** The HTTP method, in upper case. */
   readonly method: string;
-  /** As it was sent: it begins with a slash, and is still percent-encoded. */
+  /** The path as it was sent. It begins with a slash, and is still percent-encoded. */
   readonly path: string;
-  /** As it was sent, without the question mark; empty if there is none. */
+  /** The query string, without the question mark and not decoded. Empty if there is none. */
   readonly query: string;
-  /** The handler may keep it. */
+  /** The request body. The buffer is not reused, so the handler may keep it. */
   readonly body: Buffer;
-  /** Who asks, for `may`. The port has refused those without a valid token, except for OPTIONS. */
+  /**
+   * The caller's rights, which the handler must check with `may` (access.ts). The port has only validated the token.
+   */
   readonly caller: Caller;
-  /** Whether `begin` must be told the length, unless it begins events. In HTTP/1.0, nothing else shows that a body was cut off. */
+  /**
+   * Whether `begin` must be given the body's length, except for server-sent events. In HTTP/1.0, for example, only the
+   * length lets a client notice that a body was cut off.
+   */
   readonly needsLength: boolean;
   /** Whether the connection was lost before the response was complete. */
   readonly isAborted: boolean;
@@ -29,15 +40,19 @@ export interface Exchange {
   onAbort: (() => void) | null;
   /** Called when more may be written after `write` has returned false. */
   onDrain: (() => void) | null;
-  /** `name` is in lower case. The values of a repeated header are joined by ", ". */
+  /** Returns a request header. `name` must be in lower case. The values of a repeated header are joined by ", ". */
   header(name: string): string | undefined;
   /** Sends a whole response. Text is sent as UTF-8. The body is left out for HEAD, 204 and 304. */
   respond(status: number, headers: ResponseHeaders, body?: Uint8Array | string): void;
-  /** Begins a body in chunks, of `length` bytes in all. The client may get the headers only with the first chunk. */
+  /**
+   * Begins a response whose body is written in chunks. `length` is its total size in bytes, if known. The headers may
+   * not be sent until the first chunk.
+   */
   begin(status: number, headers: ResponseHeaders, length?: number): void;
   /**
-   * Always takes the whole chunk, which must not change afterwards. False: write no more until `onDrain` is called.
-   * A chunk of events holds whole ones, because the port may put empty lines between such chunks.
+   * Writes a chunk of the body. The whole chunk is always accepted, and must not be modified afterwards. After a result
+   * of false, write no more until `onDrain` is called. For server-sent events, a chunk must hold whole events, because
+   * the port may insert empty lines between chunks.
    */
   write(chunk: Uint8Array | string): boolean;
   end(): void;
@@ -46,8 +61,11 @@ export interface Exchange {
 }
 
 export interface Handler {
-  /** If it throws or rejects, the port logs that and answers 500. */
+  /** Answers a request. If this throws or rejects, the port raises an alarm and answers 500. */
   handle(exchange: Exchange): void | Promise<void>;
-  /** The port stops: answer the reads that wait, and end the streams of events. Appends in flight are still answered. */
+  /**
+   * Called when the port stops. The handler must answer waiting reads and end event streams. Appends in flight are
+   * still answered.
+   */
   close(): void;
 }

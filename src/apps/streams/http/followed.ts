@@ -1,4 +1,7 @@
-/** Hot reloading: a value that is read from files, and again when they change. */
+/**
+ * Hot reloading for the HTTP port's token file and certificate: holds a value that is read from files, and reads it
+ * again when the files change.
+ */
 
 import type { Alarms } from '../../../base/alarms/alarms.ts';
 import { UNUSABLE_FILE } from '../../../base/alarms/kinds.ts';
@@ -6,7 +9,7 @@ import { followFiles, timesOf } from '../../../base/follow-files.ts';
 import type { Logger } from '../../../base/log.ts';
 
 export interface Followed<T> {
-  /** From the last files that could be used. */
+  /** The result of the last successful read. */
   readonly value: T;
   onChange: (() => void) | null;
   close(): void;
@@ -17,7 +20,10 @@ export interface Reporting {
   readonly alarms: Alarms;
 }
 
-/** Rejects if `read` does so the first time. A later failure is an alarm, which calls the files `name`. */
+/**
+ * Calls `read` now, and again whenever a file in `paths` changes. Rejects if the first read fails. If a later read
+ * fails, the old value stays in use and an alarm is raised, in which `name` describes the files.
+ */
 export async function follow<T>(
   name: string,
   paths: readonly string[],

@@ -1,25 +1,33 @@
-/** Resource limits: what the clients of the HTTP port may cost. docs/reference/http-port.md has the same values. */
+/**
+ * The limits on the resources that clients of the HTTP port may use. docs/reference/http-port.md lists the same values.
+ */
 const MIB = 1024 * 1024;
 
 export const HTTP_LIMITS = {
-  /** Path and query together. */
+  /** The most bytes in a request's path and query together. */
   targetBytes: 4096,
-  /** Names and values of all headers of a request. */
+  /** The most bytes in the names and values of all headers of a request. */
   headerBytes: 16 * 1024,
   bodyBytes: 16 * MIB,
-  /** All bodies that have arrived, in part or whole, and are not answered. */
+  /** The most bytes in the bodies of all unanswered requests together, including partly received bodies. */
   bufferedBytes: 64 * MIB,
-  /** All responses that wait for their clients. Beyond this, those who have stalled for a tick lose their connections. */
+  /**
+   * The most response bytes that may wait for all clients together. Beyond this, clients that have stalled for one tick
+   * (`tickMillis`) are disconnected.
+   */
   unsentBytes: 64 * MIB,
-  /** Fewer if file descriptors are short. */
+  /** The most open connections. The port lowers this if the process has too few file descriptors. */
   connections: 16_384,
-  /** The share of the connections that live reads may hold. The rest stays free for writers. */
+  /** The share of the connections that long polls and event streams may hold. The rest stays free for writers. */
   waitingShare: 7 / 8,
-  /** How long a client may take to send the head of a request, or its body, or to take what was written to it. */
+  /** How long a client may take to send a request's headers, to send its body, or to read what was written to it. */
   slowMillis: 30_000,
-  /** Slow clients are looked for this often, because a timer for each request costs more than parsing it. */
+  /**
+   * How often the port looks for slow clients. It polls, because a timer for each request would cost more than parsing
+   * the request.
+   */
   tickMillis: 1000,
-  /** How long a stop waits for the answers in flight. */
+  /** How long a stopping port waits for the responses in flight. */
   stopMillis: 5000,
 };
 

@@ -1,7 +1,10 @@
-/** What the port needs of a library that speaks HTTP. */
+/**
+ * The interface between the HTTP port and an HTTP library. node-http.ts and uws-http.ts implement the library's side.
+ */
 import type { ResponseHeaders } from './exchange.ts';
 import type { HttpLimits } from './limits.ts';
 
+/** The request line and headers of a request. Header names are in lower case. */
 export interface RequestHead {
   readonly isHttp10: boolean;
   readonly method: string;
@@ -10,11 +13,17 @@ export interface RequestHead {
   readonly headers: ReadonlyMap<string, string>;
 }
 
-/** The library's side of one request. Nothing is called after the response is complete or the connection is lost. */
+/**
+ * The library's side of one request, through which the port sends the response. The port does not call it after the
+ * response is complete or the connection is lost.
+ */
 export interface Responder {
-  /** See `Exchange`. */
+  /** Whether `begin` must be given the body's length. See `Exchange.needsLength` in exchange.ts. */
   readonly needsLength: boolean;
-  /** `body` is null if the response has none by definition. `isLast`: the connection ends after it. */
+  /**
+   * Sends a whole response. `body` is null for responses that never have one, such as 204. If `isLast` is true, the
+   * connection is closed afterwards.
+   */
   respond(status: number, headers: ResponseHeaders, body: Uint8Array | string | null, isLast: boolean): void;
   begin(status: number, headers: ResponseHeaders, length: number | undefined): void;
   write(chunk: Uint8Array | string): boolean;
@@ -22,15 +31,15 @@ export interface Responder {
   destroy(): void;
 }
 
-/** The port's side of one request. */
+/** The port's side of one request, to which the library reports the request's progress. */
 export interface RequestEvents {
   /** Whether the head has passed all checks. */
   readonly isAdmitted: boolean;
-  /** `chunk` is valid only during the call. */
+  /** Delivers the next part of the request body. `chunk` is valid only during the call. */
   received(chunk: Uint8Array): void;
   receivedAll(): void;
   drained(): void;
-  /** The response has left, or the connection is lost. May be called again. */
+  /** Reports that the response was sent, or that the connection is lost. May be called more than once. */
   closed(): void;
 }
 
@@ -38,7 +47,7 @@ export interface ListenerOptions {
   readonly host: string;
   readonly port: number;
   readonly limits: HttpLimits;
-  /** Does not use the responder before it has returned. */
+  /** Called for each new request. `responder` is not used until this has returned. */
   requested(head: RequestHead, responder: Responder): RequestEvents;
 }
 

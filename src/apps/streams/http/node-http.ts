@@ -1,4 +1,4 @@
-/** Serves the port with `node:http`, with or without TLS. */
+/** Implements the HTTP port's listener (listener.ts) with `node:http`, with or without TLS. */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { createServer as createTlsServer, type SecureContextOptions } from 'node:tls';
@@ -11,28 +11,34 @@ import type { HttpListener, ListenerOptions, RequestEvents } from './listener.ts
 import { headOf, MAX_PIPELINED, NodeResponder } from './node-request.ts';
 
 interface Connection {
-  /** The TCP connection, which the limiter knows. */
-  readonly below: Socket;
+  /**
+   * The underlying TCP socket, by which `openPort` tracks the connection. With TLS, requests arrive on another socket.
+   */
+  readonly tcpSocket: Socket;
   readonly requests: Set<RequestEvents>;
   idleTicks: number;
 }
 
 const remoteOf = ({ remoteAddress = '', remotePort = 0 }: Socket): string => addressOf(remoteAddress, remotePort);
 
-/** Returns what takes TCP connections. Unlike the other ports it asks for no certificate, or browsers would ask their users. */
-function withTls(certificate: Followed<SecureContextOptions>, secured: (socket: Socket, below: Socket) => void) {
-  const shaking = new Map<string, Socket>();
+/**
+ * Returns a function that runs the TLS handshake on a TCP socket, and then calls `secured` with the TLS socket and the
+ * TCP socket. Unlike the cluster's other ports, it requests no client certificate, because browsers would prompt their
+ * users for one.
+ */
+function withTls(certificate: Followed<SecureContextOptions>, secured: (socket: Socket, tcpSocket: Socket) => void) {
+  const handshaking = new Map<string, Socket>();
   const server = createTlsServer({ ...certificate.value, ALPNProtocols: ['http/1.1'] }, (socket) => {
-    const below = shaking.get(remoteOf(socket));
-    if (below === undefined) socket.destroy();
-    else secured(socket, below);
+    const tcpSocket = handshaking.get(remoteOf(socket));
+    if (tcpSocket === undefined) socket.destroy();
+    else secured(socket, tcpSocket);
   });
   server.on('tlsClientError', (_, socket) => socket.destroy());
   certificate.onChange = () => server.setSecureContext(certificate.value);
   return (socket: Socket): void => {
     const remote = remoteOf(socket);
-    shaking.set(remote, socket);
-    socket.once('close', () => shaking.delete(remote)).on('error', () => {});
+    handshaking.set(remote, socket);
+    socket.once('close', () => handshaking.delete(remote)).on('error', () => {});
     socket.allowHalfOpen = false;
     server.emit('connection', socket);
   };
@@ -52,7 +58,7 @@ export async function listenWithNode(
     const responder = new NodeResponder(request, response);
     const events = requested(headOf(request), responder);
     responder.events = events;
-    if (events.isAdmitted) port.admit(connection.below);
+    if (events.isAdmitted) port.admit(connection.tcpSocket);
     connection.requests.add(events);
     connection.idleTicks = 0;
     request.on('data', (chunk: Buffer) => events.received(chunk)).on('end', () => events.receivedAll());
@@ -62,9 +68,9 @@ export async function listenWithNode(
     });
   };
   const server = createServer({ maxHeaderSize: limits.headerBytes + limits.targetBytes, keepAliveTimeout: 0 }, serve);
-  const accept = (socket: Socket, below = socket): void => {
+  const accept = (socket: Socket, tcpSocket = socket): void => {
     const requests = new Set<RequestEvents>();
-    connections.set(socket, { below, requests, idleTicks: 0 });
+    connections.set(socket, { tcpSocket, requests, idleTicks: 0 });
     socket.setNoDelay(true).once('close', () => {
       connections.delete(socket);
       for (const events of requests) events.closed();
@@ -80,7 +86,8 @@ export async function listenWithNode(
     hasLoginTimeout: true,
     connected: (socket) => take(socket),
   });
-  // Node's own timeouts work only in a server that listens itself.
+  // Close idle connections here. Node's own timeouts work only in a server that listens itself, and this server is
+  // handed its sockets.
   const ticker = setInterval(() => {
     for (const [socket, connection] of connections)
       if (connection.requests.size === 0 && connection.idleTicks++ * limits.tickMillis >= limits.slowMillis)

@@ -1,20 +1,26 @@
 /**
- * One request at the HTTP port, when `node:http` serves it. The port makes no `Request` and no `Response`, because converting to
- * them costs more than all the rest of an append (decision 0130).
+ * Adapts one `node:http` request and its response to the HTTP port's interfaces (listener.ts). The port does not use
+ * the Fetch API's `Request` and `Response`, because converting to them costs more than all the rest of an append
+ * (decision 0130).
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { ResponseHeaders } from './exchange.ts';
 import { addHeader, type RequestEvents, type RequestHead, type Responder } from './listener.ts';
 
-/** Node reads on while earlier requests of a connection are unanswered. */
+/**
+ * The most unanswered requests on one connection. The limit is needed because Node keeps reading pipelined requests.
+ */
 export const MAX_PIPELINED = 16;
 
 export class NodeResponder implements Responder {
   readonly needsLength: boolean;
   events!: RequestEvents;
   readonly #response: ServerResponse;
-  /** The response to a pipelined request has no socket until its turn has come. */
+  /**
+   * The request's socket. `response.socket` is not used, because it is null while an earlier pipelined response is
+   * pending.
+   */
   readonly #socket: Socket;
 
   constructor({ socket, httpVersion }: IncomingMessage, response: ServerResponse) {

@@ -1,4 +1,11 @@
-/** An HTTP port for a handler: chooses the library, admits requests, and stops in order. */
+/**
+ * A worker's HTTP port. It does everything that is independent of the protocol on top: TLS, tokens, resource limits and
+ * graceful shutdown. A `Handler` (exchange.ts) answers the requests.
+ *
+ * A request passes through this folder as follows. An HTTP library (node-http.ts or uws-http.ts, behind listener.ts)
+ * parses it. admission.ts checks its headers and its token (token-file.ts). A `Call` (call.ts) buffers its body and
+ * passes it to the handler. calls.ts enforces the limits (limits.ts) across all open requests.
+ */
 
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -26,7 +33,10 @@ import { listenWithUws } from './uws-http.ts';
 export interface HttpPortOptions extends ProtectionOptions {
   /** Port to listen on; 0 picks a free one. */
   readonly port: number;
-  /** All but `uws` stand for `node:http`: uWebSockets.js refuses HTTP/1.0, which nginx speaks by default. */
+  /**
+   * `uws` selects uWebSockets.js, and every other value selects `node:http`. uWebSockets.js is never chosen
+   * automatically, because it refuses HTTP/1.0, which nginx uses by default.
+   */
   readonly transport?: TransportChoice | undefined;
   readonly limits?: Partial<HttpLimits>;
 }
@@ -38,7 +48,9 @@ export const ENDING_HTTP_CERTIFICATE: AlarmKind = {
   remedy: 'put a new one into the directory of --http-certificate',
 };
 
-/** Issuers renew a certificate long before only this share of its validity is left. */
+/**
+ * The alarm is raised when only this share of a certificate's validity is left. Issuers normally renew much earlier.
+ */
 const ENDING_SHARE = 1 / 10;
 
 export class HttpPort {
@@ -70,7 +82,10 @@ export class HttpPort {
     if (protection.tokens !== null) protection.tokens.onChange = () => this.#dropRevoked();
   }
 
-  /** Closes the handler when it closes, or fails to open. Rejects with PORT_IN_USE, BAD_OPTION or BAD_CERTIFICATE. */
+  /**
+   * Opens the port. The handler is closed when the port closes or fails to open. Rejects with PORT_IN_USE, BAD_OPTION
+   * or BAD_CERTIFICATE.
+   */
   static async open(given: HttpPortOptions, handler: Handler): Promise<HttpPort> {
     const ending = new AbortController();
     const options = { ...given, alarms: given.alarms.until(ending.signal) };
@@ -138,13 +153,13 @@ export class HttpPort {
       });
   }
 
-  /** A stream of events would otherwise outlive its token. */
+  /** Aborts the open requests whose token was removed or changed. An event stream would otherwise outlive its token. */
   #dropRevoked(): void {
     const tokens = this.#protection.tokens!.value;
     for (const call of this.#calls) if (call.token !== null && !tokens.has(call.token)) call.abort();
   }
 
-  /** Answers what is in flight, for at most 5 s. The port is free when this resolves. */
+  /** Stops listening, and answers the requests in flight for at most 5 s. The port is free when this resolves. */
   close(): Promise<void> {
     this.#closed ??= this.#close();
     return this.#closed;
@@ -163,16 +178,22 @@ export class HttpPort {
 
 interface ProtectionOptions extends Reporting {
   readonly host: string;
-  /** The worker's. */
+  /** The security settings of the worker. */
   readonly security: Security;
   /** Path of the token file. Default: everybody may do everything. */
   readonly tokens?: string | undefined;
-  /** Directory with `tls.key` and `tls.crt`. Default: the worker's certificate off loopback, and no TLS on it. */
+  /**
+   * Directory with `tls.key` and `tls.crt`. By default a loopback address has no TLS, and any other uses the worker's
+   * certificate.
+   */
   readonly certificate?: string | undefined;
 }
 
 interface Certificate extends SecureContextOptions {
-  /** When it ends, and from when on that is an alarm. Absent for the worker's own, which is checked with the worker. */
+  /**
+   * The expiry date, and the time from which to raise an alarm about it. Absent for the worker's own certificate, which
+   * the worker checks itself.
+   */
   readonly ending?: { readonly date: string; readonly fromMillis: number };
 }
 
@@ -183,6 +204,7 @@ interface Protection {
 
 const refuse = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);
 
+/** Throws BAD_OPTION if the options would leave the port without the tokens or the TLS that it needs. */
 function check({ host, security: { credentials, insecure }, tokens, certificate }: ProtectionOptions): void {
   const remedy = 'make one with `scriptorium token add`, and give its file as `tokens` (--http-tokens)';
   if (tokens === undefined && credentials !== null)
@@ -228,8 +250,8 @@ function certificateOfWorker({ credentials }: Security): Followed<SecureContextO
 }
 
 /**
- * Decides how the port is protected, and refuses what would let everybody in. Rejects with BAD_OPTION or BAD_CERTIFICATE. The
- * caller closes both parts.
+ * Checks the security options, and loads the tokens and the certificate, which reload when their files change. The
+ * caller must close both. Rejects with BAD_OPTION or BAD_CERTIFICATE.
  */
 async function openProtection(options: ProtectionOptions): Promise<Protection> {
   check(options);
@@ -247,13 +269,16 @@ async function openProtection(options: ProtectionOptions): Promise<Protection> {
   }
 }
 
-/** It is `http` in the `/status` of the worker's admin port. */
+/** The port's status. The worker's admin port shows it as the field `http` of `/status`. */
 export interface HttpStatus extends CallsStatus {
   readonly address: string;
   readonly library: 'uws' | 'node';
   readonly hasTls: boolean;
   readonly hasTokens: boolean;
-  /** Why the token file or the certificate cannot be read again, so that the former one is still in use. */
+  /**
+   * Why a changed token file or certificate could not be loaded, so that the previous one is still in use. Null if all
+   * is well.
+   */
   readonly problem: string | null;
   readonly connections: number;
   readonly maxConnections: number;

@@ -1,4 +1,7 @@
-/** The file with the bearer tokens of the HTTP port. It holds only their hashes. docs/reference/http-port.md has the format. */
+/**
+ * Reads and writes the file with the HTTP port's bearer tokens, and looks tokens up. The file holds only hashes of the
+ * tokens. docs/reference/http-port.md describes its format.
+ */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
@@ -9,7 +12,7 @@ import type { Caller } from './access.ts';
 const VERSION = 1;
 
 export interface TokenEntry extends Caller {
-  /** For people. */
+  /** A label for operators. It plays no part in authentication. */
   readonly name: string;
   readonly sha256: string;
 }
@@ -26,7 +29,7 @@ export const formatTokenFile = (tokens: readonly TokenEntry[]): string =>
   `${JSON.stringify({ version: VERSION, tokens }, null, 2)}\n`;
 
 const isPrefixes = (value: unknown): value is string[] =>
-  Array.isArray(value) && value.every((it) => typeof it === 'string');
+  Array.isArray(value) && value.every((item) => typeof item === 'string');
 
 function entryOf(value: unknown, position: number): TokenEntry {
   const { name, sha256, read, write, ...others } = Object(value) as Record<string, unknown>;
@@ -46,7 +49,7 @@ export async function readTokenFile(path: string): Promise<readonly TokenEntry[]
     if (version !== VERSION || !Array.isArray(tokens)) throw new Error(`it is no token file of version ${VERSION}`);
     const entries = tokens.map(entryOf);
     for (const field of ['name', 'sha256'] as const)
-      if (new Set(entries.map((it) => it[field])).size < entries.length)
+      if (new Set(entries.map((item) => item[field])).size < entries.length)
         throw new Error(`two tokens have the same ${field}`);
     return entries;
   } catch (cause) {
@@ -55,10 +58,13 @@ export async function readTokenFile(path: string): Promise<readonly TokenEntry[]
   }
 }
 
-/** This much of a hash finds the candidates. Its timing tells nothing about a token, and the whole is compared in constant time. */
+/**
+ * How many leading bytes of a hash form the lookup key. The timing of that lookup reveals nothing about a token, and
+ * the full hash is then compared in constant time.
+ */
 const KEY_BYTES = 4;
 
-/** Finds who holds a token. */
+/** The entries of a token file, indexed for lookup by token. */
 export class Tokens {
   readonly #byKey = new Map<number, { readonly hash: Buffer; readonly entry: TokenEntry }[]>();
 
@@ -74,12 +80,12 @@ export class Tokens {
     return this.#byHash(hashOf(token));
   }
 
-  /** Whether a token of an earlier file is still valid, with the same rights. */
+  /** Returns whether an entry from an earlier version of the file is still present and unchanged. */
   has(entry: TokenEntry): boolean {
     return isDeepStrictEqual(this.#byHash(Buffer.from(entry.sha256, 'hex')), entry);
   }
 
   #byHash(hash: Buffer): TokenEntry | undefined {
-    return this.#byKey.get(hash.readUIntLE(0, KEY_BYTES))?.find((it) => timingSafeEqual(it.hash, hash))?.entry;
+    return this.#byKey.get(hash.readUIntLE(0, KEY_BYTES))?.find((item) => timingSafeEqual(item.hash, hash))?.entry;
   }
 }

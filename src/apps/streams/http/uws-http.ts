@@ -1,4 +1,7 @@
-/** Serves the port with uWebSockets.js, which takes less processor time for a request than `node:http`, but refuses HTTP/1.0. */
+/**
+ * Implements the HTTP port's listener (listener.ts) with uWebSockets.js. That library needs less processor time per
+ * request than `node:http`, but refuses HTTP/1.0.
+ */
 
 import { STATUS_CODES } from 'node:http';
 import { pause } from '../../../base/clock.ts';
@@ -14,7 +17,10 @@ import {
   type Responder,
 } from './listener.ts';
 
-/** The library copies what a client does not take at once, and tells nobody. Longer bodies therefore stay with us until sent. */
+/**
+ * Only bodies up to this size are handed to the library whole. It silently copies whatever a client does not read at
+ * once, which would escape the port's memory limits. Longer bodies are kept here and sent as the socket drains.
+ */
 const COPIED_BYTES = 16 * 1024;
 /** Closing the app resets its connections, so clients get this long to read their last answers. */
 const LINGER_MILLIS = 100;
@@ -22,20 +28,28 @@ const LINGER_MILLIS = 100;
 const STATUS_LINES = new Map(Object.entries(STATUS_CODES).map(([code, text]) => [Number(code), `${code} ${text}`]));
 
 class UwsResponder implements Responder {
-  /** Without a length, the library tells only at the price of an empty line whether a chunk has left. */
+  /**
+   * Always true. Without a length, the only way to learn that a chunk was sent is to write an extra empty line (see
+   * `begin`), and only server-sent events tolerate that.
+   */
   readonly needsLength = true;
   events!: RequestEvents;
-  /** Null when the response is complete or the connection lost: the library throws if it is used then. */
+  /**
+   * Null once the response is complete or the connection is lost, because the library throws if it is used after that.
+   */
   #response: HttpResponse | null;
-  /** Of a body that stays with us until it is sent: its length, the last chunk, and where in the body that begins. */
+  /**
+   * Set while a body of known length is being sent: the total length, the current chunk, and that chunk's offset in the
+   * body.
+   */
   #body: { readonly length: number; chunk: Uint8Array; start: number } | null = null;
 
   constructor(response: HttpResponse) {
     this.#response = response;
-    response.onAborted(() => this.#over());
+    response.onAborted(() => this.#markClosed());
   }
 
-  #over(): void {
+  #markClosed(): void {
     this.#response = null;
     this.events.closed();
   }
@@ -46,13 +60,13 @@ class UwsResponder implements Responder {
       writeHead(response, status, headers);
       if (body !== null && body.length <= COPIED_BYTES) {
         response.end(body, isLast);
-        this.#over();
+        this.#markClosed();
         return;
       }
       if (isLast) response.writeHeader('connection', 'close');
       if (body === null) {
         response.endWithoutBody();
-        this.#over();
+        this.#markClosed();
       } else {
         this.#expect(Buffer.byteLength(body));
         this.write(body);
@@ -60,6 +74,7 @@ class UwsResponder implements Responder {
     });
   }
 
+  /** Prepares to send a body of `length` bytes, and to continue whenever the socket becomes writable. */
   #expect(length: number): void {
     this.#body = { length, chunk: new Uint8Array(0), start: 0 };
     this.#response?.onWritable((offset) => {
@@ -69,7 +84,7 @@ class UwsResponder implements Responder {
     });
   }
 
-  /** Returns whether all of the last chunk is taken. */
+  /** Sends the rest of the current chunk, from `offset` in the body. Returns whether the socket took all of it. */
   #sendFrom(offset: number): boolean {
     const response = this.#response;
     const { length, chunk, start } = this.#body!;
@@ -78,7 +93,7 @@ class UwsResponder implements Responder {
     response?.cork(() => {
       const [hasTaken, isDone] = response.tryEnd(chunk.subarray(offset - start), length);
       isTaken = hasTaken;
-      if (isDone) this.#over();
+      if (isDone) this.#markClosed();
     });
     return isTaken;
   }
@@ -90,8 +105,9 @@ class UwsResponder implements Responder {
       this.#expect(length);
       return;
     }
-    // This is called whenever the socket takes more, however much is still queued, and the queue moves only with a write. An
-    // empty line, which means nothing between events, both moves it and tells whether it is empty.
+    // The library calls this whenever the socket becomes writable, even if data is still queued, and it flushes its
+    // queue only on a write. So write an empty line, which is harmless between server-sent events. The write flushes
+    // the queue, and its result says whether the queue is now empty.
     this.#response?.onWritable(() => {
       const isDrained = this.write('\n');
       if (isDrained) queueMicrotask(() => this.events.drained());
@@ -115,7 +131,7 @@ class UwsResponder implements Responder {
   end(): void {
     const response = this.#response;
     response?.cork(() => response.end());
-    this.#over();
+    this.#markClosed();
   }
 
   destroy(): void {
@@ -128,7 +144,9 @@ function writeHead(response: HttpResponse, status: number, headers: ResponseHead
   for (const name in headers) response.writeHeader(name, headers[name]!);
 }
 
-/** The request is valid only during the callback that brings it. */
+/**
+ * Copies the request line and headers. The library's request object is valid only during the callback that delivers it.
+ */
 function headOf(request: HttpRequest): RequestHead {
   const headers = new Map<string, string>();
   request.forEach((name, value) => void addHeader(headers, name, value));
