@@ -106,7 +106,7 @@ export class RedisEngine implements Engine {
     if (isLoopback(splitAddress(listen).host) && !isLoopback(splitAddress(workerAddress).host))
       throw new ScriptoriumError(
         'BAD_OPTION',
-        `other workers pass their Redis clients on to this one, and cannot reach ${listen}`,
+        `other workers forward Redis clients to this worker, and cannot reach the loopback address ${listen}`,
       );
     const engine = new RedisEngine(options);
     watchForStalls();
@@ -147,7 +147,7 @@ export class RedisEngine implements Engine {
       control = await connectWhenUp(server);
       const capabilities = await capabilitiesOf(control);
       if (!covers(capabilities, MIN_CAPABILITIES))
-        throw new Error(`it has ${capabilities}; Redis 7 or later is needed, or Valkey`);
+        throw new Error(`the server has ${capabilities}; Redis 7 or later is needed, or Valkey`);
       await checkNoPorts(control);
       await applySettings(control);
       const policy = await policyOf(control, capabilities, this.#options.allowed ?? []);
@@ -282,7 +282,10 @@ export class RedisEngine implements Engine {
       log.info({ path }, 'the users of the Redis port were read again');
     } catch (error) {
       if (!isScriptoriumError(error)) throw error; // the server is busy or gone; `followFiles` tries again
-      this.#alarms?.raise(UNUSABLE_FILE, 'changed users are not used', { key: 'users', cause: error });
+      this.#alarms?.raise(UNUSABLE_FILE, 'the Redis users file was rejected, so the changed users are not used', {
+        key: 'users',
+        cause: error,
+      });
     }
   }
 }

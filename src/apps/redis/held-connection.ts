@@ -32,7 +32,10 @@ const WAITS =
 const MAX_KEPT_BYTES = 4096;
 const NOTHING = Buffer.alloc(0);
 
-/** All connections read replies into this buffer, and copy them at once. Otherwise Node allocates 64 KiB for each read. */
+/**
+ * All connections read replies into this buffer, and copy them out at once. Without a shared buffer, Node would
+ * allocate 64 KiB for each read.
+ */
 const READ_BUFFER = Buffer.allocUnsafeSlow(256 * 1024);
 
 export interface HeldConnectionOptions {

@@ -121,8 +121,10 @@ export class Router {
     else {
       this.#waiting.set(socket, wait);
       this.#retryLater();
-      if (this.#leaderRoute === null || (wait.dialling ?? this.#leaderRoute) !== this.#leaderRoute) wait.client.delayed();
-      if (this.#leaderRoute !== null && wait.dialling !== this.#leaderRoute) void this.#forward(socket, wait, this.#leaderRoute);
+      if (this.#leaderRoute === null || (wait.dialling ?? this.#leaderRoute) !== this.#leaderRoute)
+        wait.client.delayed();
+      if (this.#leaderRoute !== null && wait.dialling !== this.#leaderRoute)
+        void this.#forward(socket, wait, this.#leaderRoute);
     }
   }
 
@@ -139,7 +141,8 @@ export class Router {
         : await connectToLeader(port, this.#access.security?.credentials ?? null);
     if (wait.dialling === leaderRoute) wait.dialling = null;
     if (leader === null) return wait.client.delayed();
-    if (leaderRoute !== this.#leaderRoute || wait.client.isOverdue || !this.#waiting.delete(socket)) return void leader.destroy();
+    if (leaderRoute !== this.#leaderRoute || wait.client.isOverdue || !this.#waiting.delete(socket))
+      return void leader.destroy();
     leader.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MILLIS);
     const connection = new ForwardedConnection(socket, wait.client.take(), leader, wait.watch);
     this.#forwarded.add(connection);

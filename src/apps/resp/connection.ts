@@ -55,7 +55,7 @@ export class RespConnection<Reply> {
 
   #take(reply: Reply): void {
     const [call] = this.#calls;
-    if (call === undefined) this.close(this.#lost(`it sent ${reply} unasked`));
+    if (call === undefined) this.close(this.#lost(`the server sent ${reply} without a request`));
     if (call === undefined || call.replies.push(reply) < call.count) return;
     this.#calls.shift();
     const failed = call.replies.findIndex((each) => each instanceof Error);

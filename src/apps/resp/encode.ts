@@ -1,4 +1,7 @@
-/** Encodes commands and replies in the Redis protocol. Replies are latin1 strings: keys and values may contain any bytes. */
+/**
+ * Encodes commands and replies in the Redis protocol. Replies are latin1 strings, with one character for each byte,
+ * because keys and values may contain any bytes.
+ */
 
 export const OK = '+OK\r\n';
 export const NIL = '$-1\r\n';

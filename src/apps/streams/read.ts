@@ -297,7 +297,8 @@ function foreignOffset(stream: Description, origin: number): Refusal {
   return new Refusal(
     410,
     end === null
-      ? 'the offset is of another stream, which may have had this name, or of records that a restore has lost; begin again at -1'
+      ? 'the offset is of another stream, which may have had this name, or of records that a restore has lost; ' +
+          'begin again at -1'
       : `a restore has lost what was read after the offset ${offsetIn(stream, end + 1)}; begin again there, or at -1`,
   );
 }

@@ -52,7 +52,7 @@ const BY_STATUS: Readonly<Record<number, readonly [status: number, reason: strin
   [STATUS.full]: [507, 'there are as many named logs as are allowed; delete some'],
   [STREAM_STATUS.closed]: [409, 'the stream is closed'],
   [STREAM_STATUS.differs]: [409, 'the stream exists with another type, expiry, retention, closure or source'],
-  [STREAM_STATUS.otherType]: [409, 'the stream has another content type; HEAD tells it'],
+  [STREAM_STATUS.otherType]: [409, 'the stream has another content type; a HEAD request shows which'],
   [STREAM_STATUS.sequenceRegressed]: [409, 'stream-seq must be greater than the last one, as text'],
   [STREAM_STATUS.staleEpoch]: [403, 'the producer has begun a later epoch'],
   [STREAM_STATUS.epochNotBegun]: [400, 'a new epoch begins with producer-seq 0'],

@@ -2,8 +2,9 @@
  * Parses the path, headers and body of a Durable Streams request. Each function throws a `Refusal`, which becomes the
  * error response, if its part of the request is malformed.
  */
-import { MAX_OUT_OF_LINE_RECORDS } from '../logs/format/out-of-line.ts';
+
 import { JSON_TYPE, splitMessages } from '../logs/format/json.ts';
+import { MAX_OUT_OF_LINE_RECORDS } from '../logs/format/out-of-line.ts';
 import { EXPIRY, mediaTypeOf, type Producer, type Settings, TEXT } from '../logs/format/streams.ts';
 import type { Retention } from '../logs/format/tiers.ts';
 import { may, type Right } from './http/access.ts';
@@ -56,7 +57,8 @@ export function recordsIn({ body }: Exchange, mediaType: string): readonly Uint8
   if (mediaType !== JSON_TYPE) return [body];
   const messages = splitMessages(body, MAX_OUT_OF_LINE_RECORDS);
   if (messages === null) throw malformed('the body is no JSON in UTF-8');
-  if (messages.length > MAX_OUT_OF_LINE_RECORDS) throw new Refusal(413, `a body has at most ${MAX_OUT_OF_LINE_RECORDS} messages`);
+  if (messages.length > MAX_OUT_OF_LINE_RECORDS)
+    throw new Refusal(413, `a body has at most ${MAX_OUT_OF_LINE_RECORDS} messages`);
   return messages;
 }
 

@@ -88,7 +88,7 @@ export class StreamsHandler implements Handler {
       case 'OPTIONS':
         return exchange.respond(204, PREFLIGHT);
       default:
-        throw new Refusal(405, `a stream knows ${METHODS}`, { allow: METHODS });
+        throw new Refusal(405, `a stream supports only ${METHODS}`, { allow: METHODS });
     }
   }
 

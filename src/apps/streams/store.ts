@@ -9,8 +9,8 @@ import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { LogService } from '../../node/client/log-service.ts';
 import { PageFetcher } from '../logs/client/page-fetcher.ts';
 import { Sender } from '../logs/client/sender.ts';
-import { isOutOfLine } from '../logs/format/out-of-line.ts';
 import { type Answer, STATUS } from '../logs/format/operations.ts';
+import { isOutOfLine } from '../logs/format/out-of-line.ts';
 import type { Page } from '../logs/format/queries.ts';
 import {
   type Absence,
@@ -179,7 +179,11 @@ const mayRepeat = (operation: StreamOperation): boolean =>
  * Retries `call` while a retry is safe, can help, and the waiter is not aborted. If any attempt had an unknown outcome,
  * a final failure throws that attempt's error, because the operation may have been applied.
  */
-async function withRetries<Result>(call: () => Promise<Result>, waiter: Waiter, isIdempotent: boolean): Promise<Result> {
+async function withRetries<Result>(
+  call: () => Promise<Result>,
+  waiter: Waiter,
+  isIdempotent: boolean,
+): Promise<Result> {
   let unknown: ScriptoriumError | null = null;
   for (;;) {
     try {
@@ -190,7 +194,8 @@ async function withRetries<Result>(call: () => Promise<Result>, waiter: Waiter, 
       if (waiter.isAborted || !isWorthRepeating(error, isIdempotent)) throw unknown ?? error;
     }
     await pause(RETRY_MILLIS);
-    if (waiter.isAborted) throw unknown ?? new ScriptoriumError('DEADLINE_BEFORE_SEND', 'nobody waits any more');
+    if (waiter.isAborted)
+      throw unknown ?? new ScriptoriumError('DEADLINE_BEFORE_SEND', 'the HTTP client has left before the next attempt');
   }
 }
 

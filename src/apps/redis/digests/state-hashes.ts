@@ -133,7 +133,9 @@ export interface Step {
 /** Returns the check without the slices of `keys`. The key names are Latin-1 strings. */
 export function without(check: Check, keys: ReadonlySet<string>): Check {
   if (keys.size === 0) return check;
-  const parsed: { probes: [key: string][]; digests: string[] } = JSON.parse(Buffer.from(check.payload).toString('latin1'));
+  const parsed: { probes: [key: string][]; digests: string[] } = JSON.parse(
+    Buffer.from(check.payload).toString('latin1'),
+  );
   if (!Array.isArray(parsed.probes)) return check; // Lua writes an empty list as an object
   const isKept = parsed.probes.map(([key]) => !keys.has(key));
   const probes = parsed.probes.filter((_, position) => isKept[position]);
@@ -148,7 +150,12 @@ export function without(check: Check, keys: ReadonlySet<string>): Check {
 export async function takeStep(control: Control, from: Uint8Array): Promise<Step> {
   const reply = await control.retry(command('EVAL_RO', STEP_SCRIPT, '0', from));
   const [offset, horizon, payload, next, millis] = reply as [number, number, string, string, number];
-  return { offset, check: { horizon, payload: Buffer.from(payload, 'latin1') }, next: Buffer.from(next, 'latin1'), millis };
+  return {
+    offset,
+    check: { horizon, payload: Buffer.from(payload, 'latin1') },
+    next: Buffer.from(next, 'latin1'),
+    millis,
+  };
 }
 
 /**

@@ -49,7 +49,7 @@ export class CommandMonitor {
     this.#socket = dial(login);
     this.#socket.on('data', (bytes: Buffer) => this.#receive(bytes));
     this.#socket.on('error', () => {}); // the 'close' event follows
-    this.#socket.on('close', () => this.#fail('its connection has ended'));
+    this.#socket.on('close', () => this.#fail('the MONITOR connection to Redis has ended'));
     this.started = this.#start();
   }
 

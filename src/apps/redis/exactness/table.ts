@@ -36,13 +36,14 @@ export const EXACT: readonly Row[] = [
   {
     since: ALL,
     commands: `append bitop blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin copy decr decrby del expire
-      expireat flushall flushdb function|delete function|flush function|load function|restore geoadd georadius georadiusbymember
-      geosearchstore getdel getex getset hdel hincrby hincrbyfloat hmset hset hsetnx incr incrby incrbyfloat linsert lmove lmpop
-      lpop lpush lpushx lrem lset ltrim migrate move mset msetnx persist pexpire pexpireat pfadd pfdebug pfmerge psetex rename
-      renamenx restore restore-asking rpop rpoplpush rpush rpushx sadd sdiffstore set setbit setex setnx setrange sinterstore
-      smove spop srem sunionstore swapdb unlink xack xadd xdel xgroup|create xgroup|createconsumer xgroup|delconsumer
-      xgroup|destroy xgroup|setid xsetid xtrim zadd zdiffstore zincrby zinterstore zmpop zpopmax zpopmin zrangestore zrem
-      zremrangebylex zremrangebyrank zremrangebyscore zunionstore`,
+      expireat flushall flushdb function|delete function|flush function|load function|restore geoadd georadius
+      georadiusbymember geosearchstore getdel getex getset hdel hincrby hincrbyfloat hmset hset hsetnx incr incrby
+      incrbyfloat linsert lmove lmpop lpop lpush lpushx lrem lset ltrim migrate move mset msetnx persist pexpire
+      pexpireat pfadd pfdebug pfmerge psetex rename renamenx restore restore-asking rpop rpoplpush rpush rpushx sadd
+      sdiffstore set setbit setex setnx setrange sinterstore smove spop srem sunionstore swapdb unlink xack xadd xdel
+      xgroup|create xgroup|createconsumer xgroup|delconsumer xgroup|destroy xgroup|setid xsetid xtrim zadd zdiffstore
+      zincrby zinterstore zmpop zpopmax zpopmin zrangestore zrem zremrangebylex zremrangebyrank zremrangebyscore
+      zunionstore`,
   },
   { since: { redis: '7.4', valkey: '9.0' }, commands: 'hexpire hexpireat hpersist hpexpire hpexpireat' },
   { since: { redis: '8.0', valkey: '9.0' }, commands: 'hgetdel hgetex hsetex' },

@@ -261,7 +261,7 @@ class ReplicaLink {
    * offset was reached.
    */
   async reach(offset: number): Promise<void> {
-    const late = (): Error => this.close(new Error('its replication stream stands still'));
+    const late = (): Error => this.close(new Error('its replication stream has stalled'));
     while (this.#failure === null && this.#offset < offset) {
       const cancel = idleClock.setTimer(SILENCE_MILLIS, late);
       await new Promise<void>((resolve) => {

@@ -146,7 +146,7 @@ class AdmissionCheck {
         await pause(ANSWER_MILLIS);
         if (!isDecided) await control.retry(PING).catch(() => {});
       }
-      return 'it does not accept them, and may be out of file descriptors';
+      return 'it leaves new connections unanswered, and may be out of file descriptors';
     };
     return await Promise.race([answered, ignored()]).finally(() => {
       isDecided = true;

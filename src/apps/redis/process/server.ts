@@ -151,7 +151,8 @@ user ${WORKER_USER} on "#${hash}" ~* &* +@all
 
 function cannotStart(program: string, cause: NodeJS.ErrnoException): ScriptoriumError {
   const remedy =
-    'install Redis 7 or later, or Valkey: `apt install redis-server`, `dnf install valkey`, `apk add redis`; or give the path of the program';
+    'install Redis 7 or later, or Valkey: `apt install redis-server`, `dnf install valkey`, `apk add redis`; ' +
+    'or give the path of the program';
   const message =
     cause.code === 'ENOENT' ? `there is no ${program}; ${remedy}` : `cannot start ${program}: ${cause.message}`;
   return new ScriptoriumError('BAD_OPTION', message, { cause });

@@ -39,7 +39,7 @@ export class Dump {
       await control.call('PING'); // forking a large server is slow, so start the timeout only after this reply
       cancel = setStallAwareTimeout(systemClock, BEGIN_MILLIS, () => socket.destroy());
       const offset = Number((await begun)[1]);
-      if (offset < minOffset) throw new Error('it is writing an older one');
+      if (offset < minOffset) throw new Error('it is still writing an earlier copy');
       return new Dump(socket, offset);
     } catch (cause) {
       socket.destroy();

@@ -148,7 +148,7 @@ async function connectReplica(control: Control): Promise<ReplicaLink> {
   let cancel = (): void => {};
   const invited = new Promise<ReplicaLink>((resolve, reject) => {
     cancel = setStallAwareTimeout(systemClock, TIMEOUT_MILLIS, () =>
-      reject(new Error('the Redis server does not come to be fed')),
+      reject(new Error('the Redis server did not connect to the worker as a replica in time')),
     );
     port.on('connection', (socket) => {
       callers.add(socket);

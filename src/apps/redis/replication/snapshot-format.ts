@@ -119,7 +119,10 @@ export async function rdbIn(backup: {
 }): Promise<Rdb> {
   const { machine } = backup.snapshot;
   if (machine !== ENGINE_NAME)
-    throw new ScriptoriumError('BAD_OPTION', `this is a backup of ${machine}; only one of the Redis engine has an RDB`);
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      `this is a backup of ${machine}; only a backup of the Redis engine has an RDB`,
+    );
   const blocks = partsOf(backup.blocks());
   const { value: first = [] } = await blocks.next();
   return { capabilities: Buffer.from(first).toString(), blocks };

@@ -109,7 +109,8 @@ export class Call implements Exchange, RequestEvents {
     const capacity = Math.max(bytes, Math.min(announced, 2 * this.body.length));
     const addedBytes = capacity - this.#heldBytes;
     if (bytes > host.limits.bodyBytes) this.#refuse(tooLarge(host.limits));
-    else if (bytes > SMALL_BODY_BYTES && host.bufferedBytes + addedBytes > host.limits.bufferedBytes) this.#refuse(FULL);
+    else if (bytes > SMALL_BODY_BYTES && host.bufferedBytes + addedBytes > host.limits.bufferedBytes)
+      this.#refuse(FULL);
     if (this.#refusal !== null) return false;
     const larger = Buffer.allocUnsafe(capacity);
     if (this.#receivedBytes > 0) larger.set(this.body);
@@ -203,7 +204,9 @@ export class Call implements Exchange, RequestEvents {
   #forCaller(headers: ResponseHeaders): ResponseHeaders {
     if (this.token === null) return headers;
     const { 'cache-control': given = '', vary } = headers;
-    const kept = given.split(/, */).filter((directive) => directive !== '' && !/^(?:public|private|s-maxage)/.test(directive));
+    const kept = given
+      .split(/, */)
+      .filter((directive) => directive !== '' && !/^(?:public|private|s-maxage)/.test(directive));
     return {
       ...headers,
       'cache-control': ['private', ...kept].join(', '),

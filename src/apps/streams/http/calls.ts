@@ -16,7 +16,7 @@ import type { RequestHead, Responder } from './listener.ts';
 export const FAILED_REQUEST: AlarmKind = {
   code: 'failed-request',
   severity: 'warning',
-  costs: 'its client has got the status 500, or lost its stream',
+  costs: 'the client received status 500, or its response was cut off',
   remedy: 'fix your server if the error comes from it, or else report a bug',
 };
 
@@ -99,7 +99,7 @@ export class Calls implements CallHost {
   }
 
   reportFull(key: string): void {
-    this.#alarms.raise(FULL_PORT, `its HTTP port has no place for further ${key}`, { key, forMillis: SHOWN_MILLIS });
+    this.#alarms.raise(FULL_PORT, `the HTTP port has no room for more ${key}`, { key, forMillis: SHOWN_MILLIS });
   }
 
   /**

@@ -32,7 +32,7 @@ export async function follow<T>(
 ): Promise<Followed<T>> {
   const seen = await timesOf(paths);
   const readAgain = async (): Promise<void> => {
-    followed.value = await alarms.attempt(UNUSABLE_FILE, `the changed ${name} of its HTTP port is not used`, read);
+    followed.value = await alarms.attempt(UNUSABLE_FILE, `the changed ${name} of the HTTP port is not used`, read);
     log.info({ paths }, 'the HTTP port has read its files again');
     followed.onChange?.();
   };

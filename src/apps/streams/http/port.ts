@@ -44,8 +44,8 @@ export interface HttpPortOptions extends ProtectionOptions {
 export const ENDING_HTTP_CERTIFICATE: AlarmKind = {
   code: 'ending-http-certificate',
   severity: 'warning',
-  costs: 'when it has ended, HTTP clients cannot connect',
-  remedy: 'put a new one into the directory of --http-certificate',
+  costs: 'once the certificate has expired, HTTP clients cannot connect',
+  remedy: 'put a new certificate into the directory of --http-certificate',
 };
 
 /**
@@ -148,7 +148,7 @@ export class HttpPort {
     if (ending === undefined) return;
     if (systemClock.wallMillis() < ending.fromMillis) this.#alarms.clear(ENDING_HTTP_CERTIFICATE, this.address);
     else
-      this.#alarms.raise(ENDING_HTTP_CERTIFICATE, `the certificate of its HTTP port ends on ${ending.date}`, {
+      this.#alarms.raise(ENDING_HTTP_CERTIFICATE, `the certificate of the HTTP port ends on ${ending.date}`, {
         key: this.address,
       });
   }
