@@ -43,7 +43,7 @@ const SNAPSHOT_PIECE_BYTES = 64 * 1024;
 /** The most keys in one page of a key listing, and the length to which each key is truncated. */
 const KEY_PAGE = { keys: 10_000, bytesOfKey: 128 } as const;
 
-/** The result of most writes. It is shared, because encoding it again would take as long as the write. */
+/** The encoded reply to most writes. It is reused, because encoding it each time would cost as much as the write. */
 const OK_BYTES = Buffer.from(resp.OK);
 const USE_ENGINE = 'for all of Redis, start a cluster with --engine redis-server';
 const REPLY_TOO_LARGE = resp.error('ERR the transaction was executed, but its reply is too large to be sent');

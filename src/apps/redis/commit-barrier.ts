@@ -49,7 +49,7 @@ export interface CommitBarrierOptions {
   append(entry: Uint8Array): boolean;
   /** Appends a state hash to the log. Returns false if the log has no room now. */
   appendStateHash(hashes: Uint8Array): boolean;
-  /** Resolves if no other worker had begun to lead before the call. */
+  /** Confirms leadership: resolves if no other worker had begun to lead before this call. */
   confirm(): Promise<void>;
   /** Called when the effects up to `offset` are committed. */
   committed(offset: number): void;

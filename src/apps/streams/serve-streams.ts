@@ -9,7 +9,10 @@ import type { WorkerNode } from '../../node/worker/node.ts';
 
 /** The address and the access control of `serveStreams`. */
 export interface ServeStreamsOptions {
-  /** Address to listen on. Any but a loopback address needs `tokens`, and `certificate` or a worker with `tls`. */
+  /**
+   * Address to listen on. An address other than loopback requires `tokens`. It also requires TLS, which comes from
+   * `certificate` or from a worker with the option `tls`.
+   */
   readonly host: string;
   /** Port to listen on; 0 picks a free one. */
   readonly port: number;

@@ -92,7 +92,7 @@ export class Appender {
     });
   }
 
-  /** Wakes a producer's waiting appends in sequence order, so that they are all retried successfully in one command. */
+  /** Wakes a producer's waiting appends in sequence order, so that their retries share one command. */
   #wake(key: string): void {
     const waiting = this.#early.get(key);
     if (waiting === undefined) return;

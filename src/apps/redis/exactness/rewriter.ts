@@ -12,7 +12,7 @@ import type { Guard } from './table.ts';
  */
 type Rewrite = (effect: Effect, fed: readonly Buffer[]) => readonly Buffer[];
 
-/** In the year 4000. */
+/** An expiry time that is never reached: the year 4000, in milliseconds since 1970. */
 const FAR_AWAY_MILLIS = '64060588800000';
 
 /**

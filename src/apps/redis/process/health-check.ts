@@ -76,7 +76,7 @@ const PING = command('PING');
 interface AdmissionCheckOptions {
   readonly control: Control;
   readonly log: Logger;
-  /** Whether the server is meant to serve clients now, and has none. */
+  /** Whether the server is the leader's, and no client is connected through the worker. */
   isUnused(): boolean;
 }
 
@@ -133,7 +133,7 @@ class AdmissionCheck {
     const answered = new Promise<string | null>((resolve) => {
       socket.once('data', (line: Buffer) => resolve(line.includes(FULL) ? FULL : null));
       socket.on('error', ({ code, message }: NodeJS.ErrnoException) => {
-        // A full server closes at once, so the login may fail to be written before its answer is read.
+        // A server at `maxclients` closes at once, so writing the login can fail before the error reply is read.
         if (code === 'EPIPE' || code === 'ECONNRESET') resolve(FULL);
         else if (code !== 'EAGAIN') resolve(message); // EAGAIN is a full backlog, which a long command also causes
       });

@@ -1,4 +1,4 @@
-/** How a worker reaches its Redis server: over a Unix socket, as a user of its own. */
+/** How a worker reaches its Redis server: over a Unix socket, as an ACL user that is reserved for the worker. */
 import { connect, type Socket } from 'node:net';
 import { command } from '../../resp/encode.ts';
 

@@ -32,7 +32,7 @@ export class ReplicationStream {
   #id: string;
   #received: number;
   #committed: number;
-  /** The offset up to which the server may be waiting for an acknowledgement. */
+  /** The offset of the server's last request for an acknowledgement. Commits are reported until they reach it. */
   #asked = 0;
   #socket: Socket | null = null;
   #isClosed = false;

@@ -33,7 +33,7 @@ export interface Responder {
 
 /** The port's side of one request, to which the library reports the request's progress. */
 export interface RequestEvents {
-  /** Whether the head has passed all checks. */
+  /** Whether the request has passed the checks of admission.ts. */
   readonly isAdmitted: boolean;
   /** Delivers the next part of the request body. `chunk` is valid only during the call. */
   received(chunk: Uint8Array): void;
