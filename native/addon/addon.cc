@@ -1,4 +1,15 @@
-// The functions that JavaScript calls in the native addon. They check arguments, convert values and call the engine.
+// The entry point of the native addon. Initialize() lists everything that the addon exports, and
+// src/base/addon/addon.ts declares the types. The code in this folder only checks arguments, converts values and moves
+// results between threads. The work is done by the engine in the other folders of native/, which does not use Node.
+//
+// This file has the exported functions. The classes and their helpers are in:
+//   addon_journal.h  NativeJournal, an open journal with its fast path
+//   addon_view.h     NativeView, a read-only view of a journal
+//   addon_links.h    NativeLinks, the connections between servers
+//   addon_tls.h      NativeTlsSession, the TLS handshake of such a connection
+//   addon_values.h   conversions between JavaScript and C++
+//   addon_task.h     runs slow work on a worker thread, and settles a promise (addon_promise.h)
+//   addon_loop.h     watches a file descriptor on Node's event loop
 #include <fcntl.h>
 #include <malloc.h>
 #include <napi.h>
@@ -37,9 +48,11 @@ Napi::Value Crc32cOf(const Napi::CallbackInfo& info) {
   return Napi::Number::New(info.Env(), Crc32c(bytes.value().data() + from, end.value() - from));
 }
 
-// Cuts `data` into equal blocks, one for each u32 of `sums`, and writes their checksums there.
+// JavaScript: sumBlocks(data, sums). Divides `data` into as many equal blocks as `sums` has room for 32-bit numbers,
+// and writes the checksum of each block to `sums`.
 Napi::Value SumBlocks(const Napi::CallbackInfo& info) {
-  Result<std::span<const uint8_t>> data = ToBytes(info[0], "data"), sums = ToBytes(info[1], "sums");
+  Result<std::span<const uint8_t>> data = ToBytes(info[0], "data");
+  Result<std::span<const uint8_t>> sums = ToBytes(info[1], "sums");
   if (!data.ok() || !sums.ok()) return Throw(info.Env(), data.ok() ? sums.status() : data.status());
   const size_t blocks = sums.value().size() / sizeof(uint32_t);
   for (size_t block = 0; block < blocks; ++block) {
@@ -50,9 +63,10 @@ Napi::Value SumBlocks(const Napi::CallbackInfo& info) {
   return info.Env().Undefined();
 }
 
-// Node.js has no fallocate(2).
+// JavaScript: allocate(descriptor, bytes). Reserves disk space for a file with fallocate(2), which Node.js lacks.
 Napi::Value Allocate(const Napi::CallbackInfo& info) {
-  Result<uint64_t> descriptor = ToInteger(info[0], "descriptor"), bytes = ToInteger(info[1], "bytes");
+  Result<uint64_t> descriptor = ToInteger(info[0], "descriptor");
+  Result<uint64_t> bytes = ToInteger(info[1], "bytes");
   if (!descriptor.ok() || !bytes.ok()) return Rejected(info.Env(), bytes.ok() ? descriptor.status() : bytes.status());
   return Task::Start(
       info.Env(),
@@ -125,6 +139,7 @@ Napi::Value Format(const Napi::CallbackInfo& info) {
       [](Napi::Env env) -> Napi::Value { return env.Undefined(); });
 }
 
+// Runs `work` on a worker thread. Returns a promise of its result, converted to a JavaScript object.
 template <typename Made>
 Napi::Value Answer(Napi::Env env, std::function<Result<Made>()> work) {
   auto made = std::make_shared<Made>();
@@ -204,7 +219,8 @@ Napi::Value TcpCountsOf(const Napi::CallbackInfo& info) {
   return object;
 }
 
-// Direct I/O needs aligned memory, and JavaScript cannot see where a buffer lies.
+// Returns the offset of a buffer's first byte within a 4096-byte page. JavaScript cannot see addresses, and needs this
+// offset to align memory for direct I/O.
 Napi::Value OffsetInPage(const Napi::CallbackInfo& info) {
   const Result<std::span<const uint8_t>> bytes = ToBytes(info[0], "bytes");
   if (!bytes.ok()) return Throw(info.Env(), bytes.status());
@@ -213,7 +229,7 @@ Napi::Value OffsetInPage(const Napi::CallbackInfo& info) {
 
 Napi::Value Hold(const Napi::CallbackInfo& info) { return Napi::Number::New(info.Env(), HoldMemory()); }
 
-// The allocator of glibc keeps freed memory that lies below memory in use. That of musl gives it back by itself.
+// Returns freed heap memory to the kernel. glibc otherwise keeps it if it lies below memory in use. musl needs no call.
 Status TrimHeap() {
 #ifdef __GLIBC__
   malloc_trim(0);

@@ -1,15 +1,18 @@
+// Implements NativeJournal (addon_journal.h). Unless a comment says otherwise, this code runs on the JavaScript thread.
 #include "addon/addon_journal.h"
 
 #include <utility>
 
 #include "addon/addon_task.h"
+#include "base/assert.h"
 
 namespace scriptorium::addon {
 namespace {
 
 constexpr uint64_t kDefaultScrubBytesPerSecond = 4 << 20;
 
-// The start of `offered` if that is large enough, and otherwise new memory.
+// Returns `bytes` bytes for the result of a read: the start of the caller's buffer `offered` if that is large enough,
+// and otherwise new memory.
 Napi::Uint8Array MemoryFor(Napi::Env env, const Napi::Value& offered, size_t bytes) {
   if (!offered.IsTypedArray() || offered.As<Napi::TypedArray>().ByteLength() < bytes) {
     return Napi::Uint8Array::New(env, bytes);
@@ -18,7 +21,7 @@ Napi::Uint8Array MemoryFor(Napi::Env env, const Napi::Value& offered, size_t byt
   return Napi::Uint8Array::New(env, bytes, memory.ArrayBuffer(), memory.ByteOffset());
 }
 
-// Leaves a number as it is if `given` does not name it.
+// Reads the options maxBlockBytes and blocksInFlight from `given`. An absent option leaves its output unchanged.
 Status ReadBlockLimits(const Napi::Object& given, size_t* max_block_bytes, uint32_t* blocks_in_flight) {
   uint64_t bytes = *max_block_bytes;
   uint64_t blocks = *blocks_in_flight;
@@ -108,11 +111,13 @@ void OnWake(Napi::Env env, Napi::Function, NativeJournal* journal, void*) {
   if (env != nullptr) journal->Deliver(env);
 }
 
+// Calls the JavaScript listeners for all events since the last call, and settles the promises of finished reads.
 void NativeJournal::Deliver(Napi::Env env) {
   const Napi::HandleScope scope(env);
   // Clear the "wake-up queued" flag before reading the events, so that any later event queues a new wake-up.
-  wake_waits_.store(false);
-  // The engine's threads report events before `journal_` is set, and even if opening fails. These wait for Open().
+  is_wake_queued_.store(false);
+  // The engine's threads can report events before `journal_` is set, and even if opening fails. Such events stay queued
+  // until Open() has succeeded and wakes this function again.
   if (!recovered_ || on_durable_.IsEmpty()) return;
   if (driveable_.exchange(false) && watch_ != nullptr) Drive();
   if (handed_back_.exchange(false) && lent_ != nullptr) on_handed_back_.Call({});
@@ -180,6 +185,7 @@ void NativeJournal::DeliverReads(Napi::Env env) {
   }
   for (const AnsweredRead& answer : answered) {
     const std::unique_ptr<PendingRead> read(answer.read);
+    SCRIPTORIUM_ASSERT(pending_reads_ > 0, "each read is answered once");
     --pending_reads_;
     if (answer.status.ok()) {
       read->deferred.Resolve(read->bytes.Value());
@@ -222,7 +228,7 @@ Napi::Value NativeJournal::Open(const Napi::CallbackInfo& info) {
       },
       [this](Napi::Env env) -> Napi::Value {
         if (journal_ == nullptr) {
-          LetGo(env);
+          ReleaseHandles(env);
           return env.Undefined();
         }
         if (const int event = journal_->event_descriptor(); event >= 0) {
@@ -233,7 +239,7 @@ Napi::Value NativeJournal::Open(const Napi::CallbackInfo& info) {
         }
         recovered_ = true;
         usable_ = true;
-        WakeUp();  // for what has happened while the journal was being opened
+        WakeUp();  // Deliver the events that occurred while the journal was being opened.
         Napi::Object answer = Napi::Object::New(env);
         answer["identity"] = ToObject(env, journal_->identity());
         answer["report"] = ToObject(env, journal_->report());
@@ -257,15 +263,17 @@ Napi::Value NativeJournal::Close(const Napi::CallbackInfo& info) {
       },
       [this](Napi::Env env) -> Napi::Value {
         Deliver(env);
-        LetGo(env);
+        ReleaseHandles(env);
         return env.Undefined();
       });
 }
 
+// Finishes an appending call: throws its error, or returns its write sequence number to JavaScript.
 Napi::Value NativeJournal::WriteSequence(Napi::Env env, const Result<uint64_t>& write_sequence) {
   if (!write_sequence.ok()) return Throw(env, write_sequence.status());
   last_write_sequence_ = write_sequence.value();
-  // The thread of the fast path may have written the record already, and taken it for one of its own.
+  // The fast path's thread may have made the record durable already. OnDurable() did not wake JavaScript then, because
+  // `last_write_sequence_` did not include the record yet.
   if (durable_write_sequence_ >= write_sequence.value()) WakeUp();
   UpdateReference(env);
   return ToNumber(env, write_sequence.value());
@@ -291,7 +299,8 @@ Napi::Value NativeJournal::FinishAndAppend(const Napi::CallbackInfo& info) {
   return WriteSequence(info.Env(), journal_->FinishAndAppend(std::span(array.Data(), length.value())));
 }
 
-// (links, link, grant, validMillis, headroomBytes, onHandedBack). Returns false if the link cannot be lent now.
+// JavaScript: grantFastPath(links, link, grant, validMillis, headroomBytes, onHandedBack). Lends the leader's link to
+// the fast path's thread. Returns false if the link cannot be lent now.
 Napi::Value NativeJournal::GrantFastPath(const Napi::CallbackInfo& info) {
   const Napi::Env env = info.Env();
   const Result<FastPath::Grant> grant = ToGrant(info[2]);
@@ -316,7 +325,8 @@ Napi::Value NativeJournal::GrantFastPath(const Napi::CallbackInfo& info) {
   return Napi::Boolean::New(env, true);
 }
 
-// (validMillis, headroomBytes). This and the next return the progress since the last call; null without a grant.
+// JavaScript: renewFastPath(validMillis, headroomBytes). Extends the grant. Like revokeFastPath(), returns the fast
+// path's progress since the last report, or null if there is no grant.
 Napi::Value NativeJournal::RenewFastPath(const Napi::CallbackInfo& info) {
   const Result<uint64_t> valid_millis = ToInteger(info[0], "validMillis");
   const Result<uint64_t> headroom_bytes = ToInteger(info[1], "headroomBytes");
@@ -332,6 +342,7 @@ Napi::Value NativeJournal::RevokeFastPath(const Napi::CallbackInfo& info) {
   return progress ? Report(info.Env(), *progress) : info.Env().Null();
 }
 
+// Ends the grant, if there is one. The event loop then reads the link and watches for completed writes again.
 std::optional<FastPath::Progress> NativeJournal::Revoke() {
   if (lent_ == nullptr) return std::nullopt;
   FastPathThread::Revoked revoked = fast_path_.Revoke();
@@ -343,12 +354,14 @@ std::optional<FastPath::Progress> NativeJournal::Revoke() {
 }
 
 Napi::Value NativeJournal::Report(Napi::Env env, const FastPath::Progress& progress) {
-  // Unless JavaScript waits for a record of its own, the report is all that it needs to hear.
+  // The report includes the durable write sequence number. So a separate call of the listener is needed only if
+  // JavaScript waits for a record that it has appended itself.
   if (last_write_sequence_ <= delivered_write_sequence_)
     delivered_write_sequence_ = std::max<uint64_t>(delivered_write_sequence_, progress.durable_write_sequence);
   return ToObject(env, progress);
 }
 
+// JavaScript: admits(batches, bytes). Returns false if the journal has no room for these batches now, but may later.
 Napi::Value NativeJournal::Admits(const Napi::CallbackInfo& info) {
   if (!CheckOpen(info.Env())) return info.Env().Undefined();
   Result<uint64_t> batches = ToInteger(info[0], "batches");
@@ -425,6 +438,8 @@ Napi::Value NativeJournal::ReadThrough(const Napi::CallbackInfo& info) {
   return ReadPlanned(info.Env(), journal_->PlanReadThrough(sublog, index, max_bytes), info[3]);
 }
 
+// Returns a promise of the planned batches. Recent batches are copied from memory at once. Others are read from disk on
+// the thread of `reads_`.
 Napi::Value NativeJournal::ReadPlanned(Napi::Env env, Result<ReadPlan> plan, const Napi::Value& memory) {
   if (!plan.ok()) return Rejected(env, plan.status());
   Napi::Uint8Array bytes = MemoryFor(env, memory, plan.value().bytes);
@@ -504,7 +519,8 @@ Napi::Value NativeJournal::Damage(const Napi::CallbackInfo& info) {
   return ToArray(info.Env(), journal_->Damage());
 }
 
-// A limit that is left out becomes that with which the journal was opened. Returns the limits that hold now.
+// JavaScript: limitBlocks({ maxBlockBytes, blocksInFlight }). An omitted limit returns to the value with which the
+// journal was opened. Returns the limits that are now in effect.
 Napi::Value NativeJournal::LimitBlocks(const Napi::CallbackInfo& info) {
   const Napi::Env env = info.Env();
   if (!CheckOpen(env)) return env.Undefined();

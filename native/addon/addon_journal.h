@@ -1,7 +1,11 @@
-// The journal as a JavaScript object. With io_uring, the JavaScript thread writes the records, and the event loop
-// learns of completed writes. In the other write modes, engine threads write the records, and notify JavaScript through
-// a thread-safe function of Node-API. At most one call of this function is queued; one call can report many events.
-// While a fast path is granted, its thread watches the ring, and JavaScript hears only of its own records.
+// Exposes a Journal (journal/journal.h) to JavaScript, and brings the journal's events to the JavaScript thread.
+//
+// With io_uring, the JavaScript thread submits the writes, and the event loop watches the ring for completions. In the
+// other write modes, a thread of the engine writes, and wakes JavaScript through a thread-safe function of Node-API.
+// At most one call of that function is queued, and one call can report many events.
+//
+// While the fast path (link/fast_path.h) is granted, its thread watches the ring in place of the event loop. JavaScript
+// is then woken only for records that it has appended itself.
 #ifndef SCRIPTORIUM_ADDON_JOURNAL_H_
 #define SCRIPTORIUM_ADDON_JOURNAL_H_
 
@@ -91,8 +95,9 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   void OnDurable(uint64_t write_sequence) override {
     const bool is_taken = fast_path_.OnDurable(write_sequence);
     durable_write_sequence_ = write_sequence;
+    // JavaScript need not wake up if the fast path has handled the event and JavaScript waits for no record of its own.
     if (is_taken && last_write_sequence_ <= delivered_write_sequence_) return;
-    // If the JavaScript thread is in Drive(), its caller reports the write sequence number. Otherwise, wake the event loop.
+    // If this call comes from Drive() on the JavaScript thread, the caller of Drive() delivers the event.
     if (std::this_thread::get_id() != thread_ || !driving_) WakeUp();
   }
   void OnFailure(const Status& status) override {
@@ -124,7 +129,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
     WakeUp();
   }
   void WakeUp() {
-    if (!wake_waits_.exchange(true)) wake_.NonBlockingCall();
+    if (!is_wake_queued_.exchange(true)) wake_.NonBlockingCall();
   }
   void Drive();
   std::optional<FastPath::Progress> Revoke();
@@ -187,10 +192,11 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
     if (watch_ != nullptr) std::exchange(watch_, nullptr)->Stop();
   }
   static void OnEnvironmentEnd(void* self) { static_cast<NativeJournal*>(self)->ShutDown(); }
-  void LetGo(Napi::Env env) {
+  // Releases everything that keeps this object alive, after the journal was closed or has failed to open.
+  void ReleaseHandles(Napi::Env env) {
     napi_remove_env_cleanup_hook(env, OnEnvironmentEnd, this);
     wake_.Release();
-    // They lead back to this object, which could otherwise never be collected.
+    // The listeners refer back to this object, so holding them would keep it from being garbage-collected.
     for (auto* listener : {&on_durable_, &on_failure_, &on_damage_, &on_space_, &on_blocked_on_space_})
       listener->Reset();
   }
@@ -207,29 +213,29 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
     handed_back_ = true;
     WakeUp();
   }};
-  std::shared_ptr<Link> lent_;  // Null unless a fast path is granted.
+  std::shared_ptr<Link> lent_;  // The link that is lent to the fast path. Null while there is no grant.
   std::unique_ptr<Journal> journal_;
   std::unique_ptr<ReadQueue> reads_;
-  bool opened_ = false;
-  bool recovered_ = false;
-  bool usable_ = false;
-  bool referenced_ = false;
-  std::atomic<uint64_t> last_write_sequence_{0};  // Of the records that JavaScript has appended.
-  std::atomic<uint64_t> delivered_write_sequence_{0};
+  bool opened_ = false;                                // True once open() was called.
+  bool recovered_ = false;                             // True once open() has succeeded. Stays true after close().
+  bool usable_ = false;                                // True from a successful open() until close().
+  bool referenced_ = false;                            // True while this journal keeps the process alive.
+  std::atomic<uint64_t> last_write_sequence_{0};       // The last record that JavaScript has appended.
+  std::atomic<uint64_t> delivered_write_sequence_{0};  // The last record that JavaScript knows to be durable.
   bool failure_delivered_ = false;
   size_t pending_reads_ = 0;
 
   const std::thread::id thread_ = std::this_thread::get_id();
-  bool driving_ = false;  // True while the JavaScript thread writes blocks to disk in Drive().
-  LoopWatch* watch_ = nullptr;
+  bool driving_ = false;        // True while the JavaScript thread writes blocks to disk in Drive().
+  LoopWatch* watch_ = nullptr;  // Watches the ring for completed writes. Null if an engine thread writes.
   std::atomic<bool> driveable_{false};
   std::atomic<bool> space_changed_{false};
   std::atomic<bool> blocked_on_space_{false};
   bool lacked_space_ = false;  // True if the last report to JavaScript said that the disk is full.
   Wake wake_;
-  std::atomic<bool> wake_waits_{false};
+  std::atomic<bool> is_wake_queued_{false};  // True while a call of `wake_` is queued.
   std::atomic<uint64_t> durable_write_sequence_{0};
-  std::mutex mutex_;
+  std::mutex mutex_;  // Guards the fields below, which the engine's threads write.
   Status failure_;
   std::vector<AnsweredRead> answered_;
   std::vector<DamagedRange> damage_;  // Damaged ranges not yet reported to JavaScript.

@@ -1,3 +1,4 @@
+// Implements Link and NativeLinks (addon_links.h). All of this code runs on the JavaScript thread.
 #include "addon/addon_links.h"
 
 #include <fcntl.h>
@@ -6,16 +7,19 @@
 
 #include "addon/addon_tls.h"
 #include "addon/addon_values.h"
+#include "base/assert.h"
 #include "base/boot_clock.h"
 
 namespace scriptorium::addon {
 namespace {
 
 constexpr napi_type_tag kLinksTag = {0x6b1f0c5d2a7e4391, 0x9d3c58e1b40f7a26};
-// An event: u32 link, u32 length, u16 kind, u16 close code, u32 microseconds for which it was held, then its bytes.
+// Events reach JavaScript in a shared buffer. Each has this header, followed by its bytes: u32 link id, u32 length,
+// u16 kind, u16 close code, and u32 microseconds for which the event was held back.
 constexpr size_t kEventHeaderBytes = 16;
 constexpr size_t kMinEventsBytes = 4096;
-// A reply that no quorum needs is passed on after this time, so that the leader also hears of a slow scribe.
+// A held reply (link/held_reply.h) is delivered after this time even without a quorum, so that the leader also sees the
+// progress of a slow scribe.
 constexpr uint64_t kMaxHeldMillis = 2;
 
 }  // namespace
@@ -27,14 +31,15 @@ bool Link::Start(Napi::Env env) {
   });
   if (watch_ == nullptr) return false;
   watch_->Reference(true);
-  watch_->Soon();  // for what came with the upgrade
+  watch_->Soon();  // Deliver the bytes that arrived together with the HTTP upgrade.
   return true;
 }
 
 std::shared_ptr<Connection> Link::Lend() {
   const bool is_quiet = connection_->input() == Connection::State::kOpen && connection_->outbox_bytes() == 0;
   if (!is_reading() || owes_item_ || reply_.is_held() || !is_quiet) return nullptr;
-  // The parts of a slow message count as heartbeats, which only the event loop sees to.
+  // Do not lend during a message. Each part of a slow message counts as a heartbeat, and only the event loop reports
+  // parts.
   if (connection_->reader().in_message()) return nullptr;
   is_lent_ = true;
   Update();
@@ -42,11 +47,12 @@ std::shared_ptr<Connection> Link::Lend() {
 }
 
 void Link::TakeBack(bool was_handed_back) {
+  SCRIPTORIUM_ASSERT(is_lent_, "only a lent link is taken back");
   is_lent_ = false;
   owes_item_ = was_handed_back;
   if (watch_ == nullptr) return;
   Update();
-  watch_->Soon();  // The socket does not signal what the reader holds already.
+  watch_->Soon();  // The reader may already hold frames, for which the socket will not become readable again.
 }
 
 void Link::OnEvents(Napi::Env env, int events) {
@@ -68,7 +74,8 @@ void Link::OnEvents(Napi::Env env, int events) {
   Update();
 }
 
-// One item at a time, because its listener may lend the link: then the next one is for the other thread.
+// Delivers the received messages and control frames to JavaScript, with one call for each. The listener may lend the
+// link during a call, and the next frame then belongs to the fast path's thread.
 void Link::DeliverItems(Napi::Env env) {
   using Kind = FrameReader::Kind;
   while (is_reading() && !env.IsExceptionPending()) {
@@ -97,6 +104,8 @@ void Link::DeliverItems(Napi::Env env) {
   }
 }
 
+// Reports to JavaScript that part of a message has arrived, that the peer has finished sending, or that the link
+// closed.
 void Link::DeliverState(Napi::Env env) {
   using Event = NativeLinks::Event;
   const uint64_t received_bytes = connection_->received_bytes();
@@ -106,8 +115,8 @@ void Link::DeliverState(Napi::Env env) {
     if (has_received && connection_->reader().in_message()) links_.Queue(id_, Event::kPartial);
   } else {
     if (reply_.is_held()) ReleaseReply();
-    if (input == Connection::State::kEnded && !std::exchange(has_told_end_, true)) links_.Queue(id_, Event::kEnded);
-    if (connection_->is_closed() && !std::exchange(has_told_close_, true)) {
+    if (input == Connection::State::kEnded && !std::exchange(has_reported_end_, true)) links_.Queue(id_, Event::kEnded);
+    if (connection_->is_closed() && !std::exchange(has_reported_close_, true)) {
       const std::string failure = connection_->tls_failure();
       const std::span reason(reinterpret_cast<const uint8_t*>(failure.data()), failure.size());
       if (!reason.empty()) links_.Queue(id_, Event::kViolation, kCloseProtocolError, reason);
@@ -122,11 +131,11 @@ void Link::ReleaseReply() {
   links_.Queue(id_, NativeLinks::Event::kMessage, 0, reply_.Release(), BootMillis() - reply_.arrived_at_millis());
 }
 
-// Waits for what can happen next.
+// Tells the event loop which socket events to wait for in the link's current state.
 void Link::Update() {
   const bool is_open = connection_->input() == Connection::State::kOpen;
   watch_->Await((!is_lent_ && is_open ? UV_READABLE : 0) | (connection_->outbox_bytes() > 0 ? UV_WRITABLE : 0));
-  if (!is_lent_ && connection_->is_closed() && !has_told_close_) watch_->Soon();
+  if (!is_lent_ && connection_->is_closed() && !has_reported_close_) watch_->Soon();
 }
 
 void Link::Close() {
@@ -149,8 +158,9 @@ std::shared_ptr<Link> NativeLinks::Find(const Napi::Value& links, const Napi::Va
   return link == nullptr ? nullptr : link->shared_from_this();
 }
 
-// (events, listener). The caller keeps both alive: the listener leads back here, so this object could never be
-// collected.
+// JavaScript: new NativeLinks(events, listener), where `events` is the shared buffer. The caller must keep both alive.
+// This object holds them weakly while no link is open, because the listener refers back to it and would keep it from
+// being garbage-collected.
 NativeLinks::NativeLinks(const Napi::CallbackInfo& info) : ObjectWrap(info) {
   const Result<std::span<const uint8_t>> events = ToBytes(info[0], "events");
   if (!events.ok() || events.value().size() < kMinEventsBytes || !info[1].IsFunction()) {
@@ -174,8 +184,9 @@ void NativeLinks::OnEnvironmentEnd(void* self) {
   for (const auto& [id, link] : std::exchange(links->links_, {})) link->Close();
 }
 
-// (descriptor, isDialled, maxFrameBytes, maxOutboxBytes, answer, rest, session | null). Returns the number of the link;
-// 0 if the process has no descriptor left. The session is used up either way.
+// JavaScript: open(descriptor, isDialled, maxFrameBytes, maxOutboxBytes, answer, rest, session). `answer` is the HTTP
+// response to send first, `rest` is what has already arrived after the upgrade, and `session` is a TLS session or null.
+// Returns the link's id, or 0 if the process has no file descriptor left. The session is consumed in both cases.
 Napi::Value NativeLinks::Open(const Napi::CallbackInfo& info) {
   const Napi::Env env = info.Env();
   const Result<uint64_t> descriptor = ToInteger(info[0], "descriptor");
@@ -200,14 +211,15 @@ Napi::Value NativeLinks::Open(const Napi::CallbackInfo& info) {
   connection->SendRaw(answer.value());
   link->Update();
   links_[last_id_] = link;
-  // An open link keeps all three alive.
+  // Each open link keeps this object, the listener and the shared buffer alive.
   Ref();
   listener_.Ref();
   events_reference_.Ref();
   return ToNumber(env, last_id_);
 }
 
-// (opcode, payload, ...links). Returns false if one of them is closed, or was aborted because too much waits in it.
+// JavaScript: send(opcode, payload, ...links). Sends one frame on each link. Returns false if any of the links is
+// closed, or was aborted because its outbox is full.
 Napi::Value NativeLinks::Send(const Napi::CallbackInfo& info) {
   const Result<uint64_t> opcode = ToInteger(info[0], "opcode");
   const Result<std::span<const uint8_t>> payload = ToBytes(info[1], "payload");
@@ -250,6 +262,8 @@ Napi::Value NativeLinks::OutboxBytes(const Napi::CallbackInfo& info) {
   return ToNumber(info.Env(), link == nullptr ? 0 : link->connection_->outbox_bytes());
 }
 
+// JavaScript: awaitQuorum(quorum, commit). Holds replies back until `quorum` links have reported a durable index above
+// `commit`. A quorum of 0 turns this off.
 void NativeLinks::AwaitQuorum(const Napi::CallbackInfo& info) {
   const Result<uint64_t> quorum = ToInteger(info[0], "quorum");
   const Result<uint64_t> commit = ToInteger(info[1], "commit");
@@ -263,8 +277,10 @@ Link* NativeLinks::LinkOf(const Napi::Value& id) const {
   return found == links_.end() ? nullptr : found->second.get();
 }
 
-// The caller must see that the event fits.
+// Adds an event to the shared buffer. The caller must make sure that the event fits.
 void NativeLinks::Queue(uint32_t id, Event event, uint16_t code, std::span<const uint8_t> bytes, double held_millis) {
+  SCRIPTORIUM_ASSERT(queued_bytes_ + kEventHeaderBytes + bytes.size() <= events_.size(),
+                     "an event fits into the buffer that is shared with JavaScript");
   uint8_t* at = events_.data() + queued_bytes_;
   Store<uint32_t>(at, id);
   Store<uint32_t>(at + 4, static_cast<uint32_t>(bytes.size()));
@@ -275,14 +291,15 @@ void NativeLinks::Queue(uint32_t id, Event event, uint16_t code, std::span<const
   queued_bytes_ += kEventHeaderBytes + bytes.size();
 }
 
-// `own_memory`: the bytes of the one event that is queued, if they were too many for the shared buffer.
+// Calls the listener with the queued events. If a message is too large for the shared buffer, it is the only event, and
+// `own_memory` holds its bytes.
 void NativeLinks::Deliver(Napi::Env env, Napi::Value own_memory) {
   const size_t bytes = std::exchange(queued_bytes_, 0);
   if (bytes == 0 || env.IsExceptionPending()) return;
   listener_.Call({ToNumber(env, bytes), own_memory.IsEmpty() ? env.Undefined() : own_memory});
 }
 
-// If the commit index can move, passes on the replies that move it, all in one call.
+// If a quorum of links has reported entries beyond the commit index, delivers their held replies in one call.
 void NativeLinks::DeliverQuorum(Napi::Env env) {
   if (quorum_ == 0) return;
   const auto is_ahead = [&](const auto& entry) { return entry.second->reply_.durable_index() > commit_; };

@@ -1,6 +1,6 @@
-// The native links of one server, as a JavaScript object. Node.js opens a connection and upgrades it; this takes a copy
-// of its descriptor, and reads and writes it on the event loop without Node's streams. JavaScript knows a link by a
-// number (src/net/links/transport/native-framing.ts).
+// Exposes to JavaScript the links of one server: its WebSocket connections to other servers. Node.js opens a connection
+// and does the HTTP upgrade. NativeLinks then duplicates the descriptor, and reads and writes it on the event loop,
+// bypassing Node's streams. JavaScript refers to each link by a numeric id (src/net/links/transport/native-framing.ts).
 #ifndef SCRIPTORIUM_ADDON_LINKS_H_
 #define SCRIPTORIUM_ADDON_LINKS_H_
 
@@ -17,15 +17,17 @@ namespace scriptorium::addon {
 
 class NativeLinks;
 
-// Use only on the JavaScript thread.
+// One connection, and its registration with the event loop. Use it only on the JavaScript thread.
 class Link : public std::enable_shared_from_this<Link> {
  public:
   Link(NativeLinks& links, uint32_t id, std::shared_ptr<Connection> connection)
       : links_(links), id_(id), connection_(std::move(connection)) {}
 
-  // Stops reading, so that another thread can. Returns null if the event loop has to deal with something first.
+  // Stops reading, and returns the connection for the fast path's thread to read. Returns null if the event loop still
+  // has work to do on this link, such as unsent bytes or an incomplete message.
   std::shared_ptr<Connection> Lend();
-  // `was_handed_back`: the other thread has met something that it leaves to the event loop.
+  // Resumes reading after Lend(). `was_handed_back` is true if the fast path stopped at something that it cannot
+  // handle.
   void TakeBack(bool was_handed_back);
 
  private:
@@ -44,11 +46,13 @@ class Link : public std::enable_shared_from_this<Link> {
   std::shared_ptr<Connection> connection_;
   LoopWatch* watch_ = nullptr;  // Null once the link is closed.
   HeldReply reply_;
-  uint64_t seen_bytes_ = 0;  // What had arrived when the state was last delivered.
+  uint64_t seen_bytes_ = 0;  // Number of bytes that had been received at the last DeliverState().
   bool is_lent_ = false;
-  bool owes_item_ = false;  // Otherwise the same frame could go back and forth between the threads.
-  bool has_told_end_ = false;
-  bool has_told_close_ = false;
+  // True from a hand-back until the event loop has delivered a frame. The link is not lent meanwhile, because a frame
+  // that the fast path refuses could otherwise pass back and forth between the threads forever.
+  bool owes_item_ = false;
+  bool has_reported_end_ = false;
+  bool has_reported_close_ = false;
 };
 
 class NativeLinks final : public Napi::ObjectWrap<NativeLinks> {
@@ -62,7 +66,8 @@ class NativeLinks final : public Napi::ObjectWrap<NativeLinks> {
 
  private:
   friend class Link;
-  // The kinds of FrameReader, and three more.
+  // The first five values equal those of FrameReader::Kind. kPartial: part of a message has arrived. kEnded: the peer
+  // has finished sending. kClosed: both directions are closed.
   enum class Event : uint8_t { kMessage = 1, kPing, kPong, kClose, kViolation, kPartial, kEnded, kClosed };
 
   Napi::Value Open(const Napi::CallbackInfo& info);
@@ -85,7 +90,7 @@ class NativeLinks final : public Napi::ObjectWrap<NativeLinks> {
   Napi::Reference<Napi::Uint8Array> events_reference_;
   std::span<uint8_t> events_;  // Shared with JavaScript.
   size_t queued_bytes_ = 0;
-  uint64_t quorum_ = 0;  // So many links must report more than `commit_` before it can move. 0: hold nothing back.
+  uint64_t quorum_ = 0;  // Number of links that must report an index above `commit_`. If 0, no reply is held back.
   uint64_t commit_ = 0;
   bool has_hook_ = false;
 };

@@ -1,3 +1,4 @@
+// Implements LoopWatch (addon_loop.h) with three libuv handles: a poll, an idle handle for Soon(), and a timer.
 #include "addon/addon_loop.h"
 
 #include <memory>
@@ -24,7 +25,7 @@ LoopWatch* LoopWatch::Start(Napi::Env env, int descriptor, Listener ready) {
 }
 
 void LoopWatch::Await(int events) {
-  // Each change costs system calls.
+  // Restart the poll only if the events have changed, because each restart costs system calls.
   if (!stopped_ && std::exchange(awaited_, events) != events) uv_poll_start(&poll_, events, OnEvents);
 }
 

@@ -12,7 +12,7 @@ namespace scriptorium::addon {
 
 class LoopWatch {
  public:
-  // Gets UV_READABLE, UV_WRITABLE and kTimeout, as far as they have happened.
+  // `events` is a bit mask of UV_READABLE, UV_WRITABLE and kTimeout. It is 0 for a call that Soon() has requested.
   using Listener = std::function<void(Napi::Env, int events)>;
   static constexpr int kTimeout = 1 << 8;
 
@@ -25,7 +25,7 @@ class LoopWatch {
   void ClearTimeout() { uv_timer_stop(&timer_); }
   // Sets whether this watch keeps the Node.js process alive. By default, the watch does not.
   void Reference(bool alive);
-  // Calls `ready` once, after the event loop has handled what has arrived and before it sleeps.
+  // Calls `ready` once in the next turn of the event loop, without waiting for the descriptor.
   void Soon();
   void Stop();
 

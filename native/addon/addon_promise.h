@@ -1,4 +1,5 @@
-// A JavaScript promise. While the JavaScript thread is being terminated, no promise exists, and all calls do nothing.
+// A JavaScript promise that C++ settles later. While the JavaScript thread is being terminated, the promise cannot be
+// created, and all calls do nothing.
 #ifndef SCRIPTORIUM_ADDON_PROMISE_H_
 #define SCRIPTORIUM_ADDON_PROMISE_H_
 

@@ -1,4 +1,5 @@
-// Runs slow disk work, such as opening a journal, on another thread. Appends and reads do not use this class.
+// Runs slow disk work, such as opening a journal, on Node's thread pool, and reports the result through a promise. The
+// appends and reads of an open journal do not use this class.
 #ifndef SCRIPTORIUM_ADDON_TASK_H_
 #define SCRIPTORIUM_ADDON_TASK_H_
 
@@ -48,6 +49,7 @@ class Task final : public Napi::AsyncWorker {
   Status status_;
 };
 
+// Returns a promise that is already rejected with `status`.
 inline Napi::Value Rejected(Napi::Env env, const Status& status) {
   Deferred deferred(env);
   deferred.Reject(ToError(env, status).Value());

@@ -1,3 +1,4 @@
+// Implements NativeTlsSession and the creation of TLS contexts for JavaScript (addon_tls.h).
 #include "addon/addon_tls.h"
 
 #include "addon/addon_values.h"
@@ -12,6 +13,7 @@ using ExternalContext = Napi::External<TlsContext>;
 
 std::string TextOf(const Napi::Value& value) { return value.IsString() ? value.As<Napi::String>().Utf8Value() : ""; }
 
+// Empties `queue` into a new Buffer. Returns null if the queue is empty.
 Napi::Value TakeAll(Napi::Env env, ByteQueue& queue) {
   const Napi::Value bytes =
       queue.empty() ? env.Null() : Napi::Buffer<uint8_t>::Copy(env, queue.bytes().data(), queue.size());
@@ -23,7 +25,7 @@ Napi::Value TakeAll(Napi::Env env, ByteQueue& queue) {
 
 Napi::Value WhyNoNativeTls(const Napi::CallbackInfo& info) { return StringOrNull(info.Env(), WhyNoTls()); }
 
-// (key, certificates, authorities)
+// JavaScript: makeTlsContext(key, certificates, authorities), all in PEM. Returns an opaque context for sessions.
 Napi::Value MakeTlsContext(const Napi::CallbackInfo& info) {
   if (!WhyNoTls().empty()) return Throw(info.Env(), BadArgument(WhyNoTls()));
   Result<std::unique_ptr<TlsContext>> made = TlsContext::Make(TextOf(info[0]), TextOf(info[1]), TextOf(info[2]));
@@ -47,7 +49,7 @@ std::unique_ptr<TlsSession> NativeTlsSession::Take(const Napi::Value& value) {
   return session != nullptr && session->is_established() ? std::move(session) : nullptr;
 }
 
-// (context, isDialled, serverName, protocolName)
+// JavaScript: new NativeTlsSession(context, isDialled, serverName, protocolName).
 NativeTlsSession::NativeTlsSession(const Napi::CallbackInfo& info) : ObjectWrap(info) {
   if (!info[0].IsExternal() || !info[0].As<ExternalContext>().CheckTypeTag(&kTlsContextTag)) {
     Throw(info.Env(), BadArgument("context must come from makeTlsContext"));
@@ -62,7 +64,8 @@ NativeTlsSession::NativeTlsSession(const Napi::CallbackInfo& info) : ObjectWrap(
   info.This().As<Napi::Object>().TypeTag(&kTlsSessionTag);
 }
 
-// (encrypted bytes that have arrived, plain bytes to send)
+// JavaScript: exchange(arrived, toSend). Decrypts the bytes that have arrived, and encrypts the bytes to send. Returns
+// both results and the state of the session.
 Napi::Value NativeTlsSession::Exchange(const Napi::CallbackInfo& info) {
   const Napi::Env env = info.Env();
   const Result<std::span<const uint8_t>> arrived = ToBytes(info[0], "arrived");

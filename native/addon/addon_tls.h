@@ -1,5 +1,6 @@
-// A TLS session (link/tls.h) as a JavaScript object. JavaScript carries its bytes during the handshake and the upgrade,
-// checks the peer's certificate, and then hands the session to a native link.
+// Exposes a TLS session (link/tls.h) to JavaScript. During the TLS handshake and the HTTP upgrade, JavaScript moves the
+// bytes between the socket and the session. It checks the peer's certificate, and then hands the session to
+// NativeLinks (addon_links.h).
 #ifndef SCRIPTORIUM_ADDON_TLS_H_
 #define SCRIPTORIUM_ADDON_TLS_H_
 
@@ -17,7 +18,8 @@ Napi::Value MakeTlsContext(const Napi::CallbackInfo& info);
 class NativeTlsSession final : public Napi::ObjectWrap<NativeTlsSession> {
  public:
   static Napi::Function Class(Napi::Env env);
-  // Takes the session out of `value`. Returns null unless that is an object of this class with an established one.
+  // Moves the session out of `value`. Returns null unless `value` is a NativeTlsSession that has finished its
+  // handshake.
   static std::unique_ptr<TlsSession> Take(const Napi::Value& value);
 
   explicit NativeTlsSession(const Napi::CallbackInfo& info);
@@ -25,7 +27,7 @@ class NativeTlsSession final : public Napi::ObjectWrap<NativeTlsSession> {
  private:
   Napi::Value Exchange(const Napi::CallbackInfo& info);
   Napi::Value Peer(const Napi::CallbackInfo& info);
-  // The garbage collector does not know how much memory a session takes.
+  // Frees the session at once. The garbage collector would be late, because it cannot see the session's memory.
   void Close(const Napi::CallbackInfo&) { session_.reset(); }
 
   std::unique_ptr<TlsSession> session_;

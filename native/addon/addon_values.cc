@@ -1,3 +1,4 @@
+// Implements the conversions between JavaScript values and the engine's types (addon_values.h).
 #include "addon/addon_values.h"
 
 #include <cmath>
@@ -5,6 +6,7 @@
 namespace scriptorium::addon {
 namespace {
 
+// Sets the property `value` of `log` to a copy of a sublog's value, unless that value is empty.
 void SetValue(Napi::Object log, const std::vector<uint8_t>& value) {
   if (!value.empty()) log["value"] = Napi::Buffer<uint8_t>::Copy(log.Env(), value.data(), value.size());
 }

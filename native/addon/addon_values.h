@@ -1,4 +1,5 @@
-// Converts values between JavaScript and the storage engine. Checks every argument from JavaScript.
+// Converts values between JavaScript and the storage engine. Functions that take a JavaScript value check it, and
+// return BAD_OPTION if it is invalid. Their parameter `name` is what the error message calls the value.
 #ifndef SCRIPTORIUM_ADDON_VALUES_H_
 #define SCRIPTORIUM_ADDON_VALUES_H_
 
@@ -19,9 +20,13 @@ namespace scriptorium::addon {
 inline constexpr uint64_t kMinOfferedSegmentBytes = 16 << 20;
 
 Napi::Error ToError(Napi::Env env, const Status& status);
+// Throws `status` as a JavaScript error when control returns to JavaScript. Returns `undefined`, for the caller to
+// return.
 Napi::Value Throw(Napi::Env env, const Status& status);
 Status BadArgument(const std::string& what);
+// Accepts integers from 0 to 2^53-1.
 Result<uint64_t> ToInteger(const Napi::Value& value, const char* name);
+// Reads the optional property `name` of `object` into `*value`. Leaves `*value` unchanged if the property is undefined.
 Status ReadInteger(const Napi::Object& object, const char* name, uint64_t minimum, uint64_t maximum, uint64_t* value);
 Result<Id128> ToId(const Napi::Value& value, const char* name);
 Result<std::string> ToScribeId(const Napi::Value& value);
@@ -30,9 +35,11 @@ Result<std::string> ToDirectory(const Napi::Value& value);
 Result<HardState> ToHardState(const Napi::Value& term, const Napi::Value& voted_for);
 Result<FastPath::Grant> ToGrant(const Napi::Value& value);
 Result<Change> ToChange(const Napi::Value& value);
-// The first three arguments of a read.
+// The first three arguments of the JavaScript methods read() and readThrough().
 struct ReadRequest {
-  uint64_t sublog, index, max_bytes;
+  uint64_t sublog;
+  uint64_t index;
+  uint64_t max_bytes;
 };
 Result<ReadRequest> ToReadRequest(const Napi::CallbackInfo& info);
 Napi::Number ToNumber(Napi::Env env, uint64_t value);

@@ -1,4 +1,5 @@
-// A JournalView as a JavaScript object. Closing it frees its index as soon as the last read has ended.
+// Exposes JournalView (journal/journal_view.h), a read-only view of a journal, to JavaScript. After close(), the view's
+// index is freed as soon as the last read has ended.
 #ifndef SCRIPTORIUM_ADDON_VIEW_H_
 #define SCRIPTORIUM_ADDON_VIEW_H_
 
@@ -19,9 +20,10 @@ class NativeView final : public Napi::ObjectWrap<NativeView> {
  private:
   using View = std::shared_ptr<JournalView>;
 
-  // (directory, scribeId). Resolves with the state of each sublog.
+  // JavaScript: open(directory, scribeId). Resolves with the state of each sublog.
   Napi::Value Open(const Napi::CallbackInfo& info) {
-    const Result<std::string> directory = ToDirectory(info[0]), owner = ToScribeId(info[1]);
+    const Result<std::string> directory = ToDirectory(info[0]);
+    const Result<std::string> owner = ToScribeId(info[1]);
     if (!directory.ok() || !owner.ok()) return Rejected(info.Env(), owner.ok() ? directory.status() : owner.status());
     auto opened = std::make_shared<View>();
     return Task::Start(
@@ -49,7 +51,8 @@ class NativeView final : public Napi::ObjectWrap<NativeView> {
 
   void Close(const Napi::CallbackInfo&) { view_->reset(); }
 
-  // (sublog, index, maxBytes, isLastIndex)
+  // JavaScript: read(sublog, index, maxBytes, isLastIndex). Resolves with whole batches. They end at `index` if
+  // `isLastIndex` is true, and start there otherwise.
   Napi::Value Read(const Napi::CallbackInfo& info) {
     const View view = *view_;
     if (view == nullptr) return Rejected(info.Env(), Status(Code::kClosed, "the log was closed"));
@@ -69,7 +72,7 @@ class NativeView final : public Napi::ObjectWrap<NativeView> {
         });
   }
 
-  // Shared with the task that opens it, which may outlive this object.
+  // The open view, or null. The slot is shared with the task that opens the view, which may outlive this object.
   const std::shared_ptr<View> view_ = std::make_shared<View>();
 };
 

@@ -1,3 +1,4 @@
+// Starts the process that keeps a dead server's memory mapped for a moment (memory_holder.h explains why).
 #include "addon/memory_holder.h"
 
 #include <fcntl.h>
@@ -39,7 +40,7 @@ constexpr bool kSupported = false;
 #endif
 
 constexpr size_t kStackBytes = 64 << 10;
-// Frees the memory of a killed process late: freeing takes CPU time, which the election of a new leader needs first.
+// How long the child outlives its parent. Freeing the memory takes CPU time, which electing a new leader needs first.
 constexpr timespec kTimeout = {0, 250'000'000};
 constexpr int kNicest = 19;
 
@@ -69,7 +70,8 @@ pid_t Start() {
   pid_t holder = -1;
   if (stack != MAP_FAILED) {
     // Block signals in the new child process. It shares this process's memory, so no signal handler may run in it.
-    sigset_t all, before;
+    sigset_t all;
+    sigset_t before;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
     holder = clone(Hold, static_cast<char*>(stack) + kStackBytes, CLONE_VM, &ends[0]);

@@ -1,6 +1,6 @@
 // Lets peers notice the death of a leader sooner. When a process dies, the kernel first frees its memory, which takes
-// 0.1 s per GB, and closes its sockets last. But memory that another process shares is not freed. So a second process
-// shares the memory and exits later.
+// 0.1 s per GB, and closes its sockets last. But the kernel does not free memory that another process still shares. So
+// a small child process shares the server's memory and exits a little later. The server's sockets then close at once.
 #ifndef SCRIPTORIUM_MEMORY_HOLDER_H_
 #define SCRIPTORIUM_MEMORY_HOLDER_H_
 

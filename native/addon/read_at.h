@@ -1,4 +1,6 @@
-// Reads parts of files that are open for direct I/O, at any offset and into any memory, off the JavaScript thread.
+// Implements readAt() for JavaScript, which reads byte ranges of files that are open for direct I/O, on a worker
+// thread. Direct I/O needs aligned offsets, lengths and memory. This code accepts any, and copies through an aligned
+// buffer where necessary.
 #ifndef SCRIPTORIUM_ADDON_READ_AT_H_
 #define SCRIPTORIUM_ADDON_READ_AT_H_
 
@@ -28,10 +30,11 @@ struct FileRead {
   // The number of bytes read, or the negated errno.
   int64_t result = 0;
 
-  // Out-of-line values lie at any offset of a segment, so the smaller the unit, the less is read around them.
+  // Returns the smallest alignment, in bytes, that direct I/O allows for this file. Out-of-line values start at any
+  // offset, so a smaller alignment means that fewer unwanted bytes are read around them.
   size_t Unit() const { return std::clamp<size_t>(DirectAlignment(descriptor).value_or(kAlignment), 512, kAlignment); }
 
-  // The disk fills `into` itself if all is aligned.
+  // Performs the read and sets `result`. Reads straight into `into` if offset, length and memory are aligned to `unit`.
   void Run(size_t unit) {
     constexpr size_t kBounceBytes = (1 << 20) + kAlignment;
     thread_local AlignedBuffer bounce(kBounceBytes, kAlignment);
@@ -52,12 +55,14 @@ struct FileRead {
   }
 };
 
-// Takes a descriptor, a position and memory for each read. Resolves with the result of each.
+// JavaScript: readAt(descriptor, position, into, …), with three arguments for each read. Resolves with an array that
+// has the number of bytes read, or the negated errno, for each read.
 inline Napi::Value ReadAt(const Napi::CallbackInfo& info) {
   auto reads = std::make_shared<std::vector<FileRead>>();
   auto memory = std::make_shared<std::vector<Napi::ObjectReference>>();
   for (size_t at = 0; at < info.Length(); at += 3) {
-    Result<uint64_t> descriptor = ToInteger(info[at], "descriptor"), position = ToInteger(info[at + 1], "position");
+    Result<uint64_t> descriptor = ToInteger(info[at], "descriptor");
+    Result<uint64_t> position = ToInteger(info[at + 1], "position");
     Result<std::span<const uint8_t>> into = ToBytes(info[at + 2], "into");
     if (!descriptor.ok()) return Rejected(info.Env(), descriptor.status());
     if (!position.ok() || !into.ok()) return Rejected(info.Env(), into.ok() ? position.status() : into.status());

@@ -1,3 +1,5 @@
+// Reads the kernel's statistics of a TCP connection (tcp_counts.h). This file is compiled by itself, because the
+// kernel's TCP header conflicts with the C library's.
 #include "addon/tcp_counts.h"
 
 #include <linux/tcp.h>

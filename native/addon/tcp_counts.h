@@ -7,18 +7,18 @@
 
 namespace scriptorium {
 
-// All numbers count from the start of the connection.
+// The packet counts are totals since the connection began. The round trip time is the kernel's smoothed estimate.
 struct TcpCounts {
   uint32_t round_trip_micros = 0;
   uint32_t sent_packets = 0;
   uint32_t received_packets = 0;
-  // Packets that had to be sent again. Without those that had arrived the first time.
+  // Packets that were sent again, not counting those whose first copy turned out to have arrived.
   uint32_t resent_packets = 0;
-  // Packets that arrived after later ones, because they had been lost, or had overtaken each other.
+  // Received packets that arrived out of order, because an earlier packet was lost or overtaken.
   uint32_t late_packets = 0;
 };
 
-// Returns nothing if the descriptor is no TCP connection.
+// Returns nothing if the descriptor is not a TCP connection.
 std::optional<TcpCounts> CountsOf(int descriptor);
 
 }  // namespace scriptorium

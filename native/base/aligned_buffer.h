@@ -5,6 +5,7 @@
 #include <sys/mman.h>
 
 #include <cstdint>
+#include <cstdio>
 #include <cstdlib>
 #include <cstring>
 #include <memory>
@@ -21,7 +22,11 @@ class AlignedBuffer {
   AlignedBuffer() = default;
   AlignedBuffer(size_t bytes, size_t alignment)
       : size_(RoundUp(bytes, alignment)), data_(static_cast<uint8_t*>(std::aligned_alloc(alignment, size_))) {
-    if (data_ == nullptr) std::abort();
+    if (data_ == nullptr) {
+      // This is not an assertion, because running out of memory is not a bug. A failed `new` ends the process too.
+      std::fputs("Scriptorium is out of memory and stops. Nothing that was acknowledged is lost.\n", stderr);
+      std::abort();
+    }
     // Ask for huge pages before the memory is first used. Without huge pages, the buffer works but is slower.
     if (alignment >= kHugePageBytes) (void)::madvise(data_.get(), size_, MADV_HUGEPAGE);
     std::memset(data_.get(), 0, size_);

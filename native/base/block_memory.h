@@ -1,4 +1,5 @@
-// Memory for blocks, cut from slabs with huge pages. With small pages, mapping a large block took as long as its write.
+// Memory for the blocks that the journal writes. Blocks are cut from slabs, which are large buffers with huge pages.
+// The kernel must pin each page of a direct write, and with small pages that took as long as the write itself.
 #ifndef SCRIPTORIUM_BLOCK_MEMORY_H_
 #define SCRIPTORIUM_BLOCK_MEMORY_H_
 
@@ -6,9 +7,11 @@
 #include <memory>
 
 #include "base/aligned_buffer.h"
+#include "base/assert.h"
 
 namespace scriptorium {
 
+// The memory of one block. It keeps its slab alive.
 class BlockMemory {
  public:
   BlockMemory() = default;
@@ -31,10 +34,12 @@ inline BlockMemory AloneBlock(size_t bytes) {
   return {std::make_shared<AlignedBuffer>(bytes, alignment), 0, bytes};
 }
 
-// The first two blocks get separate memory, because a journal with little work needs only two blocks and no slab.
+// Allocates the memory for blocks. The first two blocks get separate buffers, because a journal with little work needs
+// only two blocks, and a slab would waste memory.
 class BlockSlabs {
  public:
   BlockMemory Cut(size_t bytes) {
+    SCRIPTORIUM_ASSERT(bytes > 0 && bytes % kMaxAlignment == 0, "blocks in a slab stay aligned for direct I/O");
     if (alone_ < kAlone) {
       ++alone_;
       return AloneBlock(bytes);

@@ -1,4 +1,4 @@
-// The clock of timeouts and leases.
+// The monotonic clock on which timeouts and leases are measured.
 #ifndef SCRIPTORIUM_BOOT_CLOCK_H_
 #define SCRIPTORIUM_BOOT_CLOCK_H_
 
@@ -6,7 +6,8 @@
 
 namespace scriptorium {
 
-// Milliseconds since the machine was booted. Suspended time counts, because leases rely on that (R22).
+// Returns the milliseconds since the machine was booted. Time in suspension counts, because a lease must expire even
+// while its holder's machine is suspended (R22).
 inline double BootMillis() {
   timespec now;
   clock_gettime(CLOCK_BOOTTIME, &now);

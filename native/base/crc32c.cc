@@ -1,3 +1,4 @@
+// Implements CRC32C (crc32c.h): with the CRC instructions of x86-64 and ARM64, and with lookup tables elsewhere.
 #include "base/crc32c.h"
 
 #include <array>
@@ -51,8 +52,10 @@ uint32_t UpdatePortable(uint32_t crc, const uint8_t* data, size_t bytes) {
   return crc;
 }
 
-// The CRC instruction takes three cycles, but one can start in every cycle. So three stripes are computed in parallel.
+// The CRC instruction takes three cycles, but the processor can start one in every cycle. So the data is cut into
+// stripes of this size, and the checksums of three stripes are computed in parallel and then combined.
 constexpr size_t kStripeBytes = 1024;
+// A table with which Shift() advances a checksum over a fixed number of zero bytes. Combining checksums needs this.
 using ShiftTable = std::array<std::array<uint32_t, 256>, 4>;
 
 constexpr ShiftTable MakeShiftTable(size_t zero_bytes) {
@@ -104,7 +107,10 @@ SCRIPTORIUM_CRC_TARGET inline uint32_t Step8(uint32_t crc, uint64_t word) {
 SCRIPTORIUM_CRC_TARGET inline uint32_t Step1(uint32_t crc, uint8_t byte) { return _mm_crc32_u8(crc, byte); }
 // Asks the processor itself, because `__builtin_cpu_supports` needs a library that not every compiler has.
 bool HasInstruction() {
-  unsigned eax, ebx, ecx, edx;
+  unsigned eax;
+  unsigned ebx;
+  unsigned ecx;
+  unsigned edx;
   return __get_cpuid(1, &eax, &ebx, &ecx, &edx) != 0 && (ecx & bit_SSE4_2) != 0;
 }
 #else

@@ -1,4 +1,5 @@
-// Counters of one open journal, for any thread. Values read together may belong to slightly different times.
+// The counters of one open journal. Any thread may read them. Each is atomic by itself, so counters that are read
+// together may belong to slightly different times.
 #ifndef SCRIPTORIUM_STATS_H_
 #define SCRIPTORIUM_STATS_H_
 

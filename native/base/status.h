@@ -1,5 +1,5 @@
-// Results of storage engine calls, which throw no exceptions. Codes map one to one to the table in src/base/errors.ts. A
-// message is one line, names the file and any offset, and never contains log data.
+// Status and Result, with which the storage engine reports errors in place of exceptions. Each code has an entry in
+// src/base/errors.ts. A message is one line, names the file and any offset, and never contains log data.
 #ifndef SCRIPTORIUM_STATUS_H_
 #define SCRIPTORIUM_STATUS_H_
 
@@ -7,6 +7,8 @@
 #include <optional>
 #include <string>
 #include <utility>
+
+#include "base/assert.h"
 
 namespace scriptorium {
 
@@ -90,6 +92,7 @@ class [[nodiscard]] Status {
   Status() = default;
   Status(Code code, std::string message) : code_(code), message_(std::move(message)) {}
 
+  // Returns an error about a place in a file. The message begins with the file and the offset.
   static Status At(Code code, std::string file, uint64_t offset, const std::string& message) {
     Status status(code, file + " at offset " + std::to_string(offset) + ": " + message);
     status.file_ = std::move(file);
@@ -106,6 +109,7 @@ class [[nodiscard]] Status {
   const std::string& file() const { return file_; }
   uint64_t offset() const { return offset_; }
 
+  // Returns a copy with another code and the same message.
   Status As(Code code) const {
     Status status = *this;
     status.code_ = code;
@@ -119,6 +123,7 @@ class [[nodiscard]] Status {
   std::string file_;
 };
 
+// Either a value or an error. Call value() only if ok() is true.
 template <typename T>
 class [[nodiscard]] Result {
  public:
@@ -127,8 +132,14 @@ class [[nodiscard]] Result {
 
   bool ok() const { return status_.ok(); }
   const Status& status() const { return status_; }
-  T& value() { return *value_; }
-  const T& value() const { return *value_; }
+  T& value() {
+    SCRIPTORIUM_ASSERT(value_.has_value(), "the value of a result is used only after a check for errors");
+    return *value_;
+  }
+  const T& value() const {
+    SCRIPTORIUM_ASSERT(value_.has_value(), "the value of a result is used only after a check for errors");
+    return *value_;
+  }
 
  private:
   Status status_;

@@ -1,4 +1,5 @@
-// A thread whose start can fail without an exception: systems limit the number of threads and their memory.
+// A thread that reports a failure to start as a Status. Systems limit the number of threads, and std::thread reports
+// that with an exception, which would end the process because the addon is compiled without exceptions.
 #ifndef SCRIPTORIUM_THREAD_H_
 #define SCRIPTORIUM_THREAD_H_
 
@@ -8,6 +9,7 @@
 #include <memory>
 #include <utility>
 
+#include "base/assert.h"
 #include "base/status.h"
 
 namespace scriptorium {
@@ -21,6 +23,7 @@ class Thread {
   // Starts the thread. Returns RESOURCE_EXHAUSTED if the system refuses one. Call this once, and Join() afterwards.
   // `name`, of at most 15 characters, shows in `top` and in the report of a benchmark.
   Status Start(const char* name, std::function<void()> work) {
+    SCRIPTORIUM_ASSERT(!started_, "a running thread is not started again");
     auto given = std::make_unique<std::function<void()>>(std::move(work));
     const int error = pthread_create(&thread_, nullptr, Run, given.get());
     if (error != 0) return Status(Code::kExhausted, "the system gives this process no further thread");

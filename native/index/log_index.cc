@@ -1,8 +1,9 @@
+// Implements the journal's in-memory index (log_index.h), and the replay of records into it during recovery.
 #include "index/log_index.h"
 
 #include <algorithm>
-#include <cassert>
 
+#include "base/assert.h"
 #include "base/little_endian.h"
 
 namespace scriptorium {
@@ -30,6 +31,8 @@ Status Sublog::CheckAppend(const BatchHeader& batch) const {
 }
 
 void Sublog::ApplyAppend(const BatchHeader& batch, Position at) {
+  SCRIPTORIUM_ASSERT(batch.first_index == tail_.index + 1, "a batch directly follows the tail of its log");
+  SCRIPTORIUM_ASSERT(batch.term >= tail_.term, "the terms of a log never decrease");
   batches_.push_back(EntryOf(batch, at));
   Keep(batches_.back());
   if (term_runs_.empty() || term_runs_.back().term != batch.term) term_runs_.push_back({batch.term, batch.first_index});
@@ -66,7 +69,8 @@ Status Sublog::CheckTruncateSuffix(uint64_t from) const {
 }
 
 void Sublog::ApplyTruncateSuffix(uint64_t from) {
-  // The first batch may begin before the log does. It goes too if none of its entries is left.
+  SCRIPTORIUM_ASSERT(from > log_start_.index && from <= tail_.index + 1, "a suffix is cut within the log");
+  // The first batch may include entries before the start of the log. If the log becomes empty, remove that batch too.
   const uint64_t first_gone = from == log_start_.index + 1 ? 0 : from;
   damaged_.erase(damaged_.lower_bound(first_gone), damaged_.end());
   while (!batches_.empty() && batches_.back().first_index >= first_gone) {
@@ -76,6 +80,8 @@ void Sublog::ApplyTruncateSuffix(uint64_t from) {
   while (!term_runs_.empty() && term_runs_.back().first_index >= from) term_runs_.pop_back();
   while (!configurations_.empty() && configurations_.back() >= from) configurations_.pop_back();
   tail_ = {from - 1, term_runs_.empty() ? log_start_.term : term_runs_.back().term};
+  SCRIPTORIUM_ASSERT(batches_.empty() == (tail_.index == log_start_.index),
+                     "a log has batches exactly if it has entries");
 }
 
 Status Sublog::CheckTruncatePrefix(IndexTerm start) const {
@@ -98,6 +104,7 @@ Status Sublog::CheckTruncatePrefix(IndexTerm start) const {
 }
 
 void Sublog::ApplyTruncatePrefix(IndexTerm start) {
+  SCRIPTORIUM_ASSERT(start.index >= log_start_.index, "the start of a log never moves back");
   log_start_ = start;
   if (start.index >= tail_.index) {
     for (const BatchEntry& entry : batches_) Forget(entry);
@@ -106,6 +113,7 @@ void Sublog::ApplyTruncatePrefix(IndexTerm start) {
     term_runs_.clear();
     configurations_.clear();
     tail_ = start;
+    SCRIPTORIUM_ASSERT(bytes_ == 0, "an empty log has a size of zero");
     return;
   }
   const size_t first = Find(start.index + 1);
@@ -116,7 +124,7 @@ void Sublog::ApplyTruncatePrefix(IndexTerm start) {
   damaged_.erase(damaged_.begin(), damaged_.lower_bound(batches_.front().first_index));
   while (term_runs_.size() > 1 && term_runs_[1].first_index <= start.index + 1) term_runs_.pop_front();
   term_runs_.front().first_index = std::max(term_runs_.front().first_index, start.index + 1);
-  // Recovery uses a placeholder for entries not yet found on disk. Shrink it, so that it covers no deleted entries.
+  // A hole has no stored batch that must stay whole. Shrink it, so that it covers no dropped entries.
   if (batches_.front().hole()) batches_.front().first_index = start.index + 1;
   while (!configurations_.empty() && configurations_.front() <= start.index) configurations_.pop_front();
 }
@@ -143,6 +151,8 @@ Status Sublog::CheckMove(const BatchHeader& batch) const {
 void Sublog::ApplyMove(const BatchHeader& batch, Position at) {
   const size_t found = Find(std::max(batch.first_index, log_start_.index + 1));
   BatchEntry& entry = batches_[found];
+  SCRIPTORIUM_ASSERT(entry.hole() || (entry.first_index == batch.first_index && entry.bytes == batch.bytes()),
+                     "a moved batch replaces a batch with the same first index and size");
   const BatchEntry moved = EntryOf(batch, at);
   Keep(moved);
   Forget(entry);
@@ -151,6 +161,7 @@ void Sublog::ApplyMove(const BatchHeader& batch, Position at) {
     entry = moved;
     return;
   }
+  // The batch fills part of a hole. What remains of the hole before and after the batch becomes two smaller holes.
   const BatchEntry before = entry;
   const uint64_t last = LastIndexOf(found);
   entry = moved;
@@ -183,6 +194,8 @@ Status Sublog::CheckRepair(const BatchHeader& batch) const {
 BatchHeader Sublog::Recall(uint64_t sublog, uint64_t first_index) const {
   const uint64_t inside = std::max(first_index, log_start_.index + 1);
   const size_t at = Find(inside);
+  SCRIPTORIUM_ASSERT(batches_[at].first_index == first_index && !batches_[at].hole(),
+                     "a header is rebuilt only for a stored batch");
   BatchHeader batch{};
   batch.kind = std::binary_search(configurations_.begin(), configurations_.end(), first_index) ? kBatchConfiguration
                                                                                                : kBatchCommand;
@@ -211,6 +224,7 @@ SublogBase Sublog::Base() const {
 }
 
 void Sublog::Adopt(const SublogBase& base) {
+  SCRIPTORIUM_ASSERT(batches_.empty(), "only a sublog without batches adopts a base");
   log_start_ = base.log_start;
   tail_ = base.tail;
   commit_hint_ = base.commit_hint;
@@ -221,17 +235,20 @@ void Sublog::Adopt(const SublogBase& base) {
 }
 
 size_t Sublog::Find(uint64_t index) const {
-  assert(index > log_start_.index && index <= tail_.index);
+  SCRIPTORIUM_ASSERT(index > log_start_.index && index <= tail_.index, "a batch is looked up within the log");
   const auto after =
       std::upper_bound(batches_.begin(), batches_.end(), index,
                        [](uint64_t wanted, const BatchEntry& entry) { return wanted < entry.first_index; });
+  SCRIPTORIUM_ASSERT(after != batches_.begin(), "the batches of a log cover all its entries");
   return static_cast<size_t>(after - batches_.begin()) - 1;
 }
 
 uint64_t Sublog::TermAt(uint64_t index) const {
+  SCRIPTORIUM_ASSERT(index >= log_start_.index && index <= tail_.index, "a term is looked up within the log");
   if (index == log_start_.index) return log_start_.term;
   const auto after = std::upper_bound(term_runs_.begin(), term_runs_.end(), index,
                                       [](uint64_t wanted, const TermRun& run) { return wanted < run.first_index; });
+  SCRIPTORIUM_ASSERT(after != term_runs_.begin(), "every entry of a log has a term");
   return std::prev(after)->term;
 }
 
@@ -306,6 +323,8 @@ Status LogIndex::CheckValue(const Sublog& log, size_t bytes) const {
 }
 
 void LogIndex::ApplyValue(Sublog& log, std::span<const uint8_t> value) {
+  SCRIPTORIUM_ASSERT(value.size() <= kMaxValueBytes, "the size of a value was checked before it is stored");
+  SCRIPTORIUM_ASSERT(log.value_.size() <= value_bytes_, "the total size of the values includes each value");
   value_bytes_ = value_bytes_ - log.value_.size() + value.size();
   log.value_ = std::vector<uint8_t>(value.begin(), value.end());
 }
@@ -334,6 +353,7 @@ std::vector<BasePayload> LogIndex::EncodeBases() const {
   return payloads;
 }
 
+// Checks and applies a record that holds no batch.
 Status LogIndex::ReplaySmall(RecordType type, uint64_t sublog, std::span<const uint8_t> payload) {
   const uint8_t* bytes = payload.data();
   const size_t size = payload.size();

@@ -1,8 +1,14 @@
-// Keeps in memory where each batch of each sublog's log is on disk. Each change takes two calls: Check… tells
-// whether a record is allowed, and Apply… changes the index after the record was appended. Between the two calls,
-// nothing else may change the same log. Recovery runs the same checks, so it accepts every record that was appended.
+// The journal's in-memory index. A journal holds several independent logs, called sublogs, whose batches of entries are
+// interleaved on disk. For each sublog, the index knows where each batch is stored, the terms of the entries, and the
+// latest term and vote. It also counts the bytes of each segment that are still needed (segment_use.h). The index is
+// not thread-safe: Journal guards it with a mutex.
 //
-// During recovery, the index can have holes: log entries that must exist, but whose place on disk is not found yet.
+// Each change takes two calls. Check…() returns whether a record is allowed, and Apply…() changes the index after the
+// record was appended. Between the two calls, nothing else may change the same sublog. Recovery runs the same checks,
+// so it accepts every record that was appended.
+//
+// During recovery, the index can have holes: log entries that must exist, but whose batches were not found yet. A hole
+// that remains after recovery counts as damage.
 #ifndef SCRIPTORIUM_LOG_INDEX_H_
 #define SCRIPTORIUM_LOG_INDEX_H_
 
@@ -15,6 +21,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "base/assert.h"
 #include "format/base_record.h"
 #include "format/batch.h"
 #include "format/block.h"
@@ -31,15 +38,15 @@ inline constexpr size_t kMaxAllValueBytes = 2 << 20;
 // The place of a batch on disk. The last index is not stored: the next batch's first index directly follows it.
 struct BatchEntry {
   uint64_t first_index;
-  uint32_t segment;  // Segment number; 0 while recovery has not found the batch in any segment.
-  uint32_t offset;
-  uint32_t bytes;
-  bool is_bulk = false;
+  uint32_t segment;      // Segment number; 0 while recovery has not found the batch in any segment.
+  uint32_t offset;       // Offset of the batch in its segment, in bytes.
+  uint32_t bytes;        // Size of the batch with its header.
+  bool is_bulk = false;  // True if the batch holds bulk data, such as part of an out-of-line value, and not commands.
 
   bool hole() const { return segment == 0; }
 };
 
-// A range of indexes that is part of a log but cannot be read from this disk.
+// A range of indexes, `from` to `to` inclusive, that is part of a log but cannot be read from this disk.
 struct DamagedRange {
   uint64_t sublog;
   uint64_t from;
@@ -47,6 +54,7 @@ struct DamagedRange {
   Position at;  // Place of the damaged batch; segment 0 if the batch is missing from the disk.
 };
 
+// The index of one sublog. A parameter `size_t at` is a position in batches().
 class Sublog {
  public:
   // `use` counts how many bytes of each segment are still needed. It is optional and must outlive this object.
@@ -56,25 +64,34 @@ class Sublog {
   void ApplyAppend(const BatchHeader& batch, Position at);
   // Refuses a state with a lower term than the stored one, or with another vote in the same term (R1).
   Status CheckHardState(const HardState& state) const;
-  void ApplyHardState(const HardState& state) { hard_state_ = state; }
-  // Removes all entries from index `from` on. `from` must be the first index of a batch, or the index after the tail.
+  void ApplyHardState(const HardState& state) {
+    SCRIPTORIUM_ASSERT(state.term >= hard_state_.term, "the stored term never goes back");
+    SCRIPTORIUM_ASSERT(
+        state.term > hard_state_.term || hard_state_.voted_for == Id128{} || state.voted_for == hard_state_.voted_for,
+        "a vote never changes within a term");
+    hard_state_ = state;
+  }
+  // Checks the removal of all entries from index `from` on. `from` must be the first index of a batch, or the index
+  // after the tail.
   Status CheckTruncateSuffix(uint64_t from) const;
-  // The same, but `from` may lie inside a batch. That batch stays on disk whole, and only the index knows where it
-  // ends.
+  // Like CheckTruncateSuffix(), but `from` may lie inside a batch. That batch stays whole on disk, and only the index
+  // knows which of its entries still count.
   Status CheckTruncateAnywhere(uint64_t from) const;
   void ApplyTruncateSuffix(uint64_t from);
-  // Drops all entries up to and including `start` (R24). If the log ends before `start`, it becomes empty. If `start`
-  // lies inside a batch, the whole batch stays on disk, but the log begins after `start`.
+  // Checks the removal of all entries up to and including `start`. If the log ends before `start`, it becomes empty and
+  // continues after `start` (R24). If `start` lies inside a batch, the whole batch stays on disk.
   Status CheckTruncatePrefix(IndexTerm start) const;
   void ApplyTruncatePrefix(IndexTerm start);
 
   // Checks a copy that compaction has made of a batch. It must match what the index knows about the original batch.
   Status CheckMove(const BatchHeader& batch) const;
+  // Points the index to the copy of a batch at `at`. The copy replaces the original, or fills part of a hole.
   void ApplyMove(const BatchHeader& batch, Position at);
 
   // Marks a batch as damaged. Returns false if it was already marked, or if it is no longer stored at position `at`.
   // `content_crc` is the checksum that the batch's content had before the damage, if known.
   bool MarkDamaged(uint64_t first_index, Position at, std::optional<uint32_t> content_crc);
+  // True if the batch is damaged, or missing from the disk.
   bool Unreadable(size_t at) const {
     return batches_[at].hole() || damaged_.find(batches_[at].first_index) != damaged_.end();
   }
@@ -82,9 +99,12 @@ class Sublog {
   Status CheckRepair(const BatchHeader& batch) const;
   // Rebuilds the header of a stored batch from the index, without reading the disk.
   BatchHeader Recall(uint64_t sublog, uint64_t first_index) const;
+  // Calls `visit` for each batch that is damaged or missing.
   void VisitDamage(const std::function<void(size_t at)>& visit) const;
 
+  // True if the sublog has no state at all, so that a new segment needs no base record for it.
   bool blank() const { return Base() == SublogBase(); }
+  // Returns the state that each new segment stores for this sublog: everything but the batches.
   SublogBase Base() const;
   // Sets the initial state of a sublog from `base`, which describes the log entries without their content.
   void Adopt(const SublogBase& base);
@@ -94,17 +114,21 @@ class Sublog {
 
   // Returns the position in batches() of the batch that contains `index`, which must be in (log_start, tail].
   size_t Find(uint64_t index) const;
+  // Returns the term of the entry at `index`, which must be in [log_start, tail].
   uint64_t TermAt(uint64_t index) const;
 
+  // The last entry that was dropped from the front of the log. The first stored entry follows it.
   const IndexTerm& log_start() const { return log_start_; }
   const IndexTerm& tail() const { return tail_; }
   const IndexTerm& commit_hint() const { return commit_hint_; }
   const HardState& hard_state() const { return hard_state_; }
   const std::deque<BatchEntry>& batches() const { return batches_; }
   const std::deque<TermRun>& term_runs() const { return term_runs_; }
+  // The indexes of the entries that change the cluster's configuration.
   const std::deque<uint64_t>& configurations() const { return configurations_; }
+  // Up to 1 KiB that the user of the sublog stores beside the log. Each write replaces the previous value.
   const std::vector<uint8_t>& value() const { return value_; }
-  // Size of all batches that were found on the disk.
+  // Total size in bytes of the sublog's batches. Holes count as 0.
   uint64_t bytes() const { return bytes_; }
   uint64_t LastIndexOf(size_t at) const {
     return at + 1 < batches_.size() ? batches_[at + 1].first_index - 1 : tail_.index;
@@ -112,9 +136,10 @@ class Sublog {
   uint32_t CountOf(size_t at) const { return static_cast<uint32_t>(LastIndexOf(at) - batches_[at].first_index + 1); }
 
  private:
-  friend class LogIndex;  // It sets the values, because it counts their bytes.
+  friend class LogIndex;  // LogIndex sets `value_`, because it limits the total size of all sublogs' values.
 
   void Forget(const BatchEntry& entry) {
+    SCRIPTORIUM_ASSERT(entry.bytes <= bytes_, "the size of a sublog includes each of its batches");
     bytes_ -= entry.bytes;
     if (use_ != nullptr) use_->Forget(entry.segment, entry.bytes);
   }
@@ -137,6 +162,7 @@ class Sublog {
   std::map<uint64_t, std::optional<uint32_t>> damaged_;
 };
 
+// The indexes of all sublogs of a journal.
 class LogIndex {
  public:
   // Returns the log of a sublog, or an empty log if the sublog does not exist.
@@ -145,12 +171,15 @@ class LogIndex {
   Result<Sublog*> Make(uint64_t sublog);
   // Checks a record read from disk, and updates the index. `block` is the position of the block that holds the record.
   Status Replay(const Record& record, Position block);
+  // Like the above, for a record that is known only from the footer of `segment`.
   Status Replay(const FooterEntry& entry, uint32_t segment);
-  // Checks that a sublog's state equals `base`, the state saved in a segment. With `adopt`, loads `base` instead.
+  // Checks that a sublog's state equals `base`, the state saved at the start of a segment. With `adopt`, loads `base`
+  // instead. Recovery adopts the bases of the first segment that it reads, because the earlier records are gone.
   Status ReplayBase(uint64_t sublog, const SublogBase& base, bool adopt);
-  // Returns TOO_LARGE unless a value of this size may replace that of `log`.
+  // Returns TOO_LARGE if a new value of `bytes` bytes for `log` would exceed the limit for one value or for all values.
   Status CheckValue(const Sublog& log, size_t bytes) const;
   void ApplyValue(Sublog& log, std::span<const uint8_t> value);
+  // Returns the number of sublogs that need a base record.
   size_t CountBases() const;
   // Encodes the state of all sublogs for the start of a new segment. The first record holds the number of sublogs.
   std::vector<BasePayload> EncodeBases() const;

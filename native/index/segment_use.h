@@ -1,9 +1,12 @@
-// Counts the bytes of each segment that are still part of a log. Segments before the first such segment can be freed.
+// Counts, for each segment, the bytes of the batches that are still part of a log. These are the segment's live bytes.
+// All segments before the oldest segment with live bytes can be freed.
 #ifndef SCRIPTORIUM_SEGMENT_USE_H_
 #define SCRIPTORIUM_SEGMENT_USE_H_
 
 #include <cstdint>
 #include <map>
+
+#include "base/assert.h"
 
 namespace scriptorium {
 
@@ -13,9 +16,13 @@ class SegmentUse {
   void Keep(uint32_t segment, uint32_t bytes) {
     if (segment != 0) live_bytes_[segment] += bytes;
   }
+  // Subtracts a batch that was truncated or moved from the live bytes of its segment.
   void Forget(uint32_t segment, uint32_t bytes) {
+    if (segment == 0) return;
     const auto found = live_bytes_.find(segment);
-    if (found != live_bytes_.end() && (found->second -= bytes) == 0) live_bytes_.erase(found);
+    SCRIPTORIUM_ASSERT(found != live_bytes_.end() && found->second >= bytes,
+                       "the live bytes of a segment include each of its batches");
+    if ((found->second -= bytes) == 0) live_bytes_.erase(found);
   }
   // Live bytes by segment number. Segments without live batches are not listed.
   const std::map<uint32_t, uint64_t>& live_bytes() const { return live_bytes_; }

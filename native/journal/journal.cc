@@ -1,8 +1,11 @@
+// Opens and closes a Journal, and appends records to it. journal.h lists the files that implement the rest of the
+// class.
 #include "journal/journal.h"
 
 #include <algorithm>
 #include <utility>
 
+#include "base/assert.h"
 #include "base/crc32c.h"
 #include "format/superblock.h"
 #include "recovery/late_writes.h"
@@ -45,6 +48,7 @@ Result<LoadedIdentity> LoadIdentity(FileSystem& files, const std::string& direct
   return superblock.value() ? Result<LoadedIdentity>({superblock.value()->identity, true}) : identity;
 }
 
+// Writes the file IDENTITY anew, and replaces the old file atomically.
 Status RestoreIdentity(FileSystem& files, const std::string& directory, const Identity& identity) {
   const std::string temporary = JoinPath(directory, kPrepareName);
   Status status = WriteIdentity(files, temporary, identity);
@@ -87,18 +91,21 @@ Result<std::unique_ptr<Journal>> Journal::Open(FileSystem& outside, const OpenOp
   return journal;
 }
 
-// Creates a missing segment now, so that a full disk is reported here and not at the first append.
+// Starts the background threads of a recovered journal. `segment` is the segment in which writing continues. If it is
+// missing, it is created now, so that a full disk is reported here and not at the first append.
 Status Journal::Begin(const OpenOptions& options, uint32_t segment, bool is_small) {
-  if (Status status = NoteDurable(commit_->told_sequence()); !status.ok()) return status;
+  if (Status status = SaveDurableSequence(commit_->last_data_sequence()); !status.ok()) return status;
   if (Status status = segments_->Start(); !status.ok()) return status;
   if (Status status = commit_->StartThread(); !status.ok()) return status;
   if (options.scrub_bytes_per_second > 0) {
     if (Status status = scrubber_.Start(options.scrub_bytes_per_second); !status.ok()) return status;
   }
   // Write a block now. Its header says that the recovered blocks are durable, so a later recovery cannot drop them.
-  // A small segment is begun too, so that a first record which is too large for it can go on to the next.
+  // Also begin a small first segment now. Only a segment that has begun can be finished, and a first record that is too
+  // large for the small segment must be able to move on to the next segment.
   if ((!NothingToSeal() || is_small) && segments_->Exists(segment)) {
-    const std::lock_guard lock(mutex_);  // This reads the index, which compaction and the scrubber already use.
+    // BeginSegment() reads the index, which compaction and the scrubber already use on their threads.
+    const std::lock_guard lock(mutex_);
     commit_->BeginSegment();
   }
   if (driven_by_ == DrivenBy::kNobody) return Status();
@@ -125,8 +132,8 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
       report_(recovered.report),
       listener_(listener),
       index_(std::move(recovered.index)),
-      noted_(recovered.superblock_sequence),
-      based_(recovered.based.begin(), recovered.based.end()),
+      superblock_sequence_(recovered.superblock_sequence),
+      segments_with_base_(recovered.based.begin(), recovered.based.end()),
       released_(recovered.released) {
   // Without an event descriptor the caller cannot wait for completed writes, so the journal needs its own thread.
   if (driven_by_ == DrivenBy::kCaller && queue.queue->event_descriptor() < 0) driven_by_ = DrivenBy::kThread;
@@ -146,13 +153,15 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
                          NothingToSeal(),
                          report_.last_sequence - (report_.sealed ? 1 : 0)},
       *segments_, std::move(queue.queue), [this] { return index_.EncodeBases(); }, listener, counters_);
-  segments_->OnIdle([this] { return NoteBegun() || commit_->zeros().Step() || Compact(); });
+  segments_->OnIdle([this] { return SaveBegunSequence() || commit_->zeros().Step() || Compact(); });
   segments_->OnLost([this](const Status& status) { commit_->GiveUp(status); });
   counters_.damaged = index_.Damage().size();
 }
 
 Journal::~Journal() { (void)Close(); }
 
+// Appends one record and returns its write sequence number. `check` validates the record against its sublog. Once the
+// record is accepted, `apply` updates the sublog's index.
 template <typename Check, typename Update>
 Result<uint64_t> Journal::Take(RecordType type, uint64_t sublog, std::span<const uint8_t> payload, Check check,
                                Update apply) {
@@ -164,7 +173,7 @@ Result<uint64_t> Journal::Take(RecordType type, uint64_t sublog, std::span<const
   if (!appended.ok()) return appended.status();
   apply(*log.value(), appended.value().payload);
   // If the record began a new segment, older segments may be unneeded: the new one repeats the state of all sublogs.
-  const bool begun = based_.insert(appended.value().payload.segment).second;
+  const bool begun = segments_with_base_.insert(appended.value().payload.segment).second;
   if (begun || type == RecordType::kTruncatePrefix || type == RecordType::kTruncateSuffix) ReleaseDead();
   return appended.value().write_sequence;
 }
@@ -213,6 +222,7 @@ Result<uint64_t> Journal::AppendEach(std::span<const BatchHeader> headers, std::
     if (!write_sequence.ok()) return write_sequence;
     batches = batches.subspan(header.bytes());
   }
+  SCRIPTORIUM_ASSERT(batches.empty(), "the parsed headers cover all bytes of the batches");
   return write_sequence;
 }
 
@@ -228,6 +238,7 @@ Status Journal::AdmitBatches(size_t batches, size_t bytes) {
 }
 
 Result<uint64_t> Journal::AppendParsed(const BatchHeader& header, std::span<const uint8_t> batch) {
+  SCRIPTORIUM_ASSERT(header.bytes() == batch.size(), "a batch is appended with the length that its header states");
   return Take(
       RecordType::kBatch, header.sublog, batch, [&](const Sublog& log) { return log.CheckAppend(header); },
       [&](Sublog& log, Position at) { log.ApplyAppend(header, at); });
@@ -313,22 +324,23 @@ Status Journal::Close() {
   // Stop the writer before the segment store's thread, because the writer may be waiting for that thread.
   Status status = commit_->Close();
   segments_->Stop();
-  if (lock_ != nullptr && status.ok()) status = NoteDurable(commit_->told_sequence());
+  if (lock_ != nullptr && status.ok()) status = SaveDurableSequence(commit_->last_data_sequence());
   lock_.reset();
   return status;
 }
 
-// Saves the number of a new segment's first durable block in the superblock. Returns true if the file was updated.
-bool Journal::NoteBegun() {
+// Saves the sequence number of a new segment's first block in the superblock, once that block is durable. Recovery can
+// then notice if the newest segment is missing. Returns true if the superblock was updated.
+bool Journal::SaveBegunSequence() {
   const uint64_t begun = commit_->begun_sequence();
-  return begun > noted_.value_or(0) && NoteDurable(begun).ok() && noted_ == begun;
+  return begun > superblock_sequence_.value_or(0) && SaveDurableSequence(begun).ok() && superblock_sequence_ == begun;
 }
 
-// Saves the number of the last durable block in the superblock. If the disk is full, the file keeps its older number.
-Status Journal::NoteDurable(uint64_t sequence) {
-  if (noted_ && sequence <= *noted_) return Status();
+// Saves in the superblock that block `sequence` is durable. If the disk is full, the superblock keeps its older number.
+Status Journal::SaveDurableSequence(uint64_t sequence) {
+  if (superblock_sequence_ && sequence <= *superblock_sequence_) return Status();
   Status status = WriteSuperblock(files_, segments_->options().directory, identity_, sequence);
-  if (status.ok()) noted_ = sequence;
+  if (status.ok()) superblock_sequence_ = sequence;
   return status.is_short() ? Status() : status;
 }
 
@@ -338,6 +350,8 @@ Status Journal::space() const {
 }
 
 void Journal::LimitBlocks(size_t max_block_bytes, uint32_t blocks_in_flight) {
+  SCRIPTORIUM_ASSERT(blocks_in_flight >= 1 && blocks_in_flight <= kMaxBlocksInFlight,
+                     "the number of blocks in flight was checked against the size of the write queue");
   if (write_mode_ == WriteMode::kRing && driven_by_ != DrivenBy::kThread) blocks_in_flight_ = blocks_in_flight;
   commit_->LimitDepth(blocks_in_flight_);
   const std::lock_guard lock(admission_mutex_);

@@ -1,8 +1,21 @@
-// A durable log in one directory: the logs of all sublogs of a scribe, in one append-only stream of records. This
-// header is the whole interface of the storage engine, which does not depend on Node. Any thread may make any call.
+// A journal stores logs durably in one directory. It holds several independent logs, called sublogs, in one append-only
+// stream of records. Records are grouped into blocks, one for each disk write, and blocks fill segment files. This
+// header is the interface of the storage engine, which does not depend on Node. Any thread may make any call, unless a
+// method says otherwise.
 //
 // Appending calls return a write sequence number at once. A record is durable when the listener reports its number or a
 // higher one. Reads return only durable bytes with a valid checksum.
+//
+// Journal joins three parts: recovery (recovery/recovery.h) reads the directory when it is opened, the index
+// (index/log_index.h) knows where each batch is, and group commit (write/group_commit.h) writes. In this folder:
+//   journal.cc          opens, appends and closes
+//   journal_create.cc   formats a new directory
+//   journal_apply.cc    makes several changes atomically
+//   journal_read.cc     reads the batches that read_plan.h has chosen; read_queue.h does so on another thread
+//   journal_release.cc  frees old segments
+//   journal_compact.cc  moves the last needed batches out of old segments
+//   scrubber.h          looks for damage in the background
+//   journal_view.h      reads a directory that another process is writing
 #ifndef SCRIPTORIUM_JOURNAL_H_
 #define SCRIPTORIUM_JOURNAL_H_
 
@@ -33,20 +46,20 @@ struct FormatOptions {
   Identity identity;  // Format() sets created_millis to the present time.
   uint64_t segment_bytes = kDefaultSegmentBytes;
   uint64_t first_segment_bytes = 0;  // A smaller size for the first segment, or 0.
-  bool allow_buffered = false;
+  bool allow_buffered = false;       // Accepts a file system without direct I/O, or one that a power cut erases.
   std::vector<std::vector<uint8_t>> genesis;  // Batches that the new journal contains from the start.
-  uint64_t hard_state_sublog = 0;
-  std::optional<HardState> hard_state;
+  uint64_t hard_state_sublog = 0;             // The sublog to which `hard_state` belongs.
+  std::optional<HardState> hard_state;        // Term and vote that the new journal contains from the start.
 };
 
 struct OpenOptions {
   std::string directory;
   ExpectedIdentity expected;
-  bool is_extended = false;    // Raises the directory to kExtendedFormatVersion, which Apply() needs.
+  bool is_extended = false;    // Upgrades the directory to kExtendedFormatVersion, which Apply() needs.
   uint64_t segment_bytes = 0;  // Size of new segments; 0 keeps the size of the newest segment.
   size_t max_block_bytes = 1 << 20;
-  size_t max_pending_bytes = 64 << 20;
-  bool allow_buffered = false;
+  size_t max_pending_bytes = 64 << 20;  // Batches are refused with OVERLOADED while this many bytes wait for the disk.
+  bool allow_buffered = false;          // Accepts a file system without direct I/O, or one that a power cut erases.
   std::optional<WriteMode> write_mode;  // If empty, the journal uses the best write mode that works.
   uint32_t blocks_in_flight = 4;        // Maximum number of concurrent block writes. Only io_uring can do more than 1.
   std::shared_ptr<const BatchingPolicy> batching = std::make_shared<ImmediateBatching>();
@@ -57,17 +70,29 @@ struct OpenOptions {
   DrivenBy driven_by = DrivenBy::kThread;
 };
 
-// What Journal::Apply() does to one sublog: at most one of the first three things, and the last.
+// What Journal::Apply() does to one sublog. At most one of `batch`, `truncate_from` and `truncate_through` may be set.
+// `value` may be set alone or together with one of them.
 struct Change {
   uint64_t sublog = 0;
-  std::span<uint8_t> batch = {};               // Is appended, and gets its checksums for that.
-  std::optional<uint64_t> truncate_from = {};  // May lie inside a batch.
+  // A batch to append. Apply() writes the checksums into this memory.
+  std::span<uint8_t> batch = {};
+  // Removes the entries from this index on. The index may lie inside a batch.
+  std::optional<uint64_t> truncate_from = {};
+  // Removes the entries up to and including this entry.
   std::optional<IndexTerm> truncate_through = {};
+  // Replaces the sublog's value: up to 1 KiB that are stored beside the log.
   std::optional<std::span<const uint8_t>> value = {};
 };
 
+// A snapshot of a journal's statistics. The counters (base/stats.h) start when the journal is opened.
 struct JournalStats {
-  uint64_t blocks, block_bytes, records, syncs, last_durable_micros, segments, segment_bytes;
+  uint64_t blocks;
+  uint64_t block_bytes;
+  uint64_t records;
+  uint64_t syncs;
+  uint64_t last_durable_micros;
+  uint64_t segments;
+  uint64_t segment_bytes;
   uint32_t alignment;
   bool direct_io;
   std::string file_system;
@@ -77,7 +102,10 @@ struct JournalStats {
   uint64_t free_segments;
   bool no_space;  // True while a lack of disk space, descriptors or memory prevents disk writes.
   Code shortage;  // Why disk writes fail: NO_SPACE (full disk), RESOURCE_EXHAUSTED (no descriptors or memory), or OK.
-  uint64_t damaged, repaired, scrubbed_bytes, scrub_passes;
+  uint64_t damaged;
+  uint64_t repaired;
+  uint64_t scrubbed_bytes;
+  uint64_t scrub_passes;
 };
 
 class Journal {
@@ -90,44 +118,53 @@ class Journal {
                                                JournalListener& listener);
   ~Journal();
 
-  // The batch must directly follow the log's last entry, with no lower term. Returns NO_SPACE on a full disk.
+  // Appends a batch, which must directly follow the log's last entry and have no lower term. Returns NO_SPACE on a full
+  // disk. Like all appending methods, returns the write sequence number of the last record that it has added.
   Result<uint64_t> Append(std::span<const uint8_t> batch);
   // Fills in the checksums of batches that are adjacent in memory, and appends the batches. Appends nothing if a batch
   // is invalid or space is lacking. After any other error, the batches before the failed one stay appended.
   Result<uint64_t> FinishAndAppend(std::span<uint8_t> batches);
-  // Verifies the checksums of finished batches and appends them. `headroom_bytes` more than the batches must fit.
+  // Appends batches that are adjacent in memory and already have checksums, which are verified. Appends nothing unless
+  // there is room for the batches plus `headroom_bytes`.
   Result<uint64_t> AppendAll(std::span<const uint8_t> batches, size_t headroom_bytes);
   // Returns OK if `batches` batches of `bytes` bytes in total can be appended now. The next append of this size then
   // succeeds even if the disk becomes full. With 0 batches, checks the space for terms, votes and truncations.
   Status Admit(size_t batches, size_t bytes);
+  // Stores the term and vote of a sublog.
   Result<uint64_t> SaveHardState(uint64_t sublog, const HardState& state);
+  // Removes the entries from `from_index` on. `from_index` must be the first index of a batch, or follow the tail.
   Result<uint64_t> TruncateSuffix(uint64_t sublog, uint64_t from_index);
+  // Removes the entries up to and including `start`.
   Result<uint64_t> TruncatePrefix(uint64_t sublog, IndexTerm start);
+  // Stores a commit index that the leader sent, so that it is known after a restart.
   Result<uint64_t> SaveCommitHint(uint64_t sublog, IndexTerm hint);
-  // Makes all changes or none, also across a crash. Each is for another sublog. At most one has a batch, and one a
-  // value.
+  // Makes all changes or none, even if the process crashes. Each change must be for a different sublog. At most one
+  // change may have a batch, and at most one may have a value.
   Result<uint64_t> Apply(std::span<const Change> changes);
 
   // Replaces a damaged batch with an intact copy from another scribe. Returns BAD_OPTION for a copy of another batch.
   Result<uint64_t> Repair(std::span<const uint8_t> batch);
   std::vector<DamagedRange> Damage() const;
 
-  // See PlanFrom() and PlanThrough().
+  // A read has two steps. These two methods choose the batches from the index (see PlanFrom() and PlanThrough() in
+  // read_plan.h). ReadRecent() or Read() then fetches the bytes.
   Result<ReadPlan> PlanRead(uint64_t sublog, uint64_t from_index, size_t max_bytes, bool as_stubs = false) const;
   Result<ReadPlan> PlanReadThrough(uint64_t sublog, uint64_t last_index, size_t max_bytes) const;
-  // Tells where the first bulk batch from `from_index` to `to_index` lies, durable or not.
+  // Returns the place of the first bulk batch (BatchEntry::is_bulk) that has an index from `from_index` to `to_index`.
+  // The batch need not be durable yet.
   std::optional<BatchEntry> FindBulk(uint64_t sublog, uint64_t from_index, uint64_t to_index) const;
   // Copies the planned batches to `to` (plan.bytes long) if all of them are still in memory. Else returns false.
   bool ReadRecent(const ReadPlan& plan, uint8_t* to) const;
   // Reads the planned batches from disk. Returns CORRUPT if one is damaged. After an error, do not use `to`.
   Status Read(const ReadPlan& plan, uint8_t* to);
 
-  // Deletes the files that wait for reuse, in the background, because something else needs their space.
+  // Deletes, in the background, the segment files that are kept for reuse. Call this when other data needs their space.
   void GiveUpFreeSegments() { segments_->GiveUpFreeSegments(); }
-  // Lets compaction free what it can in the segments that are full now, however much it must copy for that.
+  // Makes compaction more eager for the segments that are full now. It then empties them whenever this frees more bytes
+  // than it copies. Normally it must free four times as many.
   void Reclaim();
 
-  // Call this only if no scrubber thread runs.
+  // Checks the next few batches for damage (see Scrubber::Step()). Call this only if no scrubber thread runs.
   size_t ScrubStep() { return scrubber_.Step(); }
 
   // Holds the journal's mutex while `visit` runs. So `visit` must not call the journal: that would deadlock.
@@ -138,7 +175,8 @@ class Journal {
   }
   std::vector<uint64_t> Sublogs() const;
 
-  // Changes these two options for later blocks. `blocks_in_flight`: 1 to kMaxBlocksInFlight. Call it where stats() is.
+  // Changes these two options for later blocks. `blocks_in_flight` must be from 1 to kMaxBlocksInFlight. Not safe to
+  // call at the same time as stats(), so call both from one thread.
   void LimitBlocks(size_t max_block_bytes, uint32_t blocks_in_flight);
   // Starts block writes and handles completed ones, if the journal has no thread for this (see GroupCommit::Drive).
   bool Drive(bool wait, bool is_idle = false);
@@ -162,9 +200,10 @@ class Journal {
           std::unique_ptr<DirectoryLock> lock, Recovered recovered, ChosenQueue queue, JournalListener& listener);
 
   Status Begin(const OpenOptions& options, uint32_t segment, bool is_small);
-  bool NoteBegun();
-  Status NoteDurable(uint64_t sequence);
-  // True if the journal was empty, idle or closed when its last process ended. Its blocks are then known to be durable.
+  bool SaveBegunSequence();
+  Status SaveDurableSequence(uint64_t sequence);
+  // True if recovery found no block, or found a seal at the end: an empty record that shows that all earlier blocks
+  // were durable. A journal writes a seal when it becomes idle and when it is closed.
   bool NothingToSeal() const { return report_.sealed || report_.blocks == 0; }
   Status AdmitBatches(size_t batches, size_t bytes);
   Result<uint64_t> AppendEach(std::span<const BatchHeader> headers, std::span<const uint8_t> batches);
@@ -188,7 +227,7 @@ class Journal {
   bool ScanForLiveBatches(uint32_t last, uint64_t* sublog, uint64_t* index);
   ReadPlan PlanMoves(bool* damaged);
   bool Move(const ReadPlan::Piece& piece, std::span<uint8_t> bytes, bool damaged);
-  bool StandsAt(uint64_t sublog, uint64_t first_index, Position place) const;
+  bool IsStoredAt(uint64_t sublog, uint64_t first_index, Position place) const;
   Status ReadLocations(const ReadPlan& plan, uint8_t* to);
   struct PieceRead {
     std::string path;
@@ -197,7 +236,7 @@ class Journal {
   Result<PieceRead> ReadPiece(const ReadPlan::Piece& piece, uint8_t* to);
   Status ReadAlone(const ReadPlan::Piece& piece, uint8_t* to);
   Status ReadStubAlone(const ReadPlan::Piece& piece, uint8_t* to);
-  Status ReadRemains(const ReadPlan::Piece& piece, uint8_t* to);
+  Status ReadDamaged(const ReadPlan::Piece& piece, uint8_t* to);
   void NoteDamage(const ReadPlan::Piece& piece, std::optional<uint32_t> content_crc);
   Status PlanAgain(ReadPlan* plan) const;
 
@@ -215,11 +254,13 @@ class Journal {
   std::mutex admission_mutex_;
   mutable std::mutex mutex_;  // Guards index_. Held during each append, so that index_ gets the records in disk order.
   LogIndex index_;
-  std::optional<uint64_t> noted_;  // Sequence of the last block that is durable according to the superblock.
-  std::set<uint64_t> based_;       // Segments that begin with the state of all sublogs.
-  uint64_t released_;              // Segments below this number are no longer needed.
-  uint32_t reclaim_below_ = 0;     // See Reclaim().
-  std::deque<MovedBatch> moves_;
+  std::optional<uint64_t>
+      superblock_sequence_;  // Sequence of the last block that is durable according to the superblock.
+  std::set<uint64_t>
+      segments_with_base_;        // Segments that begin with the state of all sublogs. Recovery can start in these.
+  uint64_t released_;             // Segments below this number are no longer needed.
+  uint32_t reclaim_below_ = 0;    // Compaction is more eager for segments below this number (see Reclaim()).
+  std::deque<MovedBatch> moves_;  // Moves whose new copies the index does not point to yet, oldest first.
   std::vector<ReadPlan::Piece> live_batches_;  // Batches that compaction will move. The last one is moved first.
   Counters counters_;
   std::unique_ptr<SegmentStore> segments_;

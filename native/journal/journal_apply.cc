@@ -1,11 +1,13 @@
-// Makes several changes atomically. Their records share one block, which recovery keeps whole or not at all. Nothing
-// else ties them together, so compaction and the release of segments need not know of it.
+// Implements Journal::Apply(), which makes several changes atomically. Their records share one block, and recovery
+// keeps a block either whole or not at all. Nothing else links the records, so compaction and the release of segments
+// treat them like any other records.
+#include "base/assert.h"
 #include "journal/journal.h"
 
 namespace scriptorium {
 namespace {
 
-// Each change is checked against the state before all of them, so none may depend on another.
+// Refuses changes that could depend on each other. Apply() checks each change against the state before all of them.
 Status CheckIndependent(std::span<const Change> changes) {
   std::set<uint64_t> sublogs;
   int batches = 0;
@@ -21,6 +23,7 @@ Status CheckIndependent(std::span<const Change> changes) {
   return Status(Code::kBadOption, "these changes cannot be made together");
 }
 
+// Fills in the checksums of a change's batch. Fails unless the bytes are exactly one batch of the change's sublog.
 Result<BatchHeader> FinishBatchOf(const Change& change) {
   Result<BatchHeader> header = FinishBatch(change.batch);
   if (!header.ok() || (header.value().bytes() == change.batch.size() && header.value().sublog == change.sublog))
@@ -28,7 +31,8 @@ Result<BatchHeader> FinishBatchOf(const Change& change) {
   return Status(Code::kBadBatch, "batch refused: a change takes one batch of its own sublog");
 }
 
-// The records for some changes. The batch comes last, because only the last record's place is told.
+// Encodes changes as records. The batch comes last, because the index needs the batch's position on disk, and
+// GroupCommit::AppendTogether() returns only the position of the last record.
 class ChangeRecords {
  public:
   explicit ChangeRecords(std::span<const Change> changes) {
@@ -77,6 +81,7 @@ Result<uint64_t> Journal::Apply(std::span<const Change> changes) {
   }
   Result<GroupCommit::Appended> appended = commit_->AppendTogether(ChangeRecords(changes).records());
   if (!appended.ok()) return appended.status();
+  SCRIPTORIUM_ASSERT(appended.value().payload.segment != 0, "an appended record has a place in a segment");
   for (const Change& change : changes) {
     Sublog& log = *index_.Make(change.sublog).value();
     if (!change.batch.empty()) log.ApplyAppend(batch.value(), appended.value().payload);
@@ -84,7 +89,7 @@ Result<uint64_t> Journal::Apply(std::span<const Change> changes) {
     if (change.truncate_through) log.ApplyTruncatePrefix(*change.truncate_through);
     if (change.value) index_.ApplyValue(log, *change.value);
   }
-  based_.insert(appended.value().payload.segment);
+  segments_with_base_.insert(appended.value().payload.segment);
   ReleaseDead();
   return appended.value().write_sequence;
 }

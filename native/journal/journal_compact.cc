@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <thread>
 
+#include "base/assert.h"
 #include "journal/journal.h"
 
 namespace scriptorium {
@@ -18,12 +19,13 @@ constexpr size_t kMaxMovedBytes = 1 << 20;
 constexpr int64_t kWorthWhile = 4;
 // Maximum length of the list of batches that compaction will move. The limit keeps the list at a few megabytes.
 constexpr size_t kMaxLiveBatches = 1 << 16;
-// Compaction releases the journal's mutex after this many searched batches or finished moves, to let appends proceed.
+// Compaction releases the journal's mutex after it has scanned or settled this many batches, so that appends can run.
 constexpr size_t kMaxScanned = 1 << 15;
 constexpr size_t kMaxSettled = 1 << 10;
-constexpr std::chrono::microseconds kTurnOfOthers{100};
+// How long compaction sleeps between two parts of a scan, so that waiting threads get the mutex.
+constexpr std::chrono::microseconds kScanPause{100};
 
-bool StandsBefore(const ReadPlan::Piece& a, const ReadPlan::Piece& b) {
+bool IsStoredBefore(const ReadPlan::Piece& a, const ReadPlan::Piece& b) {
   return Position{a.segment, a.offset} < Position{b.segment, b.offset};
 }
 
@@ -42,14 +44,18 @@ bool Journal::Compact() {
   if (live_batches_.empty()) return false;
   bool damaged = false;
   const ReadPlan plan = PlanMoves(&damaged);
+  SCRIPTORIUM_ASSERT(!damaged || plan.pieces.size() == 1, "a damaged batch is moved by itself");
   std::vector<uint8_t> bytes(plan.bytes);
-  const Status read = damaged ? ReadRemains(plan.pieces[0], bytes.data()) : ReadLocations(plan, bytes.data());
-  // If a batch is damaged, the next step of compaction still copies it, so that the old segment can be deleted.
+  const Status read = damaged ? ReadDamaged(plan.pieces[0], bytes.data()) : ReadLocations(plan, bytes.data());
+  // The read has marked any damaged batch in the index. Report progress then, so that the next step moves that batch.
   if (!read.ok()) return read.code() == Code::kCorrupt;
   size_t offset = 0;
   for (const ReadPlan::Piece& piece : plan.pieces) {
     if (!Move(piece, std::span(bytes).subspan(offset, piece.bytes), damaged)) return offset > 0;
     offset += piece.bytes;
+    SCRIPTORIUM_ASSERT(!live_batches_.empty() && live_batches_.back().segment == piece.segment &&
+                           live_batches_.back().offset == piece.offset,
+                       "live batches are moved in the order of their list");
     live_batches_.pop_back();
   }
   return true;
@@ -67,7 +73,7 @@ bool Journal::SettleMoves() {
   const Position durable = commit_->durable_end();
   for (; !moves_.empty() && moves_.front().to < durable && settled < kMaxSettled; moves_.pop_front()) {
     const MovedBatch& move = moves_.front();
-    if (StandsAt(move.batch.sublog, move.batch.first_index, move.from)) {
+    if (IsStoredAt(move.batch.sublog, move.batch.first_index, move.from)) {
       Sublog& log = *index_.Make(move.batch.sublog).value();
       log.ApplyMove(move.batch, move.to);
       if (move.damaged) log.MarkDamaged(move.batch.first_index, move.to, move.batch.known_content_crc());
@@ -78,11 +84,12 @@ bool Journal::SettleMoves() {
   return settled > 0;
 }
 
-// Compaction should empty the returned segment and all older ones. Returns 0 if that would free too little disk space.
+// Returns the segment up to which compaction should empty all segments, for the largest gain in disk space. Returns 0
+// if no choice frees enough for the bytes that it copies. The caller must hold the mutex.
 uint32_t Journal::FindWorthwhile() const {
   const auto& live = index_.use().live_bytes();
   const uint32_t newest = commit_->durable_end().segment;
-  if (based_.empty() || live.empty() || live.begin()->first >= newest) return 0;
+  if (segments_with_base_.empty() || live.empty() || live.begin()->first >= newest) return 0;
   const uint32_t oldest = live.begin()->first;
   if (!segments_->space().ok()) return 2 * live.begin()->second <= commit_->SpaceForMoves() ? oldest : 0;
   const auto base_bytes = static_cast<int64_t>(commit_->base_bytes());
@@ -106,6 +113,7 @@ uint32_t Journal::FindWorthwhile() const {
   return last;
 }
 
+// Fills `live_batches_` with the batches to move, sorted so that the oldest batch is last.
 void Journal::FindLiveBatches() {
   uint32_t last;
   {
@@ -113,14 +121,18 @@ void Journal::FindLiveBatches() {
     last = FindWorthwhile();
   }
   if (last == 0) return;
+  SCRIPTORIUM_ASSERT(last < commit_->durable_end().segment, "compaction empties only segments that are fully durable");
   uint64_t sublog = 0;
   uint64_t index = 0;
-  while (ScanForLiveBatches(last, &sublog, &index)) std::this_thread::sleep_for(kTurnOfOthers);
-  std::sort(live_batches_.begin(), live_batches_.end(), [](const auto& a, const auto& b) { return StandsBefore(b, a); });
-  if (live_batches_.size() > kMaxLiveBatches) live_batches_.erase(live_batches_.begin(), live_batches_.end() - kMaxLiveBatches);
+  while (ScanForLiveBatches(last, &sublog, &index)) std::this_thread::sleep_for(kScanPause);
+  std::sort(live_batches_.begin(), live_batches_.end(),
+            [](const auto& a, const auto& b) { return IsStoredBefore(b, a); });
+  if (live_batches_.size() > kMaxLiveBatches)
+    live_batches_.erase(live_batches_.begin(), live_batches_.end() - kMaxLiveBatches);
 }
 
-// Finds batches to copy out of old segments before these are deleted. If it returns true, call it again to continue.
+// Adds the batches in segments up to `last` to `live_batches_`. The scan starts at `*sublog` and `*index`. Returns true
+// if it stopped early to release the mutex. It has then updated both, and the caller must call it again.
 bool Journal::ScanForLiveBatches(uint32_t last, uint64_t* sublog, uint64_t* index) {
   std::lock_guard lock(mutex_);
   size_t scanned = 0;
@@ -137,7 +149,8 @@ bool Journal::ScanForLiveBatches(uint32_t last, uint64_t* sublog, uint64_t* inde
       if (at->hole() || at->segment > last) continue;
       live_batches_.push_back({log->first, at->first_index, at->segment, at->offset, at->bytes});
       if (live_batches_.size() < 2 * kMaxLiveBatches) continue;
-      std::nth_element(live_batches_.begin(), live_batches_.begin() + kMaxLiveBatches, live_batches_.end(), StandsBefore);
+      std::nth_element(live_batches_.begin(), live_batches_.begin() + kMaxLiveBatches, live_batches_.end(),
+                       IsStoredBefore);
       live_batches_.resize(kMaxLiveBatches);
     }
     ++scanned;
@@ -145,14 +158,15 @@ bool Journal::ScanForLiveBatches(uint32_t last, uint64_t* sublog, uint64_t* inde
   return false;
 }
 
+// Plans the read of the next batches to move. A damaged batch is planned alone, and sets `*damaged`.
 ReadPlan Journal::PlanMoves(bool* damaged) {
   std::lock_guard lock(mutex_);
-  const auto stands = [&](const ReadPlan::Piece& piece) {
-    return StandsAt(piece.sublog, piece.first_index, {piece.segment, piece.offset});
+  const auto is_unmoved = [&](const ReadPlan::Piece& piece) {
+    return IsStoredAt(piece.sublog, piece.first_index, {piece.segment, piece.offset});
   };
-  while (!live_batches_.empty() && !stands(live_batches_.back())) live_batches_.pop_back();
+  while (!live_batches_.empty() && !is_unmoved(live_batches_.back())) live_batches_.pop_back();
   ReadPlan plan;
-  for (auto next = live_batches_.rbegin(); next != live_batches_.rend() && stands(*next) && !*damaged; ++next) {
+  for (auto next = live_batches_.rbegin(); next != live_batches_.rend() && is_unmoved(*next) && !*damaged; ++next) {
     const Sublog& log = index_.Find(next->sublog);
     const bool unreadable = log.Unreadable(log.Find(std::max(next->first_index, log.log_start().index + 1)));
     if (!plan.pieces.empty() && (unreadable || plan.bytes + next->bytes > kMaxMovedBytes)) break;
@@ -167,19 +181,24 @@ ReadPlan Journal::PlanMoves(bool* damaged) {
 bool Journal::Move(const ReadPlan::Piece& piece, std::span<uint8_t> bytes, bool damaged) {
   std::lock_guard lock(mutex_);
   const Position from{piece.segment, piece.offset};
-  if (!StandsAt(piece.sublog, piece.first_index, from)) return true;
-  // The record that cut entries off this batch will be released with the old copy. So the new one must not count them.
+  if (!IsStoredAt(piece.sublog, piece.first_index, from)) return true;
+  // A truncation may have removed the last entries of this batch. The truncation's record will be deleted with the old
+  // segments, so the header of the new copy must count only the remaining entries.
   LimitCount(bytes.data(), index_.Find(piece.sublog).Recall(piece.sublog, piece.first_index).count);
   Result<BatchHeader> batch = ParseBatchHeader(bytes);
   if (!batch.ok() || !index_.Find(piece.sublog).CheckMove(batch.value()).ok()) return false;
   Result<GroupCommit::Appended> appended = commit_->Append(RecordType::kMovedBatch, piece.sublog, bytes);
   if (!appended.ok()) return false;
-  based_.insert(appended.value().payload.segment);
+  SCRIPTORIUM_ASSERT(appended.value().payload.segment > from.segment, "compaction moves a batch to a newer segment");
+  SCRIPTORIUM_ASSERT(moves_.empty() || moves_.back().to < appended.value().payload,
+                     "moves become durable in the order of their list");
+  segments_with_base_.insert(appended.value().payload.segment);
   moves_.push_back({batch.value(), from, appended.value().payload, damaged});
   return true;
 }
 
-bool Journal::StandsAt(uint64_t sublog, uint64_t first_index, Position place) const {
+// True if the index still says that the batch with this first index is stored at `place`.
+bool Journal::IsStoredAt(uint64_t sublog, uint64_t first_index, Position place) const {
   const Sublog& log = index_.Find(sublog);
   const uint64_t inside = std::max(first_index, log.log_start().index + 1);
   if (inside > log.tail().index) return false;

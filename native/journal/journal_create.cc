@@ -20,8 +20,9 @@ std::string Parent(const std::string& directory) {
   return slash == 0 ? "/" : directory.substr(0, slash);
 }
 
-// Names that may be in a blank directory. In `tls` an operator puts the certificate of the server that will be here.
-bool MayBeBefore(const std::string& name) {
+// True for names that a directory may contain before it is formatted. `tls` holds the certificate that an operator has
+// installed for the future server.
+bool IsAllowedBeforeFormat(const std::string& name) {
   return name == kLockName || name == kFormattingName || name == "lost+found" || name == "tls";
 }
 
@@ -32,7 +33,7 @@ Result<std::vector<std::string>> Leftovers(FileSystem& files, const std::string&
   const bool half_made = std::find(names.value().begin(), names.value().end(), kFormattingName) != names.value().end();
   std::vector<std::string> leftovers;
   for (const std::string& name : names.value()) {
-    if (MayBeBefore(name)) continue;
+    if (IsAllowedBeforeFormat(name)) continue;
     const bool ours = name == kPrepareName || name == kSuperblockName || ParseSegmentName(name).has_value();
     if (!half_made || !ours) return Status(Code::kNotEmpty, directory + ": not empty, it holds " + name);
     leftovers.push_back(name);
@@ -40,6 +41,7 @@ Result<std::vector<std::string>> Leftovers(FileSystem& files, const std::string&
   return leftovers;
 }
 
+// Writes the first records of a new journal: the initial term and vote, and the batches of `options.genesis`.
 Status WriteGenesis(FileSystem& files, const FormatOptions& options, const Identity& identity, const Volume& volume,
                     const SegmentHeader& first) {
   Counters counters;
@@ -56,7 +58,8 @@ Status WriteGenesis(FileSystem& files, const FormatOptions& options, const Ident
     if (Result<GroupCommit::Appended> appended = commit.Append(type, sublog, payload); !appended.ok()) {
       return appended.status();
     }
-    // Update `index` only after Append(), which may save `index` too: a record already in it would be saved twice.
+    // Update `index` only after Append(). If Append() begins a segment, it stores the state of `index` there, and that
+    // state must not include this record yet.
     const Record record{type, sublog, 0, payload, 0};
     if (Status status = index.Replay(record, {}); !status.ok()) return status;
     commit.Drive(true);

@@ -1,17 +1,20 @@
-// Reads batches back with few large aligned reads. Every batch is checked before its bytes leave the engine.
+// Implements the reads of Journal. Batches that are near each other are read from disk with one large aligned request.
+// The checksums of every batch that comes from the disk are verified before the batch is returned.
 #include <algorithm>
 
+#include "base/assert.h"
 #include "base/crc32c.h"
 #include "journal/journal.h"
 
 namespace scriptorium {
 namespace {
 
+// Reads up to this size use a buffer that the thread keeps. Larger reads allocate their own.
 constexpr uint32_t kKeptBufferBytes = 2 << 20;
 
 }  // namespace
 
-// Batches in memory need no check: their checksums were verified when the batches were appended.
+// Batches in memory need no check: their checksums were verified when they were appended.
 bool Journal::ReadRecent(const ReadPlan& plan, uint8_t* to) const {
   for (const ReadPlan::Piece& piece : plan.pieces) {
     if (!commit_->window().Copy({piece.segment, piece.offset}, piece.read_bytes(), to)) return false;
@@ -34,6 +37,7 @@ Status Journal::Read(const ReadPlan& plan, uint8_t* to) {
   }
 }
 
+// Updates `plan` with the current places of its batches. Returns RANGE_GONE if a batch was truncated meanwhile.
 Status Journal::PlanAgain(ReadPlan* plan) const {
   const Position durable_end = commit_->durable_end();
   std::lock_guard lock(mutex_);
@@ -41,7 +45,8 @@ Status Journal::PlanAgain(ReadPlan* plan) const {
     const Sublog& log = index_.Find(piece.sublog);
     const uint64_t inside = std::max(piece.first_index, log.log_start().index + 1);
     const BatchEntry* entry = inside > log.tail().index ? nullptr : &log.batches()[log.Find(inside)];
-    // A batch that is not durable yet has replaced the planned one. Reading its place would look like damage.
+    // An entry that is not durable yet is a new batch that has replaced the planned one. Its place on disk may still
+    // hold old bytes, which would be mistaken for damage.
     if (entry == nullptr || entry->first_index != piece.first_index || entry->bytes != piece.bytes || entry->hole() ||
         Position{entry->segment, entry->offset} >= durable_end) {
       return Status(Code::kRangeGone, "index " + std::to_string(piece.first_index) + " is gone");
@@ -52,6 +57,7 @@ Status Journal::PlanAgain(ReadPlan* plan) const {
   return Status();
 }
 
+// Reads the planned batches from the places that the plan names. A batch that fails its check is read again by itself.
 Status Journal::ReadLocations(const ReadPlan& plan, uint8_t* to) {
   const uint32_t alignment = std::max<uint32_t>(volume_.alignment, 4096);
   // The page faults of a new buffer cost more than the read, so each thread keeps one for small reads.
@@ -66,6 +72,8 @@ Status Journal::ReadLocations(const ReadPlan& plan, uint8_t* to) {
     const bool read = ReadFully(*file.value(), buffer.data(), bytes, begin).ok();
     for (; at < last; ++at) {
       const ReadPlan::Piece& piece = plan.pieces[at];
+      SCRIPTORIUM_ASSERT(piece.offset >= begin && piece.offset - begin + piece.read_bytes() <= bytes,
+                         "a batch lies within the bytes that were read for it");
       const std::span<uint8_t> stored(buffer.data() + (piece.offset - begin), piece.read_bytes());
       if (read && (!piece.as_stub || MakeStub(stored)) && CheckStored(stored, piece, file.value()->path()).ok()) {
         std::memcpy(to, stored.data(), stored.size());
@@ -79,7 +87,8 @@ Status Journal::ReadLocations(const ReadPlan& plan, uint8_t* to) {
   return Status();
 }
 
-// Bytes that the disk cannot read are zero in `to`, and the `outcome` of the result is the disk's error.
+// Reads one whole batch without checking it. If the disk cannot read it, the result's `outcome` is the disk's error,
+// and the unread bytes are zero in `to`.
 Result<Journal::PieceRead> Journal::ReadPiece(const ReadPlan::Piece& piece, uint8_t* to) {
   const uint32_t alignment = std::max<uint32_t>(volume_.alignment, 4096);
   const uint64_t begin = RoundDown(piece.offset, alignment);
@@ -93,7 +102,8 @@ Result<Journal::PieceRead> Journal::ReadPiece(const ReadPlan::Piece& piece, uint
   return PieceRead{file.value()->path(), std::move(outcome)};
 }
 
-// Reads a batch a second time. One bad read is not conclusive (S14); two bad reads in a row mean damage.
+// Reads a batch again after a bad read, and marks it as damaged if this read is bad too. A single bad read may be a
+// passing fault, so it does not count as damage (S14).
 Status Journal::ReadAlone(const ReadPlan::Piece& piece, uint8_t* to) {
   Result<PieceRead> read = ReadPiece(piece, to);
   if (!read.ok()) return read.status();
@@ -115,7 +125,9 @@ Status Journal::ReadAlone(const ReadPlan::Piece& piece, uint8_t* to) {
   return status;
 }
 
+// Like ReadAlone(), for a stub (see ReadPlan::Piece). Reads and checks the whole batch, but returns only its stub.
 Status Journal::ReadStubAlone(const ReadPlan::Piece& piece, uint8_t* to) {
+  SCRIPTORIUM_ASSERT(piece.bytes >= kStubBytes, "a stub is read only from a batch that is at least as large");
   std::vector<uint8_t> whole(piece.bytes);
   if (Status status = ReadAlone(piece, whole.data()); !status.ok()) return status;
   std::memcpy(to, whole.data(), kStubBytes);
@@ -123,16 +135,17 @@ Status Journal::ReadStubAlone(const ReadPlan::Piece& piece, uint8_t* to) {
 }
 
 // Reads the bytes of a damaged batch and rebuilds its header in memory, so that compaction can move the batch.
-Status Journal::ReadRemains(const ReadPlan::Piece& piece, uint8_t* to) {
+Status Journal::ReadDamaged(const ReadPlan::Piece& piece, uint8_t* to) {
   if (Result<PieceRead> read = ReadPiece(piece, to); !read.ok()) return read.status();
   const std::span<uint8_t> remains(to, piece.bytes);
   std::lock_guard lock(mutex_);
-  if (StandsAt(piece.sublog, piece.first_index, {piece.segment, piece.offset})) {
+  if (IsStoredAt(piece.sublog, piece.first_index, {piece.segment, piece.offset})) {
     WriteLostHeader(index_.Find(piece.sublog).Recall(piece.sublog, piece.first_index), remains);
   }
   return Status();
 }
 
+// Marks a batch as damaged and calls the listener, unless the batch was already marked, moved or truncated.
 void Journal::NoteDamage(const ReadPlan::Piece& piece, std::optional<uint32_t> content_crc) {
   DamagedRange range{piece.sublog, piece.first_index, 0, {piece.segment, piece.offset}};
   {

@@ -1,3 +1,4 @@
+// Implements JournalView (journal_view.h), which reads a journal while another process may write to it.
 #include "journal/journal_view.h"
 
 #include <algorithm>
@@ -11,7 +12,8 @@ Result<std::shared_ptr<JournalView>> JournalView::Open(FileSystem& files, const 
   if (!loaded.ok()) return loaded.status();
   if (Status status = CheckIdentity(loaded.value().identity, expected, directory); !status.ok()) return status;
   std::shared_ptr<JournalView> view(new JournalView(files, directory, loaded.value().identity));
-  // This needs the file LOCK. Without that there is no writer, and the page cache will do.
+  // Describe() tests direct I/O on the file LOCK. If that file is missing, no process is writing, and it is safe to
+  // read through the page cache.
   const Result<Volume> volume = files.Describe(directory);
   if (volume.status().is_short()) return volume.status();
   view->options_.direct = volume.ok() && volume.value().direct;
@@ -22,7 +24,8 @@ Result<std::shared_ptr<JournalView>> JournalView::Open(FileSystem& files, const 
   return view;
 }
 
-// Segments that come and go can cause any error. So one counts only if it is met twice, among the same segments.
+// Loads the index. The writer creates and frees segments meanwhile, which can cause any error. So an error is returned
+// only if two attempts in a row fail with the same message and find the same segments.
 Status JournalView::Load() {
   constexpr int kAttempts = 50;
   Status failure;
@@ -43,11 +46,11 @@ Status JournalView::LoadOnce() {
   Result<Recovered> recovered = Recover(files_, directory_, identity_, options_);
   if (!recovered.ok()) return recovered.status();
   recovered_ = std::move(recovered.value());
-  // The writer may not have flushed its last blocks yet. Those of earlier segments are durable.
+  // The writer may not have synced its last blocks yet, so sync them here. Earlier segments are already durable.
   Result<std::unique_ptr<File>> last = files_.Open(PathOf(end().segment), OpenMode::kRead, options_.direct);
   const Status flushed = last.ok() ? last.value()->DataSync() : last.status();
   if (!flushed.ok() && flushed.code() != Code::kReadOnly) return flushed;
-  // A segment that is reused while it is read looks like the end of the log.
+  // If the writer reused the last segment while it was read, recovery has mistaken that for the end of the log.
   return CheckKept(end().segment);
 }
 
@@ -57,6 +60,7 @@ Result<std::vector<uint64_t>> JournalView::ListSegments() const {
   return SegmentNumbers(names.value());
 }
 
+// Returns RANGE_GONE if the writer has freed or reused `segment` since the view was loaded.
 Status JournalView::CheckKept(uint32_t segment) const {
   const Status gone(Code::kRangeGone,
                     PathOf(segment) + ": the writer has dropped or moved these entries; open the log again");
@@ -75,7 +79,8 @@ Status JournalView::Read(const ReadPlan& plan, uint8_t* to) const {
     const ReadSpan span = SpanFrom(plan, at, options_.alignment);
     const auto pieces = std::span(plan.pieces).subspan(at, span.end - at);
     Status status = ReadPieces(pieces, span, to);
-    if (!status.ok()) status = ReadPieces(pieces, span, to);  // One bad read is not conclusive (S14).
+    // Read again after an error: a single bad read may be a passing fault (S14).
+    if (!status.ok()) status = ReadPieces(pieces, span, to);
     if (Status kept = CheckKept(pieces[0].segment); !kept.ok()) return kept;
     if (!status.ok()) return status;
     for (; at < span.end; ++at) to += plan.pieces[at].bytes;

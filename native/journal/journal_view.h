@@ -1,8 +1,9 @@
-// Reads a directory as it was at one moment, while another process may write there. Takes no lock, changes no byte and
-// holds no file open, so the writer neither knows of a view nor waits for it. Any thread may make any call.
+// A read-only view of a journal as it was at one moment, while another process may write to it. The view takes no lock,
+// changes nothing and holds no file open, so the writer never waits for it. Any thread may make any call.
 //
-// The writer may release a segment at any time. It takes the name away, then writes a header with a new nonce, and only
-// then new blocks. So what was read counts only if the header is the same afterwards.
+// The writer may reuse an old segment file at any time. It renames the file, then writes a header with a new nonce (a
+// random number), and only then writes new blocks. So the view reads the header again after each read, and trusts the
+// data only if the nonce is unchanged.
 #ifndef SCRIPTORIUM_JOURNAL_VIEW_H_
 #define SCRIPTORIUM_JOURNAL_VIEW_H_
 
@@ -12,13 +13,14 @@ namespace scriptorium {
 
 class JournalView {
  public:
-  // The view has all that was acknowledged before this call, and nothing that a power cut could still take back.
+  // Opens a view. It contains every record that was acknowledged before this call, and only records that are durable.
   static Result<std::shared_ptr<JournalView>> Open(FileSystem& files, const std::string& directory,
                                                    const ExpectedIdentity& expected);
 
   const LogIndex& index() const { return recovered_.index; }
   Position end() const { return recovered_.report.end; }
-  // Returns RANGE_GONE if the writer has released one of the segments. After an error, do not use `to`.
+  // Reads the planned batches into `to`. Returns RANGE_GONE if the writer has released one of their segments. After an
+  // error, do not use `to`.
   Status Read(const ReadPlan& plan, uint8_t* to) const;
 
  private:

@@ -1,4 +1,7 @@
+// Implements the planning of reads (read_plan.h). Nothing here touches the disk.
 #include "journal/read_plan.h"
+
+#include "base/assert.h"
 
 namespace scriptorium {
 namespace {
@@ -16,7 +19,7 @@ Result<ReadPlan> PlanFrom(const LogIndex& index, Position durable_end, uint64_t 
     return Status(Code::kRangeGone, "index " + std::to_string(from_index) + " is gone: the log starts after index " +
                                         std::to_string(log.log_start().index));
   }
-  // Each stub takes an access to the disk, so it counts for more than its size.
+  // A stub is tiny, but reading it takes one disk request. So each stub counts as this many bytes toward `max_bytes`.
   constexpr size_t kStubCostBytes = 16 << 10;
   size_t cost_bytes = 0;
   ReadPlan plan;
@@ -31,6 +34,7 @@ Result<ReadPlan> PlanFrom(const LogIndex& index, Position durable_end, uint64_t 
       }
       // Read only durable batches: a crash may still remove batches that are not durable yet (R6).
       if (Position{entry.segment, entry.offset} >= durable_end) break;
+      SCRIPTORIUM_ASSERT(log.LastIndexOf(at) >= entry.first_index, "every batch in the index has an entry");
       const bool as_stub = as_stubs && entry.is_bulk;
       const ReadPlan::Piece piece{sublog,      entry.first_index, entry.segment,  entry.offset,
                                   entry.bytes, as_stub,           log.CountOf(at)};
@@ -59,10 +63,14 @@ Result<ReadPlan> PlanThrough(const LogIndex& index, Position durable_end, uint64
     bytes += before.bytes;
   }
   const uint64_t from_index = std::max(log.batches()[at].first_index, log.log_start().index + 1);
-  return PlanFrom(index, durable_end, sublog, from_index, bytes, false);
+  Result<ReadPlan> plan = PlanFrom(index, durable_end, sublog, from_index, bytes, false);
+  SCRIPTORIUM_ASSERT(plan.ok() && plan.value().pieces.back().first_index == last.value().pieces.back().first_index,
+                     "a backward read ends with the batch that was asked for");
+  return plan;
 }
 
 ReadSpan SpanFrom(const ReadPlan& plan, size_t at, uint32_t alignment) {
+  SCRIPTORIUM_ASSERT(at < plan.pieces.size() && plan.pieces[at].segment != 0, "a read starts at a stored batch");
   const ReadPlan::Piece& first = plan.pieces[at];
   const auto begin = static_cast<uint32_t>(RoundDown(first.offset, alignment));
   uint32_t end = first.offset + first.read_bytes();

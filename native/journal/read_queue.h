@@ -7,6 +7,7 @@
 #include <functional>
 #include <mutex>
 
+#include "base/assert.h"
 #include "base/thread.h"
 #include "journal/journal.h"
 
@@ -26,6 +27,7 @@ class ReadQueue {
   // Requests a read into `to`, which must stay valid until `done` is called.
   void Submit(ReadPlan plan, uint8_t* to, Done done) {
     std::lock_guard lock(mutex_);
+    SCRIPTORIUM_ASSERT(!stopped_, "no read is submitted after the queue has stopped");
     requests_.push_back({std::move(plan), to, std::move(done)});
     changed_.notify_one();
   }

@@ -1,14 +1,16 @@
+// Implements Scrubber (scrubber.h), which reads the whole journal again and again to find damage.
 #include "journal/scrubber.h"
 
 #include <algorithm>
 
+#include "base/assert.h"
 #include "journal/journal.h"
 
 namespace scriptorium {
 namespace {
 
-// Shortens a plan to about `max_bytes` of disk, and returns how many it covers. A small batch that was written alone
-// has a block to itself, so batches can cover many times their size.
+// Shortens a plan so that it covers about `max_bytes` of the disk, and returns the bytes that it covers. The gaps
+// between batches count too: a small batch that was written alone is padded to a whole block.
 size_t Shorten(ReadPlan* plan, size_t max_bytes) {
   size_t covered = 0;
   size_t kept = 0;
@@ -28,6 +30,7 @@ size_t Shorten(ReadPlan* plan, size_t max_bytes) {
 }  // namespace
 
 Status Scrubber::Start(uint64_t bytes_per_second) {
+  SCRIPTORIUM_ASSERT(bytes_per_second > 0, "the scrubber is started only with a positive rate");
   bytes_per_second_ = bytes_per_second;
   return thread_.Start("scrubber", [this] { Run(); });
 }
@@ -52,6 +55,7 @@ size_t Scrubber::Step() {
     }
     disk_bytes_ = Shorten(&plan.value(), kStepBytes);
     const ReadPlan& read = plan.value();
+    SCRIPTORIUM_ASSERT(read.bytes > 0, "a step of the scrubber reads at least one batch");
     bytes_.resize(read.bytes);
     const uint64_t known = counters_.damaged;
     if (journal_.Read(read, bytes_.data()).ok()) {
@@ -76,6 +80,7 @@ void Scrubber::NextSublog() {
   index_ = 0;
 }
 
+// Advances `sublog_` and `index_` to the next batch that is not known to be damaged. Returns false if none is left.
 bool Scrubber::FindNext() {
   for (; sublog_ < sublogs_.size(); NextSublog()) {
     bool found = false;
@@ -100,6 +105,7 @@ void Scrubber::Run() {
       if (!Wait(kBetweenPasses)) return;
       continue;
     }
+    // Pause long enough to keep to the rate. Pause again, up to kMaxYields times, if blocks were written meanwhile.
     for (int yields = 0; yields <= kMaxYields; ++yields) {
       const uint64_t blocks = counters_.blocks;
       const size_t paid_for = yields == 0 ? bytes : disk_bytes_;
@@ -109,6 +115,7 @@ void Scrubber::Run() {
   }
 }
 
+// Sleeps for `time`. Returns false, at once, if the scrubber is stopped.
 bool Scrubber::Wait(std::chrono::nanoseconds time) {
   std::unique_lock lock(mutex_);
   return !changed_.wait_for(lock, time, [this] { return stopped_; });

@@ -31,7 +31,7 @@ class Scrubber {
   void Run();
   bool Wait(std::chrono::nanoseconds time);
 
-  // Maximum number of bytes per read, with what lies between the batches. Short steps do not hold up appends.
+  // Maximum number of bytes per read, including the gaps between batches. Short reads do not hold up appends.
   static constexpr size_t kStepBytes = 256 << 10;
   // Maximum number of extra pauses after a read. The scrubber makes extra pauses while the journal writes blocks.
   static constexpr int kMaxYields = 3;
@@ -43,7 +43,7 @@ class Scrubber {
   size_t sublog_ = 0;              // Position in sublogs_ of the sublog being read.
   uint64_t index_ = 0;             // Next log index to read in this sublog.
   std::vector<uint8_t> bytes_;
-  size_t disk_bytes_ = 0;  // What the last step has read, with what lies between its batches.
+  size_t disk_bytes_ = 0;  // Bytes that the last step has read, including the gaps between its batches.
 
   uint64_t bytes_per_second_ = 0;
   std::mutex mutex_;

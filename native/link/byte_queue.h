@@ -1,5 +1,6 @@
-// A queue of bytes in one piece of memory, so that a system call can fill or drain it in place. It starts at the front
-// again whenever it is empty, so a queue that keeps up touches the same few pages. Not thread-safe.
+// A queue of bytes in contiguous memory, so that a system call can fill or drain it in place. Whenever the queue is
+// empty, it restarts at the front of its memory, so a queue that is drained promptly reuses the same few pages. Not
+// thread-safe.
 #ifndef SCRIPTORIUM_BYTE_QUEUE_H_
 #define SCRIPTORIUM_BYTE_QUEUE_H_
 
@@ -7,6 +8,8 @@
 #include <cstdint>
 #include <memory>
 #include <span>
+
+#include "base/assert.h"
 
 namespace scriptorium {
 
@@ -17,25 +20,31 @@ class ByteQueue {
 
   bool empty() const { return begin_ == end_; }
   size_t size() const { return end_ - begin_; }
-  // Valid until the queue is changed.
+  // Returns the queued bytes. The span is valid until the queue is changed.
   std::span<uint8_t> bytes() const { return {memory_.get() + begin_, size()}; }
 
-  // Returns where the next bytes go, at least `min_bytes` of them. Filled() says how many have come.
+  // Returns free memory of at least `min_bytes` at the end of the queue. After writing to it, call Filled().
   std::span<uint8_t> FreeSpace(size_t min_bytes) {
     if (capacity_ - end_ < min_bytes) MakeSpace(min_bytes);
     return {memory_.get() + end_, capacity_ - end_};
   }
-  void Filled(size_t count) { end_ += count; }
-
-  void Append(std::span<const uint8_t> more) {
-    std::copy(more.begin(), more.end(), FreeSpace(more.size()).data());
-    Filled(more.size());
+  // Adds the first `count` bytes of FreeSpace() to the queue.
+  void Filled(size_t count) {
+    SCRIPTORIUM_ASSERT(count <= capacity_ - end_, "a queue is filled only within its free space");
+    end_ += count;
   }
 
+  void Append(std::span<const uint8_t> added) {
+    std::copy(added.begin(), added.end(), FreeSpace(added.size()).data());
+    Filled(added.size());
+  }
+
+  // Removes `count` bytes from the front of the queue.
   void Drop(size_t count) {
+    SCRIPTORIUM_ASSERT(count <= size(), "only queued bytes are dropped");
     begin_ += count;
     if (!empty()) return;
-    // Give back what a burst has taken, once the traffic is small again.
+    // If a burst has enlarged the memory and the traffic is small again, free the memory.
     if (capacity_ > first_capacity_ && end_ < capacity_ / 64) {
       memory_.reset();
       capacity_ = 0;
@@ -46,7 +55,7 @@ class ByteQueue {
  private:
   void MakeSpace(size_t min_bytes) {
     const std::span<uint8_t> held = bytes();
-    // Moving a nearly full queue would free too little to pay for the copy.
+    // Grow if the queue is nearly full. Moving its bytes to the front would free too little to be worth the copy.
     if (held.size() + min_bytes > capacity_ / 4 * 3) {
       capacity_ = std::max({first_capacity_, 2 * capacity_, held.size() + min_bytes});
       std::unique_ptr<uint8_t[]> larger(new uint8_t[capacity_]);

@@ -1,3 +1,4 @@
+// Implements Connection (connection.h): non-blocking reads and writes on the socket of one WebSocket connection.
 #include "link/connection.h"
 
 #include <sys/socket.h>
@@ -37,7 +38,7 @@ void Connection::Receive() {
   if (tls_ == nullptr) return;
   const size_t waiting = outbox_.size();
   input_ = tls_->Decrypt(reader_.input());
-  // TLS may answer by itself, as it does to a change of keys. That must not escape the bound.
+  // Decrypting can produce output, for example the answer to a TLS key update. The outbox's limit applies to that too.
   if (outbox_.size() > waiting) Drain();
   if (outbox_.size() > waiting && outbox_.size() > options_.max_outbox_bytes) Break();
 }
@@ -80,6 +81,8 @@ void Connection::Abort() {
   Break();
 }
 
+// Sends `head` and then `rest`, and keeps in the outbox what the kernel does not take. If earlier bytes are still
+// waiting there, the new bytes only join them.
 void Connection::Write(std::span<const uint8_t> head, std::span<const uint8_t> rest) {
   if (is_shut_) return;
   const bool is_first = outbox_.empty();
@@ -101,7 +104,8 @@ void Connection::Drain() {
   if (is_ending_ && outbox_.empty() && !is_shut_.exchange(true)) shutdown(descriptor_, SHUT_WR);
 }
 
-// Returns how many bytes need not be kept. After an error these are all; what the peer has sent can still be read.
+// Writes to the socket once, and returns how many bytes the caller can discard. After an error, that is all of them,
+// because nothing more can be sent. What the peer has sent can still be read.
 size_t Connection::Transmit(std::span<const uint8_t> head, std::span<const uint8_t> rest) {
   iovec parts[] = {{const_cast<uint8_t*>(head.data()), head.size()}, {const_cast<uint8_t*>(rest.data()), rest.size()}};
   msghdr message{};
@@ -110,11 +114,12 @@ size_t Connection::Transmit(std::span<const uint8_t> head, std::span<const uint8
   const ssize_t count = sendmsg(descriptor_, &message, MSG_DONTWAIT | MSG_NOSIGNAL);
   if (count >= 0) return static_cast<size_t>(count);
   if (WouldBlock()) return 0;
-  // A later frame must not follow a gap, and the peer must learn of it.
+  // Stop sending, so that no later frame follows the lost bytes and the peer sees the stream end.
   if (!is_shut_.exchange(true)) shutdown(descriptor_, SHUT_WR);
   return head.size() + rest.size();
 }
 
+// Shuts down both directions and discards the outbox.
 void Connection::Break() {
   input_ = State::kFailed;
   is_shut_ = true;

@@ -1,4 +1,5 @@
-// A WebSocket connection after its upgrade, with or without TLS. No call blocks. Any thread may send, but only one at a
+// A WebSocket connection between two servers, after Node.js has done the HTTP upgrade, with or without TLS. No call
+// blocks: bytes that the kernel does not take at once wait in an outbox. Any thread may send, but only one thread at a
 // time may call Receive() and use the reader.
 #ifndef SCRIPTORIUM_CONNECTION_H_
 #define SCRIPTORIUM_CONNECTION_H_
@@ -16,11 +17,11 @@ namespace scriptorium {
 class Connection {
  public:
   struct Options {
-    bool is_dialled;
+    bool is_dialled;  // True if this side opened the connection, and so is the WebSocket client.
     size_t max_message_bytes;
     size_t max_outbox_bytes;
   };
-  // kEnded: the peer has sent all. kFailed: the connection is broken, or was aborted.
+  // The state of the receiving direction. kEnded: the peer has finished sending. kFailed: broken or aborted.
   using State = TlsSession::State;
 
   // Owns `descriptor`, a connected socket that does not block. `tls` has finished its handshake, or is null.
@@ -38,22 +39,23 @@ class Connection {
   std::string tls_failure();
   uint64_t received_bytes() const { return received_bytes_; }
 
-  // Sends a frame from the memory in which it lies, and copies only what the kernel does not take at once. If too much
-  // would wait then, aborts the connection and returns false. Whatever follows a close frame is dropped.
+  // Sends a frame straight from `payload`, and copies to the outbox only what the kernel does not take at once. If a
+  // message would make the outbox exceed its limit, aborts the connection and returns false. Frames that are sent after
+  // a close frame are dropped.
   bool Send(Opcode opcode, std::span<const uint8_t> payload);
-  // Sends bytes that are no frame: the answer to the upgrade.
+  // Sends bytes without a frame header. This is for the HTTP response to the upgrade request.
   void SendRaw(std::span<const uint8_t> bytes);
-  // Sends more of what waits. Call it when the socket is writable.
+  // Sends more of the outbox. Call it when the socket is writable.
   void Flush();
   size_t outbox_bytes() const { return outbox_bytes_; }
-  // Ends this side, once all that waits is sent.
+  // Shuts down the sending direction, once the outbox is empty.
   void End();
-  // Ends both sides at once. A thread that waits for the socket wakes up.
+  // Shuts down both directions at once. A thread that waits for the socket wakes up.
   void Abort();
   bool is_closed() const { return input_ == State::kFailed || (input_ == State::kEnded && is_shut_); }
 
  private:
-  // These expect that the caller holds the mutex.
+  // The caller of these four methods must hold the mutex.
   void Write(std::span<const uint8_t> head, std::span<const uint8_t> rest);
   void Drain();
   size_t Transmit(std::span<const uint8_t> head, std::span<const uint8_t> rest);
@@ -67,7 +69,7 @@ class Connection {
   std::atomic<size_t> outbox_bytes_{0};
   std::atomic<bool> is_shut_{false};  // True if nothing more can be sent.
 
-  std::mutex mutex_;  // Guards the rest. A TLS session is one object for both directions.
+  std::mutex mutex_;  // Guards the fields below. Receiving needs it too, because both directions share the TLS session.
   const std::unique_ptr<TlsSession> tls_;
   ByteQueue plain_outbox_;
   ByteQueue& outbox_;

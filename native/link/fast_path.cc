@@ -1,32 +1,37 @@
+// Implements FastPath (fast_path.h). It must accept and answer exactly as src/core/scribe/core.ts would.
+// test/native/mutants.test.ts and test/tools/stress/mutants.ts plant bugs in this file by replacing pieces of its text.
 #include "link/fast_path.h"
 
 #include <algorithm>
 #include <utility>
 
+#include "base/assert.h"
 #include "format/batch.h"
 #include "link/append_layout.h"
 
 namespace scriptorium {
 namespace {
 
-// The entries of a batch, as src/wire/batch/entries.ts and session-header.ts define them.
+// The layout of the entries in a batch, as src/wire/batch/entries.ts and session-header.ts define it. Each entry begins
+// with a 32-bit length, whose two top bits say which headers follow.
 constexpr size_t kEntryLengthBytes = 4;
 constexpr uint32_t kHasSession = 0x8000'0000;
 constexpr size_t kSessionHeaderBytes = 24;
 constexpr uint32_t kHasOutOfLineValue = 0x4000'0000;
 constexpr size_t kMaxEntryBytes = 1 << 20;
-// The samples are for metrics, and must not pile up while nobody asks for them.
+// Maximum number of sync durations to keep for metrics. The limit matters only if Report() is not called for long.
 constexpr size_t kMaxSyncSamples = 1 << 14;
 
 uint64_t Load48(const uint8_t* from) { return Load<uint32_t>(from) | uint64_t{Load<uint16_t>(from + 4)} << 32; }
 
-// Returns the number of entries in the call that a session header begins; 0 if its numbers are impossible.
+// A session header marks the first entry of one client call, which can span several entries. Returns the number of
+// entries in that call, or 0 if the header's fields are invalid.
 uint32_t CountInCall(const uint8_t* header) {
   const uint32_t count = Load<uint32_t>(header + 20);
   return Load48(header + 10) > Load<uint32_t>(header + 16) && (count == 1 || Load48(header) > 0) ? count : 0;
 }
 
-// True if `section` consists of exactly `wanted` entries, and of whole calls (N05).
+// True if `section` consists of exactly `wanted` well-formed entries, and every client call in it is complete (N05).
 bool HasEntries(std::span<const uint8_t> section, uint64_t wanted) {
   uint64_t count = 0;
   uint64_t call_end = 0;
@@ -70,17 +75,22 @@ bool FastPath::Take(std::span<const uint8_t> frame, double now_millis) {
   if (!batches.empty()) {
     const uint64_t write_sequence = effects_.Append(batches, headroom_bytes_);
     if (write_sequence == 0) return false;
+    SCRIPTORIUM_ASSERT(*tail > state_.tail, "appended batches extend the log");
     state_.tail = *tail;
     unfinished_.push_back({write_sequence, *tail});
     appended_bytes_ += batches.size();
   }
-  heard_ = {Load<uint64_t>(&frame[kCommit]), Load<uint32_t>(&frame[kTimeout]), 0};
-  heard_at_millis_ = now_millis;
+  SCRIPTORIUM_ASSERT(*tail == state_.tail, "the log ends where the accepted append ends");
+  contact_ = {Load<uint64_t>(&frame[kCommit]), Load<uint32_t>(&frame[kTimeout]), 0};
+  contact_at_millis_ = now_millis;
   state_.round = std::max(state_.round, Load<uint64_t>(&frame[kRound]));
+  // The leader sets the echo flag to ask for an immediate reply, with which it confirms a read.
   const bool is_echo = frame[kEcho] == 1;
-  if (const uint64_t commit = std::min(heard_->commit, *tail); commit > state_.commit) {
+  if (const uint64_t commit = std::min(contact_->commit, *tail); commit > state_.commit) {
     state_.commit = commit;
-    // An append that only confirms a read must not cause a write. A hint that finds no space is not missed.
+    SCRIPTORIUM_ASSERT(state_.commit <= state_.tail, "the commit index never advances beyond the log");
+    // Save the commit index, unless this append only confirms a read: a read must not cause a disk write. If there is
+    // no space for the record, go on without it, because the saved index is only a hint.
     const uint64_t write_sequence = batches.empty() && is_echo ? 0 : effects_.SaveCommitHint(commit, state_.term);
     if (write_sequence != 0) unfinished_.push_back({write_sequence, *tail});
   }
@@ -88,6 +98,7 @@ bool FastPath::Take(std::span<const uint8_t> frame, double now_millis) {
   return true;
 }
 
+// True if `frame` is an intact `append` from the granted leader, and directly follows the end of the log.
 bool FastPath::IsContinuation(std::span<const uint8_t> frame) const {
   using namespace layout::append;
   if (!layout::HasHead(frame, kFrameType, kBatches)) return false;
@@ -95,12 +106,14 @@ bool FastPath::IsContinuation(std::span<const uint8_t> frame) const {
   if (number_at(layout::kTerm) != state_.term) return false;
   if (!std::equal(state_.incarnation.begin(), state_.incarnation.end(), &frame[layout::kIncarnation])) return false;
   if (number_at(kPrevIndex) != state_.tail || number_at(kPrevTerm) != state_.term) return false;
-  // The core learns only of the last append. That stands for all earlier promises only if their leases were as long.
+  // Each reply promises the leader a lease, and the core learns only of the last append. The last promise covers all
+  // earlier ones only if every lease has the same length. So leave an append with another length to the core.
   if (std::min<uint64_t>(Load<uint32_t>(&frame[kLease]), state_.max_lease_millis) != state_.lease_millis) return false;
   return number_at(kCommit) <= kMaxInteger && number_at(kRound) <= kMaxInteger && frame[kEcho] <= 1;
 }
 
-// Returns nothing unless all batches hold commands, bulk or synthetic load of this term, and follow the tail.
+// Returns the last index of the log after `batches`. Returns nothing unless all batches are well formed, follow the
+// tail, have this term, and hold only commands, bulk data or synthetic load. Other kinds need the core.
 std::optional<uint64_t> FastPath::TailAfter(std::span<const uint8_t> batches) const {
   uint64_t tail = state_.tail;
   while (!batches.empty()) {
@@ -129,9 +142,10 @@ void FastPath::Durable(uint64_t write_sequence, uint64_t fsync_micros) {
   if (finished_.tail > state_.acknowledged) Reply();
 }
 
-// Acknowledges what is durable, and nothing else (R14).
+// Sends an `appendReply`. It acknowledges only entries that are durable (R14).
 void FastPath::Reply() {
   using namespace layout::reply;
+  SCRIPTORIUM_ASSERT(finished_.write_sequence <= durable_write_sequence_, "a reply acknowledges only durable records");
   const uint64_t durable = finished_.tail;
   state_.acknowledged = std::max(state_.acknowledged, durable);
   uint8_t frame[kBytes] = {};
@@ -158,7 +172,7 @@ FastPath::Progress FastPath::Report(double now_millis) {
   };
   report(finished_);
   for (const Write& write : unfinished_) report(write);
-  if (heard_) heard_->silent_millis = now_millis - heard_at_millis_;
+  if (contact_) contact_->silent_millis = now_millis - contact_at_millis_;
   return {.writes = std::move(writes),
           .durable_write_sequence = durable_write_sequence_,
           .acknowledged = state_.acknowledged,
@@ -166,7 +180,7 @@ FastPath::Progress FastPath::Report(double now_millis) {
           .round = state_.round,
           .fsync_micros = state_.fsync_micros,
           .appended_bytes = std::exchange(appended_bytes_, 0),
-          .heard = std::exchange(heard_, std::nullopt),
+          .heard = std::exchange(contact_, std::nullopt),
           .syncs_micros = std::exchange(syncs_micros_, {})};
 }
 

@@ -1,7 +1,17 @@
-// The rule for the two events that make up nearly all of a scribe's work: the present leader continues the log, and
-// what it has sent becomes durable. The core (src/core/scribe/core.ts) grants it when nothing else is going on, and
-// takes its progress over before the next step. The rule does what that core would do, or refuses the frame and changes
-// nothing. It has no clock, thread or I/O of its own, so the simulator runs it too.
+// A scribe's fast path. Nearly all of a scribe's work consists of two events: the current leader appends to the log,
+// and the appended entries become durable. FastPath handles these two events in C++, so that JavaScript and its garbage
+// collector add no latency to a commit.
+//
+// The scribe's core (src/core/scribe/core.ts) grants the fast path when nothing else is going on: it hands over a copy
+// of its state. Before the core handles any other event, it revokes the grant and takes over the progress. For each
+// frame, FastPath either does exactly what the core would do, or refuses the frame and changes nothing. It has no
+// clock, thread or I/O of its own, so the simulator runs it too. Other files call this class "the rule".
+//
+// This is the main file of native/link, which handles the connections between servers:
+//   fast_path_thread.h  runs FastPath on a thread, with a real connection and journal
+//   append_layout.h     the offsets of the fields in `append` and `appendReply`
+//   held_reply.h        on a leader, holds back replies that cannot commit anything yet
+//   connection.h        one connection, built from websocket.h, tls.h and byte_queue.h
 #ifndef SCRIPTORIUM_FAST_PATH_H_
 #define SCRIPTORIUM_FAST_PATH_H_
 
@@ -16,51 +26,68 @@ namespace scriptorium {
 
 class FastPath {
  public:
-  // A record of the journal, and where the log ends once it is durable.
+  // A record that was appended to the journal. Once it is durable, the log is durable up to index `tail`.
   struct Write {
     uint64_t write_sequence;
     uint64_t tail;
   };
-  // The entries from `durable` on, and the one at `commit`, are of `term`, and equal those of its leader.
+  // The core's state at the start of a grant. The entries from index `durable` on, and the entry at `commit`, have the
+  // term `term` and match the leader's log.
   struct Grant {
     uint64_t term;
-    std::array<uint8_t, 16> incarnation;
-    uint64_t tail, durable, acknowledged, commit, round, fsync_micros;
-    uint64_t lease_millis, max_lease_millis;
-    std::vector<Write> unfinished;
+    std::array<uint8_t, 16> incarnation;  // Identifies the leader's process.
+    uint64_t tail;                        // Last index of the log.
+    uint64_t durable;                     // Last index that is durable.
+    uint64_t acknowledged;                // Highest index that the scribe has reported to the leader as durable.
+    uint64_t commit;
+    uint64_t round;                 // The leader's latest round of confirming reads. Replies repeat this number.
+    uint64_t fsync_micros;          // How long the last sync took. Replies report it to the leader.
+    uint64_t lease_millis;          // Length of the lease that each reply promises to the leader.
+    uint64_t max_lease_millis;      // The scribe shortens longer leases to this length.
+    std::vector<Write> unfinished;  // Records that are not durable yet, oldest first.
   };
-  // The fields of the last append that was taken, and how long ago that was.
-  struct Heard {
+  // The last append that was accepted. The core needs it for its election timer and for the lease.
+  struct LeaderContact {
     uint64_t commit;
     uint32_t leader_timeout_millis;
-    double silent_millis;
+    double silent_millis;  // Time from that append until the report.
   };
-  // What has happened since the last report.
+  // What has happened since the last report. Fields that Grant has too hold their current values.
   struct Progress {
-    std::vector<Write> writes;  // Of those that are durable, only the last one.
-    uint64_t durable_write_sequence, acknowledged, commit, round, fsync_micros, appended_bytes;
-    std::optional<Heard> heard;
-    std::vector<uint32_t> syncs_micros;
+    std::vector<Write> writes;  // New records: the last one that is durable, and all that are not durable yet.
+    uint64_t durable_write_sequence;
+    uint64_t acknowledged;
+    uint64_t commit;
+    uint64_t round;
+    uint64_t fsync_micros;
+    uint64_t appended_bytes;
+    std::optional<LeaderContact> heard;  // Empty if no append was accepted.
+    std::vector<uint32_t> syncs_micros;  // How long each sync took, for metrics.
   };
+  // The journal and the connection, as FastPath sees them.
   class Effects {
    public:
     virtual ~Effects() = default;
-    // Both return the write sequence number of the last record, or 0 if nothing was written. Append() verifies the contents'
-    // checksums.
+    // Append() and SaveCommitHint() return the write sequence number of the last record, or 0 if nothing was written.
+    // Append() must verify the checksums of the batches' contents.
     virtual uint64_t Append(std::span<const uint8_t> batches, uint64_t headroom_bytes) = 0;
     virtual uint64_t SaveCommitHint(uint64_t index, uint64_t term) = 0;
     virtual void Reply(std::span<const uint8_t> frame) = 0;
   };
 
-  // Takes nothing before the first Renew().
+  // Refuses every frame until Renew() is called.
   FastPath(const Grant& grant, Effects& effects);
 
-  // From `until_millis` on, every frame is refused. `headroom_bytes`: what appends must leave free on the disk.
+  // Extends the grant until the time `until_millis`. From then on, every frame is refused. An append is also refused
+  // unless the journal has room for `headroom_bytes` more.
   void Renew(double until_millis, uint64_t headroom_bytes);
-  // Takes an intact append of this leader that continues the log with commands, or is a heartbeat.
+  // Handles `frame` if it is a heartbeat of the granted leader, or an append that continues the log with commands.
+  // Otherwise changes nothing and returns false, and the core must handle the frame.
   bool Take(std::span<const uint8_t> frame, double now_millis);
-  // All records up to `write_sequence` are durable. The last block has taken `fsync_micros`.
+  // Call this when all records up to `write_sequence` are durable. Acknowledges their entries to the leader.
+  // `fsync_micros` is how long the last block's write took.
   void Durable(uint64_t write_sequence, uint64_t fsync_micros);
+  // Returns the progress since the last call, for the core to take over.
   Progress Report(double now_millis);
 
  private:
@@ -70,17 +97,17 @@ class FastPath {
 
   Effects& effects_;
   Grant state_;
-  std::deque<Write> unfinished_;
-  Write finished_;
+  std::deque<Write> unfinished_;  // Records that are not durable yet, oldest first.
+  Write finished_;                // The last record that is durable.
   uint64_t durable_write_sequence_ = 0;
   double until_millis_ = 0;
   uint64_t headroom_bytes_ = 0;
 
-  // Since the last report.
+  // The fields below describe what has happened since the last report.
   uint64_t reported_write_sequence_;
   uint64_t appended_bytes_ = 0;
-  std::optional<Heard> heard_;
-  double heard_at_millis_ = 0;
+  std::optional<LeaderContact> contact_;
+  double contact_at_millis_ = 0;
   std::vector<uint32_t> syncs_micros_;
 };
 

@@ -1,18 +1,23 @@
+// Implements FastPathThread (fast_path_thread.h). Run() is the thread's loop.
 #include "link/fast_path_thread.h"
 
 #include <poll.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "base/assert.h"
 #include "base/boot_clock.h"
 
 namespace scriptorium {
 namespace {
 
-// A message that takes longer to arrive is left to the event loop, which counts its parts as heartbeats.
+// If a message takes longer than this to arrive, the link is handed back to the event loop. The event loop counts each
+// part of the message as a heartbeat, so that a slow transfer does not look like a dead leader.
 constexpr int kMaxPartialMillis = 30;
 
-uint64_t WriteSequenceOrZero(const Result<uint64_t>& write_sequence) { return write_sequence.ok() ? write_sequence.value() : 0; }
+uint64_t WriteSequenceOrZero(const Result<uint64_t>& write_sequence) {
+  return write_sequence.ok() ? write_sequence.value() : 0;
+}
 
 }  // namespace
 
@@ -20,7 +25,10 @@ Status FastPathThread::Grant(Journal& journal, std::shared_ptr<Connection> link,
                              double valid_millis, uint64_t headroom_bytes) {
   {
     const std::lock_guard lock(mutex_);
-    if (is_over_ || is_stopping_) return Status(Code::kClosed, "the journal has failed, or was closed");
+    SCRIPTORIUM_ASSERT(!rule_, "a grant is revoked before the next grant");
+    SCRIPTORIUM_ASSERT(link != nullptr, "a grant has a connection");
+    SCRIPTORIUM_ASSERT(journal_ == nullptr || journal_ == &journal, "a fast path thread serves one journal");
+    if (has_failed_ || is_stopping_) return Status(Code::kClosed, "the journal has failed, or was closed");
     if (wake_descriptor_ < 0) wake_descriptor_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (journal_ == nullptr) {
       if (wake_descriptor_ < 0) return Status(Code::kExhausted, "this process can open no further file");
@@ -32,7 +40,7 @@ Status FastPathThread::Grant(Journal& journal, std::shared_ptr<Connection> link,
     partial_since_millis_.reset();
     rule_.emplace(grant, static_cast<FastPath::Effects&>(*this));
     rule_->Renew(BootMillis() + valid_millis, headroom_bytes);
-    // A write may have completed of which the owner has not heard yet.
+    // A record that the grant lists as unfinished may have become durable before the core learned of it.
     rule_->Durable(durable_write_sequence_, journal.last_durable_micros());
   }
   Wake();
@@ -41,14 +49,16 @@ Status FastPathThread::Grant(Journal& journal, std::shared_ptr<Connection> link,
 
 FastPath::Progress FastPathThread::Renew(double valid_millis, uint64_t headroom_bytes) {
   const std::lock_guard lock(mutex_);
+  SCRIPTORIUM_ASSERT(rule_.has_value(), "only an existing grant is renewed");
   const double now = BootMillis();
   rule_->Renew(now + valid_millis, headroom_bytes);
   return rule_->Report(now);
 }
 
-// The thread is not woken. It finds out with the next event that it waits for.
+// The thread need not be woken. It notices that the grant has ended when its poll() next returns.
 FastPathThread::Revoked FastPathThread::Revoke() {
   const std::lock_guard lock(mutex_);
+  SCRIPTORIUM_ASSERT(rule_.has_value(), "only an existing grant is revoked");
   Revoked revoked{rule_->Report(BootMillis()), is_handed_back_};
   rule_.reset();
   link_.reset();
@@ -67,29 +77,34 @@ void FastPathThread::Stop() {
 
 bool FastPathThread::OnDurable(uint64_t write_sequence) {
   const std::lock_guard lock(mutex_);
+  SCRIPTORIUM_ASSERT(write_sequence >= durable_write_sequence_, "the journal reports durable records in order");
   durable_write_sequence_ = write_sequence;
   if (!rule_) return false;
   rule_->Durable(write_sequence, journal_->last_durable_micros());
   return true;
 }
 
-// A scribe whose journal has failed falls silent (R30), so not even a heartbeat is answered.
+// A scribe whose journal has failed must not send anything more, not even the reply to a heartbeat (R30).
 void FastPathThread::OnFailure() {
   const std::lock_guard lock(mutex_);
-  is_over_ = true;
+  has_failed_ = true;
   if (rule_) HandBack();
 }
 
 uint64_t FastPathThread::Append(std::span<const uint8_t> batches, uint64_t headroom_bytes) {
+  SCRIPTORIUM_ASSERT(rule_ && !is_handed_back_, "the fast path appends only while it owns the leader's link");
   return WriteSequenceOrZero(journal_->AppendAll(batches, headroom_bytes));
 }
 
 uint64_t FastPathThread::SaveCommitHint(uint64_t index, uint64_t term) {
+  SCRIPTORIUM_ASSERT(rule_ && !is_handed_back_, "the fast path saves a commit index only while it owns the link");
   return WriteSequenceOrZero(journal_->SaveCommitHint(0, {index, term}));
 }
 
-// Only the event loop waits for a socket to take more.
+// If the socket does not take the whole reply, hands the link back: only the event loop waits for a writable socket.
 void FastPathThread::Reply(std::span<const uint8_t> frame) {
+  SCRIPTORIUM_ASSERT(link_ != nullptr, "the fast path replies only during a grant");
+  SCRIPTORIUM_ASSERT(!has_failed_, "a scribe sends nothing after its journal has failed");
   if (!link_->Send(Opcode::kBinary, frame) || link_->outbox_bytes() > 0) HandBack();
 }
 
@@ -112,12 +127,13 @@ void FastPathThread::Run() {
     const bool is_readable = watched[1].revents != 0;
     if (eventfd_t count; is_woken) eventfd_read(wake_descriptor_, &count);
     const bool has_taken = (is_woken || is_readable || is_in_message) && TakeFrames(is_readable);
-    // Without an event descriptor, the journal has a thread of its own to write.
+    // Submit the new records and handle completed writes. A journal without an event descriptor has its own thread
+    // for this.
     if (watched[2].revents != 0 || (has_taken && journal_->event_descriptor() >= 0)) journal_->Drive(false, has_taken);
   }
 }
 
-// Returns true if the rule has taken a frame.
+// Reads from the link and passes its frames to the rule, until the rule refuses one. Returns true if it accepted any.
 bool FastPathThread::TakeFrames(bool is_readable) {
   using Kind = FrameReader::Kind;
   const std::lock_guard lock(mutex_);

@@ -1,10 +1,11 @@
-// Runs a scribe's fast path (fast_path.h): reads the leader's link, drives the journal and answers, without the event
-// loop. That loop owns the link, and lends it for the time of a grant. At the first frame that the rule refuses, the
-// thread stops reading and asks to be relieved; the frame stays in the reader, so none is lost or overtaken.
+// Runs a scribe's fast path (fast_path.h) on its own thread. The thread reads appends from the leader's connection,
+// called the link, writes them to the journal and replies, all without Node's event loop. The event loop owns the link,
+// and lends it to this thread from Grant() to Revoke(). At the first frame that FastPath refuses, the thread stops
+// reading and hands the link back. The refused frame stays in the link's reader, so no frame is lost or reordered.
 //
-// One mutex guards the grant. It is never held while a write is submitted or awaited, so a stalled disk does not hold
-// up Revoke(), and with it a vote. Locks are taken in this order: the journal's for the disk, this one, then the
-// journal's for appending, or the connection's.
+// One mutex guards the grant. It is never held while a disk write is submitted or awaited. So a stalled disk does not
+// delay Revoke(), which the scribe must call before it can vote. Locks are taken in this order: GroupCommit's disk
+// mutex, then this mutex, then either the journal's mutexes for appending or the connection's mutex.
 #ifndef SCRIPTORIUM_FAST_PATH_THREAD_H_
 #define SCRIPTORIUM_FAST_PATH_THREAD_H_
 
@@ -24,22 +25,25 @@ class FastPathThread final : private FastPath::Effects {
  public:
   struct Revoked {
     FastPath::Progress progress;
-    bool was_handed_back;
+    bool was_handed_back;  // True if the thread had stopped reading and asked for the revocation.
   };
 
   // `handed_back` is called on any thread when the grant should be revoked. It must not block, nor call this object.
   explicit FastPathThread(std::function<void()> handed_back) : handed_back_(std::move(handed_back)) {}
   ~FastPathThread() override { Stop(); }
 
-  // Only the owner of the link calls these. From Grant() to Revoke(), it must not receive from the link, nor change the
-  // cluster's log. Grant() starts the thread the first time. Returns RESOURCE_EXHAUSTED if it cannot, and CLOSED if
-  // the journal has failed.
+  // Only the owner of the link may call the next four methods.
+
+  // Starts a grant that expires after `valid_millis`. Until Revoke(), the caller must not receive from the link or
+  // change the cluster's log. The first call starts the thread. Returns RESOURCE_EXHAUSTED if the thread cannot be
+  // started, and CLOSED if the journal has failed.
   Status Grant(Journal& journal, std::shared_ptr<Connection> link, const FastPath::Grant& grant, double valid_millis,
                uint64_t headroom_bytes);
+  // Extends the grant to `valid_millis` from now, and returns the progress since the last report.
   FastPath::Progress Renew(double valid_millis, uint64_t headroom_bytes);
-  // Once this returns, nothing more is appended or answered.
+  // Ends the grant. Once this returns, the thread appends and replies no more.
   Revoked Revoke();
-  // Close the journal first: the kernel may cancel the writes of a thread that ends.
+  // Ends the thread. Close the journal first, because the kernel may cancel the writes of a thread that ends.
   void Stop();
 
   // The journal's listener calls these. OnDurable() returns false if there is no grant.
@@ -57,16 +61,16 @@ class FastPathThread final : private FastPath::Effects {
 
   const std::function<void()> handed_back_;
   Thread thread_;
-  int wake_descriptor_ = -1;
+  int wake_descriptor_ = -1;  // An eventfd that interrupts the thread's poll().
 
-  std::mutex mutex_;
+  std::mutex mutex_;  // Guards the fields below.
   Journal* journal_ = nullptr;
-  std::optional<FastPath> rule_;
+  std::optional<FastPath> rule_;  // Empty while there is no grant.
   std::shared_ptr<Connection> link_;
-  std::optional<double> partial_since_millis_;
+  std::optional<double> partial_since_millis_;  // When an incomplete message began to arrive; empty if there is none.
   uint64_t durable_write_sequence_ = 0;
   bool is_handed_back_ = false;
-  bool is_over_ = false;  // True once the journal has failed.
+  bool has_failed_ = false;  // True once the journal has failed.
   bool is_stopping_ = false;
 };
 

@@ -1,19 +1,22 @@
-// The newest `appendReply` on one link of a leader. A reply that only says that more is durable changes nothing until a
-// quorum has said so. It can therefore be held back, and the next one replaces it. To the protocol that is a delay or a
-// loss, which it tolerates (R15).
+// Saves a leader from handling each scribe's `appendReply` in JavaScript. A reply that only reports a higher durable
+// index cannot commit anything until a quorum of scribes has reported it. So the leader's addon (addon/addon_links.cc)
+// holds such a reply back, with one HeldReply for each scribe's connection, and a newer reply replaces it. To the
+// protocol, this looks like a delayed or lost message, which it tolerates (R15).
 #ifndef SCRIPTORIUM_HELD_REPLY_H_
 #define SCRIPTORIUM_HELD_REPLY_H_
 
 #include <algorithm>
 #include <array>
 
+#include "base/assert.h"
 #include "link/append_layout.h"
 
 namespace scriptorium {
 
 class HeldReply {
  public:
-  // Holds `frame` if it differs from the last reply only by a higher index and its time of fsync.
+  // Holds `frame` back if it is a reply that differs from the previous reply only in a higher durable index and in the
+  // duration of its sync. Otherwise returns false, and the caller must deliver the frame.
   bool Hold(std::span<const uint8_t> frame, double now_millis) {
     using namespace layout::reply;
     const auto is_same = [&](size_t from, size_t to) { return std::equal(&frame[from], &frame[to], &last_[from]); };
@@ -24,18 +27,21 @@ class HeldReply {
     is_held_ = true;
     return true;
   }
-  // Notes a frame that is passed on at once. A reply that is held must be released before.
+  // Remembers a frame that the caller delivers at once, to compare later replies with it. Release a held reply first.
   void Pass(std::span<const uint8_t> frame) {
+    SCRIPTORIUM_ASSERT(!is_held_, "no frame overtakes a held reply");
     if (IsReply(frame)) std::copy(frame.begin(), frame.end(), last_.begin());
   }
+  // Returns the held reply, for the caller to deliver.
   std::span<const uint8_t> Release() {
+    SCRIPTORIUM_ASSERT(is_held_, "a held reply is released once");
     is_held_ = false;
     return last_;
   }
 
   bool is_held() const { return is_held_; }
   double arrived_at_millis() const { return arrived_at_millis_; }
-  // Of the last reply, held or not; 0 before the first.
+  // Returns the durable index in the last reply, whether held or delivered. 0 before the first reply.
   uint64_t durable_index() const { return Load<uint64_t>(&last_[layout::reply::kDurableIndex]); }
 
  private:

@@ -11,11 +11,17 @@
 namespace scriptorium {
 
 struct OpenSsl {
-  static constexpr int kSetMinVersion = 123, kTls13 = 0x0304;
-  static constexpr int kAddChainCertificate = 89, kSetServerName = 55;
-  static constexpr int kVerifyPeer = 1;
-  static constexpr int kWantRead = 2, kZeroReturn = 6;
-  static constexpr int kSourceSink = 0x0400, kFlush = 11, kRetryRead = 0x09, kRetryFlags = 0x0f;
+  static constexpr int kSetMinVersion = 123;       // SSL_CTRL_SET_MIN_PROTO_VERSION
+  static constexpr int kTls13 = 0x0304;            // TLS1_3_VERSION
+  static constexpr int kAddChainCertificate = 89;  // SSL_CTRL_CHAIN_CERT
+  static constexpr int kSetServerName = 55;        // SSL_CTRL_SET_TLSEXT_HOSTNAME
+  static constexpr int kVerifyPeer = 1;            // SSL_VERIFY_PEER
+  static constexpr int kWantRead = 2;              // SSL_ERROR_WANT_READ
+  static constexpr int kZeroReturn = 6;            // SSL_ERROR_ZERO_RETURN
+  static constexpr int kSourceSink = 0x0400;       // BIO_TYPE_SOURCE_SINK
+  static constexpr int kFlush = 11;                // BIO_CTRL_FLUSH
+  static constexpr int kRetryRead = 0x09;          // BIO_FLAGS_READ | BIO_FLAGS_SHOULD_RETRY
+  static constexpr int kRetryFlags = 0x0f;         // BIO_FLAGS_RWS | BIO_FLAGS_SHOULD_RETRY
 
   std::string missing;  // The first function that was not found; empty if all were.
 
@@ -27,7 +33,7 @@ struct OpenSsl {
   }
 
 #define SCRIPTORIUM_FIND(result, name, ...) result (*const name)(__VA_ARGS__) = Find<result(__VA_ARGS__)>(#name)
-  // Older versions, LibreSSL and BoringSSL lack this one.
+  // Looking up OPENSSL_version_major rules out older versions, LibreSSL and BoringSSL, which all lack it.
   SCRIPTORIUM_FIND(unsigned, OPENSSL_version_major);
   SCRIPTORIUM_FIND(int, OPENSSL_sk_num, const void*);
   SCRIPTORIUM_FIND(void*, OPENSSL_sk_value, const void*, int);

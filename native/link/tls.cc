@@ -1,9 +1,11 @@
+// Implements TLS sessions (tls.h) with the OpenSSL functions that openssl.h looks up.
 #include "link/tls.h"
 
 #include <cstdlib>
 #include <mutex>
 #include <shared_mutex>
 
+#include "base/assert.h"
 #include "link/openssl.h"
 
 namespace scriptorium {
@@ -11,14 +13,15 @@ namespace {
 
 constexpr size_t kTlsRecordBytes = 16 << 10;
 
-// Never destroyed: other threads still run while the process exits.
+// Returns the table of OpenSSL functions. It is never destroyed, because other threads run while the process exits.
 const OpenSsl& Ssl() {
   static const OpenSsl* const library = new OpenSsl();
   return *library;
 }
 
-// OpenSSL frees its tables when the process exits, without regard for other threads. So the exit waits for the calls
-// that are under way, and then keeps all others out. Handlers run in reverse order, so this one comes first.
+// OpenSSL frees its global state when the process exits, even while other threads use it. So threads hold this mutex
+// shared while they use a session, and an exit handler locks it for good. Exit handlers run in reverse order of
+// registration, so this handler runs before OpenSSL's.
 std::shared_mutex& ExitMutex() {
   static std::shared_mutex* const mutex = [] {
     std::atexit([] { ExitMutex().lock(); });
@@ -27,14 +30,14 @@ std::shared_mutex& ExitMutex() {
   return *mutex;
 }
 
-// Errors are queued for each thread, and Node.js reads the same queue.
+// Returns the reason for OpenSSL's last failure on this thread. Clears the error queue, which Node.js reads too.
 std::string TakeTlsError() {
   const char* reason = Ssl().ERR_reason_error_string(Ssl().ERR_peek_error());
   Ssl().ERR_clear_error();
   return reason == nullptr ? "unknown error" : reason;
 }
 
-// Lets OpenSSL read from a session's input() and write to its output().
+// Returns a BIO method (OpenSSL's I/O interface) that reads from a session's input() and writes to its output().
 const void* QueueMethod() {
   static const void* const method = [] {
     void* made = Ssl().BIO_meth_new(OpenSsl::kSourceSink, "scriptorium queues");
@@ -80,7 +83,7 @@ bool UseCertificates(const std::string& text, Use use) {
 
 bool UseKey(void* context, const std::string& text) {
   void* bio = Ssl().BIO_new_mem_buf(text.data(), static_cast<int>(text.size()));
-  // Without a passphrase, even an empty one, OpenSSL would ask for it at the terminal.
+  // Pass an empty passphrase. Without one, OpenSSL would prompt at the terminal if the key is encrypted.
   void* key = bio == nullptr ? nullptr : Ssl().PEM_read_bio_PrivateKey(bio, nullptr, nullptr, "");
   const bool is_used = key != nullptr && Ssl().SSL_CTX_use_PrivateKey(context, key) == 1;
   Ssl().EVP_PKEY_free(key);
@@ -108,6 +111,7 @@ Result<std::unique_ptr<TlsContext>> TlsContext::Make(const std::string& key, con
   void* context = Ssl().SSL_CTX_new(Ssl().TLS_method());
   if (context == nullptr) return Status(Code::kBadOption, TakeTlsError());
   std::unique_ptr<TlsContext> made(new TlsContext(context));
+  // Ask the peer for a certificate, but accept any. JavaScript checks the certificate after the handshake.
   Ssl().SSL_CTX_set_verify(context, OpenSsl::kVerifyPeer, [](int, void*) { return 1; });
   const auto show = [&](void* certificate, int position) {
     if (position == 0) return Ssl().SSL_CTX_use_certificate(context, certificate) == 1;
@@ -116,7 +120,7 @@ Result<std::unique_ptr<TlsContext>> TlsContext::Make(const std::string& key, con
   const auto trust = [&](void* certificate, int) {
     return Ssl().X509_STORE_add_cert(Ssl().SSL_CTX_get_cert_store(context), certificate) == 1;
   };
-  // Without tickets no session is resumed, so each connection shows a certificate.
+  // Issue no session tickets. Then no session can be resumed, and the peer presents its certificate every time.
   const bool is_ready = Ssl().SSL_CTX_ctrl(context, OpenSsl::kSetMinVersion, OpenSsl::kTls13, nullptr) == 1 &&
                         Ssl().SSL_CTX_set_num_tickets(context, 0) == 1 && UseCertificates(certificates, show) &&
                         UseKey(context, key) && UseCertificates(authorities, trust);
@@ -157,13 +161,13 @@ TlsSession::~TlsSession() {
 TlsSession::State TlsSession::Decrypt(ByteQueue& plain) {
   if (!failure_.empty()) return State::kFailed;
   const std::shared_lock lock(ExitMutex());
-  // SSL_get_error() would take an error that somebody else has left for this session's.
+  // Clear errors that other code has left on this thread. SSL_get_error() would attribute them to this session.
   if (Ssl().ERR_peek_error() != 0) Ssl().ERR_clear_error();
   if (!is_established_) {
     if (const int result = Ssl().SSL_do_handshake(session_); result != 1) return StateAfter(result);
     is_established_ = true;
   }
-  // Each call takes a whole record, and OpenSSL does not read ahead. So nothing is left inside it.
+  // Each SSL_read() returns a whole TLS record, and OpenSSL does not read ahead. So no data stays buffered in OpenSSL.
   while (!input_.empty()) {
     const int result = Ssl().SSL_read(session_, plain.FreeSpace(kTlsRecordBytes).data(), kTlsRecordBytes);
     if (result <= 0) return StateAfter(result);
@@ -178,8 +182,10 @@ bool TlsSession::Encrypt(std::span<const uint8_t> head, std::span<const uint8_t>
   const auto write = [&](std::span<const uint8_t> bytes) {
     return bytes.empty() || Ssl().SSL_write(session_, bytes.data(), static_cast<int>(bytes.size())) > 0;
   };
-  // A record of its own would cost the head more than this copy does.
+  // Copy `head` and the start of `rest` into one TLS record. A separate record for `head` would cost more than the
+  // copy.
   uint8_t first[kTlsRecordBytes];
+  SCRIPTORIUM_ASSERT(head.size() <= sizeof first, "a frame header fits into one TLS record");
   const size_t joined = std::min(rest.size(), sizeof first - head.size());
   std::copy_n(rest.data(), joined, std::copy(head.begin(), head.end(), first));
   if (write({first, head.size() + joined}) && write(rest.subspan(joined))) return true;
@@ -187,6 +193,7 @@ bool TlsSession::Encrypt(std::span<const uint8_t> head, std::span<const uint8_t>
   return false;
 }
 
+// Returns the session's state after an OpenSSL call that did not succeed and returned `result`.
 TlsSession::State TlsSession::StateAfter(int result) {
   const int error = Ssl().SSL_get_error(session_, result);
   if (error == OpenSsl::kWantRead) return State::kOpen;
@@ -201,7 +208,7 @@ std::vector<std::vector<uint8_t>> TlsSession::PeerCertificates() const {
   const void* own = Ssl().SSL_get0_peer_certificate(session_);
   if (own == nullptr) return {};
   std::vector<std::vector<uint8_t>> shown{ToDer(own)};
-  // At a dialler, the chain begins with the peer's own certificate. At the other side it does not.
+  // On a TLS client, the chain begins with the peer's own certificate. On a server, the chain does not include it.
   const void* chain = Ssl().SSL_get_peer_cert_chain(session_);
   for (int at = 0; at < Ssl().OPENSSL_sk_num(chain); ++at) {
     if (const void* other = Ssl().OPENSSL_sk_value(chain, at); other != own) shown.push_back(ToDer(other));

@@ -1,5 +1,6 @@
-// TLS 1.3 with the OpenSSL that this process has loaded already, which is that of Node.js: nothing is linked or
-// shipped. A session only turns bytes into bytes. It does no I/O, and leaves it to its user to check the peer.
+// TLS 1.3 for the connections that the addon reads and writes itself. It uses the OpenSSL that Node.js has already
+// loaded, so the addon links and ships no TLS library. A session only encrypts and decrypts bytes in memory. Its user
+// does the I/O, and must check the peer's certificate.
 #ifndef SCRIPTORIUM_TLS_H_
 #define SCRIPTORIUM_TLS_H_
 
@@ -13,7 +14,7 @@
 
 namespace scriptorium {
 
-// Returns an empty text if TLS can be used. Nothing else in this file may be called otherwise.
+// Returns why TLS is unavailable in this process, or an empty string. Use the rest of this file only if it is empty.
 const std::string& WhyNoTls();
 
 // A key, its certificates and the trusted authorities. Sessions that were made from it may outlive it.
@@ -32,36 +33,38 @@ class TlsContext {
   void* const context_;
 };
 
-// One side of a connection. Not thread-safe, but any thread may use it.
+// One side of a TLS connection. Any thread may use it, but only one thread at a time.
 class TlsSession {
  public:
   struct Options {
-    bool is_dialled;
-    std::string server_name;    // For a dialler; may be empty.
-    std::string protocol_name;  // What a dialler offers by ALPN.
+    bool is_dialled;            // True if this side opened the connection, and so is the TLS client.
+    std::string server_name;    // The server name that a client sends (SNI); may be empty.
+    std::string protocol_name;  // The protocol that a client offers (ALPN).
   };
   enum class State : uint8_t { kOpen, kEnded, kFailed };
 
-  // Returns null without memory.
+  // Returns null if memory is lacking.
   static std::unique_ptr<TlsSession> Make(const TlsContext& context, const Options& options);
   TlsSession(const TlsSession&) = delete;
   TlsSession& operator=(const TlsSession&) = delete;
   ~TlsSession();
 
-  // Encrypted bytes: those that have arrived, and those to send.
+  // The queues of encrypted bytes. The user adds received bytes to input(), and sends the bytes in output().
   ByteQueue& input() { return input_; }
   ByteQueue& output() { return output_; }
-  // Works off input(): goes on with the handshake, and adds all whole records to `plain`.
+  // Consumes input(): continues the handshake, and adds the content of each complete TLS record to `plain`.
   State Decrypt(ByteQueue& plain);
-  // Adds `head` and `rest` to output(). `head` must be short. Only after the handshake. Returns false on a failure.
+  // Encrypts `head` and then `rest` into output(). `head` must not exceed 16 KiB. Returns false on a failure, or if the
+  // handshake has not finished.
   bool Encrypt(std::span<const uint8_t> head, std::span<const uint8_t> rest);
 
   bool is_established() const { return is_established_; }
   // OpenSSL's reason, after a failure.
   const std::string& failure() const { return failure_; }
-  // The handshake succeeds with any certificate or none. This is OpenSSL's verdict on one that was shown; 0 is good.
+  // Returns OpenSSL's result of verifying the peer's certificate, where 0 means valid. The handshake succeeds with any
+  // certificate or none, so the caller must check this result, and also that PeerCertificates() is not empty.
   long VerifyResult() const;
-  // The peer's certificate and the others that it has shown, in DER.
+  // Returns the peer's certificate, followed by the rest of the chain that the peer sent, in DER encoding.
   std::vector<std::vector<uint8_t>> PeerCertificates() const;
 
  private:

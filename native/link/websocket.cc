@@ -1,5 +1,7 @@
+// Implements the encoding and parsing of WebSocket frames (websocket.h).
 #include "link/websocket.h"
 
+#include "base/assert.h"
 #include "base/little_endian.h"
 
 namespace scriptorium {
@@ -52,12 +54,13 @@ FrameHeader::FrameHeader(Opcode opcode, size_t payload_bytes, bool is_masked) {
 }
 
 const FrameReader::Item& FrameReader::Peek() {
-  while (item_.kind == Kind::kNone && !is_over_ && ReadFrame()) continue;
-  if (item_.kind == Kind::kNone && is_over_) input_.Drop(input_.size());
+  while (item_.kind == Kind::kNone && !has_ended_ && ReadFrame()) continue;
+  if (item_.kind == Kind::kNone && has_ended_) input_.Drop(input_.size());
   return item_;
 }
 
 void FrameReader::Pop() {
+  SCRIPTORIUM_ASSERT(item_.kind != Kind::kNone, "only an item that Peek() has found is popped");
   if (item_frame_bytes_ > 0) {
     input_.Drop(item_frame_bytes_);
   } else {
@@ -66,8 +69,9 @@ void FrameReader::Pop() {
   item_ = {};
 }
 
-// Returns false if no whole frame is there.
+// Parses the next frame of `input_`. Returns false if the frame is incomplete or was refused.
 bool FrameReader::ReadFrame() {
+  SCRIPTORIUM_ASSERT(parts_.size() <= max_message_bytes_, "the fragments of a message stay within the size limit");
   const std::span<uint8_t> bytes = input_.bytes();
   if (bytes.size() < 2) return false;
   const size_t extended = ExtendedLengthBytes(bytes[1] & kLengthBits);
@@ -83,7 +87,7 @@ bool FrameReader::ReadFrame() {
   } else if (!is_control && length > max_message_bytes_ - parts_.size()) {
     Refuse(kCloseTooBig, "message too large");
   }
-  if (is_over_) return false;
+  if (has_ended_) return false;
   const bool is_whole = length <= bytes.size() - header_bytes;
   awaits_payload_ = !is_whole && !is_control;
   if (!is_whole) return false;
@@ -106,6 +110,7 @@ bool FrameReader::ReadFrame() {
   return true;
 }
 
+// True if the first two bytes of a frame header are valid at this point of the stream.
 bool FrameReader::IsAllowed(uint8_t first, uint8_t second) const {
   if ((first & kReservedBits) != 0 || (second >= kMaskedBit) != is_masked_) return false;
   const auto opcode = static_cast<Opcode>(first & kOpcodeBits);
@@ -122,13 +127,13 @@ void FrameReader::ReadControl(Opcode opcode, std::span<const uint8_t> payload) {
   const uint64_t code = payload.size() < 2 ? kCloseNoCode : LoadBigEndian(payload.first(2));
   if (!payload.empty() && !MayBeSent(code)) return Refuse(kCloseProtocolError, "malformed close frame");
   item_ = {Kind::kClose, static_cast<uint16_t>(code), payload.subspan(payload.empty() ? 0 : 2)};
-  is_over_ = true;
+  has_ended_ = true;
 }
 
 void FrameReader::Refuse(uint16_t code, std::string_view reason) {
   item_ = {Kind::kViolation, code, {reinterpret_cast<const uint8_t*>(reason.data()), reason.size()}};
   item_frame_bytes_ = 0;
-  is_over_ = true;
+  has_ended_ = true;
   is_fragmented_ = awaits_payload_ = false;
 }
 

@@ -1,5 +1,5 @@
-// The frames of WebSocket (RFC 6455 §5), without extensions and text. Accepts and refuses the same as its counterpart
-// in JavaScript, src/net/links/transport/ws-frames.ts.
+// Encodes and parses WebSocket frames (RFC 6455 §5). Extensions and text frames are not supported. The parser accepts
+// and refuses the same input as its counterpart in JavaScript, src/net/links/transport/ws-frames.ts.
 #ifndef SCRIPTORIUM_WEBSOCKET_H_
 #define SCRIPTORIUM_WEBSOCKET_H_
 
@@ -16,7 +16,8 @@ enum class Opcode : uint8_t { kContinuation = 0, kText = 1, kBinary = 2, kClose 
 
 inline constexpr uint16_t kCloseProtocolError = 1002;
 
-// The header of a final frame. Only browsers need a mask, so the one that is sent is zero.
+// The header of an unfragmented frame. A client must mask its frames, but masking protects only against scripts in
+// browsers. So the mask is zero, which leaves the payload unchanged.
 class FrameHeader {
  public:
   FrameHeader(Opcode opcode, size_t payload_bytes, bool is_masked);
@@ -32,23 +33,24 @@ class FrameHeader {
 class FrameReader {
  public:
   enum class Kind : uint8_t { kNone, kMessage, kPing, kPong, kClose, kViolation };
-  // `code` belongs to kClose and kViolation, whose bytes are the reason. Nothing is read after either.
+  // A message, a control frame or a violation of the protocol. For kClose and kViolation, `code` is the close code and
+  // `bytes` is the reason. Nothing is read after either.
   struct Item {
     Kind kind = Kind::kNone;
     uint16_t code = 0;
     std::span<const uint8_t> bytes;
   };
 
-  // `is_masked`: whether frames must have a mask, as those of a dialler do, or must not.
+  // If `is_masked`, frames must have a mask, as frames from a client do. Otherwise they must have none.
   FrameReader(bool is_masked, size_t max_message_bytes, size_t first_capacity = 1 << 20)
       : is_masked_(is_masked), max_message_bytes_(max_message_bytes), input_(first_capacity), parts_(first_capacity) {}
 
-  // Takes the bytes of the connection. Do not add any between a Peek() that has found an item and its Pop().
+  // The queue to which the caller adds received bytes. Add none between a Peek() that has found an item and its Pop().
   ByteQueue& input() { return input_; }
-  // Returns the next item, and the same one until Pop(). So one thread can leave it to another.
+  // Returns the next item, and keeps returning it until Pop(). So one thread can leave an item for another to handle.
   const Item& Peek();
   void Pop();
-  // After a Peek() that has found nothing: true if a message has begun to arrive.
+  // True if part of a message has arrived. Valid only after a Peek() that has found no item.
   bool in_message() const { return is_fragmented_ || awaits_payload_; }
 
  private:
@@ -65,7 +67,7 @@ class FrameReader {
   size_t item_frame_bytes_ = 0;  // How much of `input_` belongs to `item_`; 0 if it lies in `parts_`.
   bool is_fragmented_ = false;
   bool awaits_payload_ = false;
-  bool is_over_ = false;
+  bool has_ended_ = false;  // True after a close frame or a violation.
 };
 
 }  // namespace scriptorium

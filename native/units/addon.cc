@@ -1,4 +1,5 @@
-// The objects and functions that JavaScript sees.
+// Compiles the objects and functions that JavaScript sees. Each file in native/units includes many sources, because
+// parsing the headers once for each source would take longer than compiling the code. binding.gyp lists the units.
 #include "addon/addon.cc"
 
 #include "addon/addon_journal.cc"

@@ -1,4 +1,4 @@
-// The formats on disk, and how they are read, written and recovered.
+// Compiles the disk formats, file I/O, the index and recovery as one unit, so that their headers are parsed only once.
 #include "base/crc32c.cc"
 #include "format/base_record.cc"
 #include "format/batch.cc"

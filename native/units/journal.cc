@@ -1,4 +1,4 @@
-// The journal, its write path and its tools.
+// Compiles the journal, its write path and its tools as one unit, so that their headers are parsed only once.
 #include "journal/journal.cc"
 
 #include "journal/journal_apply.cc"

@@ -1,4 +1,4 @@
-// Links and the fast path.
+// Compiles the connections and the fast path as one unit, so that their headers are parsed only once.
 #include "link/connection.cc"
 #include "link/fast_path.cc"
 #include "link/fast_path_thread.cc"

@@ -12,7 +12,8 @@ class BatchingPolicy {
  public:
   using Micros = std::chrono::microseconds;
   virtual ~BatchingPolicy() = default;
-  // Returns how much longer to wait for more records, after a delay of `age`. Must not block: the caller holds a lock.
+  // Returns how much longer a block should wait for more records. It has `waiting_bytes` bytes, and has already waited
+  // for `age`. Zero or less means that it is written now. Must not block, because the caller holds a lock.
   virtual Micros Delay(size_t waiting_bytes, Micros age) const = 0;
 };
 

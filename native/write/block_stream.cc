@@ -1,7 +1,9 @@
+// Implements BlockStream (block_stream.h): decides whether a record fits, and places it in a block and a segment.
 #include "write/block_stream.h"
 
 #include <algorithm>
 
+#include "base/assert.h"
 #include "format/batch.h"
 #include "write/space.h"
 
@@ -10,6 +12,7 @@ namespace {
 
 size_t BlockBytesFor(size_t payload_bytes) { return kBlockHeaderBytes + RecordBytes(payload_bytes); }
 
+// Returns the bytes needed to finish a segment after `records` more records: its footer and its sector checksums.
 uint64_t SpaceToFinish(const FooterBuilder& footer, size_t records, size_t payload_bytes, const Geometry& geometry) {
   return footer.SpaceWith(records, payload_bytes, geometry.alignment) +
          SectorSumsBytes(geometry.end, geometry.alignment);
@@ -17,6 +20,7 @@ uint64_t SpaceToFinish(const FooterBuilder& footer, size_t records, size_t paylo
 
 uint64_t SealBytes(const Geometry& geometry) { return RoundUp(BlockBytesFor(0), geometry.alignment); }
 
+// Returns the bytes that must stay free after the record `wanted`, so that the segment can always be finished.
 uint64_t Reserve(const FooterBuilder& footer, const Footprint& wanted, const Geometry& geometry) {
   // Every record but a seal must leave room for a seal: an empty record, appended once when the journal becomes idle.
   if (wanted.type == RecordType::kSeal) return SpaceToFinish(footer, 1, 0, geometry);
@@ -25,8 +29,9 @@ uint64_t Reserve(const FooterBuilder& footer, const Footprint& wanted, const Geo
 
 }  // namespace
 
-// Only a truncation takes the records with it into the reserve. Values alone could use it up, and then nothing could be
-// dropped to make room.
+// The last bytes of a segment are reserved for small records, so that a journal on a full disk can still drop entries.
+// A group of records may use this reserve only if the group has a truncation and no batch. Any other group counts as a
+// batch. Otherwise repeated writes of a sublog's value could use up the reserve and leave no room for a truncation.
 Footprint::Footprint(std::span<const NewRecord> records) : Footprint(RecordType::kBatch, 0) {
   for (const NewRecord& record : records) {
     payload_bytes += RecordBytes(record.payload.size());
@@ -53,9 +58,11 @@ Status BlockStream::Admit(const Footprint& wanted, bool promised) {
   if (!promised) {
     if (Status status = SpaceLeft(); !status.ok()) return status;
   }
-  const int64_t free_space = begun_ ? SpaceBehind(wanted) : -1;
+  const int64_t free_space = begun_ ? SpaceAfter(wanted) : -1;
   if (free_space >= (promised ? 0 : ReserveFrom(type))) return Status();
+  // The record fits only into the reserve at the segment's end. It may go there once the next segment has disk space.
   if (free_space >= 0) return segments_.SpaceFor(Next());
+  // The record must begin a new segment, where it follows the base records.
   const Geometry fresh = segments_.GeometryOf(Next());
   uint64_t base_bytes = kBlockHeaderBytes;
   uint64_t blocks = 2;
@@ -69,7 +76,7 @@ Status BlockStream::Admit(const Footprint& wanted, bool promised) {
     return Status(Code::kTooLarge, "a record of " + std::to_string(payload_bytes) + " bytes does not fit a segment");
   }
   if (promised) return Status();
-  // A batch that takes the reserve of the next segment needs the one after it as well.
+  // If a batch is so large that it reaches into the new segment's reserve, one more segment needs disk space too.
   const bool takes_reserve = HoldsBatch(type) && needed + ReservedBytes(capacity, fresh.alignment) > capacity;
   return segments_.SpaceFor(Next() + (takes_reserve ? 1 : 0));
 }
@@ -89,22 +96,28 @@ Status BlockStream::AdmitBatches(size_t batches, size_t record_bytes) {
 
 bool BlockStream::NearEnd() const {
   const size_t large = std::min<size_t>(kMaxBatchBytes, (geometry_.end - geometry_.begin) / 4);
-  return begun_ && SpaceBehind({RecordType::kBatch, large}) < BatchReserve();
+  return begun_ && SpaceAfter({RecordType::kBatch, large}) < BatchReserve();
 }
 
 BlockStream::Appended BlockStream::Append(std::span<const NewRecord> records, const Footprint& wanted) {
+  SCRIPTORIUM_ASSERT(!records.empty(), "an append has at least one record");
   const size_t before = waiting_bytes_;
-  if (begun_ && SpaceBehind(wanted) < 0) FinishSegment();
+  if (begun_ && SpaceAfter(wanted) < 0) FinishSegment();
   BeginSegment();
   EnsureSpace(wanted.payload_bytes);
+  SCRIPTORIUM_ASSERT(open_->Fits(wanted.payload_bytes), "admitted records fit into the open block");
+  const uint64_t block_sequence = open_->sequence();
   Appended appended{};
   for (const NewRecord& record : records) appended = Place(record.type, record.sublog, record.payload);
+  SCRIPTORIUM_ASSERT(open_->sequence() == block_sequence, "records that are appended together share one block");
   appended.bytes = waiting_bytes_ - before;
   return appended;
 }
 
 size_t BlockStream::BeginSegment() {
   if (begun_) return 0;
+  SCRIPTORIUM_ASSERT(open_->empty() && open_->position().offset == geometry_.begin,
+                     "base records are the first records of their segment");
   const size_t before = waiting_bytes_;
   begun_ = true;
   segment_ = {open_->sequence(), next_ordinal_, 0, {}};
@@ -113,7 +126,9 @@ size_t BlockStream::BeginSegment() {
   return base_bytes_;
 }
 
+// Adds one record to the open block, or to a new block if it does not fit, and lists the record in the footer.
 BlockStream::Appended BlockStream::Place(RecordType type, uint64_t sublog, std::span<const uint8_t> payload) {
+  SCRIPTORIUM_ASSERT(begun_, "a record is placed only in a segment that has begun");
   EnsureSpace(payload.size());
   Appended appended;
   appended.write_sequence = next_ordinal_++;
@@ -127,16 +142,17 @@ BlockStream::Appended BlockStream::Place(RecordType type, uint64_t sublog, std::
 // Returns NO_SPACE if the file of the current segment cannot be created because the disk is full.
 Status BlockStream::SpaceLeft() {
   const uint32_t segment = open_->position().segment;
-  at_hand_ = at_hand_ || segments_.Exists(segment);
-  return at_hand_ ? Status() : segments_.SpaceFor(segment);
+  segment_exists_ = segment_exists_ || segments_.Exists(segment);
+  return segment_exists_ ? Status() : segments_.SpaceFor(segment);
 }
 
 int64_t BlockStream::BatchReserve() const {
   return static_cast<int64_t>(ReservedBytes(geometry_.end - geometry_.begin, geometry_.alignment));
 }
 
-// On a full disk, a segment's last bytes are reserved for votes and other small records. Log batches copied from an old
-// segment may use half of these bytes, because the old segment can then be deleted, which frees more.
+// Returns how many bytes at the segment's end a record of this type must leave free until the next segment has disk
+// space. These bytes are reserved for votes and other small records. Batches that compaction moves may use half of
+// them, because an old segment can then be deleted, which frees more.
 int64_t BlockStream::ReserveFrom(RecordType type) const {
   if (!HoldsBatch(type)) return 0;
   return type == RecordType::kMovedBatch ? BatchReserve() / 2 : BatchReserve();
@@ -144,12 +160,12 @@ int64_t BlockStream::ReserveFrom(RecordType type) const {
 
 uint64_t BlockStream::SpaceForMoves() {
   if (!begun_ || !SpaceLeft().ok()) return 0;
-  const int64_t free_space = SpaceBehind({RecordType::kMovedBatch, 0}) - ReserveFrom(RecordType::kMovedBatch);
+  const int64_t free_space = SpaceAfter({RecordType::kMovedBatch, 0}) - ReserveFrom(RecordType::kMovedBatch);
   return static_cast<uint64_t>(std::max<int64_t>(free_space, 0));
 }
 
 // Returns the bytes left in the segment after a new record and the footer. Negative if the record does not fit.
-int64_t BlockStream::SpaceBehind(const Footprint& wanted) const {
+int64_t BlockStream::SpaceAfter(const Footprint& wanted) const {
   const size_t payload_bytes = wanted.payload_bytes;
   uint64_t end = open_->position().offset;
   if (open_->Fits(payload_bytes)) {
@@ -161,6 +177,7 @@ int64_t BlockStream::SpaceBehind(const Footprint& wanted) const {
   return static_cast<int64_t>(geometry_.end) - static_cast<int64_t>(end);
 }
 
+// Appends the footer of the current segment, queues its trailer, and opens the first block of the next segment.
 void BlockStream::FinishSegment() {
   if (!open_->empty()) CloseBlock(0);
   const uint32_t segment = open_->position().segment;
@@ -175,6 +192,8 @@ void BlockStream::FinishSegment() {
     trailer.footer_end = open_->position().offset + open_->block_bytes();
     CloseBlock(0);
   }
+  SCRIPTORIUM_ASSERT(open_->empty() && trailer.last_sequence + 1 == open_->sequence(),
+                     "a segment ends with a footer block");
   trailer.next_ordinal = next_ordinal_;
   trailers_.push_back(trailer);
   segment_.footer.Clear();
@@ -182,9 +201,11 @@ void BlockStream::FinishSegment() {
   OpenBlock({segment + 1, 0}, unused->sequence(), 0);
   Recycle(std::move(unused));
   begun_ = false;
-  at_hand_ = false;
+  segment_exists_ = false;
 }
 
+// Makes sure that the open block has room for a record. Closes a block that is too full, and replaces the buffer of an
+// empty block that is too small.
 void BlockStream::EnsureSpace(size_t payload_bytes) {
   if (open_->Fits(payload_bytes)) return;
   if (open_->empty()) {
@@ -197,6 +218,7 @@ void BlockStream::EnsureSpace(size_t payload_bytes) {
 }
 
 void BlockStream::CloseBlock(size_t next_payload_bytes) {
+  SCRIPTORIUM_ASSERT(!open_->empty(), "an empty block is never written");
   Position next = open_->position();
   next.offset += open_->block_bytes();
   const uint64_t sequence = open_->sequence() + 1;
@@ -205,6 +227,7 @@ void BlockStream::CloseBlock(size_t next_payload_bytes) {
 }
 
 void BlockStream::OpenBlock(Position position, uint64_t sequence, size_t payload_bytes) {
+  SCRIPTORIUM_ASSERT(open_ == nullptr, "only one block is open at a time");
   geometry_ = segments_.GeometryOf(position.segment);
   position.offset = std::max(position.offset, geometry_.begin);
   const size_t wanted = std::max(max_block_bytes_, RoundUp(BlockBytesFor(payload_bytes), kMaxAlignment));
@@ -218,10 +241,13 @@ void BlockStream::OpenBlock(Position position, uint64_t sequence, size_t payload
 }
 
 BlockStream::Block BlockStream::Take() {
+  SCRIPTORIUM_ASSERT(!empty(), "a block is taken only while a record is waiting");
   if (closed_.empty()) CloseBlock(0);
   Block block = std::move(closed_.front());
   closed_.pop_front();
+  SCRIPTORIUM_ASSERT(block->content_bytes() <= waiting_bytes_, "the waiting bytes include every waiting block");
   waiting_bytes_ -= block->content_bytes();
+  SCRIPTORIUM_ASSERT(empty() == (waiting_bytes_ == 0), "bytes are waiting exactly when records are waiting");
   return block;
 }
 
@@ -236,6 +262,8 @@ void BlockStream::Clear() {
 }
 
 std::optional<Trailer> BlockStream::TakeTrailer(uint64_t sequence) {
+  SCRIPTORIUM_ASSERT(trailers_.empty() || trailers_.front().last_sequence >= sequence,
+                     "the trailer of a segment is taken when its last block becomes durable");
   if (trailers_.empty() || trailers_.front().last_sequence != sequence) return std::nullopt;
   const Trailer trailer = trailers_.front();
   trailers_.pop_front();

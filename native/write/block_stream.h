@@ -2,10 +2,11 @@
 // block has its place on disk from the start, so the position of an appended record is known at once. Not thread-safe:
 // callers must hold a lock.
 //
-// Each segment can be read by itself. It begins with the state of all sublogs and ends with a footer, which lists
-// its records. Room for the footer and one seal record (group_commit.h) always stays free. Until the disk space of the
-// next segment is reserved, batches of log entries must also leave room for small records, such as votes and
-// truncations. A segment starts only with its first record, so an idle journal needs no new one.
+// Each segment can be read by itself. It begins with base records, which hold the state of all sublogs, and ends with a
+// footer, which lists its records. Room for the footer and one seal record (group_commit.h) always stays free. The last
+// bytes before that room are the segment's reserve. Until the next segment has its disk space, only small records, such
+// as votes and truncations, may use the reserve. A segment begins only with its first record, so an idle journal needs
+// no new segment.
 #ifndef SCRIPTORIUM_BLOCK_STREAM_H_
 #define SCRIPTORIUM_BLOCK_STREAM_H_
 
@@ -24,7 +25,7 @@
 
 namespace scriptorium {
 
-// Returns the state of all sublogs. Called while the journal is locked, so it must not lock the journal again.
+// Returns the base records for a new segment. It is called under the journal's mutex, so it must not lock that mutex.
 using BaseSource = std::function<std::vector<BasePayload>()>;
 
 struct NewRecord {
@@ -33,7 +34,7 @@ struct NewRecord {
   std::span<const uint8_t> payload;
 };
 
-// The space that a record needs, or several that must share a block.
+// The space that one record needs, or that a group of records needs which must share a block.
 struct Footprint {
   Footprint(RecordType type, size_t payload_bytes)
       : type(type), payload_bytes(payload_bytes), footer_bytes(HoldsBatch(type) ? 0 : payload_bytes) {}
@@ -41,8 +42,8 @@ struct Footprint {
   explicit Footprint(std::span<const NewRecord> records);
 
   RecordType type;       // Decides how much of a segment's reserve may be used.
-  size_t payload_bytes;  // All but the header of the first record.
-  size_t footer_bytes;   // What the footer repeats.
+  size_t payload_bytes;  // Size of the records, without the record header of the first.
+  size_t footer_bytes;   // Payload bytes that the segment's footer stores again. It copies every record but batches.
 };
 
 class BlockStream {
@@ -51,42 +52,48 @@ class BlockStream {
   // Where to continue writing after recovery.
   struct Start {
     Position position;
-    uint64_t next_sequence;
-    uint64_t next_ordinal;
-    SegmentProgress segment;
+    uint64_t next_sequence;   // Sequence number of the next block.
+    uint64_t next_ordinal;    // Write sequence number of the next record. The disk format calls it the ordinal.
+    SegmentProgress segment;  // What the footer and trailer must say about the records already in this segment.
   };
   struct Appended {
-    uint64_t write_sequence;   // Number of the record. The journal reports this number when the record is durable.
-    Position payload;  // Position of the record's payload on disk.
-    size_t bytes;      // Size of the record, plus any records that were added first to begin a new segment.
+    uint64_t write_sequence;  // Number of the record. The journal reports this number when the record is durable.
+    Position payload;         // Position of the record's payload on disk.
+    size_t bytes;             // Size of the record, plus any records that were added first to begin a new segment.
   };
 
   // Only a block with a single large record can exceed `max_block_bytes`.
   BlockStream(size_t max_block_bytes, const Start& start, SegmentStore& segments, BaseSource base);
 
-  // Holds for the blocks that are opened from now on.
+  // Changes the maximum block size. The block that is open now keeps its old limit.
   void LimitBlocks(size_t max_block_bytes) {
     if (max_block_bytes != max_block_bytes_) unused_blocks_.clear();
     max_block_bytes_ = max_block_bytes;
   }
 
-  // Returns TOO_LARGE if no segment can hold the record, or NO_SPACE if the disk is full and no space was `promised`.
+  // Checks that there is room for `wanted`. Returns TOO_LARGE if no segment can hold it, and NO_SPACE if the disk is
+  // full. `promised` means that AdmitBatches() has already accepted the record, so a full disk does not refuse it.
   Status Admit(const Footprint& wanted, bool promised);
   // Returns NO_SPACE if the disk may lack room for this number of batches. `record_bytes` is their total size.
   Status AdmitBatches(size_t batches, size_t record_bytes);
+  // Returns NO_SPACE unless there is room for a few blocks of small records, such as votes and truncations.
   Status AdmitSmall() { return Admit({RecordType::kCommitHint, size_t{kFewBlocks} * geometry_.alignment}, false); }
   // Returns how many bytes of batches can be moved from older segments to the current segment.
   uint64_t SpaceForMoves();
-  // Size of the sublog states in this segment. 0 (unknown) if the segment began before the journal was opened.
+  // Size in bytes of this segment's base records. 0 (unknown) if the segment began before the journal was opened.
   size_t base_bytes() const { return base_bytes_; }
+  // True if one large batch would reach into the reserve of the current segment.
   bool NearEnd() const;
-  // Appends records to one block, and tells of the last. The caller must first check with Admit() that there is room.
+  // Appends records to one block, and returns the number and position of the last record. The caller must first check
+  // with Admit() that there is room.
   Appended Append(std::span<const NewRecord> records, const Footprint& wanted);
   // Appends the state of all sublogs if the current segment is empty. Returns the number of bytes added.
   size_t BeginSegment();
+  // True if the current segment has its base records.
   bool begun() const { return begun_; }
 
   bool empty() const { return closed_.empty() && open_->empty(); }
+  // Returns the segment of the block that Take() would return.
   uint32_t front_segment() const { return (closed_.empty() ? open_ : closed_.front())->position().segment; }
   // Returns where the block that Take() would return ends.
   Position front_end() const {
@@ -101,14 +108,16 @@ class BlockStream {
 
   // Completes and returns the oldest block that waits to be written. At least one record must be waiting.
   Block Take();
+  // Takes back a block that is no longer needed, to reuse its buffer.
   void Recycle(Block block);
+  // Discards the full blocks that wait to be written. Only a journal that has failed calls this.
   void Clear();
-  // If block number `sequence` is the last of a segment, returns the summary of the segment, without checksums.
+  // If block number `sequence` is the last of a segment, returns the segment's trailer. The caller adds the checksums.
   std::optional<Trailer> TakeTrailer(uint64_t sequence);
 
  private:
   Appended Place(RecordType type, uint64_t sublog, std::span<const uint8_t> payload);
-  int64_t SpaceBehind(const Footprint& wanted) const;
+  int64_t SpaceAfter(const Footprint& wanted) const;
   int64_t BatchReserve() const;
   int64_t ReserveFrom(RecordType type) const;
   Status SpaceLeft();
@@ -125,16 +134,16 @@ class BlockStream {
   size_t max_block_bytes_;
   SegmentStore& segments_;
   const BaseSource base_;
-  Block open_;
+  Block open_;                // The block that receives new records.
   Geometry geometry_;         // Byte range of the current segment in which blocks can be written.
   std::deque<Block> closed_;  // Blocks that wait to be written, oldest first.
   BlockSlabs slabs_;
   std::vector<Block> unused_blocks_;
   uint64_t next_ordinal_;
-  size_t waiting_bytes_ = 0;
+  size_t waiting_bytes_ = 0;  // Size of the records in `closed_` and `open_`.
   size_t base_bytes_ = 0;
   bool begun_;
-  bool at_hand_ = false;  // True once the file of the current segment is known to exist.
+  bool segment_exists_ = false;  // True once the file of the current segment is known to exist.
   SegmentProgress segment_;
   std::deque<Trailer> trailers_;  // Trailers (summaries of full segments) that are not written yet, oldest first.
 };

@@ -1,6 +1,9 @@
+// Implements BlockWindow (block_window.h), the cache of the newest durable blocks.
 #include "write/block_window.h"
 
 #include <algorithm>
+
+#include "base/assert.h"
 
 namespace scriptorium {
 
@@ -15,9 +18,11 @@ BlockStream::Block BlockWindow::Keep(BlockStream::Block block) {
     kept.block = std::move(block);
   }
   const std::lock_guard lock(mutex_);
+  SCRIPTORIUM_ASSERT(kept_.empty() || kept_.back().begin < kept.begin, "blocks enter the window in disk order");
   memory_ += kept.memory();
   kept_.push_back(std::move(kept));
   while (memory_ > max_bytes_) {
+    SCRIPTORIUM_ASSERT(!kept_.empty(), "the window's memory count covers only the blocks that it holds");
     Kept& oldest = kept_.front();
     memory_ -= oldest.memory();
     if (block == nullptr) block = std::move(oldest.block);

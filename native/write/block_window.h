@@ -1,7 +1,8 @@
 // Keeps the newest durable blocks in memory, so that followers near the end of the log need no disk reads. Thread-safe.
 //
-// To keep a block costs more than to append it, because the window is larger than a processor's cache. So once the log
-// has grown by a whole window without a read, no block is kept until the next read.
+// Keeping a block is not free: its buffer cannot be reused at once, so new blocks are built in memory that is not in
+// the processor's cache. So once the log has grown by a whole window without a read, no block is kept until the next
+// read.
 #ifndef SCRIPTORIUM_BLOCK_WINDOW_H_
 #define SCRIPTORIUM_BLOCK_WINDOW_H_
 
@@ -18,9 +19,10 @@ class BlockWindow {
  public:
   explicit BlockWindow(size_t max_bytes) : max_bytes_(max_bytes) {}
 
-  // Returns a block that is no longer needed, so that the caller can reuse its buffer, or null.
+  // Adds a durable block, and evicts the oldest blocks if the window is full. Returns a block whose buffer the caller
+  // can reuse, or null.
   BlockStream::Block Keep(BlockStream::Block block);
-  // Returns false if the data is not in memory.
+  // Copies `bytes` bytes that are stored at position `from` to `to`. Returns false if they are not in memory.
   bool Copy(Position from, size_t bytes, uint8_t* to) const;
 
  private:
@@ -35,7 +37,7 @@ class BlockWindow {
   };
 
   const size_t max_bytes_;
-  mutable std::atomic<size_t> unread_bytes_{0};  // Size of the blocks since the last read.
+  mutable std::atomic<size_t> unread_bytes_{0};  // Size of the blocks that became durable since the last read.
   mutable std::mutex mutex_;
   std::deque<Kept> kept_;  // The recent blocks in memory, sorted by position.
   size_t memory_ = 0;

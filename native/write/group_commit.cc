@@ -1,6 +1,9 @@
+// Implements GroupCommit. group_commit.h explains its threads, its ordering rules and how it handles failures.
 #include "write/group_commit.h"
 
 #include <algorithm>
+
+#include "base/assert.h"
 
 namespace scriptorium {
 namespace {
@@ -27,10 +30,13 @@ GroupCommit::GroupCommit(const Options& options, const Start& start, SegmentStor
       durable_sequence_(start.stream.next_sequence - 1),
       previous_crc_(start.previous_crc),
       segment_previous_crc_(start.stream.segment.previous_crc),
-      told_sequence_(start.told_sequence),
+      last_data_sequence_(start.last_data_sequence),
       zeros_(segments, start.stream.position, [this] { OnPrepared(); }),
       window_(options.window_bytes),
       durable_end_(start.stream.position.Encode()) {
+  SCRIPTORIUM_ASSERT(depth_ >= 1, "at least one block may be in flight");
+  SCRIPTORIUM_ASSERT(options_.driven_by != DrivenBy::kThread || depth_ == 1,
+                     "the writer thread has one block in flight at a time");
   segments_.OnSpace([this] { listener_.OnSpace(); });
   segments_.OnPrepared([this] { OnPrepared(); });
 }
@@ -51,6 +57,8 @@ Result<GroupCommit::Appended> GroupCommit::Append(RecordType type, uint64_t subl
 Result<GroupCommit::Appended> GroupCommit::Append(std::span<const NewRecord> records, const Footprint& wanted,
                                                   bool may_be_promised) {
   const RecordType type = wanted.type;
+  SCRIPTORIUM_ASSERT(type != RecordType::kBase && type != RecordType::kFooter && type != RecordType::kSeal,
+                     "only the write path creates base, footer and seal records");
   Appended appended;
   bool wake;
   {
@@ -61,8 +69,15 @@ Result<GroupCommit::Appended> GroupCommit::Append(std::span<const NewRecord> rec
     if (promised) promised_bytes_ -= record_bytes;
     appended = stream_.Append(records, wanted);
     pending_bytes_ += appended.bytes;
-    if (type == RecordType::kRelease)
-      releases_.emplace_back(appended.write_sequence, Load<uint64_t>(records[0].payload.data()));
+    SCRIPTORIUM_ASSERT(appended.write_sequence + 1 == stream_.next_ordinal(),
+                       "an append returns the write sequence number of the newest record");
+    if (type == RecordType::kRelease) {
+      SCRIPTORIUM_ASSERT(records[0].payload.size() == kReleaseBytes, "a release record holds one segment number");
+      const auto lowest_needed = Load<uint64_t>(records[0].payload.data());
+      SCRIPTORIUM_ASSERT(releases_.empty() || releases_.back().second < lowest_needed,
+                         "each release record frees more segments than the previous one");
+      releases_.emplace_back(appended.write_sequence, lowest_needed);
+    }
     if (type == RecordType::kMovedBatch) last_move_ = appended.write_sequence;
     // Wake the background thread if it must write this record, or if it sleeps until the journal is used again.
     wake = thread_waits_ && (sealed_ || options_.driven_by == DrivenBy::kThread);
@@ -70,25 +85,29 @@ Result<GroupCommit::Appended> GroupCommit::Append(std::span<const NewRecord> rec
     sealed_ = false;
   }
   if (wake) work_.notify_one();
-  // Only the journal's user starts disk writes, by calling Drive(). Ask for a call if the journal itself adds a record.
-  const bool behind = type == RecordType::kMovedBatch || type == RecordType::kRelease;
-  if (behind && options_.driven_by == DrivenBy::kCaller) listener_.OnDriveable();
+  // With kCaller, the caller calls Drive() after its own appends. It does not know about the records that compaction
+  // and the release of segments add, so ask for a call.
+  const bool is_internal = type == RecordType::kMovedBatch || type == RecordType::kRelease;
+  if (is_internal && options_.driven_by == DrivenBy::kCaller) listener_.OnDriveable();
   return appended;
 }
 
 Status GroupCommit::Admit(const Footprint& wanted, bool promised) {
-  // Always take votes and other small records. Their user asks AdmitSmall() before it causes more of them.
+  // The limit on pending bytes does not apply to votes and other small records. Callers bound the number of these
+  // records themselves, by checking AdmitSmall() first.
   const bool is_limited = HoldsBatch(wanted.type) && !promised;
   Status status = is_limited ? AdmitPending(RecordBytes(wanted.payload_bytes)) : AdmitAny(promised);
   return status.ok() ? stream_.Admit(wanted, promised) : status;
 }
 
+// Returns an error if no record at all can be accepted: the journal has failed, is closing or lacks disk space.
 Status GroupCommit::AdmitAny(bool promised) const {
   if (!failure_.ok()) return failure_;
   if (closing_) return Status(Code::kClosed, "the journal was closed");
   return promised ? Status() : space_.shortage();
 }
 
+// Like AdmitAny(), but also returns OVERLOADED if `record_bytes` more would exceed the limit on pending bytes.
 Status GroupCommit::AdmitPending(size_t record_bytes) const {
   if (Status status = AdmitAny(false); !status.ok()) return status;
   if (pending_bytes_ + record_bytes > options_.max_pending_bytes) {
@@ -119,6 +138,7 @@ bool GroupCommit::NearEnd() const {
 
 // Appends a seal, which shows that earlier blocks were durable. A seal never begins a segment.
 void GroupCommit::AppendSeal() {
+  SCRIPTORIUM_ASSERT(!sealed_, "a seal never follows a seal");
   sealed_ = true;
   if (!stream_.begun() || !segments_.Exists(stream_.open_segment())) return;
   seal_sequence_ = stream_.open_sequence();
@@ -140,9 +160,11 @@ bool GroupCommit::Drive(bool wait, bool is_idle) {
     moved = true;
     SubmitWaiting();
   }
+  // Blocks that wait for disk space are not progress: a caller that loops on the result would spin.
   return moved && (closing_ || !BlockedOnSpace());
 }
 
+// Submits waiting blocks until the limit of blocks in flight is reached. Returns true if it submitted any.
 bool GroupCommit::SubmitWaiting() {
   bool submitted = false;
   InFlight next;
@@ -153,6 +175,7 @@ bool GroupCommit::SubmitWaiting() {
   return submitted;
 }
 
+// Moves the oldest waiting block to `next`. Returns false if there is none, or if it cannot be written yet.
 bool GroupCommit::TakeNext(InFlight* next) {
   uint32_t segment;
   {
@@ -175,6 +198,7 @@ bool GroupCommit::TakeNext(InFlight* next) {
     }
   }
   lingering_since_.reset();
+  // The background thread may be writing zeros where this block belongs (zero_filler.h). The block must wait for that.
   while (!zeros_.Reserve(stream_.front_end())) {
     if (options_.driven_by == DrivenBy::kCaller && !closing_) return false;
     lock.unlock();
@@ -187,7 +211,8 @@ bool GroupCommit::TakeNext(InFlight* next) {
   return true;
 }
 
-// Returns false if the file of `segment` is not ready, or if blocks of the previous segment are still in flight.
+// Makes `segment` the file that blocks are written to. Returns false if that file is not ready, or if blocks of the
+// previous segment are still in flight.
 bool GroupCommit::EnterSegment(uint32_t segment) {
   if (segment_.file != nullptr && segment_.header.number == segment) return true;
   if (!in_flight_.empty()) return false;
@@ -214,13 +239,23 @@ bool GroupCommit::EnterSegment(uint32_t segment) {
     const std::lock_guard lock(mutex_);
     waits_for_segment_ = false;
   }
+  SCRIPTORIUM_ASSERT(opened.value().file != nullptr, "a segment that was opened for writing has a file");
   segment_ = std::move(opened.value());
   return true;
 }
 
+// Fills in the header of a block, and starts its write.
 void GroupCommit::Submit(InFlight next) {
   BlockBuffer& block = *next.block;
+  SCRIPTORIUM_ASSERT(!is_short_, "no new block is submitted while earlier blocks wait for disk space");
+  SCRIPTORIUM_ASSERT(block.sequence() == durable_sequence_ + in_flight_.size() + 1,
+                     "blocks are submitted in sequence, without a gap");
+  SCRIPTORIUM_ASSERT(block.position() >= durable_end(), "a block never overwrites durable data");
+  SCRIPTORIUM_ASSERT(in_flight_.empty() || in_flight_.back().header.offset + in_flight_.back().header.block_bytes ==
+                                               block.position().offset,
+                     "each block in flight begins where the previous block ends");
   if (block.position().offset == segment_.header.blocks_begin()) {
+    SCRIPTORIUM_ASSERT(in_flight_.empty(), "the first block of a segment waits until all earlier blocks are durable");
     segment_previous_crc_ = previous_crc_;
     sums_ = std::make_unique<SectorSums>(segment_.header.segment_bytes);
   }
@@ -233,13 +268,16 @@ void GroupCommit::Submit(InFlight next) {
 }
 
 void GroupCommit::Write(const InFlight& block) {
+  SCRIPTORIUM_ASSERT(!failed_, "nothing is written after the journal has failed");
+  SCRIPTORIUM_ASSERT(segment_.file != nullptr && block.block->position().segment == segment_.header.number,
+                     "a block is written to the file of its own segment");
   const BlockHeader& header = block.header;
   const bool sleeps = std::exchange(may_sleep_, false) && header.block_bytes <= kSmallBlockBytes;
   queue_->SubmitAndWait(*segment_.file, block.block->data(), header.block_bytes, header.offset,
                         segment_.header.alignment, header.sequence, sleeps ? kShortWaitMicros : 0);
 }
 
-// Whether blocks must be written again because the disk was full. Returns false while a write is in progress.
+// True if blocks must be written again because the disk was full, and none of their writes is still in progress.
 bool GroupCommit::BlockedOnSpace() const {
   return is_short_ && std::all_of(in_flight_.begin(), in_flight_.end(), [](const InFlight& b) { return b.done; });
 }
@@ -252,6 +290,7 @@ bool GroupCommit::WriteAgain() {
     if (options_.driven_by != DrivenBy::kNobody && !closing_ && Clock::now() < space_.next_try()) return false;
     writing_again_ = true;
   }
+  SCRIPTORIUM_ASSERT(!in_flight_.empty(), "blocks that found the disk full stay in flight until they are written");
   for (InFlight& block : in_flight_) {
     block.done = false;
     Write(block);
@@ -259,7 +298,8 @@ bool GroupCommit::WriteAgain() {
   return true;
 }
 
-// After the disk was full, blocks are written again. Returns true when all these writes have succeeded.
+// Evaluates an attempt to write the blocks in flight, after the disk was found full. Does nothing until all writes of
+// the attempt have ended. Returns true if all succeeded. Otherwise schedules the next attempt.
 bool GroupCommit::SettleSpace() {
   if (completions_.empty() || !BlockedOnSpace()) return false;
   const Status shortage = std::exchange(shortage_, Status());
@@ -283,6 +323,7 @@ bool GroupCommit::SettleSpace() {
   return !is_short_;
 }
 
+// Handles completed writes, and acknowledges the records that are now durable. Returns true if any write completed.
 bool GroupCommit::Collect(bool wait) {
   completions_.clear();
   queue_->Reap(wait, &completions_);
@@ -293,15 +334,19 @@ bool GroupCommit::Collect(bool wait) {
     } else if (!completion.status.ok()) {
       Fail(completion.status);
     }
-    for (InFlight& block : in_flight_) {
-      if (block.header.sequence == completion.tag) block.done = true;
-    }
+    const auto block = std::find_if(in_flight_.begin(), in_flight_.end(),
+                                    [&](const InFlight& other) { return other.header.sequence == completion.tag; });
+    SCRIPTORIUM_ASSERT(block != in_flight_.end() && !block->done, "each write of a block completes exactly once");
+    block->done = true;
   }
   if (!failed_ && (!is_short_ || SettleSpace())) Publish();
   return !completions_.empty();
 }
 
+// Removes the completed blocks at the front of `in_flight_`, makes them readable, and reports them to the listener.
+// A completed block stays in flight until all earlier blocks have completed too.
 void GroupCommit::Publish() {
+  SCRIPTORIUM_ASSERT(!failed_ && !is_short_, "nothing is acknowledged after a write that has not succeeded");
   uint64_t write_sequence = 0;
   size_t bytes = 0;
   std::vector<BlockStream::Block> finished;
@@ -309,25 +354,31 @@ void GroupCommit::Publish() {
   while (!in_flight_.empty() && in_flight_.front().done) {
     InFlight block = std::move(in_flight_.front());
     in_flight_.pop_front();
+    SCRIPTORIUM_ASSERT(block.header.sequence == durable_sequence_ + 1, "blocks are acknowledged in sequence");
     Count(block);
     durable_sequence_ = block.header.sequence;
     last_ordinal = block.block->last_ordinal();
     if (!block.only_seal) {
       write_sequence = last_ordinal;
-      told_sequence_ = block.header.sequence;
+      last_data_sequence_ = block.header.sequence;
     }
     FinishSegment(block.header);
     bytes += block.block->content_bytes();
     const Position end{block.block->position().segment, block.header.offset + block.header.block_bytes};
+    SCRIPTORIUM_ASSERT(end > durable_end(), "the durable end of the journal only moves forward");
     if (BlockStream::Block unused = window_.Keep(std::move(block.block))) finished.push_back(std::move(unused));
     durable_end_.store(end.Encode(), std::memory_order_release);
   }
   if (bytes == 0) return;
   {
     const std::lock_guard lock(mutex_);
+    SCRIPTORIUM_ASSERT(bytes <= pending_bytes_, "the pending bytes include every block in flight");
+    SCRIPTORIUM_ASSERT(last_ordinal < stream_.next_ordinal(), "only records that were appended become durable");
     pending_bytes_ -= bytes;
     for (BlockStream::Block& block : finished) stream_.Recycle(std::move(block));
     for (; !releases_.empty() && releases_.front().first <= last_ordinal; releases_.pop_front()) {
+      SCRIPTORIUM_ASSERT(releases_.front().second <= segment_.header.number,
+                         "the segment that is being written is never released");
       segments_.Release(releases_.front().second);
     }
     if (last_move_ != 0 && last_move_ <= last_ordinal) {
@@ -339,7 +390,7 @@ void GroupCommit::Publish() {
   if (write_sequence != 0) listener_.OnDurable(write_sequence);
 }
 
-// If `last` is the last block of a segment, writes a summary, so that the journal opens faster next time.
+// If `last` is the last block of a segment, has the segment's trailer written. The trailer makes recovery faster.
 void GroupCommit::FinishSegment(const BlockHeader& last) {
   std::optional<Trailer> trailer;
   {
@@ -347,12 +398,16 @@ void GroupCommit::FinishSegment(const BlockHeader& last) {
     trailer = stream_.TakeTrailer(last.sequence);
   }
   if (!trailer) return;
+  SCRIPTORIUM_ASSERT(in_flight_.empty(), "a segment is finished before a block of the next segment is submitted");
+  SCRIPTORIUM_ASSERT(trailer->number == segment_.header.number && trailer->footer_end == last.offset + last.block_bytes,
+                     "a trailer points to the end of its segment's last block");
   trailer->nonce = last.nonce;
   trailer->previous_crc = segment_previous_crc_;
   trailer->last_crc = last.header_crc;
   segments_.Finish(*trailer, std::move(sums_));
 }
 
+// Updates the statistics for a durable block, and triggers the background work that depends on the log's progress.
 void GroupCommit::Count(const InFlight& block) {
   counters_.last_durable_micros = MicrosSince(block.submitted);
   segments_.Written();
@@ -366,12 +421,14 @@ void GroupCommit::Count(const InFlight& block) {
     begun_sequence_ = block.header.sequence;
     segments_.Wake();
   }
+  // Have the next segment made once a quarter of this one is used, so that it is ready in time.
   if (block.header.offset - begin >= (segment_.header.blocks_end() - begin) / 4) {
     segments_.PrepareAhead(uint64_t{segment_.header.number} + 1);
   }
 }
 
 void GroupCommit::Fail(const Status& cause) {
+  SCRIPTORIUM_ASSERT(!cause.ok(), "a journal fails only with an error");
   if (failed_) return;
   failed_ = true;
   // Report a full disk as NO_SPACE, not as a failed journal. Otherwise an operator would suspect a broken disk.
@@ -392,6 +449,7 @@ void GroupCommit::GiveUp(const Status& cause) {
   Fail(cause);
 }
 
+// The background thread with kThread. It writes blocks, waits for the disk, and writes a seal after an idle time.
 void GroupCommit::RunWriter() {
   for (;;) {
     if (Drive(true)) continue;
@@ -416,7 +474,8 @@ void GroupCommit::RunWriter() {
   }
 }
 
-// Writes delayed blocks, repeats writes that failed because the disk was full, and writes a seal after an idle time.
+// The background thread with kCaller. It does only the work that a timer triggers: it writes delayed blocks, repeats
+// writes that failed because the disk was full, and writes a seal after an idle time.
 void GroupCommit::RunTimer() {
   std::unique_lock lock(mutex_);
   while (!closing_ && failure_.ok()) {
@@ -446,7 +505,7 @@ void GroupCommit::RunTimer() {
   AwaitWrites();
 }
 
-// Called when the file of the next segment is ready, or zeros are out of the way. Waiting blocks can now be written.
+// Called when waiting blocks can be written: the next segment's file is ready, or a write of zeros has ended.
 void GroupCommit::OnPrepared() {
   if (options_.driven_by == DrivenBy::kCaller) return listener_.OnDriveable();
   {
@@ -486,6 +545,7 @@ Status GroupCommit::Close() {
   }
   const std::lock_guard lock(disk_mutex_);
   AwaitWrites();
+  SCRIPTORIUM_ASSERT(failed_ || in_flight_.empty(), "a journal that closes without an error has no block in flight");
   segment_.file.reset();
   return failure();
 }
@@ -497,7 +557,8 @@ Status GroupCommit::free_space() const {
 
 Status GroupCommit::blocked_on_space() const {
   const std::lock_guard lock(mutex_);
-  // The writer also waits for a moment while it opens a segment that exists. A full disk does not hold that up.
+  // `waits_for_segment_` is also set briefly while an existing segment is opened, which works on a full disk too.
+  // SpaceToOpen() returns OK in that case.
   const bool waits = waits_for_segment_ && !space_.is_short() && !stream_.empty();
   return waits ? segments_.SpaceToOpen(stream_.front_segment()) : space_.shortage();
 }

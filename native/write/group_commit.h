@@ -1,8 +1,19 @@
 // Group commit: writes many records with one disk write, and acknowledges the records strictly in order.
 //
+// This is the main file of native/write, the journal's write path. Journal (journal/journal.h) passes each record to
+// GroupCommit, which uses the other files of this folder:
+//   block_stream.h   lays out records in blocks, and blocks in segment files
+//   segment_store.h  creates, reuses and deletes segment files in the background
+//   space.h          remembers a full disk, and when to try again
+//   zero_filler.h    writes zeros ahead of the log, which makes small writes faster
+//   block_window.h   keeps the newest blocks in memory for reads
+//   batching.h       can delay a block to collect more records
+//   write_mode.h     chooses the system call that makes a block durable
+//
 // Normal operation. Records are added to the open block (block_stream.h). The open block is submitted when the disk can
-// take another block, unless the batching policy asks for a delay. Each record has a write sequence number. When a block
-// and all earlier blocks are durable, the listener gets the write sequence number of the last record in the block.
+// take another block, unless the batching policy asks for a delay. Each record has a write sequence number. When a
+// block and all earlier blocks are durable, the listener gets the write sequence number of the last record in the
+// block.
 //
 // Threads. With `kThread`, a thread of the engine submits blocks and waits for the disk. With `kCaller`, the caller
 // calls Drive() after appending, and when the event descriptor signals a completed write. This saves two thread
@@ -11,15 +22,16 @@
 // Order. Blocks can complete in any order, but the first block of a segment is submitted only when all earlier blocks
 // are durable. Recovery relies on this.
 //
-// Seals. Only a later block can show that a block was durable. So if no record arrives for 5 ms, a block with one
-// empty record, the seal, is written. Closing the journal also writes a seal.
+// Seals. Recovery must tell a block that was damaged after it was acknowledged from a block whose write a crash cut
+// short. Only the header of a later block can show that a block was durable. So if no record arrives for 5 ms, a block
+// with one empty record, the seal, is written. Closing the journal also writes a seal.
 //
 // Failures. After the first failed write or fsync, the content of the disk is unknown. So nothing more is written or
 // acknowledged (R30). Close() always waits for writes in flight, because the kernel still reads their memory.
 //
-// Full disk. Records are accepted only if disk space is reserved for them (segment_store.h). If the next segment cannot
-// be made all the same, for example without file descriptors, the records wait. They are dropped only if the journal is
-// closed before that. On a copy-on-write file system, a write can fail for lack of space although the segment exists.
+// Full disk. Records are accepted only if disk space is reserved for them (segment_store.h). Creating the next segment
+// can still fail, for example for lack of file descriptors. Accepted records then wait, and are dropped only if the
+// journal is closed first. On a copy-on-write file system, even a write to an existing segment can find the disk full.
 // Each sector of the blocks in flight then has its old or its new content. So all these blocks are written again, with
 // the same bytes to the same places. Until this succeeds, no record is acknowledged, and new records are refused,
 // except batches that AdmitAll() has promised to accept.
@@ -70,7 +82,12 @@ class JournalListener {
   virtual void OnBlockedOnSpace() {}
 };
 
-enum class DrivenBy : uint8_t { kThread, kCaller, kNobody };
+// Says which thread submits blocks and handles completed writes.
+enum class DrivenBy : uint8_t {
+  kThread,  // A background thread of the journal.
+  kCaller,  // The journal's user, by calling Drive(). A background thread handles only timers.
+  kNobody,  // The journal's user, and there is no background thread. For formatting and for deterministic tests.
+};
 
 class GroupCommit {
  public:
@@ -82,11 +99,12 @@ class GroupCommit {
     std::shared_ptr<const BatchingPolicy> batching;
     size_t window_bytes;  // Maximum memory for recent blocks that are kept for reads, in bytes.
   };
+  // The state that recovery found, from which writing continues.
   struct Start {
     BlockStream::Start stream;
-    uint32_t previous_crc;
-    bool sealed;
-    uint64_t told_sequence;  // Number of the last block with data. Later blocks only show that it was durable.
+    uint32_t previous_crc;        // Header checksum of the last block.
+    bool sealed;                  // True if no seal is needed: the last block is a seal, or there is no block.
+    uint64_t last_data_sequence;  // Sequence number of the last block that is not just a seal.
   };
   using Appended = BlockStream::Appended;
 
@@ -96,21 +114,25 @@ class GroupCommit {
   // Starts the background thread, if the options ask for one. Must be called before the first append.
   Status StartThread();
 
+  // Copies a record into the open block. Returns its write sequence number and its position on disk.
   Result<Appended> Append(RecordType type, uint64_t sublog, std::span<const uint8_t> payload);
-  // Appends all records to one block, so that a crash leaves all or none. Tells of the last one.
+  // Appends all records to one block, so that a crash leaves all or none. The result describes the last record.
   Result<Appended> AppendTogether(std::span<const NewRecord> records) {
     return Append(records, Footprint(records), false);
   }
-  // On success, Append() refuses none of these batches for lack of space or memory until the next AdmitAll() call.
+  // Checks that `batches` batches with `record_bytes` bytes in total can be appended. Success is a promise: until the
+  // next AdmitAll() call, Append() refuses none of these batches for lack of space or memory.
   Status AdmitAll(size_t batches, size_t record_bytes);
+  // Returns OK if there is room for some small records, such as votes and truncations.
   Status AdmitSmall();
+  // Changes the maximum number of blocks in flight.
   void LimitDepth(uint32_t depth) {
     // The engine's own thread holds disk_mutex_ while it waits for the disk, and its depth is always 1.
     if (options_.driven_by == DrivenBy::kThread) return;
     const std::lock_guard disk(disk_mutex_);
     depth_ = depth;
   }
-  // Holds for later blocks. Ends the promise of AdmitAll(), which counted on the old size.
+  // Changes the maximum size of later blocks. Cancels the promise of AdmitAll(), which was computed for the old size.
   void LimitBlocks(size_t max_block_bytes) {
     const std::lock_guard lock(mutex_);
     promised_bytes_ = 0;
@@ -127,17 +149,20 @@ class GroupCommit {
   }
   // Begins a segment. Its first block holds the state of all sublogs, and says that all earlier blocks are durable.
   void BeginSegment();
-  // Writes waiting blocks to disk. Call this only if no background thread does so. Returns false if there was nothing
-  // to do. With `wait`, if no write can be started, waits until one completes.
-  // If `is_idle`, the caller has nothing else to do: it may sleep for one small write, but for kShortWaitMicros at
-  // most.
+  // Submits waiting blocks and handles completed writes. Returns false if there was nothing to do. With kThread, only
+  // the background thread may call this.
+  // With `wait`, if no write can be started, waits until one completes. `is_idle` says that the caller has no other
+  // work. The call may then sleep until one small write completes, but for at most kShortWaitMicros.
   bool Drive(bool wait, bool is_idle = false);
+  // Fails the journal for a reason other than a failed write, for example because one of its files was deleted.
   void GiveUp(const Status& cause);
   // Writes all waiting records and ends the background thread. Returns the error if the journal has failed. Idempotent.
   Status Close();
 
+  // Returns the position up to which all blocks are durable.
   Position durable_end() const { return Position::Decode(durable_end_.load(std::memory_order_acquire)); }
-  uint64_t told_sequence() const { return told_sequence_; }
+  // Returns the sequence number of the last durable block that is not just a seal.
+  uint64_t last_data_sequence() const { return last_data_sequence_; }
   // Number of the newest durable block that begins a segment. 0 if none was written since the journal was opened.
   uint64_t begun_sequence() const { return begun_sequence_; }
   Status failure() const;
@@ -153,8 +178,8 @@ class GroupCommit {
   struct InFlight {
     BlockStream::Block block;
     BlockHeader header;
-    bool only_seal;
-    bool done;
+    bool only_seal;  // True if the block holds only a seal, so the listener need not be called for it.
+    bool done;       // True once the write has completed, with or without success.
     std::chrono::steady_clock::time_point submitted;
   };
 
@@ -200,19 +225,21 @@ class GroupCommit {
   mutable std::mutex mutex_;
   std::condition_variable work_;
   BlockStream stream_;
-  size_t pending_bytes_ = 0;
+  size_t pending_bytes_ = 0;        // Size of the records that are appended but not durable yet.
   size_t promised_bytes_ = 0;       // Bytes that AdmitAll() promised to accept, minus the bytes appended since.
   bool waits_for_segment_ = false;  // True while the next block waits for its segment file.
-  bool thread_waits_ = false;
-  Space space_;                 // Says whether blocks lack disk space, and when to write them again.
-  bool writing_again_ = false;  // True while blocks are written again because the disk was full.
+  bool thread_waits_ = false;       // True while the background thread sleeps on `work_`.
+  Space space_;                     // Says whether blocks lack disk space, and when to write them again.
+  bool writing_again_ = false;      // True while blocks are written again because the disk was full.
   std::atomic<bool> closing_{false};
-  bool sealed_;
-  uint64_t seal_sequence_ = 0;
-  // Number of a record that frees old segments → lowest segment to keep. Segments are freed once the record is durable.
+  bool sealed_;                 // True if no record was appended since the last seal.
+  uint64_t seal_sequence_ = 0;  // Sequence number of the block that holds the last seal.
+  // Release records that are not durable yet, as pairs of write sequence number and lowest segment to keep. The older
+  // segments are freed once the record is durable.
   std::deque<std::pair<uint64_t, uint64_t>> releases_;
   uint64_t last_move_ = 0;  // Last record that moves a batch out of an old segment; 0 once the record is durable.
   Status failure_;
+  // Since when, and until when, the batching policy delays the open block. The first is empty without a delay.
   std::optional<std::chrono::steady_clock::time_point> lingering_since_;
   std::chrono::steady_clock::time_point linger_until_;
 
@@ -223,16 +250,16 @@ class GroupCommit {
   uint32_t depth_;
   std::vector<Completion> completions_;
   SegmentStore::Writable segment_;
-  std::unique_ptr<SectorSums> sums_;  // Checksums of all sectors in the segment; null if a restart has lost some.
-  uint64_t durable_sequence_;
-  uint32_t previous_crc_;
-  uint32_t segment_previous_crc_;  // Header checksum of the last block in the previous segment.
-  std::atomic<uint64_t> told_sequence_;
+  std::unique_ptr<SectorSums> sums_;  // Checksums of the segment's sectors; null if an earlier process began it.
+  uint64_t durable_sequence_;         // All blocks up to this sequence number are durable.
+  uint32_t previous_crc_;             // Header checksum of the last submitted block.
+  uint32_t segment_previous_crc_;     // Header checksum of the last block in the previous segment.
+  std::atomic<uint64_t> last_data_sequence_;
   std::atomic<uint64_t> begun_sequence_{0};
   bool failed_ = false;
-  bool may_sleep_ = false;
-  bool is_short_ = false;  // True while blocks must be written again because the disk was full.
-  Status shortage_;        // Last NO_SPACE error of the blocks in flight; OK if there is none.
+  bool may_sleep_ = false;  // True if the next write may sleep until it completes (see Drive()).
+  bool is_short_ = false;   // True while blocks must be written again because the disk was full.
+  Status shortage_;         // Last NO_SPACE error of the blocks in flight; OK if there is none.
   std::atomic<size_t> in_flight_count_{0};
 
   ZeroFiller zeros_;

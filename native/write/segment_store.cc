@@ -1,11 +1,17 @@
+// Implements SegmentStore (segment_store.h). Work() lists the jobs of its background thread, most urgent first.
 #include "write/segment_store.h"
 
 #include <algorithm>
 
+#include "base/assert.h"
+
 namespace scriptorium {
 namespace {
 
+// Returns the sizes of the segments that are smaller than `full_bytes`, by segment number. A journal can start with a
+// small segment, so that a short log uses little disk. Later segments then grow until they reach the full size.
 std::map<uint64_t, uint64_t> SmallSizes(const std::vector<SegmentHeader>& existing, uint64_t full_bytes) {
+  SCRIPTORIUM_ASSERT(!existing.empty(), "an open journal has at least one segment");
   std::map<uint64_t, uint64_t> sizes;
   for (const SegmentHeader& header : existing) {
     if (header.is_small()) sizes[header.number] = header.segment_bytes;
@@ -66,7 +72,8 @@ Status SegmentStore::SpaceFor(uint64_t number) {
   std::unique_lock lock(mutex_);
   for (;;) {
     const uint64_t newest = headers_.rbegin()->first;
-    const bool is_reliable = !unfilled_ || !space_.is_short();
+    // If a reserved file has just run out of space, the other reservations cannot be trusted.
+    const bool is_reliable = !reservation_failed_ || !space_.is_short();
     if (number <= newest + (is_reliable ? reserved_.size() : 0)) return Status();
     // While space is lacking, the background thread or the writer tries again from time to time. Do not wait for it.
     if (space_.is_short() && (options_.own_thread || !is_reliable)) return space_.shortage();
@@ -146,6 +153,7 @@ Result<SegmentStore::Writable> SegmentStore::OpenForWriting(uint64_t number) {
   return opened;
 }
 
+// Opens a segment for the writer, together with the checksums of what its sectors held before (prior_content.h).
 Result<SegmentStore::Writable> SegmentStore::OpenExisting(uint64_t number) {
   if (Status status = CheckPresent(); !status.ok()) return status;
   SegmentHeader header;
@@ -168,6 +176,7 @@ bool SegmentStore::Prepared(uint64_t number) {
   PrepareAhead(number);
   std::lock_guard lock(mutex_);
   if (headers_.find(number) != headers_.end()) return number != unopened_;
+  // After an error other than a shortage, let the writer go on: OpenForWriting() tries again and reports the error.
   return !preparing_ && tried_ >= number && !space_.is_short();
 }
 
@@ -300,10 +309,12 @@ SegmentHeader SegmentStore::NewHeader(uint64_t number) {
   return header;
 }
 
-// The functions below expect that the caller holds the mutex. They release it only for disk work and callbacks.
+// The functions below, up to RunOnce(), release the mutex during disk work and callbacks. Those that take `lock` expect
+// that the caller holds it.
 
 // Reserves disk space for one more segment.
 Status SegmentStore::Reserve(std::unique_lock<std::mutex>& lock) {
+  SCRIPTORIUM_ASSERT(lock.owns_lock() && !reserving_, "one thread at a time reserves disk space");
   reserving_ = true;
   const uint64_t bytes = SizeOf(headers_.rbegin()->first + reserved_.size() + 1);
   std::optional<uint64_t> free_segment;
@@ -338,7 +349,9 @@ Result<uint64_t> SegmentStore::FindSpace(std::optional<uint64_t> free_segment, u
   return status.ok() ? Result<uint64_t>(number) : status;
 }
 
+// Makes the segment `number`, and tries a second file if the first is faulty.
 Status SegmentStore::Prepare(std::unique_lock<std::mutex>& lock, uint64_t number) {
+  SCRIPTORIUM_ASSERT(lock.owns_lock() && !preparing_, "one segment is made at a time");
   preparing_ = true;
   tried_ = std::max(tried_, number);
   Status status = Make(lock, number);
@@ -349,7 +362,9 @@ Status SegmentStore::Prepare(std::unique_lock<std::mutex>& lock, uint64_t number
   return status;
 }
 
+// Turns the first reserved file into the segment `number`. Reserves a file first if there is none.
 Status SegmentStore::Make(std::unique_lock<std::mutex>& lock, uint64_t number) {
+  SCRIPTORIUM_ASSERT(!headers_.contains(number), "an existing segment is never made again");
   changed_.wait(lock, [&] { return !reserving_; });
   if (reserved_.empty()) {
     if (Status status = Reserve(lock); !status.ok()) {
@@ -357,6 +372,7 @@ Status SegmentStore::Make(std::unique_lock<std::mutex>& lock, uint64_t number) {
       return status;
     }
   }
+  SCRIPTORIUM_ASSERT(!reserved_.empty(), "a segment is made only from reserved disk space");
   const SegmentHeader header = NewHeader(number);
   const uint64_t free_segment = reserved_.front();
   lock.unlock();
@@ -367,13 +383,16 @@ Status SegmentStore::Make(std::unique_lock<std::mutex>& lock, uint64_t number) {
   const bool is_useless = !made.ok() && code != Code::kClosed && code != Code::kExhausted;
   if (is_useless) (void)files_.Remove(JoinPath(options_.directory, FreeSegmentName(free_segment)));
   lock.lock();
+  SCRIPTORIUM_ASSERT(!reserved_.empty() && reserved_.front() == free_segment,
+                     "no other thread takes the file from which a segment is being made");
   if (made.ok() || is_useless) reserved_.pop_front();
-  unfilled_ = made.status().is_short();
-  if (unfilled_) {
+  reservation_failed_ = made.status().is_short();
+  if (reservation_failed_) {
     free_segments_.insert(free_segments_.end(), reserved_.begin(), reserved_.end());
     reserved_.clear();
   }
   if (made.ok()) {
+    SCRIPTORIUM_ASSERT(made.value().header.number == number, "a new segment has the number that was asked for");
     headers_[number] = made.value().header;
     made_ = std::move(made.value());
   }
@@ -381,6 +400,7 @@ Status SegmentStore::Make(std::unique_lock<std::mutex>& lock, uint64_t number) {
   return made.status();
 }
 
+// Records the result of an attempt to get disk space, and calls the OnSpace() callback if a shortage began or ended.
 void SegmentStore::NoteSpace(std::unique_lock<std::mutex>& lock, const Status& tried) {
   if (!space_.Tried(tried, Space::Clock::now()) || !on_space_) return;
   const auto callback = on_space_;
@@ -393,18 +413,19 @@ bool SegmentStore::DueToRetry() const {
   return options_.own_thread && space_.is_short() && space_.next_try() <= Space::Clock::now();
 }
 
+// Does the most urgent piece of background work. Returns false if there is none.
 bool SegmentStore::Work(std::unique_lock<std::mutex>& lock) {
   if (unopened_ != 0 && DueToRetry()) {
     TryToOpen(lock);
   } else if ((wanted_ > tried_ || DueToRetry()) && !preparing_) {
-    // If space was lacking for a segment that nobody has asked this thread for, try to make the next one.
+    // During a shortage, try to make the next segment even if none was requested. Success shows that it has ended.
     const uint64_t number = space_.is_short() ? std::max(wanted_, headers_.rbegin()->first + 1) : wanted_;
     // Ignore errors here: the writer tries again when it needs the segment, and then reports the error.
     if (headers_.find(number) == headers_.end()) (void)Prepare(lock, number);
     tried_ = number;
     if (!space_.is_short() || headers_.find(number) != headers_.end()) CallPrepared(lock);
   } else if (!finished_.empty()) {
-    WriteTrailerOf(lock);
+    WriteNextTrailer(lock);
   } else if (freed_ < released_) {
     Free(lock);
   } else if (free_segments_.size() > (give_up_free_segments_ ? 0 : options_.max_free_segments)) {
@@ -425,7 +446,9 @@ void SegmentStore::CallPrepared(std::unique_lock<std::mutex>& lock) {
   lock.lock();
 }
 
+// Tests whether the segment that the writer could not open, for lack of descriptors or memory, can be opened now.
 void SegmentStore::TryToOpen(std::unique_lock<std::mutex>& lock) {
+  SCRIPTORIUM_ASSERT(unopened_ != 0, "opening is retried only after it has failed");
   const std::string path = PathOf(unopened_);
   lock.unlock();
   const Status status = files_.Open(path, OpenMode::kReadWrite, options_.volume.direct).status();
@@ -436,6 +459,7 @@ void SegmentStore::TryToOpen(std::unique_lock<std::mutex>& lock) {
   CallPrepared(lock);
 }
 
+// Checks that the journal's files are still in place, and calls the OnLost() callback if they are not.
 void SegmentStore::Inspect(std::unique_lock<std::mutex>& lock) {
   next_poll_ = Space::Clock::time_point::max();
   written_ = false;
@@ -446,7 +470,9 @@ void SegmentStore::Inspect(std::unique_lock<std::mutex>& lock) {
   lock.lock();
 }
 
-void SegmentStore::WriteTrailerOf(std::unique_lock<std::mutex>& lock) {
+// Writes the trailer of the oldest finished segment. Errors are ignored: without a trailer, recovery reads the blocks.
+void SegmentStore::WriteNextTrailer(std::unique_lock<std::mutex>& lock) {
+  SCRIPTORIUM_ASSERT(!finished_.empty(), "a trailer is written only for a finished segment");
   Finished finished = std::move(finished_.front());
   finished_.pop_front();
   const auto found = headers_.find(finished.trailer.number);
@@ -462,7 +488,10 @@ void SegmentStore::WriteTrailerOf(std::unique_lock<std::mutex>& lock) {
   lock.lock();
 }
 
+// Removes the released segments from the journal, oldest first. If the blob store has created a file `kept-N.log` to
+// ask for segment N, the segment is renamed to that. Any other segment becomes a free segment, or is deleted.
 void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
+  SCRIPTORIUM_ASSERT(freed_ < released_, "segments are freed only after they were released");
   const uint64_t below = released_;
   std::vector<uint64_t> numbers;
   for (auto at = headers_.begin(); at != headers_.end() && at->first < below; at = headers_.erase(at)) {
@@ -487,7 +516,7 @@ void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
   }
   if (status.ok()) status = files_.SyncDirectory(options_.directory);
   lock.lock();
-  // Without the list nothing was freed. The next release tries these again.
+  // If the directory could not be listed, no file was touched. List the segments again, so the next release frees them.
   if (!names.ok()) {
     for (const uint64_t number : numbers) headers_[number] = SegmentHeader();
   }
@@ -506,6 +535,7 @@ void SegmentStore::RemoveFreeSegment(std::unique_lock<std::mutex>& lock) {
 }
 
 bool SegmentStore::RunOnce() {
+  SCRIPTORIUM_ASSERT(!options_.own_thread, "background work runs either on the store's thread or on the caller's");
   std::unique_lock lock(mutex_);
   return Work(lock);
 }
@@ -517,9 +547,9 @@ void SegmentStore::Run() {
     if (Work(lock)) continue;
     const auto callback = on_idle_;
     lock.unlock();
-    const bool more = callback && callback();
+    const bool has_more_work = callback && callback();
     lock.lock();
-    if (more) continue;
+    if (has_more_work) continue;
     const auto changed = [&] { return stopped_ || notices_ != noticed; };
     const auto next = space_.is_short() ? std::min(space_.next_try(), next_poll_) : next_poll_;
     if (next == Space::Clock::time_point::max()) {
@@ -528,7 +558,7 @@ void SegmentStore::Run() {
       changed_.wait_until(lock, next, changed);
     }
   }
-  while (!finished_.empty()) WriteTrailerOf(lock);
+  while (!finished_.empty()) WriteNextTrailer(lock);
 }
 
 }  // namespace scriptorium

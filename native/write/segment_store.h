@@ -1,12 +1,12 @@
 // Creates and deletes the segment files of an open journal. A background thread does most of this work, so that writes
 // need not wait for it. Errors in the thread do not stop the journal, because no acknowledged data depends on this
-// work. Some unneeded segments become free segments (free_segment.h). A free segment is not overwritten before its new
-// name is durable. Otherwise a crash could bring back the old name with the new content.
+// work. Some unneeded segments are renamed and kept for reuse, as free segments (format/free_segment.h). A free segment
+// is not overwritten before its new name is durable. Otherwise a crash could bring back the old name with new content.
 //
 // A segment is made in two steps. First the store reserves disk space: it takes a free segment, or creates one. This is
-// quick, and shows whether the disk is full. If the thread is late, whoever appends batches does it instead, before
-// they take the room that is kept for votes (block_stream.h). Then the thread writes the file's headers, which
-// needs no more space.
+// quick, and shows whether the disk is full. Then the background thread writes the file's headers, which needs no more
+// space. If the background thread is late, the appending thread takes the first step itself. It does so before a batch
+// uses the end of the current segment, which is kept for votes in case the disk is full (block_stream.h).
 #ifndef SCRIPTORIUM_SEGMENT_STORE_H_
 #define SCRIPTORIUM_SEGMENT_STORE_H_
 
@@ -50,13 +50,15 @@ class SegmentStore {
     DirectoryLock* lock = nullptr;  // Used to detect that the directory was moved or replaced.
   };
 
-  // `dead`: numbers of unneeded segments. `free_segments`: numbers of unused files that can become new segments.
+  // `existing`: the segments that recovery found. `dead`: numbers of released segments whose files still exist.
+  // `free_segments`: numbers of unused files that can become new segments.
   SegmentStore(FileSystem& files, Options options, const std::vector<SegmentHeader>& existing,
                const std::vector<uint64_t>& dead, std::vector<uint64_t> free_segments);
   ~SegmentStore();
   Status Start();
 
-  // Returns the size with which a segment is made: less than the full one while the log is young.
+  // Returns the size in bytes with which a segment is made. The first segments of a journal may be smaller than later
+  // ones.
   uint64_t SizeOf(uint64_t number) const;
   // Returns the block range of a segment, which need not exist yet.
   Geometry GeometryOf(uint64_t number) const;
@@ -66,24 +68,29 @@ class SegmentStore {
   // Returns OK, or why no new segment can be made. When this changes, OnSpace()'s callback is called, on any thread.
   Status space() const;
   void OnSpace(std::function<void()> callback);
-  // Like space(), but OK if segment `number` exists and nothing has kept it from being opened.
+  // Like space(), but returns OK if segment `number` exists and the last attempt to open it did not fail.
   Status SpaceToOpen(uint64_t number) const;
+  // True if a segment with a lower number than `number` exists.
   bool AnyBelow(uint64_t number) const;
-  // Only the writer calls OpenForWriting(). It fails if a file that is still needed has disappeared from the directory.
   struct Writable {
     std::unique_ptr<File> file;
     SegmentHeader header;
-    PriorContent prior;
+    PriorContent prior;  // What the file's sectors held before this use of the file.
   };
+  // Opens a segment for GroupCommit, and makes it first if necessary. Fails if the file of any segment that is still
+  // needed has disappeared from the directory.
   Result<Writable> OpenForWriting(uint64_t number);
+  // Makes the segment on the calling thread, unless it exists.
   Status Ensure(uint64_t number);
   // True if OpenForWriting() would not block. If false, wait for the callback of OnPrepared() and try again.
   bool Prepared(uint64_t number);
   void OnPrepared(std::function<void()> callback);
+  // Opens a segment for reads. The store keeps up to kMaxReadingFiles files open for later calls.
   Result<std::shared_ptr<File>> OpenForReading(uint64_t number);
   Result<std::unique_ptr<File>> OpenFile(uint64_t number) {
     return files_.Open(PathOf(number), OpenMode::kReadWrite, options_.volume.direct);
   }
+  // Asks the background thread to make the segment, and returns at once.
   void PrepareAhead(uint64_t number);
   // Call this when all blocks of a full segment are durable. Its trailer and the sector checksums are written later.
   void Finish(const Trailer& trailer, std::unique_ptr<SectorSums> sums);
@@ -91,7 +98,8 @@ class SegmentStore {
   void Release(uint64_t number);
   // True if the segment is unneeded. Its file may already be reused for new data, so discard what was read from it.
   bool Released(uint64_t number) const;
-  // Call this after writing a block. If the directory or a needed file is gone, OnLost's callback is called soon after.
+  // Call this after writing a block. Within about a second, the background thread then checks that the directory and
+  // all needed files still exist. If not, it calls the callback of OnLost().
   void Written();
   void OnLost(std::function<void(const Status&)> callback);
   // Removes all free segments in the background. Call this when the disk has no room for blocks.
@@ -117,7 +125,7 @@ class SegmentStore {
   Status Make(std::unique_lock<std::mutex>& lock, uint64_t number);
   bool Work(std::unique_lock<std::mutex>& lock);
   bool DueToRetry() const;
-  void WriteTrailerOf(std::unique_lock<std::mutex>& lock);
+  void WriteNextTrailer(std::unique_lock<std::mutex>& lock);
   void Free(std::unique_lock<std::mutex>& lock);
   Result<Writable> OpenExisting(uint64_t number);
   void TryToOpen(std::unique_lock<std::mutex>& lock);
@@ -137,14 +145,14 @@ class SegmentStore {
 
   FileSystem& files_;
   const Options options_;
-  const std::map<uint64_t, uint64_t> small_sizes_;  // By the number of the segment, which need not exist yet.
+  const std::map<uint64_t, uint64_t> small_sizes_;  // Sizes of existing and future small segments, by their numbers.
   mutable std::mutex mutex_;
   std::condition_variable changed_;
-  std::map<uint64_t, SegmentHeader> headers_;
-  std::optional<MadeSegment> made_;  // A new segment that the writer has not opened yet.
-  std::deque<std::pair<uint64_t, std::shared_ptr<File>>> reading_;
-  uint64_t wanted_ = 0;
-  uint64_t tried_ = 0;  // Highest segment number that the store has tried to make.
+  std::map<uint64_t, SegmentHeader> headers_;  // Existing segments by number. A released one may have a blank header.
+  std::optional<MadeSegment> made_;            // A new segment that the writer has not opened yet.
+  std::deque<std::pair<uint64_t, std::shared_ptr<File>>> reading_;  // Files that are open for reads, oldest first.
+  uint64_t wanted_ = 0;  // Highest segment number that the store was asked to make.
+  uint64_t tried_ = 0;   // Highest segment number that the store has tried to make.
   Space space_;
   std::function<void()> on_prepared_;
   std::function<void()> on_space_;
@@ -153,19 +161,20 @@ class SegmentStore {
   std::function<void(const Status&)> on_lost_;
   std::atomic<bool> written_{false};  // True if blocks were written since the last check that their files still exist.
   Space::Clock::time_point next_poll_ = Space::Clock::time_point::max();
-  uint64_t notices_ = 0;  // Counts calls of Notify(), so that the background thread misses none.
-  bool preparing_ = false;
+  uint64_t notices_ = 0;           // Counts calls of Notify(), so that the background thread misses none.
+  bool preparing_ = false;         // True while a thread makes a segment.
   bool reserving_ = false;         // True while a thread reserves disk space.
   std::deque<uint64_t> reserved_;  // Numbers of the free segments that will be the next segments.
-  bool unfilled_ = false;  // True if the disk had no room for a reserved file. So it may have none for the others.
+  bool reservation_failed_ =
+      false;  // True if the last attempt to make a segment hit a shortage although its file was reserved.
   uint64_t next_new_free_segment_ = kFirstNewFreeSegment;
   struct Finished {
     Trailer trailer;
     std::unique_ptr<SectorSums> sums;
   };
-  std::deque<Finished> finished_;  // Full segments whose trailer is not written yet.
-  uint64_t released_ = 0;          // Segments below this number are unneeded.
-  uint64_t freed_ = 0;             // The store tried to delete all segments below this number. It tries only once.
+  std::deque<Finished> finished_;        // Full segments whose trailer is not written yet.
+  uint64_t released_ = 0;                // Segments below this number are unneeded.
+  uint64_t freed_ = 0;                   // Free() has run for all segments below this number, with or without success.
   std::vector<uint64_t> free_segments_;  // Numbers of segment files that can be reused.
   bool give_up_free_segments_ = false;
   std::atomic<bool> stopped_{false};

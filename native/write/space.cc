@@ -1,3 +1,4 @@
+// Implements Space (space.h), and sets the size of the reserve at the end of each segment.
 #include "write/space.h"
 
 #include <algorithm>
@@ -21,7 +22,7 @@ bool Space::Tried(const Status& made, Clock::time_point now) {
     shortage_ = Status();
     pause_ = kFirstPause;
   } else if (is_short()) {
-    next_try_ = now + pause_;  // another error says nothing about the room, and must not be met again at once
+    next_try_ = now + pause_;  // Another error does not show whether the shortage has ended. Pause, and try again.
   }
   return is_short() != lacked;
 }

@@ -1,5 +1,6 @@
-// Remembers whether a new segment can be made, or whether disk space, descriptors or memory are missing. Only an
-// attempt shows this, so the class stores the last result. Not thread-safe.
+// Remembers whether writing is held up by a shortage of disk space, file descriptors or memory, and when to try again.
+// Only an attempt shows whether a shortage has ended, so the class stores the last result. The pause between attempts
+// doubles from 0.1 to 5 seconds. Not thread-safe.
 #ifndef SCRIPTORIUM_SPACE_H_
 #define SCRIPTORIUM_SPACE_H_
 
@@ -14,9 +15,10 @@ class Space {
  public:
   using Clock = std::chrono::steady_clock;
 
-  // Stores whether a disk write lacked space, memory or descriptors. Returns true on a change. Other errors only delay
-  // the next try.
+  // Records the result of an attempt to write or to make a segment. Returns true if a shortage has begun or ended.
+  // An error that is not a shortage only delays the next attempt.
   bool Tried(const Status& made, Clock::time_point now);
+  // Call this after files were freed. The next attempt is then due at once.
   void Freed();
 
   // Returns NO_SPACE or RESOURCE_EXHAUSTED with the cause while resources are missing, else OK.
@@ -33,8 +35,8 @@ class Space {
   Clock::time_point next_try_;
 };
 
-// Bytes at a segment's end that are reserved for terms, votes and truncations until the next segment has its disk
-// space.
+// Returns the size of a segment's reserve: its last bytes, which only votes, truncations and other small records may
+// use until the next segment has its disk space. `capacity` is the number of bytes that the segment has for blocks.
 uint64_t ReservedBytes(uint64_t capacity, uint32_t alignment);
 
 }  // namespace scriptorium

@@ -1,3 +1,4 @@
+// Implements the choice of a write mode (write_mode.h).
 #include "write/write_mode.h"
 
 #include "base/aligned_buffer.h"
@@ -16,6 +17,7 @@ Result<ChosenQueue> Make(FileSystem& files, WriteMode mode, uint32_t depth) {
   return chosen;
 }
 
+// Tests a write queue by writing one block of zeros to the file `scratch`.
 Status Try(WriteQueue& queue, File& scratch, uint32_t alignment) {
   AlignedBuffer bytes(alignment, kMaxAlignment);
   std::memset(bytes.data(), 0, bytes.size());
@@ -55,7 +57,7 @@ Result<ChosenQueue> ChooseQueue(FileSystem& files, const std::string& directory,
         chosen.ok() ? Try(*chosen.value().queue, *scratch.value(), volume.alignment) : chosen.status();
     // A full disk refuses the test write only after the system has accepted the write mode. So the mode works.
     if (status.ok() || (chosen.ok() && status.code() == Code::kNoSpace)) return chosen;
-    // A ring that gets no memory for its requests says nothing about the next mode.
+    // If io_uring lacks memory for its requests, the next mode may still work, because it needs no such memory.
     const bool tries_next = !wanted && mode == WriteMode::kRing && chosen.ok();
     if (status.code() == Code::kExhausted && !tries_next) return status;
     if (!wanted) continue;

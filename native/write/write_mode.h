@@ -1,4 +1,5 @@
-// Chooses the first write mode that is known to sync on a directory's file system and that passes a test write.
+// Chooses how a journal makes its blocks durable: with io_uring, with a synchronous write, or with a write followed by
+// fdatasync. The first mode wins that is known to sync on the directory's file system and that passes a test write.
 #ifndef SCRIPTORIUM_WRITE_MODE_H_
 #define SCRIPTORIUM_WRITE_MODE_H_
 
@@ -10,13 +11,14 @@
 
 namespace scriptorium {
 
-// A ring always has room for so many writes, so that the limit can be raised later. That takes no further page.
+// Upper limit for the number of concurrent block writes. An io_uring is always created with this many entries, so that
+// an open journal's limit can be raised. A smaller ring would save no memory.
 inline constexpr uint32_t kMaxBlocksInFlight = 64;
 
 struct ChosenQueue {
   WriteMode mode = WriteMode::kSync;
   std::unique_ptr<WriteQueue> queue;
-  uint32_t depth = 1;
+  uint32_t depth = 1;  // Maximum number of concurrent writes.
 };
 
 // Returns BAD_OPTION if the file system might not sync in this mode. No test write shows this, for example on FUSE.

@@ -1,24 +1,30 @@
+// Implements ZeroFiller (zero_filler.h). A "piece" is one write of zeros.
 #include "write/zero_filler.h"
 
 #include <algorithm>
 #include <utility>
 
+#include "base/assert.h"
+
 namespace scriptorium {
 namespace {
 
-// So many blocks earn one piece, in proportion to their size. Larger, rarer pieces made the slowest blocks slower.
+// The size of the next piece is updated after this many blocks. Larger, rarer pieces raised the tail latency of blocks.
 constexpr uint32_t kBlocksPerPiece = 10;
-// The next segment is made when a quarter of the current one is used, so zeros need more than 4/3 of the log's speed.
+// Bytes of zeros to write for each 100 bytes of small blocks. The next segment is made when a quarter of the current
+// one is used, and must be filled during the other three quarters. So this must be more than 133.
 constexpr uint32_t kZerosPercent = 160;
-// A piece in the current segment makes the next block flush the file's metadata, so such pieces must be rare.
+// Minimum size of a piece in the segment that is being written. Such a piece makes the next block's write flush the
+// file's metadata, so these pieces must be rare.
 constexpr uint32_t kMinNearPieceBytes = 256 << 10;
-// A thread that is late does not catch up in one burst, which would delay blocks.
+// Maximum size of a piece. If the background thread is late, it must not catch up in one burst that delays blocks.
 constexpr uint32_t kMaxPieceBytes = 768 << 10;
 
 }  // namespace
 
 bool ZeroFiller::Reserve(Position end) {
   const std::lock_guard lock(mutex_);
+  SCRIPTORIUM_ASSERT(end >= reserved_, "the range that is protected from zeros never shrinks");
   reserved_ = end;
   refused_ = piece_ && *piece_ < end;
   return !refused_;
@@ -39,8 +45,10 @@ void ZeroFiller::Count(uint32_t block_bytes) {
   if (IsDue()) segments_.Wake();
 }
 
-// Returns where to look for the next hole. The caller of this function, and of the next one, must hold the mutex.
-Position ZeroFiller::Next() const { return std::max(filled_, Position{reserved_.segment, reserved_.offset + kGapBytes}); }
+// Returns where to look for the next hole. Callers of Next() and IsDue() must hold the mutex.
+Position ZeroFiller::Next() const {
+  return std::max(filled_, Position{reserved_.segment, reserved_.offset + kGapBytes});
+}
 
 bool ZeroFiller::IsDue() const { return earned_ > (Next().segment == reserved_.segment ? kMinNearPieceBytes : 0); }
 
@@ -58,7 +66,8 @@ bool ZeroFiller::Step() {
   return true;
 }
 
-// Writes a piece into the first hole at or after `from`. Returns where to go on; nothing if the segment is done.
+// Writes a piece into the first hole at or after `from`. Returns where to continue, or nothing if the segment has no
+// more holes or an error occurred.
 std::optional<Position> ZeroFiller::Fill(Position from, uint32_t bytes) {
   const Volume& volume = segments_.options().volume;
   Result<std::unique_ptr<File>> file = segments_.OpenFile(from.segment);
@@ -69,6 +78,7 @@ std::optional<Position> ZeroFiller::Fill(Position from, uint32_t bytes) {
   if (hole.begin == hole.end || hole.end > kMaxSegmentBytes) return std::nullopt;
   if (end <= begin) return Position{from.segment, static_cast<uint32_t>(hole.end)};
   if (!zeros_) zeros_.emplace(kMaxPieceBytes, kMaxAlignment);
+  SCRIPTORIUM_ASSERT(end - begin <= zeros_->size(), "a piece is no larger than the buffer of zeros");
   if (!BeginPiece({from.segment, static_cast<uint32_t>(begin)})) return from;
   Status status = WriteFully(*file.value(), zeros_->data(), end - begin, begin, volume.alignment);
   EndPiece();
@@ -78,9 +88,10 @@ std::optional<Position> ZeroFiller::Fill(Position from, uint32_t bytes) {
   return Position{from.segment, static_cast<uint32_t>(end)};
 }
 
-// Returns false if the log has passed `at` meanwhile.
+// Announces a piece at `at`, so that no block is written there meanwhile. Returns false if blocks have reached `at`.
 bool ZeroFiller::BeginPiece(Position at) {
   const std::lock_guard lock(mutex_);
+  SCRIPTORIUM_ASSERT(!piece_ && !refused_, "one piece of zeros is written at a time");
   if (at < reserved_) return false;
   piece_ = at;
   return true;
@@ -89,6 +100,7 @@ bool ZeroFiller::BeginPiece(Position at) {
 void ZeroFiller::EndPiece() {
   {
     const std::lock_guard lock(mutex_);
+    SCRIPTORIUM_ASSERT(piece_.has_value(), "only a piece that has begun can end");
     piece_.reset();
     if (!std::exchange(refused_, false)) return;
   }

@@ -2,11 +2,12 @@
 //
 // A new segment is only reserved disk space: a hole, which reads as zeros. A durable write into a hole also changes the
 // file's metadata, and so costs a second flush. Writing zeros first avoids that, but the disk gets each byte twice.
-// This pays for small blocks only. So small blocks earn zeros, a piece at a time, which the background thread writes
-// into the first hole ahead of the log: in the current segment, or else in the next one.
+// That pays off only for small blocks. So each small block adds to a budget of zeros. The segment store's background
+// thread spends the budget in single writes, called pieces. Each piece goes into the first hole ahead of the log: in
+// the current segment, or else in the next one.
 //
-// Zeros only replace holes, so they never change what a file reads as, and recovery need not know about them. The one
-// danger is a piece that lands on a block. So the writer reserves each block's place before it writes there.
+// Zeros only replace holes, so they never change what a file reads as, and recovery need not know about them. The only
+// danger is that a piece overwrites a block. So the writer calls Reserve() before it writes each block.
 #ifndef SCRIPTORIUM_ZERO_FILLER_H_
 #define SCRIPTORIUM_ZERO_FILLER_H_
 
@@ -28,14 +29,15 @@ class ZeroFiller {
   // Zeros keep this distance from the log, so that the log does not reach a piece while the piece is being written.
   static constexpr uint32_t kGapBytes = 512 << 10;
 
-  // `end`: where the log ends. `on_free` is called, on any thread, when a reservation that was refused can be repeated.
+  // `end` is where the log ends now. `on_free` is called, on any thread, when a refused Reserve() can be repeated.
   ZeroFiller(SegmentStore& segments, Position end, std::function<void()> on_free)
       : segments_(segments), on_free_(std::move(on_free)), reserved_(end) {}
 
   // Keeps zeros away from everything before `end`. Returns false if a piece is being written there right now.
   bool Reserve(Position end);
+  // Blocks until the piece that made Reserve() return false is written.
   void AwaitPiece();
-  // Call this for each durable block.
+  // Call this for each durable block. Small blocks add to the budget of zeros.
   void Count(uint32_t block_bytes);
   // Writes one piece; returns false if none is due. Only the journal's background work calls this.
   bool Step();
@@ -53,13 +55,13 @@ class ZeroFiller {
 
   std::mutex mutex_;
   std::condition_variable piece_ended_;
-  Position reserved_;
+  Position reserved_;              // Blocks may be written up to this position, so zeros must not.
   Position filled_{};              // No hole before this position is worth filling.
   std::optional<Position> piece_;  // Start of the piece that is being written.
   bool refused_ = false;           // True if a reservation was refused because of this piece.
-  uint32_t earned_ = 0;            // Size of the next piece.
-  uint32_t blocks_ = 0;            // Blocks since the last decision about a piece, and their bytes.
-  uint32_t bytes_ = 0;
+  uint32_t earned_ = 0;            // The budget: size of the next piece in bytes.
+  uint32_t blocks_ = 0;            // Number of blocks since the budget was last updated.
+  uint32_t bytes_ = 0;             // Total size of these blocks.
 };
 
 }  // namespace scriptorium

@@ -20,7 +20,7 @@ NODE_API_MODULE(rule, Initialize)`;
 const MUTANTS = [
   ['an answer before the sync', 'const uint64_t durable = finished_.tail;', 'const uint64_t durable = state_.tail;'],
   ['a gap before an append', 'number_at(kPrevIndex) != state_.tail ||', ''],
-  ['a commit index beyond the log', 'std::min(heard_->commit, *tail)', 'heard_->commit'],
+  ['a commit index beyond the log', 'std::min(contact_->commit, *tail)', 'contact_->commit'],
 ] as const;
 
 const folder = temporaryDirectory();

@@ -10,10 +10,17 @@ export interface RulePatch {
   readonly replace: string;
 }
 
+/** An assertion could stop a planted bug before a test sees it, and nothing would then show that the test works. */
+const WITHOUT_ASSERTIONS = `#include "base/assert.h"
+#undef SCRIPTORIUM_ASSERT
+#define SCRIPTORIUM_ASSERT(condition, invariant) void()
+`;
+
+/** Returns the source of the fast path with the patch applied and its assertions switched off. */
 export function ruleWith({ find, replace }: RulePatch): string {
   const parts = readFileSync(join(ROOT, 'native/link/fast_path.cc'), 'utf8').split(find);
   assert.equal(parts.length, 2, find);
-  return parts.join(replace);
+  return WITHOUT_ASSERTIONS + parts.join(replace);
 }
 
 export const objectsOf = (...names: readonly string[]): string[] =>
