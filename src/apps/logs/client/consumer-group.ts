@@ -1,6 +1,11 @@
 /**
- * A consumer group, as its consumers see it. To receive is to wait for an offer (a read), to reserve records (an operation,
- * whose answer is only a token), to read what the token stands for, and to count each delivery as it is handed out.
+ * The client side of a consumer group: a set of consumers that share the records of one named log. The group's state is
+ * in the state machine (../state/group.ts). A consumer receives records in four steps:
+ *
+ * 1. It waits for an offer. This is a read that returns when the group has records to hand out.
+ * 2. It reserves records. This is a replicated operation, which returns only a token for the reservation.
+ * 3. It reads which records the token stands for, and then reads their bytes.
+ * 4. Right before it passes a record to the application, it has the state machine count a delivery of that record.
  */
 
 import { systemClock } from '../../../base/clock.ts';
@@ -8,18 +13,17 @@ import type { Semaphore } from '../../../base/concurrency.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { checkArgument, FUNCTION, integer, matching, optionsCheck, rule, SIGNAL } from '../../../base/options.ts';
 import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
-import { MAX_STORED_BYTES } from '../format/out-of-line.ts';
 import { type DeadLetter, encodeDeadLetter } from '../format/dead-letter.ts';
 import {
+  type DeadLetterRange,
   FROM_END,
   fitsDeadLetter,
-  GROUP_STATS,
   GROUP_LETTERS,
   GROUP_OPERATION,
+  GROUP_STATS,
   GROUP_STATUS_QUERY,
   type GroupStatus,
   LETTERS_QUERY,
-  type DeadLetterRange,
   MAX_PENDING,
   OFFER,
   OFFER_QUERY,
@@ -29,6 +33,7 @@ import {
   SEND_BACK,
 } from '../format/groups.ts';
 import { NAME } from '../format/names.ts';
+import { MAX_STORED_BYTES } from '../format/out-of-line.ts';
 import type { Decoder } from './decoder.ts';
 import { readLetters, readLocated } from './group-records.ts';
 import { beginLoop } from './loop.ts';
@@ -37,7 +42,7 @@ import { Reservation, retry, type Taken } from './reservation.ts';
 import { groupGone, type Sender } from './sender.ts';
 import { WorkLoop, type WorkOptions } from './work.ts';
 
-/** Options of `NamedLog.group`. Those that are given replace the settings of a group that exists; the others stay. */
+/** Options of `NamedLog.group`. If the group exists, the given options replace its settings, and the rest are kept. */
 export interface GroupOptions {
   /**
    * Milliseconds that a consumer has to acknowledge a record before it is delivered again, up to 30 days.
@@ -50,15 +55,16 @@ export interface GroupOptions {
    */
   readonly maxPending?: number;
   /**
-   * After so many deliveries without an acknowledgement, a record moves to `deadLetter`, which must be given too. With 1,
-   * there is a second if a consumer falls silent over the first in `work` or in a batch: its handler may never have begun.
+   * After this many deliveries without an acknowledgement, a record moves to `deadLetter`, which must be given too.
+   * With 1, a record still gets a second delivery if its consumer stops responding during the first, in `work` or in a
+   * batch, because another record may have crashed the consumer before this record's handler began.
    * @defaultValue no bound
    */
   readonly maxDeliveries?: number;
-  /** Name of the log that gets each exhausted record once, and takes no other appends. See `deadLetters`. */
+  /** Name of the log that gets each record that has used up `maxDeliveries`, once. It takes no other appends. */
   readonly deadLetter?: string;
   /**
-   * Where a new group begins: an index, or `'end'` for what is appended from then on. A group that exists goes on.
+   * Where a new group begins: an index, or `'end'` for records appended from now on. Ignored if the group exists.
    * @defaultValue `firstIndex`
    */
   readonly from?: number | 'end';
@@ -67,7 +73,7 @@ export interface GroupOptions {
 /** Options of `consume`. */
 export interface ConsumeOptions {
   /**
-   * Maximum number of records that are taken at once: 1 to 1,000. The deadline of each begins when it is handed out.
+   * Maximum number of records that are taken at once: 1 to 1,000. A record's deadline begins when it is handed out.
    * @defaultValue 1
    */
   readonly max?: number;
@@ -84,14 +90,15 @@ export interface ReceiveOptions extends ConsumeOptions {
   readonly waitMillis?: number;
 }
 
-/** What `retryDeadLetters` has done. */
+/** The result of `retryDeadLetters`. */
 export interface Retried {
-  /** Number of dead letters that it has sent back. */
+  /** Number of dead letters that were sent back to the group. */
   readonly count: number;
-  /** Some are left, since 10,000 that were sent back wait already. Call again when the group has worked on those. */
+  /** True if the call stopped early because 10,000 resent records are waiting. Call again when they are handled. */
   readonly hasMore: boolean;
 }
 
+/** The part of `Access` (named-log.ts) that a group needs to reach the cluster. */
 interface GroupAccess {
   readonly service: LogService;
   readonly suspects: Semaphore;
@@ -99,8 +106,9 @@ interface GroupAccess {
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
 
-/** A longer wait is made of several, so that a worker that has fallen silent is noticed. */
+/** Longest wait of one request. A longer wait is split into several requests, so that a dead worker is noticed. */
 const LONGEST_WAIT_MILLIS = 10_000;
+/** Time that a worker gets to answer, on top of the time for which the request may wait. */
 const ANSWER_MILLIS = 5000;
 
 const A_NAME = matching('1 to 200 characters of ASCII without spaces', NAME);
@@ -123,7 +131,7 @@ export class ConsumerGroup<Value = Uint8Array> {
   readonly #options: GroupOptions;
   readonly #access: GroupAccess;
   readonly #decode: Decoder<Value>;
-  /** Kept for good, so that a later group of the same name is never taken for this one. */
+  /** The group's id. It is never refreshed, so that a new group with the same name is not mistaken for this group. */
   #id: Promise<number> | null = null;
 
   /** @internal */
@@ -141,7 +149,7 @@ export class ConsumerGroup<Value = Uint8Array> {
   }
 
   /**
-   * Makes the group; the log need not exist yet. `work`, `receive` and `consume` do that too.
+   * Creates the group; the log need not exist yet. `work`, `receive` and `consume` also create it.
    * @example await orders.group('mail', { from: 'end' }).create();
    * @throws FULL, also beyond 100 groups in a log; NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
@@ -151,10 +159,12 @@ export class ConsumerGroup<Value = Uint8Array> {
   }
 
   /**
-   * Calls `handler` for each record, and extends the deadline while it runs. If it returns, the record is acknowledged; if it
-   * throws, the record comes again after a growing pause. A record over which a consumer has fallen silent is tried alone.
-   * Outlives a time without a leader. Resolves when the last handler has ended after `signal` was aborted, the client was
-   * closed, or the log was closed and the group is done with it.
+   * Calls `handler` for each record, and extends the record's deadline while the handler runs. If the handler returns,
+   * the record is acknowledged. If it throws, the record is delivered again after a growing pause. A record whose last
+   * consumer stopped responding is handled alone. The loop keeps running while the cluster has no leader.
+   *
+   * The work ends when `signal` is aborted, the client is closed, or the log is closed and the group has handled all of
+   * it. The promise resolves when the last handler has then finished.
    * @example await group.work(async ({ index }) => console.log(index), { concurrency: 8, signal });
    * @throws RANGE_GONE until `skipTrimmed`; GROUP_GONE, FULL, BAD_OPTION.
    */
@@ -170,9 +180,9 @@ export class ConsumerGroup<Value = Uint8Array> {
   }
 
   /**
-   * Resolves with the oldest records that nobody holds, as soon as there is one; with none if the time is up. Each counts as
-   * delivered. One whose deadline has passed before comes alone. If it rejects, records that it may have taken come again,
-   * after `ackMillis` at the latest.
+   * Resolves with the oldest records that no consumer holds, as soon as there is one, or with an empty list after
+   * `waitMillis`. Each returned record counts as delivered. A record that has missed a deadline before is returned
+   * alone. If the call rejects, any records that it has taken become available again, after `ackMillis` at the latest.
    * @example const messages = await group.receive({ max: 10, waitMillis: 20_000 });
    * @throws RANGE_GONE until `skipTrimmed`; LOG_CLOSED if no record will ever come; GROUP_GONE, FULL, BAD_OPTION,
    * NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
@@ -192,15 +202,17 @@ export class ConsumerGroup<Value = Uint8Array> {
         const messages = taken.filter((_, position) => areDelivered[position]).map(({ message }) => message);
         if (messages.length > 0 || taken.length === 0 || systemClock.now() >= end) return messages;
       } catch (error) {
-        void cancelAll(taken); // it may have to wait for the cluster, and the caller has a deadline
+        // Not awaited: cancelling may have to wait for the cluster, and the caller has a deadline.
+        void cancelAll(taken);
         throw error;
       }
     }
   }
 
   /**
-   * Yields records and waits for more, until `signal` is aborted, or the log is closed and the group is done with it. It
-   * outlives a time without a leader. Only what is yielded counts as delivered; when the loop is left, the rest is given back.
+   * Yields records and waits for more, until `signal` is aborted, or the log is closed and the group has handled all of
+   * it. Keeps running while the cluster has no leader. Only yielded records count as delivered. When the loop ends,
+   * records that were taken but not yielded are given back.
    * @example for await (const message of group.consume({ signal })) await message.ack();
    * @throws RANGE_GONE until `skipTrimmed`; GROUP_GONE, FULL, BAD_OPTION, CLOSED.
    */
@@ -223,7 +235,8 @@ export class ConsumerGroup<Value = Uint8Array> {
   }
 
   /**
-   * Yields the dead letters of this group that were neither sent back nor trimmed, the oldest first. `value` is that of `Message`.
+   * Yields this group's dead letters, oldest first, except those that were sent back or trimmed. `value` is the decoded
+   * record, as in `Message`.
    * @example for await (const { index, deliveries } of group.deadLetters()) console.log(index, deliveries);
    * @throws GROUP_GONE if there is no such group; NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
@@ -241,11 +254,11 @@ export class ConsumerGroup<Value = Uint8Array> {
   }
 
   /**
-   * Sends back what `deadLetters` yields, to this group only. Each record keeps its index, and its deliveries count from 1
-   * again. No letter is sent back twice, so after an error, just call again.
+   * Sends the records that `deadLetters` yields back to this group, and to no other. Each record keeps its index, and
+   * its deliveries count from 1 again. No dead letter is sent back twice, so after an error, just call again.
    * @example const { count } = await group.retryDeadLetters();
-   * @throws GROUP_GONE, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED,
-   * CLOSED.
+   * @throws GROUP_GONE, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
+   * DEADLINE_EXCEEDED, CLOSED.
    */
   async retryDeadLetters(): Promise<Retried> {
     const log = this.#log;
@@ -273,21 +286,19 @@ export class ConsumerGroup<Value = Uint8Array> {
   }
 
   /**
-   * How far the group has come; null if there is no such group.
+   * Resolves with the group's progress, or with null if there is no such group.
    * @example const lag = (await group.status())?.lag;
    * @throws NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async status(): Promise<GroupStatus | null> {
-    return GROUP_STATS.decode(
-      await this.#access.read(GROUP_STATUS_QUERY.encode({ log: this.#log, group: this.name })),
-    );
+    return GROUP_STATS.decode(await this.#access.read(GROUP_STATUS_QUERY.encode({ log: this.#log, group: this.name })));
   }
 
   /**
-   * Gives up the records that the log dropped before the group was done with them, and resolves with their number.
+   * Skips the records that were trimmed from the log before the group had handled them. Resolves with their number.
    * @example const lost = await group.skipTrimmed();
-   * @throws GROUP_GONE, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED,
-   * CLOSED.
+   * @throws GROUP_GONE, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
+   * DEADLINE_EXCEEDED, CLOSED.
    */
   async skipTrimmed(): Promise<number> {
     const id = await this.#open();
@@ -295,7 +306,7 @@ export class ConsumerGroup<Value = Uint8Array> {
   }
 
   /**
-   * Forgets how far the group has come. The log keeps its records, and the group's consumers get GROUP_GONE.
+   * Deletes the group and its progress. The log keeps its records, and the group's consumers get GROUP_GONE.
    * @example await group.delete();
    * @throws NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
@@ -303,6 +314,7 @@ export class ConsumerGroup<Value = Uint8Array> {
     await this.#access.sender.ask({ kind: GROUP_OPERATION.remove, log: this.#log, group: this.name });
   }
 
+  /** Creates the group or updates its settings, once for this object, and resolves with the group's id. */
   #open(): Promise<number> {
     const { from = 0, ackMillis = 0, maxPending = 0, maxDeliveries = 0, deadLetter = '' } = this.#options;
     this.#id ??= this.#access.sender
@@ -320,7 +332,7 @@ export class ConsumerGroup<Value = Uint8Array> {
     return this.#id;
   }
 
-  /** Does not make the group: its name may be a typing error. */
+  /** Looks up where the group's dead letters are. Does not create the group, because its name may be a typing error. */
   async #letters(): Promise<{ id: number; letters: DeadLetterRange }> {
     const found = GROUP_LETTERS.decode(
       await this.#access.read(LETTERS_QUERY.encode({ log: this.#log, group: this.name })),
@@ -329,13 +341,13 @@ export class ConsumerGroup<Value = Uint8Array> {
     return found;
   }
 
-  /** What a failed attempt may have reserved counts as no delivery, so it is safe to ask again. */
+  /** Calls `#take`, and retries temporary failures. That is safe, because a lost reservation counts as no delivery. */
   async #takeWithRetries(options: ConsumeOptions): Promise<Taken<Value>[]> {
     const take = () => this.#take(options, systemClock.now() + LONGEST_WAIT_MILLIS);
     return (await retry(take, () => options.signal?.aborted === true)) ?? [];
   }
 
-  /** Waits for records until the time `end`. */
+  /** Reserves and reads up to `max` records. If there are none, waits until `end`, a time on `systemClock`. */
   async #take({ max = 1, signal }: ConsumeOptions, end: number): Promise<Taken<Value>[]> {
     const id = await this.#open();
     for (;;) {
@@ -348,7 +360,7 @@ export class ConsumerGroup<Value = Uint8Array> {
     }
   }
 
-  /** Null if `signal` is aborted. */
+  /** Waits up to `millis` for the group to have work, and resolves with the offer. Null if `signal` is aborted. */
   async #offer(id: number, max: number, millis: number, signal: AbortSignal | undefined): Promise<Offer | null> {
     const waitMillis = Math.min(millis, LONGEST_WAIT_MILLIS);
     const query = OFFER_QUERY.encode({ log: this.#log, id, nowMillis: 0, max, waitMillis });
@@ -369,6 +381,7 @@ export class ConsumerGroup<Value = Uint8Array> {
     throw new ScriptoriumError('RANGE_GONE', `${what}; skipTrimmed() goes on without them`);
   }
 
+  /** Reserves up to `max` records and reads their bytes. Records that cannot be read are given back. */
   async #reserve(id: number, offer: Offer, max: number): Promise<Taken<Value>[]> {
     const log = this.#log;
     const { sender, read } = this.#access;
@@ -379,10 +392,11 @@ export class ConsumerGroup<Value = Uint8Array> {
     const keptAlive: (() => void)[] = [];
     try {
       const reserved = RESERVED.decode(await read(RESERVED_QUERY.encode({ log, id, token })));
-      for (const one of reserved) {
-        const reservation = new Reservation(one, token, offer.ackMillis, send);
-        unread.set(one.index, { reservation, deliveries: one.deliveries + 1 });
-        // Else consumers of a slow archive would take the records from each other for ever.
+      for (const entry of reserved) {
+        const reservation = new Reservation(entry, token, offer.ackMillis, send);
+        unread.set(entry.index, { reservation, deliveries: entry.deliveries + 1 });
+        // Renew the reservation during the read. Otherwise, if the records are in a slow archive, every reservation
+        // would expire before its read ends, and consumers would take the records from each other forever.
         keptAlive.push(reservation.keepAlive());
       }
       return (await readLocated(read, log, offer, reserved)).flatMap((record) => {
@@ -403,7 +417,11 @@ export class ConsumerGroup<Value = Uint8Array> {
     }
   }
 
-  /** The bytes may be on the scribes, so the operation brings them. Resolves with the number of records that moved. */
+  /**
+   * Moves the offer's records that have used up `maxDeliveries` to the dead-letter log, and resolves with how many were
+   * moved. The state machine cannot read flushed records, so the consumer reads the bytes and sends them along. A
+   * record that is too long for a command takes two operations; see `longDeadLetter` in ../format/groups.ts.
+   */
   async #moveDeadLetters(id: number, offer: Offer): Promise<number> {
     const log = this.#log;
     const { sender, read } = this.#access;

@@ -1,4 +1,7 @@
-/** Follows one log. A page is asked for only when the one before is consumed, so a slow follower holds one page. */
+/**
+ * Implements `NamedLog.follow`: reads one log page by page, and waits for new records at its end. A page is the answer
+ * to one read. The next page is requested only when the last is consumed, so a slow follower holds just one page.
+ */
 import type { LogService } from '../../../node/client/log-service.ts';
 import {
   CHANGES,
@@ -14,27 +17,31 @@ import { beginLoop } from './loop.ts';
 import { type PageFetcher, readPage } from './page-fetcher.ts';
 import type { Position } from './position.ts';
 
+/** How many followers of one client may wait with a request of their own. Further followers share one request. */
 const MAX_WAITING_READS = 128;
 
-/** For all followers of one client. The keys are the names of logs. */
+/** Creates the `LongPolls` that all followers of one client share. Its keys are the names of logs. */
 export function pollsOfLogs(service: LogService, deadlineMillis: number | undefined): LongPolls {
   let mark = NO_MARK;
   const changes: ChangeRequest = {
     query: () => CHANGES_QUERY.encode({ prefix: '', mark, waitMillis: WAIT_MILLIS }),
     changedKeys(answer) {
-      const heard = CHANGES.decode(answer);
-      mark = heard.mark;
-      return heard.logs;
+      const changed = CHANGES.decode(answer);
+      mark = changed.mark;
+      return changed.logs;
     },
   };
   return new LongPolls(service, changes, MAX_WAITING_READS, deadlineMillis);
 }
 
-/** The page at `position`, even if it is empty. */
+/** Reads the page at `position` without waiting for new records, so the page may be empty. */
 export const pageAt = (reads: LongPolls, position: Position, signal: AbortSignal): Promise<Page> =>
   readPage((query) => reads.ask(query, signal), position.query());
 
-/** Yields the records of the pages until `signal` is aborted or the service stops. `pages` gets a signal of its own, which ends with this. */
+/**
+ * Yields the records of each page from `pages`, until `signal` is aborted or the service stops. `pages` is called with
+ * a separate signal, which is also aborted when this generator ends.
+ */
 export async function* recordsUntil<Item>(
   service: LogService,
   signal: AbortSignal | undefined,
@@ -55,6 +62,7 @@ export async function* recordsUntil<Item>(
   }
 }
 
+/** Yields the records of one log from `position` on, a page at a time. Ends after the last page of a closed log. */
 export async function* pagesOfLog(
   reads: LongPolls,
   pages: PageFetcher,
@@ -75,7 +83,7 @@ export async function* pagesOfLog(
   const fetchPage = pages.forReader((query) => reads.ask(query, signal), signal);
   const after = (page: Page): Promise<Page> =>
     page.end < page.nextIndex ? fetchPage(position.query()) : reads.next(poll, signal);
-  // The first read does not wait: until it has fixed the log's id and the first index, a gap could not be seen.
+  // The first read does not wait. It establishes the log's id and our index, which are needed to detect a later gap.
   for (let page = await pageAt(reads, position, signal); ; page = await after(page)) {
     position.pass(page);
     yield page.records;

@@ -1,15 +1,22 @@
-/** Reads the records that a group knows by their indexes: from its log, or from its dead letters. */
+/**
+ * Reads the bytes of records for a consumer group, whose state has only their indexes. The bytes are normally in the
+ * group's log. For a dead letter ("letter" for short), they are in the group's dead-letter log.
+ */
 import { type DeadLetter, parseDeadLetter } from '../format/dead-letter.ts';
 import { logIdAt } from '../format/epochs.ts';
 import type { DeadLetterRange, Located, Offer } from '../format/groups.ts';
 import type { LogRecord, Page } from '../format/queries.ts';
 import { readPage } from './page-fetcher.ts';
 
+/** Sends a query to a worker, and resolves with the answer. */
 type Ask = (query: Uint8Array) => Promise<Uint8Array>;
 
 const MAX_LETTERS_IN_PAGE = 1000;
 
-/** Leaves out what was trimmed or deleted meanwhile: the group still has it pending, so the next offer tells of it. */
+/**
+ * Reads the `wanted` records, each from `log` or from its dead letter. Records that were trimmed or deleted meanwhile
+ * are left out. They are not lost silently: they stay pending in the group, and its next offer reports them as trimmed.
+ */
 export async function readLocated(
   ask: Ask,
   log: string,
@@ -28,7 +35,10 @@ export async function readLocated(
   return records;
 }
 
-/** Yields the dead letters of one group a page at a time, each with its index in their log, which others may share. */
+/**
+ * Yields the dead letters of the group `owner`, a page at a time. `at` is a letter's index in the dead-letter log.
+ * Several groups may share that log, so letters of other groups are skipped.
+ */
 export async function* readLetters(
   ask: Ask,
   owner: Pick<DeadLetter, 'log' | 'group'>,
@@ -56,6 +66,7 @@ function letterIn(record: Uint8Array): DeadLetter | null {
 const pageAt = (ask: Ask, log: string, from: number, limit: number): Promise<Page> =>
   readPage(ask, { log, from, sinceMillis: 0, limit, waitMillis: 0 });
 
+/** Reads the records with the ascending `indexes`. Omits records that the log with the id `logId` no longer has. */
 async function readIndexes(ask: Ask, log: string, logId: number, indexes: readonly number[]): Promise<LogRecord[]> {
   const runs = runsOf(indexes).map(async ({ from, end }) => {
     const records: LogRecord[] = [];
@@ -69,7 +80,7 @@ async function readIndexes(ask: Ask, log: string, logId: number, indexes: readon
   return (await Promise.all(runs)).flat();
 }
 
-/** Joins ascending indexes that follow each other. */
+/** Groups ascending indexes into ranges of consecutive indexes. `end` is exclusive. */
 function runsOf(indexes: readonly number[]): { from: number; end: number }[] {
   const runs: { from: number; end: number }[] = [];
   for (const index of indexes) {

@@ -1,7 +1,12 @@
 /**
- * The reads of all who wait for a change through one client: followers of logs, or watchers of queries. They outlive a time
- * without a leader, and a bounded number of requests is under way, so that commands and queries still pass: the first wait with a
- * request each, which is fastest, and all others share one request for what has changed, after which they read again in turn.
+ * Long polling for all readers of one client that wait for a change: followers of named logs, or watchers of a typed
+ * state machine's queries. A long poll is a read that the worker holds until it has something new to return.
+ *
+ * There may be thousands of readers, and one request for each would crowd out the client's other calls. So only the
+ * first `maxWaitingReads` readers wait with a request of their own, which is fastest. All further readers share one
+ * request that asks which keys (such as names of logs) have changed, and read again when their key is named.
+ *
+ * Reads are retried while the cluster has no leader.
  */
 
 import { onAbort } from '../../../base/abort.ts';
@@ -10,22 +15,23 @@ import { type ErrorCode, isScriptoriumError } from '../../../base/errors.ts';
 import type { LogService } from '../../../node/client/log-service.ts';
 import { beginLoop } from './loop.ts';
 
-/** After this, a reader asks again, and so learns if its worker is cut off from the others. */
+/** How long one long poll waits. The reader then asks again, and so notices if its worker is cut off. */
 export const WAIT_MILLIS = 5000;
-/** Most reads at a time that do not wait. */
+/** Maximum number of concurrent plain reads, which are reads that the worker answers at once. */
 const MAX_PLAIN_READS = 64;
 const DEADLINE_MILLIS = { default: 5000, max: 600_000 };
 const RETRY_MILLIS = 50;
 const DEADLINES: readonly ErrorCode[] = ['DEADLINE_BEFORE_SEND', 'DEADLINE_EXCEEDED'];
 
-/** The shared request. It remembers up to where it has heard. */
+/** The shared request that asks which keys have changed. An implementation remembers which changes it has seen. */
 export interface ChangeRequest {
-  /** Waits for at most WAIT_MILLIS. */
+  /** Encodes the query, which must wait at the worker for at most WAIT_MILLIS. */
   query(): Uint8Array;
-  /** The keys that have changed since the last answer; null if any may have. */
+  /** Decodes an answer into the keys that have changed since the previous answer. Null if any key may have changed. */
   changedKeys(answer: Uint8Array): readonly string[] | null;
 }
 
+/** The read that one reader repeats, and the key whose changes can affect its answer. */
 export interface LongPoll<Answer> {
   readonly key: string;
   query(waitMillis: number): Uint8Array;
@@ -40,7 +46,9 @@ interface Watcher {
   reject(error: unknown): void;
 }
 
-/** Each reader passes a signal of its own. When it is aborted, its calls reject at once. */
+/**
+ * Runs the reads of many readers. Each reader passes its own signal; aborting it rejects that reader's calls at once.
+ */
 export class LongPolls {
   readonly #service: LogService;
   readonly #changes: ChangeRequest;
@@ -48,7 +56,7 @@ export class LongPolls {
   readonly #deadlineMillis: number;
   #waitingReads = 0;
   #plainReads = 0;
-  /** Those whose turn to read has not come. */
+  /** Callbacks that start the plain reads that are waiting for a free slot, oldest first. */
   readonly #queue = new Set<() => void>();
   readonly #watchers = new Map<string, Set<Watcher>>();
   #isWatching = false;
@@ -65,12 +73,15 @@ export class LongPolls {
     this.#deadlineMillis = deadlineMillis;
   }
 
-  /** If the answer would have nothing new, this waits for a while, or until the key has changed. Ask again then. */
+  /**
+   * Performs the read `poll`. If its answer has nothing new, first waits for a change of its key, or for a while. The
+   * returned answer may still have nothing new, so callers call this in a loop.
+   */
   next<Answer>(poll: LongPoll<Answer>, signal: AbortSignal): Promise<Answer> {
     return this.#waitingReads < this.#maxWaitingReads ? this.#waitAlone(poll, signal) : this.#watch(poll, signal);
   }
 
-  /** For a query that does not wait. */
+  /** Sends a query that the worker answers at once. Queues the query if MAX_PLAIN_READS are already running. */
   async ask(query: Uint8Array, signal: AbortSignal): Promise<Uint8Array> {
     if (this.#plainReads < MAX_PLAIN_READS) this.#plainReads++;
     else await this.#turn(signal);
@@ -83,6 +94,7 @@ export class LongPolls {
     }
   }
 
+  /** Resolves when a plain read that has finished passes its slot to the caller. */
   #turn(signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
     return new Promise((resolve, reject) => {
@@ -105,13 +117,13 @@ export class LongPolls {
     try {
       return poll.decode(await this.read(poll.query(WAIT_MILLIS), WAIT_MILLIS, signal));
     } finally {
-      // A worker does not hear of an abort over the network, so the request counts until its time is up.
+      // An abort is not sent to the worker, so the request keeps waiting there, and counts until its wait has ended.
       if (signal.aborted) idleClock.setTimer(WAIT_MILLIS, release);
       else release();
     }
   }
 
-  /** Listens before it reads, so that no change falls in between. */
+  /** Waits through the shared request. Registers for changes before reading, so that no change in between is missed. */
   async #watch<Answer>(poll: LongPoll<Answer>, signal: AbortSignal): Promise<Answer> {
     const { key } = poll;
     const watchers = this.#watchers.get(key) ?? new Set<Watcher>();
@@ -119,10 +131,10 @@ export class LongPolls {
     const changed = new Promise<void>((resolve, reject) => {
       watcher = { resolve, reject };
     });
-    changed.catch(() => {}); // not awaited if the answer has something
+    changed.catch(() => {}); // Avoids an unhandled rejection: `changed` is not awaited if the answer has news.
     this.#watchers.set(key, watchers.add(watcher));
     const cancel = onAbort(signal, () => watcher.reject(signal.reason));
-    if (!this.#isWatching) void this.#hearOfChanges();
+    if (!this.#isWatching) void this.#watchChanges();
     try {
       const answer = poll.decode(await this.ask(poll.query(0), signal));
       if (poll.isIdle(answer)) await changed;
@@ -134,7 +146,8 @@ export class LongPolls {
     }
   }
 
-  async #hearOfChanges(): Promise<void> {
+  /** Repeats the shared request for as long as there are watchers, and wakes the watchers whose keys have changed. */
+  async #watchChanges(): Promise<void> {
     this.#isWatching = true;
     const loop = beginLoop(this.#service);
     try {
@@ -155,7 +168,7 @@ export class LongPolls {
     }
   }
 
-  /** For a query that waits up to `waitMillis`. It does not count against the bounds. */
+  /** Sends a query that may wait up to `waitMillis`, and retries until it is answered. No concurrency limit applies. */
   async read(query: Uint8Array, waitMillis: number, signal: AbortSignal): Promise<Uint8Array> {
     for (;;) {
       const answer = await this.#attempt(query, waitMillis, signal);
@@ -163,7 +176,7 @@ export class LongPolls {
     }
   }
 
-  /** Null, after a short pause, if nobody answers at the moment. */
+  /** Sends the query once. After a temporary failure or a missed deadline, pauses briefly and resolves with null. */
   async #attempt(query: Uint8Array, waitMillis: number, signal: AbortSignal): Promise<Uint8Array | null> {
     const deadlineMillis = Math.min(waitMillis + this.#deadlineMillis, DEADLINE_MILLIS.max);
     signal.throwIfAborted();

@@ -1,15 +1,19 @@
-/** What a consumer, follower or watcher needs to end in good order. */
+/**
+ * Ties a long-running read loop (of a consumer, follower or watcher) to the client or node that serves it. When that
+ * service shuts down, it aborts the loop and waits for the loop to clean up.
+ */
 
 import { onAbort } from '../../../base/abort.ts';
 import type { LogService } from '../../../node/client/log-service.ts';
 
 interface Loop {
-  /** Aborted with the caller's signal, when the service begins to stop, and by `end`. */
+  /** Aborted when the caller's signal is aborted, when the service begins to stop, or when `end` is called. */
   readonly signal: AbortSignal;
-  /** A service that stops waits for this. */
+  /** Reports that the loop has finished. A service that is stopping waits for this call. */
   end(): void;
 }
 
+/** Registers a loop with `service`. The caller must call `end` on the result when the loop finishes. */
 export function beginLoop(service: LogService, signal?: AbortSignal): Loop {
   const own = new AbortController();
   const abort = (): void => own.abort();

@@ -15,6 +15,7 @@ export interface ReleaseOptions {
   readonly delayMillis?: number;
 }
 
+/** Sends an operation on one record of a group, such as an ack. Resolves with 1, or with 0 if the token is stale. */
 export type SendSettlement = (settlement: Pick<Settle, 'kind' | 'index' | 'token' | 'millis'>) => Promise<number>;
 
 export const MAX_MILLIS = 30 * 24 * 3600 * 1000;
@@ -32,9 +33,9 @@ export class Message<Value = Uint8Array> implements LogRecord {
   readonly index: number;
   readonly timestampMillis: number;
   readonly bytes: Uint8Array;
-  /** How often the record was handed out, this time included. A consumer that was lost just as it got it counts too. */
+  /** Number of deliveries so far, including this one. A delivery counts even if its consumer died on receiving it. */
   readonly deliveries: number;
-  /** A fencing token for other systems: a later delivery of the record has a higher one. */
+  /** A fencing token for other systems: a later delivery of the same record has a higher token. */
   readonly token: number;
   readonly #send: SendSettlement;
   readonly #decode: Decoder<Value>;
@@ -53,14 +54,17 @@ export class Message<Value = Uint8Array> implements LogRecord {
     this.#decode = decode;
   }
 
-  /** What the log's decoder makes of `bytes`; without one, the bytes. Throws what that throws, so one bad record fails alone. */
+  /**
+   * The decoded record, or `bytes` if the log has no decoder. It is decoded on first use, so a decoder's error is
+   * thrown here, and affects only this record.
+   */
   get value(): Value {
     this.#value ??= this.#decode(this.bytes);
     return this.#value;
   }
 
   /**
-   * Whether an `ack` or `release` has taken effect, or has lost its answer.
+   * True if an `ack` or `release` has taken effect, or may have because its outcome is unknown.
    * @internal
    */
   get mayBeSettled(): boolean {
@@ -68,10 +72,10 @@ export class Message<Value = Uint8Array> implements LogRecord {
   }
 
   /**
-   * Says that the work is done. After true, the group never delivers the record again.
+   * Acknowledges that the record was handled. If this resolves with true, the group never delivers the record again.
    * @example if (!(await message.ack())) console.log('too late: somebody else has it');
-   * @throws GROUP_GONE, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED,
-   * CLOSED.
+   * @throws GROUP_GONE, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
+   * DEADLINE_EXCEEDED, CLOSED.
    */
   ack(): Promise<boolean> {
     return this.#settle(GROUP_OPERATION.ack, 0);

@@ -1,4 +1,7 @@
-/** One named log, as its writers and readers see it. */
+/**
+ * `NamedLog`, the public API of one named log: appending, reading, following, cursors and retention. This file checks
+ * arguments and builds operations and queries. sender.ts sends the operations, and page-fetcher.ts fetches the records.
+ */
 
 import { types } from 'node:util';
 import type { Semaphore } from '../../../base/concurrency.ts';
@@ -41,8 +44,9 @@ export interface FenceOptions {
    */
   readonly fence?: number;
   /**
-   * The last record that the caller has seen, of this log unless it names another. Rejects with LOG_DELETED if a restore has lost
-   * that record or its log was deleted, since an index or a cursor's position then means another record. A trim does no harm.
+   * The last record that the caller has seen. It is a record of this log, unless it has a `log` field. The change is
+   * rejected with LOG_DELETED if a restore has lost that record or its log was deleted, because the caller's indexes
+   * then refer to other records. A record that was merely trimmed is accepted.
    */
   readonly basedOn?: RecordPlace | RecordId;
 }
@@ -56,8 +60,8 @@ export interface AppendOptions extends FenceOptions {
    */
   readonly at?: number;
   /**
-   * A cursor to set in the same step: both take effect, or neither. Rejects with CURSOR_MOVED unless the cursor is at
-   * `from`, or without `from`, unless it moves forward.
+   * A cursor to set atomically with the append. Rejects with CURSOR_MOVED if the cursor is not at `cursor.from`.
+   * Without `cursor.from`, rejects if the cursor would not move forward.
    */
   readonly cursor?: CursorMove;
 }
@@ -70,8 +74,9 @@ export interface ReadOptions {
    */
   readonly from?: number;
   /**
-   * In place of `from`: the last record that was handled, or its `logId` and `index`. Unlike an index, that is refused with
-   * LOG_DELETED if a restore has lost the record or its log was deleted. So keep this to go on in another process.
+   * An alternative to `from`: the last record that was handled, or its `logId` and `index`. The read is refused with
+   * LOG_DELETED if a restore has lost that record or its log was deleted, which a bare index cannot detect. So use this
+   * option to resume in another process.
    */
   readonly after?: RecordPlace | undefined;
   /**
@@ -92,12 +97,13 @@ export interface FollowOptions extends Pick<ReadOptions, 'from' | 'after' | 'sin
   readonly signal?: AbortSignal;
 }
 
-/** The way to the cluster that all logs of one client share. */
+/** The objects through which all logs of one `NamedLogs` reach the cluster. */
 export interface Access {
   readonly service: LogService;
   readonly sender: Sender;
   readonly follows: LongPolls;
   readonly pages: PageFetcher;
+  /** Lets only one suspect (a record that may have crashed its last consumer) be handled at a time. */
   readonly suspects: Semaphore;
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
@@ -148,8 +154,8 @@ export class NamedLog<Value = Uint8Array> {
    * Appends one record of 16 MiB at most, and resolves with its index once a quorum of scribes has fsynced it.
    * Copies it before returning.
    * @example const index = await orders.append(Buffer.from('created'), { at: 1 });
-   * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, LOG_DELETED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM, HALTED,
-   * STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, LOG_DELETED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM,
+   * HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   append(bytes: Uint8Array, options?: AppendOptions): Promise<number> {
     if (Array.isArray(bytes)) return Promise.reject(badOption('append takes one record; use appendBatch'));
@@ -160,11 +166,11 @@ export class NamedLog<Value = Uint8Array> {
    * Appends several records, all or none, and resolves with the index of the first one. Together they have 17 MiB at
    * most, counting 12 bytes more for each. An empty batch only checks `at` and `fence`, and sets `cursor`.
    * @example const first = await orders.appendBatch([Buffer.from('paid'), Buffer.from('shipped')]);
-   * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, LOG_DELETED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM, HALTED,
-   * STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, LOG_DELETED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM,
+   * HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   appendBatch(records: readonly Uint8Array[], options: AppendOptions = {}): Promise<number> {
-    // Not `async`: a second promise for each append shows in the throughput.
+    // This method is not `async`, because a second promise for each append measurably lowers throughput.
     try {
       if (!Array.isArray(records)) throw badOption('a batch must be an array of records');
       if (!records.every(types.isUint8Array))
@@ -181,20 +187,21 @@ export class NamedLog<Value = Uint8Array> {
   }
 
   /**
-   * Makes the caller the only one who can change the log. Resolves with the number that its calls must carry as
+   * Makes the caller the only writer of the log. Resolves with the number that the caller's changes must carry as
    * `fence`. From now on, every change with an older number or with none is refused with FENCED.
    * @example await orders.append(Buffer.from('mine'), { fence: await orders.acquire() });
-   * @throws FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   * @throws FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED,
+   * CLOSED.
    */
   acquire(): Promise<number> {
     return this.#access.sender.ask({ kind: OPERATION.acquire, log: this.name });
   }
 
   /**
-   * Remembers under a name how far a reader has come. `status` has all cursors. Position 0 removes the cursor.
+   * Stores a reader's position under a name. `status` returns all cursors. Position 0 removes the cursor.
    * @example await orders.setCursor('mailer', 3);
-   * @throws FENCED, LOG_DELETED; FULL, also beyond 1,000 cursors in a log; BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED,
-   * SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   * @throws FENCED, LOG_DELETED; FULL, also beyond 1,000 cursors in a log; BAD_OPTION, NO_QUORUM, HALTED,
+   * STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async setCursor(name: string, position: number, options: FenceOptions = {}): Promise<void> {
     const cursor = { name, position };
@@ -205,8 +212,8 @@ export class NamedLog<Value = Uint8Array> {
   /**
    * Drops the records up to and including `index`, which frees their space. An index above `lastIndex` drops all.
    * @example await orders.truncatePrefix(100);
-   * @throws FENCED, LOG_DELETED, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
-   * DEADLINE_EXCEEDED, CLOSED.
+   * @throws FENCED, LOG_DELETED, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
+   * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async truncatePrefix(index: number, options: FenceOptions = {}): Promise<void> {
     checkArgument('index', index, POSITION);
@@ -214,11 +221,11 @@ export class NamedLog<Value = Uint8Array> {
   }
 
   /**
-   * Has old records dropped from now on, by age, by size, or by whichever comes first. Replaces the retention that the log
-   * had; `{}` keeps all. `status` shows it.
+   * Sets the age, the size, or both, beyond which old records are dropped. Replaces the log's previous retention; `{}`
+   * keeps all records. `status` shows the current retention.
    * @example await orders.setRetention({ maxAgeMillis: 7 * 86_400_000, maxBytes: 2 ** 30 });
-   * @throws FENCED, LOG_DELETED, FULL, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
-   * DEADLINE_EXCEEDED, CLOSED.
+   * @throws FENCED, LOG_DELETED, FULL, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
+   * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async setRetention(retention: Retention, options: FenceOptions = {}): Promise<void> {
     checkRetention(retention);
@@ -228,15 +235,15 @@ export class NamedLog<Value = Uint8Array> {
   /**
    * Removes the log with its fence, cursors and groups. If something is appended later, its indexes begin at 1 again.
    * @example await orders.delete();
-   * @throws FENCED, LOG_DELETED, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
-   * DEADLINE_EXCEEDED, CLOSED.
+   * @throws FENCED, LOG_DELETED, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
+   * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async delete(options: FenceOptions = {}): Promise<void> {
     await this.#access.sender.ask({ kind: OPERATION.delete, ...fenced(this.name, options) });
   }
 
   /**
-   * The consumer group of that name: its consumers share the records of this log. This call does not ask the cluster.
+   * Returns the consumer group of that name, whose consumers share this log's records. Does not contact the cluster.
    * @example const mail = orders.group('mail', { ackMillis: 60_000, maxDeliveries: 5, deadLetter: 'failed' });
    * @throws BAD_OPTION.
    */
@@ -245,8 +252,8 @@ export class NamedLog<Value = Uint8Array> {
   }
 
   /**
-   * Short for `group(name).work(…)`, with a handler that gets the record's value first. The group keeps the settings that it has;
-   * a new one tries a record until it succeeds.
+   * Short for `group(name).work(…)`, but the handler gets the record's value as its first argument. An existing group
+   * keeps its settings. A new group retries each record until it succeeds.
    * @example await orders.work('mail', async (value, { index }) => console.log(index, value), { signal });
    * @throws RANGE_GONE until `skipTrimmed`; GROUP_GONE, FULL, BAD_OPTION.
    */
@@ -278,11 +285,11 @@ export class NamedLog<Value = Uint8Array> {
   }
 
   /**
-   * Yields records in order, up to the one that was last when the first answer came. Asks for 1 to 4 MiB at a time,
-   * one answer ahead in a long read, and each answer is linearizable.
+   * Yields records in order, up to the end that the log had when the read began. Fetches 1 to 4 MiB at a time, and a
+   * long read prefetches the next part. Each fetch is linearizable.
    * @example for await (const { index, bytes } of orders.read({ from: 2, limit: 10 })) console.log(index, bytes);
-   * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or lacks `after`; BEYOND_TAIL if
-   * `from` is above `lastIndex + 1`; BAD_OPTION, NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or lacks `after`; BEYOND_TAIL
+   * if `from` is above `lastIndex + 1`; BAD_OPTION, NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async *read(options: ReadOptions = {}): AsyncGenerator<RecordOf<Value>, void> {
     checkReadOptions(options);
@@ -293,10 +300,10 @@ export class NamedLog<Value = Uint8Array> {
 
   /**
    * Yields records in order and waits for new ones, until `signal` is aborted or the log is closed. The worker sends a
-   * record as soon as it has applied it. Outlives elections and the loss of workers. The log need not exist yet.
+   * record as soon as it has applied it. Survives elections and the loss of workers. The log need not exist yet.
    * @example for await (const { index, bytes } of orders.follow({ from: 2, signal })) console.log(index, bytes);
-   * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or lacks `after`; BEYOND_TAIL if `from`
-   * is above `lastIndex + 1`; BAD_OPTION, CLOSED.
+   * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or lacks `after`; BEYOND_TAIL
+   * if `from` is above `lastIndex + 1`; BAD_OPTION, CLOSED.
    */
   async *follow(options: FollowOptions = {}): AsyncGenerator<RecordOf<Value>, void> {
     checkFollowOptions(options);
@@ -325,8 +332,8 @@ function positionIn(log: string, { from = 0, after, since = 0 }: ReadOptions): P
 const badOption = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);
 
 /**
- * Reads one log up to where it ended when the first answer came. A slow reader holds two pages. Yields `limit` records at most,
- * a page at a time. Whoever has wanted a second page is fetched the next while it uses one.
+ * Yields up to `limit` records of one log, a page at a time, up to the end that the log had at the first page. From the
+ * second page on, the next page is prefetched while the reader uses the current page. So a reader holds two at most.
  */
 async function* pagesUpToEnd(
   fetchPage: FetchPage,
@@ -343,7 +350,7 @@ async function* pagesUpToEnd(
     position.pass(page);
     left -= page.records.length;
     end = Math.min(end, page.nextIndex);
-    // A failure may be long past when the page is wanted, so it is asked for again then.
+    // A failed prefetch is ignored and repeated on demand, because its cause may be gone when the page is needed.
     ahead = pages > 1 && hasMore() ? ask().catch(() => null) : null;
     yield page.records;
   }

@@ -1,4 +1,14 @@
-/** The client of named logs: hands out single logs, which share one way to the cluster. */
+/**
+ * `NamedLogs`, the entry point of the client library for named logs. It creates `NamedLog` objects, and owns what they
+ * share, so that many logs cost few requests:
+ *
+ * - sender.ts batches the changes of all logs into commands.
+ * - page-fetcher.ts fetches pages (the answers to reads), from a worker or directly from the scribes.
+ * - long-polls.ts lets followers wait for new records; follow.ts and prefix-follower.ts build on it.
+ * - position.ts tracks a reader's place in a log, and detects gaps.
+ *
+ * Consumer groups begin in consumer-group.ts. ../module.ts describes the design as a whole.
+ */
 
 import { Semaphore } from '../../../base/concurrency.ts';
 import { checkArgument, FUNCTION, matching, optionsCheck, withMethods } from '../../../base/options.ts';
@@ -62,8 +72,8 @@ export class NamedLogs {
   }
 
   /**
-   * The log of that name: 1 to 200 characters of ASCII without spaces. A log exists as soon as something is written to
-   * it. With `decode`, its records and messages have a `value`. This call does not ask the cluster.
+   * Returns the log of that name: 1 to 200 characters of ASCII without spaces. A log exists as soon as something is
+   * written to it. With `decode`, its records and messages have a `value`. This call does not contact the cluster.
    * @example const orders = logs.log('orders');
    * @throws BAD_OPTION.
    */
@@ -101,8 +111,9 @@ export class NamedLogs {
   }
 
   /**
-   * Ends the hold of a cluster that was restored with `init --hold`, for good: all that is overdue expires, and the timers of a typed
-   * state machine fire. Resolves with false if nothing was held, so it can be repeated.
+   * A cluster that was restored with `init --hold` lets nothing expire. This call ends that hold permanently: overdue
+   * records and streams expire, and the timers of a typed state machine fire. Resolves with false if there was no hold,
+   * so it is safe to repeat.
    * @example if (await logs.releaseHold()) console.log('released');
    * @throws NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */

@@ -1,25 +1,33 @@
 /**
- * Decides which appends travel in an out-of-line value. A tail gathers a log's small records into one extent, and serves its followers from
- * memory. But if a busy client scatters them over so many logs that each is flushed alone, the tails only cost time.
+ * Decides, in the client, whether an append sends its records inside the command or as an out-of-line value.
+ *
+ * Records inside a command go to the log's tail, its newest records in the workers' memory. That is good for small
+ * records: followers read them from memory, and many are flushed together as one extent. Records in an out-of-line
+ * value skip the tail, and become an extent at once. Large appends always do that. Medium appends do it if a busy
+ * client scatters them over so many logs that each append would be flushed alone anyway.
  */
 import { MIN_OUT_OF_LINE_BYTES } from '../format/out-of-line.ts';
 
-/** Below this, to note an extent costs more than to copy the record. */
+/** Smaller appends always go inside the command, because tracking an extent costs more than copying the records. */
 const MIN_SCATTERED_BYTES = 2 * 1024;
 /** A client is busy while its commands are this large on average. */
 const BUSY_BYTES = 128 * 1024;
-/** Tails are flushed at this size by default. */
+/**
+ * Scattering is measured over windows of this many appended bytes. It is the default size at which tails are flushed.
+ */
 const WINDOW_BYTES = 8 * 1024 * 1024;
-/** Appends are scattered if a window has fewer than so many for each log. */
+/** Appends count as scattered if a window has, on average, fewer than this many for each log. */
 const MIN_APPENDS_PER_LOG = 1.5;
 
 export class OutOfLineChoice {
+  /** The medium appends of the current window. */
   #window = { logs: new Set<string>(), appends: 0, bytes: 0 };
-  /** In the window before. */
+  /** Whether the appends of the previous window were scattered. */
   #areScattered = false;
+  /** Moving average of the size of this client's commands. */
   #meanBytes = 0;
 
-  /** Call this once for each append. */
+  /** Returns whether an append of `bytes` to `log` should go out of line. Also counts the append, so call it once. */
   takes(log: string, bytes: number): boolean {
     if (bytes < MIN_SCATTERED_BYTES || bytes >= MIN_OUT_OF_LINE_BYTES) return bytes >= MIN_OUT_OF_LINE_BYTES;
     const window = this.#window;
@@ -34,7 +42,7 @@ export class OutOfLineChoice {
     return isFirst && this.#areScattered && this.#meanBytes >= BUSY_BYTES;
   }
 
-  /** `bytes`: of a command and its out-of-line value. */
+  /** Records that a command was sent. `bytes` is its size, including its out-of-line value. */
   sent(bytes: number): void {
     this.#meanBytes += (bytes - this.#meanBytes) / 4;
   }

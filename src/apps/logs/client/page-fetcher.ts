@@ -1,13 +1,17 @@
 /**
- * Gets the pages of one reader. Records in data blobs come straight from the scribes if they can. Whatever goes wrong on that way, the
- * worker is asked for the same page: it knows whether the records have moved, are in the archive, or are lost.
+ * Fetches pages for the readers of one client. A page is the answer to one read: consecutive records of one log.
+ *
+ * For records in data blobs, the worker may answer with read tokens, and the client then gets the bytes directly from
+ * the scribes. If that fails for any reason, the client asks the worker to deliver the same page. Only the worker can
+ * tell whether the records have moved, are in the archive, or are lost.
+ *
+ * A "long" record is too large for a page (over 2 MiB), and is fetched in several parts.
  */
 
 import { systemClock } from '../../../base/clock.ts';
 import { Semaphore } from '../../../base/concurrency.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
 import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
-import { MAX_STORED_BYTES } from '../format/out-of-line.ts';
 import { logIdAt } from '../format/epochs.ts';
 import {
   decodeReadTokenPage,
@@ -15,9 +19,10 @@ import {
   MAX_READ_TOKEN_PAGE_BYTES,
   PAGE_BYTES,
   PART_BYTES,
-  recordsOf,
   type ReadTokenPage,
+  recordsOf,
 } from '../format/flushed-page.ts';
+import { MAX_STORED_BYTES } from '../format/out-of-line.ts';
 import {
   decodePage,
   decodePageHead,
@@ -29,20 +34,28 @@ import {
 } from '../format/queries.ts';
 import { joined } from '../format/records.ts';
 
-/** Pages grow while a reader gets and uses each within this time. So slow links, slow readers and many readers have small ones. */
+/**
+ * The page size doubles while a reader fetches and consumes each page within this time. Slow readers get small pages.
+ */
 const QUICK_MILLIS = 100;
-/** After a failure, no reader of this client asks for read tokens for so long, and ten times as long as the failure took. */
+/**
+ * After a failed read from the scribes, the client avoids them for this long, plus PAUSE_FACTOR times the read's time.
+ */
 const PAUSE_MILLIS = 1000;
 const PAUSE_FACTOR = 10;
 
+/** Sends a query to a worker, and resolves with the answer. */
 type Ask = (query: Uint8Array) => Promise<Uint8Array>;
 export type FetchPage = (query: ReadQuery) => Promise<Page>;
 
 export class PageFetcher {
   readonly #service: LogService;
   readonly #options: CallOptions;
-  /** Bounds the long records that are half fetched, however many readers there are. */
+  /** Limits how many long records are being fetched at once, and so the memory that they take. */
   readonly #longReads = new Semaphore(2);
+  /**
+   * Until this time on `systemClock`, no read tokens are requested. Infinite if the service cannot read from scribes.
+   */
   #pausedUntil: number;
 
   constructor(service: LogService, options: CallOptions) {
@@ -51,14 +64,15 @@ export class PageFetcher {
     this.#pausedUntil = service.readRanges === undefined ? Number.POSITIVE_INFINITY : 0;
   }
 
-  /** `ask` sends a query to a worker. */
+  /** Returns a function that fetches the pages of one reader, and adapts their size to that reader's speed. */
   forReader(ask: Ask, signal?: AbortSignal): FetchPage {
     const options = { ...this.#options, ...(signal && { signal }) };
     let readTokenBytes = PAGE_BYTES;
     let askedAt = Number.NEGATIVE_INFINITY;
     return async (query) => {
       const now = systemClock.now();
-      readTokenBytes = now - askedAt < QUICK_MILLIS ? Math.min(2 * readTokenBytes, MAX_READ_TOKEN_PAGE_BYTES) : PAGE_BYTES;
+      readTokenBytes =
+        now - askedAt < QUICK_MILLIS ? Math.min(2 * readTokenBytes, MAX_READ_TOKEN_PAGE_BYTES) : PAGE_BYTES;
       askedAt = now;
       const answer = await ask(encodeRead(now < this.#pausedUntil ? query : { readTokenBytes, ...query }));
       const tokenPage = decodeReadTokenPage(answer);
@@ -69,7 +83,7 @@ export class PageFetcher {
     };
   }
 
-  /** Asks for no read tokens. `answer`: to the query, if it was asked already. */
+  /** Gets a page from the worker, without read tokens. Pass `answer` if the worker has already answered the query. */
   async fromWorker(ask: Ask, query: ReadQuery, answer?: Uint8Array): Promise<Page> {
     const page = decodePage(answer ?? (await ask(encodeRead(query))));
     return page.long === undefined
@@ -77,11 +91,13 @@ export class PageFetcher {
       : await this.#longReads.run(1, () => readPage(ask, { ...query, waitMillis: 0 }));
   }
 
-  /** Null if they do not deliver. */
+  /** Reads the page's bytes from the scribes. Resolves with null if that fails. */
   async #fromScribes(page: ReadTokenPage, limit: number, options: CallOptions): Promise<Page | null> {
     const since = systemClock.now();
     try {
-      const ranges = await Promise.all(page.readTokens.map((readToken) => this.#service.readRanges!(readToken, options)));
+      const ranges = await Promise.all(
+        page.readTokens.map((readToken) => this.#service.readRanges!(readToken, options)),
+      );
       return assemble(page, ranges.flat(), limit);
     } catch (error) {
       options.signal?.throwIfAborted();
@@ -93,14 +109,15 @@ export class PageFetcher {
   }
 }
 
-/** Gets a page from a worker, and if its record is long, all parts of that. */
+/** Gets a page from a worker. If the page only announces a long record, also fetches all parts of that record. */
 export async function readPage(ask: Ask, query: ReadQuery): Promise<Page> {
   const { long, ...page } = decodePage(await ask(encodeRead(query)));
   if (long === undefined) return page;
   const parts: Uint8Array[] = [];
   for (let offset = 0; offset < Math.min(long.length, MAX_STORED_BYTES); offset += parts.at(-1)!.length) {
     parts.push(await ask(PART_QUERY.encode({ log: query.log, id: page.id, index: page.end, offset })));
-    if (parts.at(-1)!.length === 0) return await readPage(ask, query); // which tells what has become of the record
+    // An empty part means that the record is gone. Reading the page again shows whether it was trimmed or deleted.
+    if (parts.at(-1)!.length === 0) return await readPage(ask, query);
   }
   return {
     ...page,
@@ -111,7 +128,10 @@ export async function readPage(ask: Ask, query: ReadQuery): Promise<Page> {
   };
 }
 
-/** `ranges`: the bytes of the extents that are in data blobs; a long one has several. Throws CORRUPT if they are not. */
+/**
+ * Builds a page from the bytes that the scribes have returned. `ranges` has one element for each extent in a data blob,
+ * or several for a long record. Throws CORRUPT if the bytes do not match the extents.
+ */
 function assemble({ extents, head, tail }: ReadTokenPage, ranges: Uint8Array[], limit: number): Page {
   const { start, ...log } = decodePageHead(head);
   const runs = extents.map((extent) =>

@@ -1,4 +1,7 @@
-/** How far a reader has come in one log. Checks every page, so that the reader never passes over a record unawares. */
+/**
+ * A reader's position in one named log. Every page (the answer to one read) is checked against the position, so that
+ * the reader gets an error, and never silently skips records, when the log is trimmed, deleted or restored.
+ */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { integer, matching, optionsCheck, required } from '../../../base/options.ts';
@@ -15,7 +18,7 @@ const checkRecordId = optionsCheck<RecordId>({
   index: required(integer(0)),
 });
 
-/** The id of a record, which may have further fields. `ownLog` stands in if it names no log. Throws BAD_OPTION. */
+/** Extracts and validates the id of a user's record. Uses `ownLog` if the record has no `log`. Throws BAD_OPTION. */
 export function recordIdOf(record: unknown, ownLog?: string): RecordId {
   const { log = ownLog, logId, index } = Object(record) as Partial<RecordId>;
   const id = { log, logId, index } as RecordId;
@@ -26,10 +29,14 @@ export function recordIdOf(record: unknown, ownLog?: string): RecordId {
 
 export class Position {
   readonly log: string;
-  /** Index of the next record; 0: the oldest. */
+  /** Index of the next record to read. 0 means the oldest record that the log has. */
   from: number;
-  /** The `logId` of the record before `from`; 0 until the log has been seen. */
+  /**
+   * The `logId` (see ../format/epochs.ts) of the record before `from`. It is 0 until a page has shown that the log
+   * exists.
+   */
   id: number;
+  /** Records older than this time are skipped. 0 means that none are. */
   #sinceMillis: number;
 
   constructor(log: string, from: number, sinceMillis: number, id = 0) {
@@ -43,7 +50,9 @@ export class Position {
     return { log: this.log, from: this.from, sinceMillis: this.#sinceMillis, limit, waitMillis };
   }
 
-  /** Whether `page` is of the same history of the same log as what was read so far. */
+  /**
+   * Whether `page` continues the history that was read so far. A deletion or a restore of the log can make it false.
+   */
   isIn(page: Page): boolean {
     return this.id === logIdAt(page, this.from - 1);
   }
@@ -55,7 +64,7 @@ export class Position {
     return `${log} was deleted${page.id === 0 ? '' : ' and made again'} before record ${from} was read, or a restore has lost what was read`;
   }
 
-  /** The error if `page` does not go on from here. */
+  /** Returns the error for the reader if `page` does not continue at this position, and otherwise null. */
   gapBefore(page: Page): ScriptoriumError | null {
     const { log, from } = this;
     const { firstIndex, nextIndex } = page;
@@ -66,12 +75,13 @@ export class Position {
     return new ScriptoriumError('RANGE_GONE', `record ${from} of ${log} was dropped; the first one is ${firstIndex}`);
   }
 
-  /** Moves behind `page`. Throws if there is a gap before it. */
+  /** Advances to the end of `page`. Throws if there is a gap before the page. */
   pass(page: Page): void {
     const gap = this.gapBefore(page);
     if (gap !== null) throw gap;
     this.id = logIdAt(page, page.end - 1);
     this.from = page.end;
-    if (page.records.length > 0) this.#sinceMillis = 0; // times never decrease, so there is nothing more to search for
+    // Times never decrease, so once a record has passed the time filter, all later records pass it too.
+    if (page.records.length > 0) this.#sinceMillis = 0;
   }
 }

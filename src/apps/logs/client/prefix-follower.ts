@@ -1,4 +1,8 @@
-/** Follows all logs whose names begin alike. Reads only those that a worker names as changed. */
+/**
+ * Implements `NamedLogs.follow`, which follows all logs whose names begin with a prefix. The follower repeatedly asks a
+ * worker which logs have changed, and reads a page (one read's worth of records) from each. When the worker cannot
+ * tell, as at the start, the follower lists and reads all logs with the prefix.
+ */
 
 import type { ScriptoriumError } from '../../../base/errors.ts';
 import { FUNCTION, matching, optionsCheck, rule, SIGNAL, TIME } from '../../../base/options.ts';
@@ -28,7 +32,8 @@ export interface PrefixFollowOptions {
    */
   readonly since?: number | Date;
   /**
-   * Gets the error if a log was deleted, trimmed or restored under the follower, which then reads all that the log has now.
+   * Called with the error if a deletion, trim or restore has removed records that the follower needed. The follower
+   * then continues with the oldest record that the log has now.
    * @defaultValue none: the error is thrown
    */
   readonly onGap?: (log: string, error: ScriptoriumError) => void;
@@ -36,7 +41,7 @@ export interface PrefixFollowOptions {
   readonly signal?: AbortSignal;
 }
 
-/** Logs that are read at a time. A follower holds no more pages than this. */
+/** Number of logs that are read concurrently. A follower holds no more pages than this. */
 const READ_AHEAD = 8;
 
 export const checkPrefixFollowOptions = optionsCheck<PrefixFollowOptions>({
@@ -53,7 +58,9 @@ export class PrefixFollower {
   readonly #sinceMillis: number;
   readonly #onGap: PrefixFollowOptions['onGap'];
   readonly #positions = new Map<string, Position>();
-  /** Logs that may have something new. One that has more than a page goes to the end, so none holds up the others. */
+  /**
+   * Logs that may have unread records. Each gets one page in each round, so that a long log does not delay the others.
+   */
   #due = new Set<string>();
 
   constructor(reads: LongPolls, { prefix = '', after = [], since = 0, onGap }: PrefixFollowOptions) {
@@ -67,19 +74,21 @@ export class PrefixFollower {
     }
   }
 
+  /** Yields the records of the logs, one page of one log at a time, until `signal` is aborted. */
   async *pages(signal: AbortSignal): AsyncGenerator<readonly NamedRecord[], void> {
     for (let mark = NO_MARK; ; ) {
       const waitMillis = this.#due.size === 0 ? WAIT_MILLIS : 0;
       const query = CHANGES_QUERY.encode({ prefix: this.#prefix, mark, waitMillis });
       const changes = CHANGES.decode(await this.#reads.read(query, waitMillis, signal));
       for (const log of changes.logs ?? (await this.#allLogs(signal))) this.#due.add(log);
-      // A log that is made after the start must be read from its first record, not from the oldest that is left.
+      // In the first round, logs are read from their oldest record (0). A log that appears later is read from index 1,
+      // so that records that were trimmed before we saw them are reported as a gap.
       yield* this.#round(mark === NO_MARK ? 0 : 1, signal);
       mark = changes.mark;
     }
   }
 
-  /** Those that exist, and those that did. */
+  /** Lists the logs with the prefix, plus all logs that have a position here, so that a deleted log is noticed. */
   async #allLogs(signal: AbortSignal): Promise<readonly string[]> {
     const logs: string[] = [];
     for (;;) {
@@ -91,7 +100,7 @@ export class PrefixFollower {
     }
   }
 
-  /** Reads one page of each log that is due. `from`: where to begin in a log that was not seen before. */
+  /** Reads one page of each log in `#due`. `from` is the index at which to begin in a log that was not seen before. */
   async *#round(from: number, signal: AbortSignal): AsyncGenerator<readonly NamedRecord[], void> {
     const logs = [...this.#due];
     this.#due = new Set();
@@ -104,6 +113,7 @@ export class PrefixFollower {
     }
   }
 
+  /** Advances `position` past `page`, and returns the page's records. A gap is passed to `onGap`, or thrown. */
   #take(position: Position, page: Page): readonly NamedRecord[] {
     const { log } = position;
     const gap = position.gapBefore(page);

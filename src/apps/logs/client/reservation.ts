@@ -1,11 +1,14 @@
-/** A record that a consumer has taken. That counts as no delivery until `deliver`, which comes right before the handler. */
+/**
+ * A consumer's hold on one record of a consumer group. While the record is reserved, no other consumer gets it. A
+ * reservation does not count towards `maxDeliveries`. Only `deliver` does, which is called right before the handler.
+ */
 
 import { pause, systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { GROUP_OPERATION, type Reserved, type Settle } from '../format/groups.ts';
 import type { Message, SendSettlement } from './message.ts';
 
-/** A reservation, and what the handler is to get. */
+/** A reserved record, and the message that its handler will get. */
 export interface Taken<Value> {
   readonly reservation: Reservation;
   readonly message: Message<Value>;
@@ -13,14 +16,16 @@ export interface Taken<Value> {
 
 const FIRST_RETRY_MILLIS = 50;
 const LONGEST_RETRY_MILLIS = 1000;
-/** So that one renewal may fail. */
+/** A deadline is renewed this often within its duration, so that one renewal may fail without harm. */
 const RENEWALS_PER_DEADLINE = 3;
 
 export class Reservation {
-  /** A consumer has fallen silent over the record, so it may be one that kills consumers. */
+  /** True if an earlier consumer stopped responding while it had this record, so the record may crash consumers. */
   readonly isSuspect: boolean;
   readonly ackMillis: number;
+  /** Sends an operation on this record. Resolves with false if this consumer no longer holds the record. */
   readonly #ask: (kind: Settle['kind']) => Promise<boolean>;
+  /** True once `deliver` was called, so that the state machine may have counted a delivery. */
   #mayBeCounted = false;
 
   constructor({ index, isSuspect }: Reserved, token: number, ackMillis: number, send: SendSettlement) {
@@ -30,18 +35,19 @@ export class Reservation {
   }
 
   /**
-   * Counts the delivery, once however often it is called, and begins its deadline. False if somebody else has the record.
-   * `isShared`: other records are worked on beside it, so a crash need not be its fault.
+   * Counts the delivery and starts its deadline. Repeated calls count once. Resolves with false if another consumer has
+   * the record. `isShared` says that other records are handled at the same time, so a crash may not be this record's
+   * fault.
    */
   async deliver(isShared: boolean): Promise<boolean> {
     const askedAt = systemClock.now();
     this.#mayBeCounted = true;
     if (!(await this.#ask(isShared ? GROUP_OPERATION.deliverShared : GROUP_OPERATION.deliver))) return false;
-    // An answer that a failover has held up may have used up the deadline.
+    // If the answer was slow, as during a failover, much of the deadline is already used up. Renew it in that case.
     return systemClock.now() - askedAt < this.ackMillis / 2 || (await this.#ask(GROUP_OPERATION.renew));
   }
 
-  /** Like `deliver`, but it outlives a time without a leader, and cancels if `signal` is aborted meanwhile. */
+  /** Like `deliver`, but retries temporary failures. If `signal` is aborted meanwhile, gives the record back. */
   async deliverUnless(signal: AbortSignal | undefined, isShared: boolean): Promise<boolean> {
     const isStopped = (): boolean => signal?.aborted === true;
     const isDelivered = await retry(() => this.deliver(isShared), isStopped);
@@ -51,8 +57,9 @@ export class Reservation {
   }
 
   /**
-   * Gives back a record that no handler has got. If that fails, it comes back at its deadline. But a count would stay, so taking
-   * that back is tried for as long as the record is ours.
+   * Gives back a record that was never passed to a handler. Never rejects: after a failure, the record becomes
+   * available at its deadline anyway. But a delivery that was already counted would stay counted, so in that case the
+   * call is retried until the deadline.
    */
   async cancel(): Promise<void> {
     const end = systemClock.now() + this.ackMillis;
@@ -60,7 +67,9 @@ export class Reservation {
     await (this.#mayBeCounted ? retry(cancel, () => systemClock.now() > end) : cancel()).catch(() => {});
   }
 
-  /** Keeps the deadline away until the result is called, or somebody else has the record, which `onLost` is told. */
+  /**
+   * Renews the deadline periodically until the returned function is called. If a renewal is refused, calls `onLost`.
+   */
   keepAlive(onLost?: () => void): () => void {
     let isEnded = false;
     const schedule = (): (() => void) =>
@@ -79,21 +88,24 @@ export class Reservation {
   }
 }
 
-/** Repeats a call while it fails for a reason that passes, such as an election. Null once `givesUp`. */
+/**
+ * Repeats `call` while it fails for a temporary reason, such as an election. Resolves with null once `givesUp()` is
+ * true.
+ */
 export async function retry<T>(call: () => Promise<T>, givesUp: () => boolean): Promise<T | null> {
   for (let millis = FIRST_RETRY_MILLIS; !givesUp(); millis = Math.min(2 * millis, LONGEST_RETRY_MILLIS)) {
     try {
       return await call();
     } catch (error) {
-      if (!isPassing(error)) throw error;
+      if (!isTemporary(error)) throw error;
       await pause(millis);
     }
   }
   return null;
 }
 
-/** A damaged data blob is repaired or put back, and `check` shows it meanwhile. */
-const isPassing = (error: unknown): boolean =>
+/** Whether an error may go away by itself. CORRUPT counts, because a damaged data blob can be repaired or restored. */
+const isTemporary = (error: unknown): boolean =>
   isScriptoriumError(error) &&
   !['CLOSED', 'FULL', 'BAD_FRAME'].includes(error.code) &&
   (error.retriable ||

@@ -1,15 +1,19 @@
 /**
- * Sends operations that are waiting at the same time as one command. So a thousand appends cost the cluster little more
- * than one, and each of them still has its own answer.
+ * Batches the changes that a client makes to named logs. An operation is one change, such as an append. Operations that
+ * are submitted at about the same time are sent as one command, so a thousand appends cost the cluster little more than
+ * one. The command's result has one answer for each operation, in order, and each caller gets its own answer.
+ *
+ * Large appends put their records into the command's out-of-line value, which the state machine never sees. This file
+ * also turns the state machine's refusals into errors. Workers use a `Sender` too, for example for the flusher.
  */
 
 import { BufferPool } from '../../../base/buffer-pool.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { assert } from '../../../core/assert.ts';
 import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
 import { Batcher } from '../../../net/rpc/batcher.ts';
 import type { LogService, ProposeOptions } from '../../../node/client/log-service.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
-import { outOfLineBytesOf, isOutOfLine, MAX_RECORD_BYTES, MAX_STORED_BYTES, tooLarge, writeOutOfLine } from '../format/out-of-line.ts';
 import { GROUP_STATUS, isGroupKind } from '../format/groups.ts';
 import { isJson } from '../format/json.ts';
 import {
@@ -21,6 +25,14 @@ import {
   type Operation,
   STATUS,
 } from '../format/operations.ts';
+import {
+  isOutOfLine,
+  MAX_RECORD_BYTES,
+  MAX_STORED_BYTES,
+  outOfLineBytesOf,
+  tooLarge,
+  writeOutOfLine,
+} from '../format/out-of-line.ts';
 import { STREAM_STATUS } from '../format/streams.ts';
 import { OutOfLineChoice } from './out-of-line-choice.ts';
 
@@ -33,31 +45,35 @@ export interface LogsOptions {
   readonly deadlineMillis?: number;
 }
 
+/** The caller that waits for the answer to one operation. */
 interface Waiting {
   resolve(answer: Answer): void;
   reject(error: unknown): void;
 }
 
+/** A buffer from `pool`, and the writer that fills it. */
 interface Pooled {
   readonly memory: Buffer;
   readonly writer: ByteWriter;
 }
 
-/** Encoded operations, one after the other, and who waits for each. Large appends have their records in `outOfLineValue`. */
+/** A command that is being filled: encoded operations, and the caller of each in the same order. */
 interface Command extends Pooled {
+  /** The records of the command's large appends. Null if it has none. */
   outOfLineValue: Pooled | null;
   readonly callers: Waiting[];
 }
 
-/** Where an operation is encoded before it is copied to its command. A buffer for each would cost more than the encoding. */
+/** Each operation is encoded here and then copied to its command. Allocating would cost more than the encoding. */
 const SCRATCH = Buffer.allocUnsafeSlow(MAX_ENTRY_BYTES);
-/** New memory for each large command would have V8 collect all garbage after every few. */
+/** Buffers for commands. Without reuse, V8 would run a full garbage collection after every few large commands. */
 const pool = new BufferPool(8 * MAX_ENTRY_BYTES);
 
-/** Of the operations and the out-of-line value together. The value then travels in one piece. */
+/** Limit for a command's operations plus its out-of-line value. Up to this size, the value is sent in one piece. */
 const MAX_COMMAND_BYTES = 1_040_000;
-/** What an append takes to say where its records are, if it is small enough to share a command. */
+/** Bytes with which an append locates its records in the out-of-line value, if they are one run (up to 1 MiB). */
 const OUT_OF_LINE_RECORDS_BYTES = 14;
+/** `#plainLogs` is cleared when it reaches this size. */
 const MAX_PLAIN_LOGS = 65_536;
 
 function writerFor(expectedBytes: number): Pooled {
@@ -68,10 +84,15 @@ function writerFor(expectedBytes: number): Pooled {
 export class Sender {
   readonly #service: LogService;
   readonly #appendOptions: ProposeOptions;
-  /** All operations but appends must pass when the leader's memory is full. */
+  /** Options for all operations but appends. These must be accepted even when the leader's memory is full. */
   readonly #otherOptions: ProposeOptions;
-  /** Logs that were no JSON streams at the last large append. The state machine cannot check an out-of-line value, so for others, this does. */
+  /**
+   * Logs that were not JSON streams at their last out-of-line append. A JSON stream accepts only JSON records, but the
+   * state machine cannot read an out-of-line value. So the sender checks whether the records are JSON, and says so in
+   * the operation. For the logs in this set, it skips that costly check.
+   */
   readonly #plainLogs = new Set<string>();
+  /** Size of the previous command, used as the estimate for the next buffer. */
   #lastBytes = 256;
   readonly #outOfLineChoice = new OutOfLineChoice();
   readonly #batcher = new Batcher<Command>({
@@ -87,7 +108,7 @@ export class Sender {
     this.#otherOptions = { ...options, evenIfFull: true };
   }
 
-  /** Resolves with the value of the answer, or rejects with the refusal. Encodes the operation before it returns. */
+  /** Sends an operation. Resolves with the answer's value, or rejects if it is refused. Encodes it before returning. */
   ask(operation: Operation): Promise<number> {
     return new Promise((resolve, reject) =>
       this.#addOperation(operation, {
@@ -98,7 +119,7 @@ export class Sender {
     );
   }
 
-  /** Like `ask`, but resolves with the answer also if that is a refusal. */
+  /** Like `ask`, but resolves with the whole answer, even if the answer is a refusal. */
   send(operation: Operation): Promise<Answer> {
     return new Promise((resolve, reject) => this.#addOperation(operation, { resolve, reject }));
   }
@@ -120,33 +141,48 @@ export class Sender {
     command.callers.push(waiting);
   }
 
+  /** Adds an append whose `records`, which take `bytes`, go into the command's out-of-line value. */
   #addOutOfLine(
     operation: Extract<Operation, { records: unknown }>,
     records: readonly Uint8Array[],
     bytes: number,
     waiting: Waiting,
   ): void {
+    assert(bytes !== 0, 'only an append with records of its own goes out of line');
     const { kind, log } = operation;
-    // This also throws before the out-of-line value has records that no operation names.
+    // Measure the operation first. If it cannot be encoded, this throws before its records are in the out-of-line
+    // value.
     const headBytes = encodeOperation({ ...operation, records: [] }, SCRATCH).length + OUT_OF_LINE_RECORDS_BYTES;
-    const isTakenForPlain = kind === OPERATION.append ? this.#plainLogs.has(log) : !isGroupKind(kind);
+    const isAssumedPlain = kind === OPERATION.append ? this.#plainLogs.has(log) : !isGroupKind(kind);
     const command = this.#batcher.batchFor(headBytes + bytes, this.#appendOptions);
     command.outOfLineValue ??= writerFor(Math.max(bytes, MAX_COMMAND_BYTES));
-    const outOfLineRecords = writeOutOfLine(command.outOfLineValue.writer, records, !isTakenForPlain && records.every(isJson));
+    const outOfLineRecords = writeOutOfLine(
+      command.outOfLineValue.writer,
+      records,
+      !isAssumedPlain && records.every(isJson),
+    );
     command.writer.raw(encodeOperation({ ...operation, records: outOfLineRecords }, SCRATCH));
     const resolve = (answer: Answer): void => {
       if (this.#plainLogs.size >= MAX_PLAIN_LOGS) this.#plainLogs.clear();
+      // An append's answer has details only if the JSON check was unnecessary.
       if (answer.details !== undefined) this.#plainLogs.add(log);
       if (answer.status === STREAM_STATUS.notJson) this.#plainLogs.delete(log);
-      if (answer.status !== STREAM_STATUS.notJson || !isTakenForPlain) waiting.resolve(answer);
+      if (answer.status !== STREAM_STATUS.notJson || !isAssumedPlain) waiting.resolve(answer);
       else
         waiting.reject(new ScriptoriumError('SUPERSEDED', `${log} has become a JSON stream meanwhile; append again`));
     };
     command.callers.push(kind === OPERATION.append ? { resolve, reject: waiting.reject } : waiting);
   }
 
+  /** Proposes a finished command, and passes each answer, or the command's error, to the callers. */
   async #propose({ memory, writer, outOfLineValue, callers }: Command, options: ProposeOptions): Promise<void> {
     try {
+      assert(callers.length <= MAX_OPERATIONS, 'a command has no more operations than the state machine accepts');
+      assert((callers.length === 0) === (writer.length === 0), 'a command has operations exactly if it has callers');
+      assert(
+        outOfLineValue === null || options.evenIfFull !== true,
+        'only commands of appends have an out-of-line value',
+      );
       const applied = this.#service.propose(
         writer.written(),
         outOfLineValue === null ? options : { outOfLineValue: outOfLineValue.writer.written(), ...options },
@@ -164,12 +200,16 @@ export class Sender {
   }
 }
 
-/** The command was applied, but its answers are lost. They may have been refusals. */
+/**
+ * Changes an error's outcome from `executed` to `unknown`. The command was applied, but its answers are lost, and the
+ * state machine may have refused any of its operations.
+ */
 export const inDoubt = (error: unknown): unknown =>
   isScriptoriumError(error) && error.outcome === 'executed'
     ? new ScriptoriumError(error.code, error.message, { outcome: 'unknown', cause: error })
     : error;
 
+/** Returns the error that stands for the state machine's refusal of `operation`. */
 function refusalOf(operation: Operation, { status, value }: Answer): ScriptoriumError {
   const log = 'log' in operation ? operation.log : '';
   if (isGroupKind(status)) return groupRefusal(log, { status, value });
@@ -215,7 +255,7 @@ function refusalOf(operation: Operation, { status, value }: Answer): Scriptorium
 export const groupGone = (log: string): ScriptoriumError =>
   new ScriptoriumError('GROUP_GONE', `the log ${log} or this group of it was deleted`);
 
-/** The errors for what the state machine refuses to a consumer group. */
+/** Returns the error that stands for the state machine's refusal of a consumer group's operation. */
 function groupRefusal(log: string, { status, value }: Answer): ScriptoriumError {
   if (status === GROUP_STATUS.gone) return groupGone(log);
   const message =

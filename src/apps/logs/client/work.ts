@@ -1,4 +1,8 @@
-/** The loop of `ConsumerGroup.work`. It takes only as many records as it has free handlers for. */
+/**
+ * The loop behind `ConsumerGroup.work`. It reserves as many records as it has free handler slots, runs the handler on
+ * each, and then acknowledges the record or gives it back. A suspect, which is a record whose last consumer stopped
+ * responding, is handled alone. If the process then crashes again, no innocent record shares the blame.
+ */
 import { inspect } from 'node:util';
 import { onAbort } from '../../../base/abort.ts';
 import { systemClock } from '../../../base/clock.ts';
@@ -17,16 +21,18 @@ export interface WorkOptions<Value = Uint8Array> {
    */
   readonly concurrency?: number;
   /**
-   * Milliseconds before a record whose handler has thrown is delivered again. It doubles with each delivery, up to 64 times this.
+   * Milliseconds before a record whose handler has thrown is delivered again. The pause doubles with each delivery, up
+   * to 64 times this value.
    * @defaultValue 1000 ms
    */
   readonly backoffMillis?: number;
   /**
-   * Is told what a handler has thrown, and of an outcome that could not be recorded. If it throws, `work` stops and rejects.
+   * Called when a handler throws, or when a handler's outcome could not be recorded in the cluster. If this callback
+   * throws, `work` stops and rejects.
    * @defaultValue a warning of the process
    */
   readonly onError?: (error: unknown, message: Message<Value>) => unknown;
-  /** Stops the work: no further handler begins, and those that run are awaited and acknowledged. */
+  /** Stops the work. No further handler begins. Running handlers are awaited, and their records acknowledged. */
   readonly signal?: AbortSignal;
 }
 
@@ -34,9 +40,9 @@ export interface WorkOptions<Value = Uint8Array> {
 interface Source<Value> {
   readonly service: LogService;
   readonly description: string;
-  /** Lets one suspect run at a time in all groups of a client, since a crash takes them all. */
+  /** Allows one suspect at a time across all groups of a client, because a crash ends the work of all those groups. */
   readonly suspects: Semaphore;
-  /** Waits for records. A suspect comes alone. */
+  /** Waits for up to `max` records, and reserves them. A suspect is always returned alone. */
   take(max: number, signal: AbortSignal): Promise<Taken<Value>[]>;
 }
 
@@ -59,7 +65,9 @@ export class WorkLoop<Value> {
   readonly #options: WorkOptions<Value>;
   readonly #stopping = new AbortController();
   readonly #failures: unknown[] = [];
+  /** Number of records that are being handled. */
   #running = 0;
+  /** Makes `#untilFewerThan` check its condition again. */
   #wake = (): void => {};
 
   constructor(source: Source<Value>, handler: (message: Message<Value>) => unknown, options: WorkOptions<Value>) {
@@ -90,6 +98,7 @@ export class WorkLoop<Value> {
     if (this.#failures.length > 0) throw this.#failures[0];
   }
 
+  /** Resolves when fewer than `count` records are being handled, or when `givesUp()` is true. */
   async #untilFewerThan(count: number, givesUp = () => false): Promise<void> {
     while (this.#running >= count && !givesUp())
       await new Promise<void>((resolve) => {
@@ -97,8 +106,10 @@ export class WorkLoop<Value> {
       });
   }
 
+  /** Handles a suspect, after all running handlers of this loop have finished. */
   async #runAlone(taken: Taken<Value>): Promise<void> {
-    // After an outage, the silent consumer often lives and takes the record back. It may be this one.
+    // After an outage, the record's earlier consumer is often still alive, and takes the record back by renewing it.
+    // That consumer may be a handler of this very loop, so stop waiting for the handlers if the reservation is lost.
     let isLost = false;
     const endKeepAlive = taken.reservation.keepAlive(() => {
       isLost = true;
@@ -110,11 +121,11 @@ export class WorkLoop<Value> {
       endKeepAlive();
       return this.#runOne(taken);
     };
-    // Only a stop ends the wait, and then `run` gives the record back.
+    // Waiting for the semaphore fails only when the loop stops. `run` then gives the record back without handling it.
     await this.#source.suspects.run(1, run, this.#stopping.signal).catch(run);
   }
 
-  /** Never rejects. */
+  /** Counts the delivery of one record and handles it, renewing its deadline meanwhile. Never rejects. */
   async #runOne({ reservation, message }: Taken<Value>): Promise<void> {
     this.#running++;
     const endKeepAlive = reservation.keepAlive();
@@ -143,7 +154,10 @@ export class WorkLoop<Value> {
     await this.#settle(message, ackMillis, () => message.ack());
   }
 
-  /** A stop waits for a cluster that is away no longer than the record would stay ours. */
+  /**
+   * Records a handler's outcome through `call` (an ack or a release), with retries. If the loop is stopping, gives up
+   * after `ackMillis`, because another consumer may have the record by then.
+   */
   async #settle(message: Message<Value>, ackMillis: number, call: () => Promise<boolean>): Promise<void> {
     const end = systemClock.now() + ackMillis;
     const givesUp = (): boolean => this.#stopping.signal.aborted && systemClock.now() > end;
@@ -164,7 +178,7 @@ export class WorkLoop<Value> {
     }
   }
 
-  /** A log that is done and a client that was closed end the work without an error. */
+  /** Stops the loop. `run` then throws `error`, unless it only says that the log or the client was closed. */
   #fail(error: unknown): void {
     if (!isScriptoriumError(error) || !['LOG_CLOSED', 'CLOSED'].includes(error.code)) this.#failures.push(error);
     this.#stopping.abort();

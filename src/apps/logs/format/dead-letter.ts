@@ -1,6 +1,9 @@
 /**
- * A record of a dead-letter log: one line of JSON that says where it came from, and then the bytes of the original. In a
- * JSON stream it is that object alone, whose last member is the original: `json` if it is JSON, and else `base64`.
+ * The format of a dead letter: a record that a consumer group has given up on, as stored in the dead-letter log.
+ *
+ * Normally a dead letter is one line of JSON that says where the record came from, followed by the original bytes. If
+ * the dead-letter log is a JSON stream, each of its records must be one JSON value. The original then goes inside the
+ * object, as its last member: `json` if the original is JSON, and otherwise `base64`.
  */
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { isJson } from './json.ts';
@@ -19,10 +22,12 @@ export interface DeadLetter {
   readonly bytes: Uint8Array;
 }
 
-/** What precedes the original, but for the brace that closes the object. Two names and two numbers fit into the bound. */
+/** Matches the start of a dead letter: the JSON object without its closing brace, then the text before the original. */
 const HEAD = /^(\{.*?"deliveries":\d+)(\}\n|,"json":|,"base64":")/;
+/** How much of a record is searched for HEAD. That is enough for two names and two numbers. */
 const MAX_HEAD_BYTES = 1024;
 
+/** Encodes a dead letter. `asJson` says that the dead-letter log is a JSON stream. */
 export function encodeDeadLetter({ log, group, index, deliveries, bytes }: DeadLetter, asJson: boolean): Uint8Array {
   const head = JSON.stringify({ log, group, index, deliveries }).slice(0, -1);
   if (!asJson) return Buffer.concat([Buffer.from(`${head}}\n`), bytes]);
@@ -31,20 +36,20 @@ export function encodeDeadLetter({ log, group, index, deliveries, bytes }: DeadL
 }
 
 /**
- * Takes a record of a dead-letter log apart. `bytes` may be a view of it.
+ * Parses a record of a dead-letter log. The result's `bytes` may be a view of `record`.
  * @example for await (const { bytes } of logs.log('failed').read()) console.log(parseDeadLetter(bytes).index);
- * @throws BAD_OPTION if it is another kind of record.
+ * @throws BAD_OPTION if the record is not a dead letter.
  */
 export function parseDeadLetter(record: Uint8Array): DeadLetter {
   try {
     const [all = '', head, joint] = HEAD.exec(Buffer.from(record.subarray(0, MAX_HEAD_BYTES)).toString('latin1')) ?? [];
     const { log, group, index, deliveries } = JSON.parse(`${head}}`);
     if (typeof log !== 'string' || typeof group !== 'string' || ![index, deliveries].every(Number.isSafeInteger))
-      throw new Error('its start does not say where it came from');
+      throw new Error('the header does not name a log, group and index');
     const rest = record.subarray(all.length, joint === '}\n' ? undefined : -1);
     const bytes = joint === ',"base64":"' ? Buffer.from(Buffer.from(rest.subarray(0, -1)).toString(), 'base64') : rest;
     return { log, group, index, deliveries, bytes };
   } catch (cause) {
-    throw new ScriptoriumError('BAD_OPTION', 'the record is no dead letter', { cause });
+    throw new ScriptoriumError('BAD_OPTION', 'the record is not a dead letter', { cause });
   }
 }

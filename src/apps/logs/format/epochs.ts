@@ -1,21 +1,23 @@
 /**
- * A restore cuts off the end of a log, and other records then get the same indexes. So it begins a new epoch of the log, with an
- * id that no other history has. An index and the id of its epoch name one record and all before it, as index and term do in Raft.
+ * Epochs tell apart records of a named log that have the same index. A restore from a backup loses the end of a log,
+ * and new records then reuse the lost indexes. So each restore begins a new epoch of every log, with an id that was
+ * never used before. An index together with its epoch's id (`logId`) identifies one record and all records before it,
+ * as index and term do in Raft.
  */
 import * as codec from '../../../wire/codec.ts';
 import { NAME_FIELD } from './names.ts';
 
 const { custom, list, struct, u32, u64 } = codec;
 
-/** Names a record of a log for good, which its index alone does not. */
+/** Identifies a record within its log permanently. An index alone does not, because indexes can be reused. */
 export interface RecordPlace {
-  /** Differs for a record that gets the same index after its log was deleted, or after a restore has lost this one. */
+  /** The id of the log's history. A record that reuses this index, after a deletion or a restore, has another id. */
   readonly logId: number;
   /** The record's position in that log. */
   readonly index: number;
 }
 
-/** Where a record is. */
+/** Identifies a record among all logs. */
 export interface RecordId extends RecordPlace {
   /** The name of its log. */
   readonly log: string;
@@ -29,31 +31,34 @@ export type Epoch = codec.ValueOf<typeof EPOCH>;
 export const NO_EPOCHS: readonly Epoch[] = [];
 
 const LIST = list(u32, EPOCH);
-/** Most logs were never restored, and share one list for that. */
+/** Codec of a log's epochs. Most logs were never restored, and share NO_EPOCHS to save memory. */
 export const EPOCHS = custom<readonly Epoch[]>((reader) => {
   const epochs = LIST.read(reader);
   return epochs.length === 0 ? NO_EPOCHS : epochs;
 }, LIST.write);
 
+/** All epochs of one log. */
 export interface Lineage {
-  /** That of the log, and of its first epoch. A log that is deleted and made again gets another one. 0: there is no such log. */
+  /**
+   * The id of the log, and of its first epoch. A log that is deleted and created again gets a new id. 0: no such log.
+   */
   readonly id: number;
-  /** The later ones, oldest first. Only the last may be without records. */
+  /** The epochs after the first, oldest first. Only the last epoch can be without records. */
   readonly epochs: readonly Epoch[];
 }
 
-/** The id of the epoch in which the record `index` was appended, or will be. Index 0 belongs to the first. */
+/** Returns the id of the epoch in which the record `index` was or will be appended. Index 0 is in the first epoch. */
 export function logIdAt({ id, epochs }: Lineage, index: number): number {
   for (let at = epochs.length - 1; at >= 0; at--) if (epochs[at]!.firstIndex <= index) return epochs[at]!.id;
   return id;
 }
 
-/** The last record that a restore has left of the epoch `logId`; null if this log has no such epoch, or it goes on. */
+/** Returns the index at which a restore ended the epoch `logId`. Null if that epoch is the current one, or unknown. */
 export function restoredEndOf({ id, epochs }: Lineage, logId: number): number | null {
   const next = epochs.find((_, at) => (epochs[at - 1]?.id ?? id) === logId);
   return next === undefined ? null : next.firstIndex - 1;
 }
 
-/** Those that have records before `index`. */
+/** Returns the epochs that begin before `index`. */
 export const epochsBefore = (epochs: readonly Epoch[], index: number): readonly Epoch[] =>
   epochs.length === 0 ? epochs : epochs.filter(({ firstIndex }) => firstIndex < index);

@@ -1,7 +1,13 @@
 /**
- * What the state machine answers to a read that begins in a data blob. Eight bytes 0xff, which no
- * page begins with, the extents from there on, u32 length and the head of the page, and the start of the tail if the page
- * may reach it. A client that takes read tokens gets the same, with these in front of the extents.
+ * Answers to a read whose records have been flushed to data blobs. Normally a read is answered with a page: a head that
+ * describes the log, followed by records (see queries.ts). But the state machine cannot read data blobs, so it answers
+ * with a `FlushedPage`, which says where the records are:
+ *
+ *   MARK, the extents, u32 length of the head, the head, and the first records of the log's tail if the page may reach
+ *   them
+ *
+ * The worker then either fetches the bytes and builds the page, or sends the client a `ReadTokenPage`. That is the same
+ * answer with read tokens after the MARK, with which the client fetches the bytes from the scribes.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -11,24 +17,30 @@ import * as codec from '../../../wire/codec.ts';
 import { fillInTimes, lengthOf, recordTime } from './records.ts';
 import { EXTENTS, type Extent } from './tiers.ts';
 
-/** A page ends with the record that reaches this size at the latest, so it has 3 MiB at most. */
+/** A page ends once it has reached this size. Its last record may have PART_BYTES, so a page has 3 MiB at most. */
 export const PAGE_BYTES = 1024 * 1024;
-/** A quick reader asks for read tokens to so much at a time. */
+/** The most bytes for which a fast reader requests read tokens at a time. */
 export const MAX_READ_TOKEN_PAGE_BYTES = 4 * PAGE_BYTES;
-/** A longer record is in no page. Its reader asks for it in parts of this size, or with several read tokens. */
+/** A record above this size is "long". It is never put into a page, but fetched in parts of this size. */
 export const PART_BYTES = 2 * PAGE_BYTES;
 export const isLong = ({ count, bytes }: Extent): boolean => count === 1 && bytes > PART_BYTES;
+/** Begins an answer that lists extents. A page cannot begin like this, because no log has so high an id. */
 const MARK = new Uint8Array(8).fill(0xff);
 
 export interface FlushedPage {
-  /** Those for this page, and more to read ahead. */
+  /** The extents for this page, followed by some more for reading ahead. */
   readonly extents: readonly Extent[];
-  /** An empty page. It ends with the u64 index of the first record that may be wanted. */
+  /** The page without its records. It ends with the u64 index of the first record that the reader may want. */
   readonly head: Uint8Array;
+  /** The in-memory records that follow the last extent. Empty if the page cannot reach them. */
   readonly tail: Uint8Array;
 }
 
-export function encodeFlushedPage(extents: readonly Extent[], head: Uint8Array, tail: Iterable<Uint8Array>): Uint8Array {
+export function encodeFlushedPage(
+  extents: readonly Extent[],
+  head: Uint8Array,
+  tail: Iterable<Uint8Array>,
+): Uint8Array {
   const writer = new ByteWriter(256);
   writer.raw(MARK);
   EXTENTS.write(writer, extents);
@@ -36,6 +48,7 @@ export function encodeFlushedPage(extents: readonly Extent[], head: Uint8Array, 
   return Buffer.concat([writer.written(), head, ...tail]);
 }
 
+/** Whether the answer to a read lists extents, and so is not a finished page. */
 export const namesExtents = (answer: Uint8Array): boolean => answer[MARK.length - 1] === 0xff;
 
 /** Returns null if the answer is a page already. */
@@ -47,7 +60,7 @@ export function decodeFlushedPage(answer: Uint8Array): FlushedPage | null {
 
 const { bytes, list, rest, struct, u8, u32 } = codec;
 
-/** The ranges of the read tokens, one after the other, are the extents that are not in memory. */
+/** The read tokens cover, in order, the bytes of all listed extents that do not carry their own `records`. */
 const READ_TOKEN_PAGE = struct({ readTokens: list(u8, bytes(u32)), extents: EXTENTS, head: bytes(u32), tail: rest });
 export type ReadTokenPage = codec.ValueOf<typeof READ_TOKEN_PAGE>;
 
@@ -62,7 +75,10 @@ export function encodeReadTokenPage(page: ReadTokenPage): Uint8Array {
 export const decodeReadTokenPage = (answer: Uint8Array): ReadTokenPage | null =>
   namesExtents(answer) ? READ_TOKEN_PAGE.decode(answer.subarray(MARK.length)) : null;
 
-/** The `count` records of an extent, out of its bytes. Throws CORRUPT if these are not what the state machine noted. */
+/**
+ * Returns the `extent.count` records at the start of `bytes`, with their times filled in. Throws CORRUPT if the bytes
+ * do not match the extent.
+ */
 export function recordsOf(extent: Extent, bytes: Uint8Array): Uint8Array {
   const length = lengthOf(bytes, extent.count);
   const records = length === null ? null : fillInTimes(bytes.subarray(0, length), extent.oldestMillis);

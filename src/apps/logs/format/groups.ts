@@ -1,11 +1,18 @@
-/** Binary format of what consumer groups ask of the named logs. Each operation and query begins with a `u8 kind`. */
+/**
+ * Binary format of the operations and queries of consumer groups. Each begins with a `u8 kind`.
+ *
+ * A consumer asks for an offer (is there work?), reserves records with `receive`, and gets a token. It presents the
+ * token to `deliver` each record and finally to `ack` or `release` it. A record is pending from its reservation until
+ * its ack. It is exhausted when it has used up `maxDeliveries`, and then becomes a dead letter ("letter" for short).
+ * ../state/group.ts has the rules.
+ */
 
 import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
 import type { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import * as codec from '../../../wire/codec.ts';
-import { RECORDS } from './out-of-line.ts';
 import { NAME, NAME_FIELD, NAME_OR_NOTHING_FIELD, readFields } from './names.ts';
+import { RECORDS } from './out-of-line.ts';
 
 const { custom, repeated, struct, tagged, trailing, u32, u64, u8, union } = codec;
 
@@ -19,23 +26,26 @@ export const GROUP_OPERATION = {
   deadLetter: 38,
   skipTrimmed: 39,
   longDeadLetter: 40,
-  /** Turns a reservation into a delivery, which counts. */
+  /** Turns a reservation into a delivery, which counts towards `maxDeliveries`. */
   deliver: 41,
-  /** The same, by a consumer that works on other records meanwhile. */
+  /** Like `deliver`, from a consumer that handles other records at the same time. */
   deliverShared: 42,
-  /** Like `extend`, but it never brings the deadline nearer. */
+  /** Like `extend`, but never shortens the deadline. */
   renew: 43,
-  /** Gives back a record that no handler has got. */
+  /** Gives back a record that was never passed to a handler. */
   cancel: 44,
   sendBack: 45,
 } as const;
 export const GROUP_QUERY = { offer: 32, reserved: 33, status: 34, lagging: 35, letters: 36, names: 47 } as const;
 export const GROUP_STATUS = { gone: 32, tooManyInLog: 33, tooManyPending: 34 } as const;
-/** The answers to `sendBack`. `later`: too many wait, or the letter before it has not been sent back. */
+/**
+ * The answers to `sendBack`, which returns a dead letter to its group. `needless`: there is nothing to send back.
+ * `later`: too many resent records are waiting, or the previous dead letter must be sent back first.
+ */
 export const SEND_BACK = { needless: 0, done: 1, later: 2 } as const;
 
 export const MAX_PENDING = 10_000;
-/** The value of `from` that means the record that is appended next. */
+/** The value of `from` that starts a new group at the end of its log. */
 export const FROM_END = Number.MAX_SAFE_INTEGER;
 
 /** Bytes of the operation `deadLetter`, besides the name of the log and the record. */
@@ -45,7 +55,7 @@ const TOO_LONG = 2 ** 32 - 1;
 const SETTINGS = struct({
   ackMillis: u32,
   maxPending: u32,
-  /** 0: no bound, and then `deadLetter` is empty. */
+  /** 0 means no limit, and `deadLetter` is then empty. */
   maxDeliveries: u32,
   deadLetter: NAME_OR_NOTHING_FIELD,
 });
@@ -59,7 +69,7 @@ export const GROUP_SETTINGS = custom((reader) => {
   return settings;
 }, SETTINGS.write);
 
-/** Null if the record is too long. */
+/** The bytes of the record in a `deadLetter` operation. Null if the record is too long to fit into a command. */
 const DEAD_LETTER = custom(
   (reader) => {
     const length = reader.u32();
@@ -75,18 +85,26 @@ const BY_NAME = { log: NAME_FIELD, group: NAME_FIELD };
 const BY_ID = { log: NAME_FIELD, id: u64 };
 
 const OPERATIONS = {
-  /** What was not given is 0 or empty. Its answer is the id of the group. */
+  /** Creates a group or changes its settings. Omitted fields are 0 or empty. Answers with the group's id. */
   [GROUP_OPERATION.open]: struct({ ...BY_NAME, from: u64, settings: GROUP_SETTINGS }),
   [GROUP_OPERATION.remove]: struct(BY_NAME),
-  /** Reserves records. Its answer is their token; 0 if there was nothing. */
+  /** Reserves up to `max` records. Answers with the reservation's token, or with 0 if no record is available. */
   [GROUP_OPERATION.receive]: struct({ ...BY_ID, max: u32 }),
-  /** Its answer is 1 if the record was moved. For one that is too long, its details are the deliveries, and 1 for a JSON stream. */
+  /**
+   * Moves an exhausted record to the dead-letter log, and answers with 1 if it did. If `record` is null, nothing moves,
+   * and the answer's details are the number of deliveries, and 1 if the dead-letter log is a JSON stream.
+   */
   [GROUP_OPERATION.deadLetter]: struct({ ...BY_ID, index: u64, record: DEAD_LETTER }),
-  /** Follows that, with the dead letter as the consumer has encoded it. */
+  /**
+   * The second step for a record that was too long: carries the dead letter that the consumer built from those details.
+   */
   [GROUP_OPERATION.longDeadLetter]: struct({ ...BY_ID, index: u64, records: RECORDS }),
-  /** Its answer is the number of records that were given up. */
+  /** Skips records that were trimmed before the group handled them. Answers with their number. */
   [GROUP_OPERATION.skipTrimmed]: struct(BY_ID),
-  /** Record `letter` of the log `logId` is the dead letter of record `index`. `after`: the group's letter before it, or 0. */
+  /**
+   * Returns the record `index` to the group. Its dead letter has the index `letter` in the log with the id `logId`.
+   * `after` is the index of the group's previous dead letter, or 0.
+   */
   [GROUP_OPERATION.sendBack]: struct({ ...BY_ID, logId: u64, after: u64, letter: u64, index: u64 }),
 };
 const DECLARED = union(u8, OPERATIONS);
@@ -95,7 +113,10 @@ const SETTLEMENTS = ['ack', 'extend', 'release', 'deliver', 'deliverShared', 're
 const isSettlement = (kind: number): kind is Settle['kind'] =>
   SETTLEMENTS.some((name) => GROUP_OPERATION[name] === kind);
 
-/** Its answer is 1, or 0 if the token is stale. It is written by hand, since there is one for every record. */
+/**
+ * An operation on one reserved or delivered record. Answers with 1, or with 0 if the token is stale. Its codec is
+ * written by hand for speed, because every record needs such operations.
+ */
 export interface Settle extends codec.StructOf<typeof BY_ID> {
   readonly kind: (typeof GROUP_OPERATION)[(typeof SETTLEMENTS)[number]];
   readonly index: number;
@@ -111,12 +132,12 @@ export type MoveDeadLetter = Extract<
   { kind: typeof GROUP_OPERATION.deadLetter | typeof GROUP_OPERATION.longDeadLetter }
 >;
 
-/** Whether an operation, a query or a status is one of consumer groups. */
+/** Whether the number of an operation, a query or a status is in the range that belongs to consumer groups. */
 export const isGroupKind = (kind: number): boolean => kind >= 32 && kind < 48;
 export const isGroupOperation = (operation: { readonly kind: number }): operation is GroupOperation =>
   isGroupKind(operation.kind);
 
-/** Whether a command has room for a record as a dead letter of `log`. */
+/** Whether a `deadLetter` operation with this record of `log` fits into a command. */
 export const fitsDeadLetter = (log: string, { length }: Uint8Array): boolean =>
   DEAD_LETTER_BYTES + log.length + length <= MAX_ENTRY_BYTES;
 
@@ -145,19 +166,21 @@ export function readGroupOperation(kind: number, reader: ByteReader): GroupOpera
   throw new Error(`the named logs have no operation ${kind}`);
 }
 
-/** `nowMillis`: the time against which deadlines are checked. The worker fills it in. */
+/** Asks for an OFFER. The worker fills in `nowMillis`, the time against which deadlines are checked. */
 export const OFFER_QUERY = tagged(GROUP_QUERY.offer, struct({ ...BY_ID, nowMillis: u64, max: u32, waitMillis: u32 }));
 export type OfferQuery = codec.ValueOf<typeof OFFER_QUERY>;
 
-/** The part of a log in which a group's dead letters lie that were not sent back: from `from` on, and before `end`. */
+/**
+ * The indexes of a dead-letter log that hold a group's dead letters that were not yet sent back. `end` is exclusive.
+ */
 export const DEAD_LETTER_RANGE = struct({ log: NAME_OR_NOTHING_FIELD, logId: u64, from: u64, end: u64 });
 export type DeadLetterRange = codec.ValueOf<typeof DEAD_LETTER_RANGE>;
 
 export const LETTERS_QUERY = tagged(GROUP_QUERY.letters, struct(BY_NAME));
-/** Null if there is no such group. */
+/** The answer to LETTERS_QUERY: the group's id and where its dead letters are. Null if there is no such group. */
 export const GROUP_LETTERS = trailing(struct({ id: u64, letters: DEAD_LETTER_RANGE }), null);
 
-/** `letter`: the index of the dead letter that has the bytes, if the group's log has dropped them; else 0. */
+/** Where a record's bytes are. `letter` is 0 for the group's log, or else the index of the record's dead letter. */
 const LOCATED = { index: u64, letter: u64 };
 export type Located = codec.StructOf<typeof LOCATED>;
 
@@ -167,15 +190,17 @@ export const OFFER = trailing(
     logId: u64,
     letters: DEAD_LETTER_RANGE,
     ackMillis: u32,
+    /** Number of records that can be reserved now. */
     ready: u64,
+    /** Number of records that were trimmed before the group handled them. While there are any, the group is stopped. */
     trimmed: u64,
-    /** Counts what consumers have taken of all offers so far. */
+    /** Running total of the records that consumers have reserved, or have tried to move to the dead-letter log. */
     taken: u64,
-    /** When the next deadline or delay ends; 0 if there is none. */
+    /** The time at which the next deadline or delay of a pending record ends; 0 if there is none. */
     dueMillis: u64,
     /** The log is closed, and the group is done with all of its records. */
     isOver: u64.convert((value) => value === 1, Number),
-    /** Some of the records that belong in the dead-letter log. */
+    /** Some of the exhausted records. The consumer should move them to the dead-letter log. */
     exhausted: repeated(struct(LOCATED)),
   }),
   null,
@@ -194,15 +219,18 @@ export const GROUP_NAMES_QUERY = tagged(GROUP_QUERY.names, NAME_FIELD);
 
 /** The state of a consumer group. */
 export interface GroupStatus {
-  /** Every record up to this index was acknowledged or has a dead letter, so the group does not mind `truncatePrefix(floor)`. */
+  /**
+   * Every record up to this index was acknowledged or has a dead letter, so `truncatePrefix(floor)` is safe for the
+   * group.
+   */
   readonly floor: number;
-  /** Number of records that the group is not done with, `pending` and `trimmed` among them. */
+  /** Number of records that the group has yet to finish, including `pending` and `trimmed`. */
   readonly lag: number;
   /** Number of records that consumers have taken and not acknowledged. */
   readonly pending: number;
   /** Number of records that the log dropped before the group was done with them. See `skipTrimmed`. */
   readonly trimmed: number;
-  /** Number of records that the dead-letter log has refused, say because it is closed. They are offered to it again. */
+  /** Number of records that the dead-letter log has refused, for example because it is closed. The move is retried. */
   readonly refused: number;
   /** Number of records that were moved to the dead-letter log so far. */
   readonly deadLetters: number;
@@ -211,10 +239,10 @@ export interface GroupStatus {
 const STATS_FIELDS = { floor: u64, lag: u64, pending: u64, trimmed: u64, refused: u64, deadLetters: u64 };
 
 export const GROUP_STATUS_QUERY = tagged(GROUP_QUERY.status, struct(BY_NAME));
-/** Null if there is no such group. */
+/** The answer to GROUP_STATUS_QUERY. Null if there is no such group. */
 export const GROUP_STATS: codec.Codec<GroupStatus | null> = trailing(struct(STATS_FIELDS), null);
 
-/** Answers a query that is only its kind, with the number of all groups and the status of some. */
+/** The answer to GROUP_QUERY.lagging: the number of all groups, and the status of those that are stuck or lag most. */
 export const LAGGING = struct({
   count: u32,
   lagging: repeated(struct({ log: NAME_FIELD, name: NAME_FIELD, ...STATS_FIELDS })),

@@ -1,4 +1,9 @@
-/** The messages of a JSON stream. Their text is checked and cut, but never rewritten: parsing would round large numbers. */
+/**
+ * Validates, splits and joins the messages of a JSON stream, which is a named log whose records are JSON values. All
+ * functions work on the bytes, and never parse and print them again, because that would round large numbers.
+ *
+ * Each `after…` function returns the position after the token that begins at `start`, or INVALID if it is malformed.
+ */
 import { isUtf8 } from 'node:buffer';
 
 export const JSON_TYPE = 'application/json';
@@ -19,16 +24,17 @@ const ZERO = 0x30;
 const WORDS = ['true', 'false', 'null'].map((word) => Buffer.from(word));
 const ESCAPED = new Set(Buffer.from('"\\/bfnrt'));
 const HEX_DIGITS = new Set(Buffer.from('0123456789abcdefABCDEF'));
-/** A position behind any text. A scan that has failed stays there. */
+/** A position beyond the end of any text. Scanning on from here fails too, so callers need not check each step. */
 const INVALID = 2 ** 29;
+/** A reusable stack for `isJson`. Only a text that is nested more deeply needs an allocation. */
 const SHALLOW = new Uint8Array(256);
 
 /**
- * Whether `json` is one JSON value in UTF-8. A leader asks this of whatever clients send, so it builds nothing: `JSON.parse`
- * can take fifty times the text in memory, and seconds.
+ * Whether `json` is exactly one JSON value in UTF-8. The leader runs this on untrusted input, so it builds no values.
+ * `JSON.parse` can take seconds, and fifty times the text's size in memory.
  */
 export function isJson(json: Uint8Array): boolean {
-  /** The byte that closes each array or object around this position. */
+  // A stack with the closing byte of each array or object that is open at the current position.
   let closers = SHALLOW;
   let depth = 0;
   for (let at = afterSpace(json, 0); at < json.length; at = afterSpace(json, at)) {
@@ -93,8 +99,9 @@ function afterDigits(json: Uint8Array, start: number): number {
 }
 
 /**
- * The elements of an array, or else the value itself, as views without the white space around them. Null if it is no JSON.
- * It stops soon after `limit` of them.
+ * Splits a JSON array into its elements. Any other JSON value is one message. The results are views of `body`, without
+ * surrounding white space. Returns null if `body` is not JSON. If there are more than `limit` elements, the result has
+ * `limit + 1` items, which is only good for detecting the excess.
  */
 export function splitMessages(body: Uint8Array, limit: number): Uint8Array[] | null {
   if (!isJson(body)) return null;
@@ -119,7 +126,7 @@ export function splitMessages(body: Uint8Array, limit: number): Uint8Array[] | n
   return messages;
 }
 
-/** One array of all `messages`. */
+/** Returns the JSON array whose elements are `messages`. */
 export function joinMessages(messages: readonly Uint8Array[]): Buffer {
   const length = messages.reduce((sum, message) => sum + message.length + 1, messages.length === 0 ? 2 : 1);
   const array = Buffer.allocUnsafe(length);
@@ -134,7 +141,9 @@ export function joinMessages(messages: readonly Uint8Array[]): Buffer {
   return array;
 }
 
-/** Between the tokens of valid JSON, all bytes up to the space are white space. */
+/**
+ * Returns a range of valid JSON without surrounding white space. Outside strings, any byte up to 0x20 is white space.
+ */
 function trimmed(json: Uint8Array, start: number, end: number): Uint8Array {
   let from = start;
   let to = end;

@@ -1,4 +1,4 @@
-/** Names of logs and of what belongs to them, and what else the formats share. */
+/** Patterns and codecs for the names of logs, cursors and groups, and a helper that the operation formats share. */
 
 import type { ByteReader } from '../../../wire/byte-reader.ts';
 import * as codec from '../../../wire/codec.ts';
@@ -9,6 +9,6 @@ export const NAME_FIELD = codec.ascii(NAME);
 export const NAME_OR_NOTHING_FIELD = codec.ascii(NAME_OR_NOTHING);
 export const NAMES = codec.repeated(NAME_FIELD);
 
-/** Reads what follows the kind of an operation, which `kinds` must have. */
+/** Reads the fields of an operation whose `kind` was already read. `kinds` must have a codec for that kind. */
 export const readFields = <Kinds extends codec.Table>(kinds: Kinds, kind: number, reader: ByteReader) =>
   Object.assign({ kind }, kinds[kind]!.read(reader)) as codec.UnionOf<Kinds>;

@@ -1,21 +1,23 @@
 /**
- * Binary format of commands to the named logs. A command is a list of operations. Integers are little-endian, names are
- * a `u8 length` and ASCII text. Each operation is a `u8 kind`, the name of the log, and then:
+ * Binary format of commands to the named logs' state machine. A command is a list of operations, such as appends, and
+ * its result has one answer for each. This file defines the basic operations. groups.ts, streams.ts and tiers.ts define
+ * those of consumer groups, HTTP streams and the flusher. queries.ts defines the reads.
  *
- *   acquire: nothing. All others: u64 fence, and then:
- *   append: u64 at, the cursor, u8 hasFrom and if it is 1 u64 from, and the records, as in out-of-line.ts.
- *     What was not given is 0, and the name of the cursor empty.
- *   delete: nothing. truncatePrefix: u64 index. setCursor: the cursor, which is a name and `u64 position`.
+ * Integers are little-endian. A name is a `u8 length` and ASCII text. Each operation begins with a `u8 kind`:
  *
- * `basedOn` has a RECORD_ID after its kind, and is a condition of the operation that follows. `releaseHold` is only its kind.
+ *   acquire         log name
+ *   append          log name, u64 fence, u64 at, cursor, u8 hasFrom, u64 from (if hasFrom), records (see
+ *   out-of-line.ts) delete          log name, u64 fence truncatePrefix  log name, u64 fence, u64 index setCursor
+ *   log name, u64 fence, cursor basedOn         a RECORD_ID, which is a precondition of the operation that follows
+ *   releaseHold     no fields
  *
- * The result has `u8 status, u64 value, u8 count` and so many u64 details for each operation.
+ * A cursor is a name and a `u64 position`. An omitted number is 0, and an omitted cursor has an empty name.
+ * An answer is `u8 status, u64 value, u8 count`, followed by `count` details of type u64.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
-import { type OutOfLineRecords, endOf, isOutOfLine, type NewRecords, RECORDS } from './out-of-line.ts';
 import { RECORD_ID, type RecordId } from './epochs.ts';
 import {
   encodeGroupOperation,
@@ -25,6 +27,7 @@ import {
   readGroupOperation,
 } from './groups.ts';
 import { NAME, NAME_OR_NOTHING } from './names.ts';
+import { endOf, isOutOfLine, type NewRecords, type OutOfLineRecords, RECORDS } from './out-of-line.ts';
 import {
   encodeStreamOperation,
   isStreamKind,
@@ -45,7 +48,7 @@ export const OPERATION = {
   basedOn: 6,
   releaseHold: 7,
 } as const;
-/** What became of an operation. Only `done` has changed anything. */
+/** The outcome of an operation. Every status but `done` is a refusal, and means that the operation had no effect. */
 export const STATUS = {
   done: 0,
   indexTaken: 1,
@@ -53,14 +56,17 @@ export const STATUS = {
   full: 3,
   tooManyCursors: 4,
   cursorMoved: 5,
+  /** The record in `basedOn` is no longer part of its log's history. */
   baseGone: 6,
-  /** The log has the events of a state machine. */
+  /** The log holds the events of a typed state machine, which is its only writer. */
   owned: 7,
   /** A consumer group keeps its dead letters in the log. */
   onlyDeadLetters: 8,
 } as const;
 
-/** Maximum number of operations in a command. Its result is then short enough to be kept for a repeated call. */
+/**
+ * Maximum number of operations in a command. It keeps the result small enough for a session to store it for a retry.
+ */
 export const MAX_OPERATIONS = 4096;
 
 /** A number that a log keeps under a name, usually how far a reader has come. Position 0 removes it. */
@@ -80,17 +86,18 @@ export interface CursorMove extends Cursor {
   readonly from?: number;
 }
 
+/** The fields of an operation that only the log's current writer may perform. */
 export interface Fenced {
   readonly log: string;
-  /** The fence that the log must have; 0: none. */
+  /** The fence that the log must have. 0 means that no writer may have acquired the log. */
   readonly fence: number;
-  /** A record that its log must have, or have had before it was trimmed. */
+  /** A record that must be part of its log's history. The record may have been trimmed. */
   readonly basedOn?: RecordId;
 }
 
 export interface Append extends Fenced {
   readonly kind: typeof OPERATION.append;
-  /** The index that the first record must get; 0: any. */
+  /** The index that the first record must get. 0 accepts any index. */
   readonly at: number;
   readonly cursor: CursorMove | null;
   readonly records: NewRecords;
@@ -109,17 +116,25 @@ export type Operation =
 
 export interface Answer {
   readonly status: number;
-  /** The first index of an append, or the new fence. If refused: the next index, the fence, the cursor or the bound. */
+  /**
+   * On success, the first index of an append, or the new fence. On a refusal, the value that caused it: the log's next
+   * index, its fence, the cursor's position, or the limit that was reached.
+   */
   readonly value: number;
-  /** Further numbers, at most 255. An append has one if its records were checked for a log that is no JSON stream.
-   * The answers of one command must stay within MAX_KEPT_ANSWER_BYTES. */
+  /**
+   * Up to 255 further numbers. An append gets one detail if its out-of-line records were checked to be JSON although
+   * the log does not require that. The answers of one command must stay within MAX_KEPT_ANSWER_BYTES.
+   */
   readonly details?: readonly number[];
 }
 
 const ANSWER_BYTES = 10;
 const NO_CURSOR: Cursor = { name: '', position: 0 };
 
-/** Throws a RangeError if a number is not an integer from 0 to 2^53 - 1. The result may be a view of `memory`. */
+/**
+ * Encodes one operation. `memory` is a buffer to write into, of which the result may be a view, or an initial size.
+ * Throws a RangeError if a number is not an integer from 0 to 2^53 - 1.
+ */
 export function encodeOperation(operation: Operation, memory: number | Buffer = 256): Uint8Array {
   if ('basedOn' in operation) {
     const { basedOn, ...change } = operation;
@@ -155,7 +170,10 @@ export function encodeOperation(operation: Operation, memory: number | Buffer = 
   return writer.written();
 }
 
-/** Decodes a whole command, so that a malformed one throws before it changes anything. Records are views of it. */
+/**
+ * Decodes all operations of a command at once, so that a malformed command throws before any is applied. Records are
+ * views of `command`. `outOfLineBytes` is the length of the command's out-of-line value.
+ */
 export function decodeCommand(command: Uint8Array, outOfLineBytes = 0): readonly Operation[] {
   const reader = new ByteReader(command);
   const operations: Operation[] = [];
@@ -185,7 +203,7 @@ export function encodeAnswers(answers: readonly Answer[]): Uint8Array {
   return writer.written();
 }
 
-/** Throws BAD_FRAME unless there are `count` answers: another state machine may have taken the command. */
+/** Decodes a command's result. Throws BAD_FRAME unless it has `count` answers, as when the cluster runs other code. */
 export function decodeAnswers(result: Uint8Array, count: number): readonly Answer[] {
   const reader = new ByteReader(result);
   const answers: Answer[] = [];
@@ -198,7 +216,10 @@ export function decodeAnswers(result: Uint8Array, count: number): readonly Answe
     }
     reader.end();
   } catch (cause) {
-    throw new ScriptoriumError('BAD_FRAME', 'the answer is none of the named logs', { outcome: 'unknown', cause });
+    throw new ScriptoriumError('BAD_FRAME', 'the answer is not in the format of named logs', {
+      outcome: 'unknown',
+      cause,
+    });
   }
   return answers;
 }

@@ -1,6 +1,11 @@
 /**
- * The records of an append. A few bytes stand in the operation: `u32 count`, and for each `u32 length, bytes`. More lie in the
- * command's out-of-line value, as records.ts keeps them but with the time 0, and the operation has OUT_OF_LINE and an `OutOfLineRecords`.
+ * How an append to a named log carries its records. There are two forms:
+ *
+ * - Inline, for small appends. The operation has `u32 count`, and `u32 length, bytes` for each record.
+ * - Out of line, for large appends. The records lie in the command's out-of-line value, in the format of records.ts but
+ *   with the time 0. The operation has OUT_OF_LINE in place of the count, and then an `OutOfLineRecords`.
+ *
+ * Out-of-line records are divided into runs of consecutive records. The state machine turns the runs into extents.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -13,14 +18,16 @@ import { joined, RECORD_HEADER_BYTES } from './records.ts';
 
 const { flag, list, struct, u8, u32 } = codec;
 
-/** An append of this size always travels in an out-of-line value, and stays there. A smaller one is merged with others later. */
+/**
+ * An append of at least this size always goes out of line. Compaction normally merges only extents that are smaller.
+ */
 export const MIN_OUT_OF_LINE_BYTES = 16 * 1024;
 export const MAX_RECORD_BYTES = 16 * 1024 * 1024;
-/** The dead letter of a record is a little longer. */
+/** The largest record that a log stores. It allows for the header that a dead letter adds to the original record. */
 export const MAX_STORED_BYTES = MAX_RECORD_BYTES + 1024;
-/** Only a single record makes a longer run. */
+/** Maximum size of a run, unless the run is a single record. */
 export const MAX_RUN_BYTES = 1024 * 1024;
-/** The leader looks at each, on the thread that leads. */
+/** Maximum number of records in an out-of-line value. The leader checks each record, which blocks its event loop. */
 export const MAX_OUT_OF_LINE_RECORDS = 250_000;
 const OUT_OF_LINE = 0xffff_ffff;
 
@@ -31,16 +38,20 @@ const RUN = struct({ count: u32, bytes: u32 }).refuse(
     bytes < count * RECORD_HEADER_BYTES ||
     bytes > (count === 1 ? RECORD_HEADER_BYTES + MAX_STORED_BYTES : MAX_RUN_BYTES),
 );
-/** The runs follow each other from `offset` of the out-of-line value on. `isJson`: each record is JSON, as the leader has checked. */
+/**
+ * Locates an append's records: the runs lie back to back, from `offset` in the out-of-line value. `isJson` says that
+ * each record is JSON. The leader verifies that before it proposes the command.
+ */
 const OUT_OF_LINE_RECORDS = struct({ offset: u32, isJson: flag, runs: list(u8, RUN) });
 export type OutOfLineRecords = codec.ValueOf<typeof OUT_OF_LINE_RECORDS>;
 export type NewRecords = readonly Uint8Array[] | OutOfLineRecords;
 
 export const isOutOfLine = (records: NewRecords): records is OutOfLineRecords => !Array.isArray(records);
 export const isNone = (records: NewRecords): boolean => (isOutOfLine(records) ? records.runs : records).length === 0;
-export const endOf = ({ offset, runs }: OutOfLineRecords): number => runs.reduce((sum, { bytes }) => sum + bytes, offset);
+export const endOf = ({ offset, runs }: OutOfLineRecords): number =>
+  runs.reduce((sum, { bytes }) => sum + bytes, offset);
 
-/** By hand, since every append has them. */
+/** Codec of an append's records in either form. It is written by hand for speed, because every append uses it. */
 export const RECORDS = codec.custom<NewRecords>(
   (reader) => {
     const count = reader.u32();
@@ -61,7 +72,7 @@ export const RECORDS = codec.custom<NewRecords>(
   },
 );
 
-/** What these records take in an out-of-line value. Throws TOO_LARGE. */
+/** Returns the bytes that `records` take in an out-of-line value. Throws TOO_LARGE if they exceed a limit. */
 export function outOfLineBytesOf(records: readonly Uint8Array[], maxRecordBytes: number): number {
   if (records.length > MAX_OUT_OF_LINE_RECORDS)
     throw new ScriptoriumError('TOO_LARGE', `an append has at most ${MAX_OUT_OF_LINE_RECORDS} records; split them`);
@@ -77,6 +88,7 @@ export function outOfLineBytesOf(records: readonly Uint8Array[], maxRecordBytes:
 export const tooLarge = (what: string, bytes: number, bound: number): ScriptoriumError =>
   new ScriptoriumError('TOO_LARGE', `${what} ${bytes} bytes, the bound is ${bound}; split them`);
 
+/** Appends `records` to the out-of-line value that `value` is writing, and returns their location. */
 export function writeOutOfLine(value: ByteWriter, records: readonly Uint8Array[], areJson: boolean): OutOfLineRecords {
   const offset = value.length;
   const runs = [{ count: 0, bytes: 0 }];
@@ -92,28 +104,32 @@ export function writeOutOfLine(value: ByteWriter, records: readonly Uint8Array[]
   return { offset, isJson: areJson, runs };
 }
 
-/** Throws unless the out-of-line value, in consecutive `parts`, consists of just what its appends say. No state machine can look. */
+/**
+ * Throws unless an out-of-line value contains exactly the records that `appends` declare. `parts` are the consecutive
+ * buffers of the value. The leader calls this before proposing, because the state machine cannot read the value.
+ */
 export function checkOutOfLineValue(appends: readonly OutOfLineRecords[], parts: readonly Uint8Array[]): void {
   if (appends.flatMap(({ runs }) => runs).reduce((sum, { count }) => sum + count, 0) > MAX_OUT_OF_LINE_RECORDS)
-    throw new Error('it has too many records');
+    throw new Error('the value has too many records');
   const cursor = new PartCursor(parts);
   for (const { offset, runs, isJson: mustBeJson } of appends) {
-    if (offset !== cursor.offset) throw new Error('its appends do not follow each other');
+    if (offset !== cursor.offset) throw new Error('the appends in the value do not follow each other');
     for (const { count, bytes } of runs) {
       const end = cursor.offset + bytes;
       for (let left = count; left > 0; left--) {
         const length = cursor.u32();
         if (cursor.u32() !== 0 || cursor.u32() !== 0) throw new Error('a record has a time of its own');
         if (!mustBeJson) cursor.skip(length);
-        else if (!isJson(cursor.take(length))) throw new Error('a record is no JSON');
+        else if (!isJson(cursor.take(length))) throw new Error('a record is not JSON');
       }
-      if (cursor.offset !== end) throw new Error('a run has other records than it says');
+      if (cursor.offset !== end) throw new Error('the records of a run do not have the declared size');
     }
   }
   if (cursor.offset !== parts.reduce((sum, { length }) => sum + length, 0))
-    throw new Error('it has more than records of named logs');
+    throw new Error('the value contains more than records of named logs');
 }
 
+/** Reads sequentially through several buffers as if they were one. */
 class PartCursor {
   offset = 0;
   readonly #parts: readonly Uint8Array[];
@@ -141,7 +157,7 @@ class PartCursor {
   skip(length: number, views?: Uint8Array[]): void {
     for (const end = this.offset + length; this.offset < end; ) {
       const part = this.#parts[this.#part];
-      if (part === undefined) throw new Error('it ends inside a record');
+      if (part === undefined) throw new Error('the value ends inside a record');
       const bytes = Math.min(end - this.offset, part.length - this.#used);
       views?.push(part.subarray(this.#used, this.#used + bytes));
       this.offset += bytes;

@@ -1,6 +1,8 @@
 /**
- * The leader asks the state machine what there is to flush or compact, a few logs at a time in order of their names. These queries
- * never leave the worker.
+ * Format of the query with which the leader's flusher (../server/tiers/flusher.ts) asks the state machine for work. The
+ * answer is a plan: a list of flushes, compactions and trims. One plan covers only a few logs, so the flusher repeats
+ * the query until it has visited all logs in order of their names. Such a pass is a sweep. These queries never leave
+ * the worker.
  */
 
 import * as codec from '../../../wire/codec.ts';
@@ -10,12 +12,12 @@ import { EXTENTS, LOG_IDENTITY, MOVE, RETENTION } from './tiers.ts';
 
 const { bytes, flag, list, struct, tagged, trailing, u32, u64 } = codec;
 
-/** How far a sweep over all logs has come. */
+/** The log, and the record in it, at which a sweep continues. */
 const POSITION = struct({ log: NAME_OR_NOTHING_FIELD, index: u64 });
 export type SweepPosition = codec.ValueOf<typeof POSITION>;
 
 export const SWEEP_START: SweepPosition = { log: '', index: 0 };
-/** A plan has no more moves than this, besides those of one more log. */
+/** A plan stops growing when it has this many items. The last step of planning may take it somewhat beyond. */
 export const MAX_PLANNED = 1000;
 
 export const PLAN_QUERY = tagged(
@@ -23,28 +25,40 @@ export const PLAN_QUERY = tagged(
   struct({
     /** True: plans flushes. False: plans compactions and trims. */
     isFlush: flag,
-    /** Whether the scribes may be told to take records from their own disks. */
+    /**
+     * Whether scribes may assemble the data blob from bytes on their own disks. If false, flushes carry the records.
+     */
     isLocal: flag,
     from: POSITION,
-    /** The plan ends when it has so many bytes to copy or to read. */
+    /** The plan ends once it has this many bytes to copy or to read. */
     enoughBytes: u32,
+    /** The size that new extents should have. */
     extentBytes: u32,
     nowMillis: u64,
-    /** Data blobs that are to be emptied. */
+    /** Ids of the data blobs that compaction should empty, by moving their extents elsewhere. */
     victims: list(u32, u64),
   }),
 );
 export type PlanQuery = codec.ValueOf<typeof PLAN_QUERY>;
 
-/** Records of a tail. `content` is a `DataBlobPlan` for them, or the records themselves. */
+/**
+ * In-memory records to write to a data blob. If `isPlan`, `content` is a `DataBlobPlan`, which tells the scribes where
+ * to find the bytes on their own disks. Otherwise `content` is the records.
+ */
 const FLUSH = struct({ move: MOVE, isPlan: flag, content: bytes(u32) });
 export type Flush = codec.ValueOf<typeof FLUSH>;
 
-/** Consecutive extents that are to become one. With `hasForeignEnd`, only a reader can tell how many of their bytes. */
+/**
+ * Consecutive extents of one log to merge into one. `hasForeignEnd` is true if the log is a fork of another log, and an
+ * extent ends with records that the fork did not inherit. The merged size is then unknown until the extents are read.
+ */
 const COMPACTION = struct({ ...LOG_IDENTITY, extents: EXTENTS, hasForeignEnd: flag });
 export type Compaction = codec.ValueOf<typeof COMPACTION>;
 
-/** What a log is to drop: all before `firstIndex`, and of `extent` also what the other fields say. */
+/**
+ * Records to drop from the start of a log: all before `firstIndex`. If `extent` is not null, the flusher must read that
+ * extent, and also drop its records that `beforeMillis` and `excessBytes` select.
+ */
 const TRIM = struct({
   ...LOG_IDENTITY,
   retention: RETENTION,
@@ -53,8 +67,11 @@ const TRIM = struct({
     (extent) => (extent === null ? [] : [extent]),
   ),
   firstIndex: u64,
+  /** Drop the records that are older than this time. */
   beforeMillis: u64,
-  /** At least so many bytes, but not for this the record `lastIndex`. */
+  /**
+   * Drop at least this many bytes from the start of `extent`, but never drop the record `lastIndex` for this reason.
+   */
   excessBytes: u64,
   lastIndex: u64,
 });
@@ -64,9 +81,9 @@ export const PLAN = struct({
   flushes: list(u32, FLUSH),
   compactions: list(u32, COMPACTION),
   trims: list(u32, TRIM),
-  /** When the next record of these logs gets too old; MAX_SAFE_INTEGER if none will. */
+  /** The earliest time at which a record of the visited logs exceeds its maximum age; MAX_SAFE_INTEGER if none will. */
   dueMillis: u64,
-  /** Null at the end of the sweep. */
+  /** Where the next query should continue. Null at the end of the sweep. */
   next: trailing(POSITION, null),
 });
 export type Plan = codec.ValueOf<typeof PLAN>;
@@ -79,7 +96,7 @@ export const emptyPlan = () => ({
   next: null as SweepPosition | null,
 });
 
-/** Reserves the memory at once, so that the records are copied only once. */
+/** Encodes a plan into a buffer that is large enough from the start, so that the records are copied only once. */
 export const encodePlan = (plan: Plan): Uint8Array =>
   PLAN.encode(
     plan,

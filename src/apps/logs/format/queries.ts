@@ -1,11 +1,17 @@
 /**
- * Binary format of queries to the named logs and of their answers. A query begins with a `u8 kind`. Reads are written by hand,
- * since they are the frequent ones:
+ * Binary format of queries to the named logs' state machine, and of their answers. A query begins with a `u8 kind`.
  *
- *   read: name, u64 first index that is wanted (0: the oldest), u64 first time that is wanted, u32 most records,
- *     u32 milliseconds to wait, and from a reader that takes read tokens, u32 bytes that it wants them for. Answer: u64 id of the log,
- *     u8 closed, u64 its first and next index, its EPOCHS, u64 index of the first record in the answer, and the records as
- *     records.ts keeps them; or read tokens, as in flushed-page.ts. Of a long record the answer has only the header: see PART_QUERY.
+ * The most frequent query is `read`, so its codec is written by hand. Its answer is a page: some consecutive records of
+ * one log, after a head that describes the log.
+ *
+ *   read  log name, u64 first wanted index (0: the oldest), u64 earliest wanted time, u32 maximum number of records,
+ *         u32 milliseconds to wait, and optionally u32 `readTokenBytes`
+ *   page  u64 id of the log, u8 isClosed, u64 its first index, u64 its next index, its EPOCHS, u64 index of the page's
+ *         first record, and the records in the format of records.ts
+ *
+ * For a long record (over 2 MiB), a page has only the record's header, and the reader fetches the bytes with
+ * PART_QUERY. If the records are in data blobs, the answer may have read tokens in place of records; see
+ * flushed-page.ts.
  */
 
 import { ByteReader, u32At } from '../../../wire/byte-reader.ts';
@@ -39,18 +45,21 @@ export interface ReadQuery {
   readonly limit: number;
   /** How long a worker may wait until the page has a record. */
   readonly waitMillis: number;
-  /** The worker may answer with read tokens for about so many bytes. Absent if it must send the records itself. */
+  /** Lets the worker answer with read tokens for about this many bytes. If absent, it must send the records itself. */
   readonly readTokenBytes?: number;
 }
 
 /** What `read` and `follow` yield. */
 export interface LogRecord extends RecordPlace {
-  /** The log's time when it was appended, in milliseconds since 1970. It never decreases. */
+  /**
+   * When the record was appended, by the cluster's clock, in milliseconds since 1970. It never decreases within a log.
+   */
   readonly timestampMillis: number;
-  /** View of a buffer of a mebibyte and more. Copy the bytes if you keep them for long. */
+  /** A view of a buffer that may have a mebibyte or more. Copy the bytes if you keep them for long. */
   readonly bytes: Uint8Array;
 }
 
+/** The answer to one read. `firstIndex` and `nextIndex` describe the whole log, not just the page. */
 export interface Page extends Lineage {
   /** Whether the log takes no more records. */
   readonly isClosed: boolean;
@@ -59,7 +68,7 @@ export interface Page extends Lineage {
   readonly records: readonly LogRecord[];
   /** The index after the last record of the page. */
   readonly end: number;
-  /** Set if the page has no records, because the next one is long. */
+  /** Set if the page is empty because the next record is too long for a page. Fetch that record with PART_QUERY. */
   readonly long?: { readonly length: number; readonly timestampMillis: number };
 }
 
@@ -69,11 +78,13 @@ export interface LogStatus {
   readonly firstIndex: number;
   /** Index of the newest record, or `firstIndex - 1` if there is none. */
   readonly lastIndex: number;
-  /** That of the record `lastIndex`, for `after` and `basedOn`; 0 if there is no such log. */
+  /** The `logId` of the record at `lastIndex`, for use in `after` and `basedOn`; 0 if there is no such log. */
   readonly logId: number;
   /** The newest fence that `acquire` has given out; 0 if nobody has called it. */
   readonly fence: number;
-  /** Size of the records, counting 12 bytes more for each. After a trim or a fork it may be too high for a few seconds. */
+  /**
+   * Size of the records, counting 12 bytes more for each. After a trim or a fork it may be too high for a few seconds.
+   */
   readonly bytes: number;
   /** The age and size beyond which old records are dropped. */
   readonly retention: Retention;
@@ -102,7 +113,7 @@ export function decodeRead(query: Uint8Array): ReadQuery {
   return reader.isAtEnd ? read : { readTokenBytes: reader.u32(), ...read };
 }
 
-/** A page without its records. `start`: the index of the first one. */
+/** A page without its records. `start` is the index of the page's first record. */
 export type PageHead = Omit<Page, 'records' | 'end'> & { readonly start: number };
 
 export const decodePageHead = (answer: Uint8Array): PageHead => readPageHead(new ByteReader(answer));
@@ -128,7 +139,7 @@ export function decodePage(answer: Uint8Array): Page {
   return { id, epochs, isClosed, firstIndex, nextIndex, records, end: start + records.length };
 }
 
-/** The records in `runs`, which follow each other, as views. */
+/** Decodes the consecutive records in the buffers `runs`. Each record's `bytes` is a view of its buffer. */
 export function decodeRecords(log: Lineage, firstIndex: number, runs: readonly Uint8Array[]): LogRecord[] {
   const records: LogRecord[] = [];
   for (const run of runs)
@@ -140,7 +151,7 @@ export function decodeRecords(log: Lineage, firstIndex: number, runs: readonly U
   return records;
 }
 
-/** Asks a worker for the bytes of a long record from `offset` on. The answer has some of them, or none if the record is gone. */
+/** Asks a worker for part of a long record, from the byte `offset` on. The answer is empty if the record is gone. */
 export const PART_QUERY = tagged(QUERY.part, struct({ log: NAME_FIELD, id: u64, index: u64, offset: u32 }));
 export type PartQuery = codec.ValueOf<typeof PART_QUERY>;
 
@@ -154,7 +165,7 @@ export const LOG_STATUS: codec.Codec<LogStatus> = struct({
   logId: u64,
   fence: u64,
   bytes: u64,
-  /** A copy, since the caller may change it. */
+  /** Decoded into a fresh object, because the caller may change it and RETENTION can return a shared one. */
   retention: custom((reader) => ({ ...RETENTION.read(reader) }), RETENTION.write),
   cursors: repeated(struct({ name: NAME_FIELD, position: u64 })).convert(
     (cursors) => new Map(cursors.map(({ name, position }) => [name, position])),
@@ -165,20 +176,23 @@ export const LOG_STATUS: codec.Codec<LogStatus> = struct({
 /** Asks for the names that begin with `prefix` and come after `after`. The answer is NAMES. */
 export const LIST_QUERY = tagged(QUERY.list, struct({ prefix: NAME_OR_NOTHING_FIELD, after: NAME_OR_NOTHING_FIELD }));
 
-/** `usedBytes`: those of the extents that lie in the data blob. What forks share counts for each of them. */
+/** `usedBytes` is the total size of the extents in the data blob. An extent that several logs share counts for each. */
 const DATA_BLOB_USAGE = struct({ id: u64, bytes: u32, usedBytes: u64, hasOutOfLineValues: flag });
 export type DataBlobUsage = codec.ValueOf<typeof DATA_BLOB_USAGE>;
 
-/** Which data blobs the named logs need. */
+/** The catalog lists the data blobs that the named logs need. The scribes may delete all others up to `through`. */
 export const CATALOG = struct({
-  /** Index of the entry with the last operation. */
+  /** Index of the log entry with the most recently applied operation. It tells a newer catalog from an older one. */
   index: u64,
-  /** No data blob up to this id will ever be added, but for those that are open. */
+  /**
+   * The list is complete up to this id: of the ids up to here, only those in the next two fields can still be added.
+   */
   through: u64,
-  /** The data blobs that a leader may be writing, and the one that out-of-line values go to, or 0. */
+  /** Ids of the data blobs that a leader has opened and may still commit. */
   writing: list(u32, u64),
+  /** Id of the data blob that currently receives out-of-line values; 0 if there is none. */
   outOfLineDataBlob: u64,
-  /** Bytes of the records of all logs, and of those among them that are in memory. */
+  /** `storedBytes` is the size of the records of all logs, and `tailBytes` is the part of it that is in memory. */
   storedBytes: u64,
   tailBytes: u64,
   /** In order of their ids. */
@@ -188,7 +202,10 @@ export type Catalog = codec.ValueOf<typeof CATALOG>;
 
 export const encodeCatalogQuery = (): Uint8Array => Uint8Array.of(QUERY.catalog);
 
-/** `live` has the ids of `dataBlobs`. */
+/**
+ * Decodes a catalog, and adds the lists that scribes need: `live` has the ids of `dataBlobs`, `open` those being
+ * written.
+ */
 export function decodeCatalog(answer: Uint8Array): Catalog & DataBlobCatalog {
   const catalog = CATALOG.decode(answer);
   const open = [...catalog.writing, catalog.outOfLineDataBlob].filter((id) => id !== 0);
@@ -196,8 +213,9 @@ export function decodeCatalog(answer: Uint8Array): Catalog & DataBlobCatalog {
 }
 
 /**
- * What the state machine reports to its service. `changed`: the logs that commands have changed, with spaces between them; null if
- * no command was applied. Every batch has a report, so the usual one is no object.
+ * What the state machine reports to the worker's `LogServer` after each batch of entries: the names of the changed
+ * logs, separated by spaces, or null if no command was applied. While expiry is held after a restore, that value is
+ * wrapped in an object. The usual report is a plain string because every batch sends one, and a string is cheaper.
  */
 export type LogsReport = string | null | { readonly isHeld: true; readonly changed: string | null };
 
@@ -205,35 +223,38 @@ export type LogsReport = string | null | { readonly isHeld: true; readonly chang
 export const FLUSHED_QUERY = tagged(QUERY.flushed, struct({ after: NAME_OR_NOTHING_FIELD, dataBlobs: list(u32, u64) }));
 export type FlushedQuery = codec.ValueOf<typeof FLUSHED_QUERY>;
 
-/** The first and the last such record of a log. */
+/** The first and the last record of one log that lie in those data blobs. */
 const FLUSHED_RANGE = struct({ log: NAME_FIELD, firstIndex: u64, lastIndex: u64 });
 export type FlushedRange = codec.ValueOf<typeof FLUSHED_RANGE>;
-/** `last`: the last name of the slice; empty if the slice is not full. */
+/** The answer to FLUSHED_QUERY. `last` is the name after which to continue, or empty if all logs were visited. */
 export const FLUSHED_RANGES = struct({ last: NAME_OR_NOTHING_FIELD, ranges: repeated(FLUSHED_RANGE) });
 
-/** How far somebody has heard of changes. Only the worker that gave it out knows it, and only until it restarts. */
+/** A client's position in one worker's list of changes. Only that worker understands it, and only until it restarts. */
 const MARK = struct({ notifier: u64, sequence: u64 });
 export type Mark = codec.ValueOf<typeof MARK>;
 /** A mark that no worker knows. */
 export const NO_MARK: Mark = { notifier: 0, sequence: 0 };
 
-/** Asks for the names of logs that have changed. A worker answers it itself, since it is no part of the state. */
+/** Asks which logs have changed since `mark`. The worker answers this itself, without the state machine. */
 export const CHANGES_QUERY = tagged(
   QUERY.changes,
   struct({ prefix: NAME_OR_NOTHING_FIELD, mark: MARK, waitMillis: u32 }),
 );
 export type ChangesQuery = codec.ValueOf<typeof CHANGES_QUERY>;
 
-/** `logs` is null if the worker cannot tell: any log may have changed. */
+/** The answer to CHANGES_QUERY. `logs` is null if the worker cannot tell, so that any log may have changed. */
 export const CHANGES = struct({ mark: MARK, logs: nullable(NAMES) });
 export type Changes = codec.ValueOf<typeof CHANGES>;
 
+/** A query that walks over all logs visits this many at a time. Such a portion is called a slice. */
 export const SLICE_LOGS = 5000;
 export const MAX_MEASURED_LOGS = 500;
 /** Length of a list of the largest or busiest logs. */
 export const TOP_LOGS = 10;
 
-/** For a worker's summary: measures the logs in `names`, and the slice of all logs that begins after the name `after`. */
+/**
+ * Measures the logs in `names`, and the slice of logs that begins after the name `after`. Used for a worker's status.
+ */
 export const SIZES_QUERY = tagged(
   QUERY.sizes,
   struct({ after: NAME_OR_NOTHING_FIELD, names: repeated(NAME_FIELD, MAX_MEASURED_LOGS) }),
@@ -244,9 +265,9 @@ export const SIZES = struct({
   /** Number of all logs. */
   count: u64,
   sliceBytes: u64,
-  /** The last name of the slice; empty if the slice is not full. */
+  /** The name after which the next slice begins, or empty if this slice reached the end. */
   last: NAME_OR_NOTHING_FIELD,
-  /** Of the named logs that exist, and of the largest in the slice. */
+  /** The sizes of the logs in `names` that exist, followed by those of the slice's largest logs. */
   sizes: repeated(struct({ name: NAME_FIELD, id: u64, firstIndex: u64, nextIndex: u64, bytes: u64 })),
 });
 export type Sizes = codec.ValueOf<typeof SIZES>;

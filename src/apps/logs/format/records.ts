@@ -1,6 +1,10 @@
 /**
- * A record is the same in memory, in a data blob and in a page: `u32 length, u64 time in ms, bytes`, little-endian. One that came in a
- * out-of-line value has the time 0 in its data blob, which stands for that of the record before it, or of its extent.
+ * The encoding of a named log's records, which is the same in memory, in a data blob and in the answer to a read:
+ * `u32 length, u64 time in ms, bytes`, little-endian. Records follow each other without gaps.
+ *
+ * A record that arrived in an out-of-line value is stored with the time 0, because the client encoded it before its
+ * time was known. Such a record has the time of the record before it or, if it is the first in its extent, the extent's
+ * time.
  */
 
 import { u32At } from '../../../wire/byte-reader.ts';
@@ -16,7 +20,7 @@ export const recordAfter = (bytes: Uint8Array, offset: number): number =>
 export const recordTime = (bytes: Uint8Array, offset: number): number =>
   u32At(bytes, offset + 4) + u32At(bytes, offset + 8) * 2 ** 32;
 
-/** Bytes of the first `count` records; null if `bytes` has fewer. */
+/** Returns the size in bytes of the first `count` records, or null if `bytes` has fewer records. */
 export function lengthOf(bytes: Uint8Array, count: number): number | null {
   let end = 0;
   for (let left = count; left > 0; left--) {
@@ -26,7 +30,9 @@ export function lengthOf(bytes: Uint8Array, count: number): number | null {
   return end <= bytes.length ? end : null;
 }
 
-/** Writes the times into those of the `records` that have none. */
+/**
+ * Replaces each time 0 in `records`, in place, with the previous record's time. For the first, it uses `oldestMillis`.
+ */
 export function fillInTimes(records: Uint8Array, oldestMillis: number): Uint8Array {
   for (let at = 0, millis = oldestMillis; at < records.length; at = recordAfter(records, at)) {
     const own = recordTime(records, at);
@@ -36,7 +42,7 @@ export function fillInTimes(records: Uint8Array, oldestMillis: number): Uint8Arr
   return records;
 }
 
-/** Runs of records as one. A single one is not copied. */
+/** Concatenates buffers. A single buffer is returned without a copy. */
 export const joined = (runs: readonly Uint8Array[]): Uint8Array => (runs.length === 1 ? runs[0]! : Buffer.concat(runs));
 
 export function countOf(records: Uint8Array): number {

@@ -1,14 +1,18 @@
 /**
- * Binary format of what Durable Streams adds to named logs. Each operation and query begins with a `u8 kind`. What was not given
- * is 0 or empty. The value of the answer to an operation is the log's next index, and its first detail the `logId` of the record before.
+ * Binary format of the operations and queries for streams. A stream is a named log as seen through the HTTP protocol
+ * Durable Streams, which adds content types, expiry, closing, idempotent producers and forks. A fork is a stream that
+ * starts with the records of another stream, its source. ../state/streams.ts has the rules.
+ *
+ * Each operation and query begins with a `u8 kind`. Omitted fields are 0 or empty. In the answer to an operation, the
+ * value is the log's next index, and the first detail is the `logId` of the log's last record.
  */
 
 import type { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import * as codec from '../../../wire/codec.ts';
-import { type NewRecords, RECORDS } from './out-of-line.ts';
 import { EPOCHS, logIdAt } from './epochs.ts';
 import { NAME, NAME_FIELD, NAME_OR_NOTHING, NAMES, readFields } from './names.ts';
+import { type NewRecords, RECORDS } from './out-of-line.ts';
 import { RETENTION } from './tiers.ts';
 
 const { ascii, custom, flag, list, struct, tagged, u64, u8, union } = codec;
@@ -25,38 +29,42 @@ export const STREAM_QUERY = { describe: 48, due: 49 } as const;
 export const STREAM_STATUS = {
   /** The log takes no more records. */
   closed: 48,
-  /** A record for a JSON stream is no JSON. */
+  /** A record for a JSON stream is not valid JSON. */
   notJson: 49,
   missing: 50,
-  /** It was deleted, and keeps its name until its last fork is deleted. */
+  /** The stream was deleted, but its name stays taken until its last fork is deleted. */
   softDeleted: 51,
-  /** `create`: it is there already, just as it was asked for. */
+  /** For `create`: the stream already exists with the requested settings. */
   exists: 52,
-  /** `create`: it is there already, with other settings. */
+  /** For `create`: the stream already exists with different settings. */
   differs: 53,
+  /** The append's media type is not the stream's. */
   otherType: 54,
+  /** The append's Stream-Seq header is not greater than that of an earlier append. */
   sequenceRegressed: 55,
-  /** Further details: the producer's last number, and 1 if the stream is closed. */
+  /**
+   * The producer has sent this append before. Further details: its last sequence number, and 1 if the stream is closed.
+   */
   duplicate: 56,
-  /** Further detail: the producer's epoch. */
+  /** The producer has since begun a newer epoch. Further detail: that epoch. */
   staleEpoch: 57,
-  /** A new epoch must begin with number 0. */
+  /** The producer began a new epoch with a sequence number other than 0. */
   epochNotBegun: 58,
-  /** Further detail: the number that is expected. */
+  /** The producer skipped a sequence number. Further detail: the expected number. */
   gap: 59,
   tooManyProducers: 60,
-  /** `create`: the source is not the log that the caller has seen, or was trimmed since. */
+  /** For `create` of a fork: the source was deleted, replaced or trimmed since the caller looked at it. */
   sourceChanged: 61,
-  /** `create`: a fork must wait until more records have left memory. */
+  /** For `create` of a fork: too many records are in memory to copy more. The caller should retry after a flush. */
   flushLags: 63,
 } as const;
 
 export const EXPIRY = { never: 0, ttl: 1, at: 2 } as const;
 const PRESENCE = codec.choice(['missing', 'softDeleted', 'present']);
-/** A content type, a Stream-Seq, or the id of a producer. */
+/** Pattern of a content type, a Stream-Seq header, or the id of a producer. */
 export const TEXT = /^[ -~]{0,255}$/;
 
-/** What is fixed when a stream is created. */
+/** The settings that are fixed when a stream is created. */
 const SETTINGS = {
   contentType: ascii(TEXT),
   expiry: u8,
@@ -70,7 +78,7 @@ const withKnownExpiry = <Value extends Settings>(format: codec.Codec<Value>): co
 
 export const STREAM_SETTINGS = withKnownExpiry(struct(SETTINGS));
 
-/** Those of a log that was not created as a stream. */
+/** The settings of a log that was not created as a stream. */
 export const DEFAULT_SETTINGS: Settings = {
   contentType: 'application/octet-stream',
   expiry: EXPIRY.never,
@@ -79,9 +87,9 @@ export const DEFAULT_SETTINGS: Settings = {
 
 const FORK_POINT = struct({
   sourceId: u64,
-  /** The last index to inherit. */
+  /** Index of the last record that the fork inherits. */
   lastIndex: u64,
-  /** The index at which the request's offset points, 0 if it had none. With `subOffset`, it tells a repeated request. */
+  /** The index that the HTTP request's offset named; 0 if it had none. Kept, like `subOffset`, to recognize a retry. */
   anchor: u64,
   subOffset: u64,
 });
@@ -120,15 +128,16 @@ export interface Producer {
   readonly sequence: number;
 }
 
-/** It is written by hand, since there is one for every request. */
+/** An append to a stream. Its codec is written by hand for speed, because every HTTP append uses it. */
 export interface AppendToStream {
   readonly kind: typeof STREAM_OPERATION.append;
   readonly log: string;
   readonly mediaType: string;
   readonly streamSequence: string;
   readonly producer: Producer | null;
-  /** The index that the first record must get, and the stream that has given out this offset; 0: any. */
+  /** The index that the first record must get. 0 accepts any index. */
   readonly at: number;
+  /** The `logId` in the offset from which `at` was taken. 0 accepts any. See `isOffsetOf`. */
   readonly origin: number;
   readonly closes: boolean;
   readonly records: NewRecords;
@@ -141,17 +150,20 @@ export type CreateStream = Extract<StreamOperation, { kind: typeof STREAM_OPERAT
 const ANCESTOR = struct({ id: u64, epochs: EPOCHS, endIndex: u64 });
 export type Ancestor = codec.ValueOf<typeof ANCESTOR>;
 
-/** A fork refuses the offsets of remoter ancestors. */
+/** A fork accepts the offsets of this many generations of ancestors, and refuses those of older ones. */
 export const MAX_ANCESTORS = 64;
 
-/** Whether the offset before the record `index`, as the epoch `origin` has given it out, means the same in this stream. */
+/**
+ * Whether an offset is valid in `stream`. The offset points before the record `index`, and was issued by the log epoch
+ * with the id `origin`. It is valid if that epoch is part of the stream's history, directly or through an ancestor.
+ */
 export const isOffsetOf = (
   stream: Pick<Description, 'id' | 'epochs' | 'ancestors'>,
   { index, origin }: { readonly index: number; readonly origin: number },
 ): boolean =>
   origin === 0 ||
   origin === logIdAt(stream, index - 1) ||
-  stream.ancestors.some((one) => index <= one.endIndex && origin === logIdAt(one, index - 1));
+  stream.ancestors.some((ancestor) => index <= ancestor.endIndex && origin === logIdAt(ancestor, index - 1));
 
 const DESCRIBED = withKnownExpiry(
   struct({
@@ -159,9 +171,11 @@ const DESCRIBED = withKnownExpiry(
     epochs: EPOCHS,
     firstIndex: u64,
     nextIndex: u64,
-    /** When it expires unless it is renewed, on the log's clock; 0: never, or not before a hold is released. */
+    /**
+     * When the stream expires unless it is renewed, by the cluster's clock. 0 if it never does, or expiry is on hold.
+     */
     deadlineMillis: u64,
-    /** The nearest first. */
+    /** The stream's source, the source of that source, and so on. */
     ancestors: list(u8, ANCESTOR),
     isClosed: flag,
     ...SETTINGS,
@@ -176,7 +190,9 @@ export function mediaTypeOf(contentType: string): string {
   return (end < 0 ? contentType : contentType.slice(0, end)).trim().toLowerCase();
 }
 
-/** A stream outlasts its TTL by this much. So one renewal covers all reads that follow within this time. */
+/**
+ * Extra time that a stream lives beyond its TTL. Reads renew the TTL, and one renewal covers all reads in this time.
+ */
 export const graceMillis = (ttlSeconds: number): number => Math.min(ttlSeconds * 100, 60_000);
 
 export const isStreamKind = (kind: number): kind is StreamOperation['kind'] =>
@@ -205,7 +221,7 @@ export function encodeStreamOperation(operation: StreamOperation, memory: number
   return writer.written();
 }
 
-/** Reads what follows the kind. */
+/** Decodes an operation whose `kind` was already read. */
 export function readStreamOperation(kind: StreamOperation['kind'], reader: ByteReader): StreamOperation {
   if (kind !== STREAM_OPERATION.append) return readFields(OPERATIONS, kind, reader);
   const log = reader.ascii(NAME);
@@ -234,7 +250,9 @@ export const DESCRIPTION = custom<Description | Absence>(
   },
 );
 
-/** Asks for the streams whose deadline has come at this time. `hasDeadlines`: whether any stream has one. */
+/**
+ * Asks which streams have expired at the given time. In the answer, `hasDeadlines` says whether any stream can expire.
+ */
 export const DUE_QUERY = tagged(STREAM_QUERY.due, u64);
 export const DUE = struct({ hasDeadlines: flag, names: NAMES });
 export type Due = codec.ValueOf<typeof DUE>;

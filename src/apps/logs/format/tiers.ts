@@ -1,4 +1,8 @@
-/** Operations that say where records lie, and how long they are kept. */
+/**
+ * Binary format of the operations that set a log's retention, and of those with which the leader's flusher moves
+ * records between the storage tiers, from memory to data blobs and between data blobs. Also defines `Extent`, which
+ * locates consecutive records of one log in a data blob. See docs/internals/log-storage.md.
+ */
 
 import type { ByteReader } from '../../../wire/byte-reader.ts';
 import * as codec from '../../../wire/codec.ts';
@@ -7,18 +11,19 @@ import { NAME_FIELD, readFields } from './names.ts';
 const { custom, list, struct, u32, u64, u8, union, unlessZero } = codec;
 
 export const TIER_OPERATION = { setRetention: 16, openDataBlob: 17, commitDataBlob: 18, cut: 19 } as const;
-/** `stale`: a leader has planned the operation for a state that is no more. */
+/** `stale` means that the state has changed since the leader planned the operation, which therefore had no effect. */
 export const TIER_STATUS = { stale: 16 } as const;
 
 /** How much of a log is kept. Older records are dropped within a few seconds. */
 export interface Retention {
   /**
-   * Drops records that were appended more than so many milliseconds ago.
+   * Drops records that were appended more than this many milliseconds ago.
    * @defaultValue any age
    */
   readonly maxAgeMillis?: number;
   /**
-   * Keeps the newest records that fit into so many bytes, counting 12 more for each, and always the newest one.
+   * Keeps the newest records that fit into this many bytes, counting 12 more for each. The newest record is always
+   * kept.
    * @defaultValue any size
    */
   readonly maxBytes?: number;
@@ -27,7 +32,7 @@ export interface Retention {
 export const KEEP_ALL: Retention = {};
 
 const BOUNDS = struct({ maxAgeMillis: unlessZero(u64), maxBytes: unlessZero(u64) });
-/** Most logs have no bound, and share one object for that. */
+/** Codec of a retention. Most logs have no limits, and share KEEP_ALL to save memory. */
 export const RETENTION = custom<Retention>((reader) => {
   const bounds = BOUNDS.read(reader);
   return bounds.maxAgeMillis === undefined && bounds.maxBytes === undefined ? KEEP_ALL : bounds;
@@ -36,16 +41,19 @@ export const RETENTION = custom<Retention>((reader) => {
 export const LOG_IDENTITY = { log: NAME_FIELD, id: u64 };
 export type LogIdentity = codec.StructOf<typeof LOG_IDENTITY>;
 
-/** Consecutive records of one log. `oldestMillis`: the time of the first. */
+/** A run is some consecutive records of one log. `oldestMillis` is the time of its first record. */
 const RUN = { firstIndex: u64, count: u32, bytes: u32, oldestMillis: u64 };
 
-/** A run, and where it lies. */
+/** An extent is a run together with its place in a data blob. */
 const EXTENT = struct({ dataBlob: u64, offset: u32, ...RUN });
-/** In place of a data blob: the records were in the tail when an out-of-line value came, and wait in memory to be flushed. */
+/**
+ * The `dataBlob` of an extent that is still in memory, and has its bytes in `records`. A log's in-memory tail becomes
+ * such an extent when an out-of-line append follows it.
+ */
 export const IN_MEMORY = 0;
 export type Extent = codec.ValueOf<typeof EXTENT> & { readonly records?: Uint8Array };
 
-/** The state keeps very many extents, and an object that a literal has made takes less memory. */
+/** Decodes an extent. It is rebuilt as an object literal, which takes less memory in V8 than what the codec returns. */
 function readExtent(reader: ByteReader): Extent {
   const { dataBlob, offset, firstIndex, count, bytes, oldestMillis } = EXTENT.read(reader);
   const extent = { dataBlob, offset, firstIndex, count, bytes, oldestMillis };
@@ -68,13 +76,15 @@ export const MOVE_BYTES = 33;
 
 const OPERATIONS = {
   [TIER_OPERATION.setRetention]: struct({ log: NAME_FIELD, fence: u64, retention: RETENTION }),
-  /** Its answer is the id of the data blob. */
+  /** Allocates the id of a new data blob, and answers with that id. */
   [TIER_OPERATION.openDataBlob]: struct({}),
-  /** The moves lie in the data blob one after the other. Its answer is how many were taken. */
+  /** Declares that the runs in `moves` lie back to back in the data blob. Answers with how many moves were accepted. */
   [TIER_OPERATION.commitDataBlob]: struct({ dataBlob: u64, moves: list(u32, MOVE) }),
   /**
-   * Drops the records before `firstIndex` if the log still has that retention. If an extent lies at `dataBlob` and `offset`,
-   * that record begins `skip` bytes into it and has the time `oldestMillis`, which only a reader of the data blob can know.
+   * Drops the records before `firstIndex`, provided that the log still has this `retention`. If the log's first extent
+   * is then at `dataBlob` and `offset`, it is shortened too: the record `firstIndex` begins `skip` bytes into the
+   * extent, and has the time `oldestMillis`. The leader supplies these two values, because the state machine cannot
+   * read data blobs.
    */
   [TIER_OPERATION.cut]: struct({
     ...LOG_IDENTITY,

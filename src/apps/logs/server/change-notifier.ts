@@ -1,4 +1,9 @@
-/** Tells clients which logs have changed, so that one request can wait for any number of logs. */
+/**
+ * Answers a client's question "which logs with this prefix have changed since I last asked?", so that one request can
+ * wait for any number of logs. Each worker numbers the changes that it applies, in its own memory. A client presents a
+ * mark with the last number that it has seen. If the mark is too old or from another worker, the answer says that any
+ * log may have changed.
+ */
 
 import { randomHex } from '../../../base/random.ts';
 import type { Caller } from '../../../node/worker/service.ts';
@@ -6,21 +11,22 @@ import { CHANGES, type Changes, type ChangesQuery } from '../format/queries.ts';
 import type { LogHost } from './host.ts';
 import type { Waiters } from './waiters.ts';
 
-/** A client that falls further behind than this many logs checks all of its logs. */
+/** How many changed logs are remembered. A client that falls further behind must check all of its logs. */
 const MAX_REMEMBERED_LOGS = 2 ** 17;
-/** So that an answer has less than 1 MiB. */
+/** Maximum number of names in an answer, which keeps it below 1 MiB. */
 const MAX_NAMES = 4096;
 
-/** What those wait for who wait for a prefix. No log has a space in its name. */
+/** The key in `Waiters` for requests that wait on a prefix. It cannot be a log's name, because names have no spaces. */
 const keyOf = (prefix: string): string => `${prefix} `;
 
 export class ChangeNotifier {
   readonly #host: LogHost;
   readonly #waiters: Waiters;
+  /** A random id, never 0, by which this notifier recognizes its own marks. */
   readonly #id = Number.parseInt(randomHex(6), 16) + 1;
-  /** Null until somebody asks. */
+  /** Null until the first query, so that changes are not tracked if no client needs them. */
   #recent: RecentChanges | null = null;
-  /** How many requests wait for a prefix of each length. A change costs one lookup for each length. */
+  /** Number of waiting requests, by the length of their prefix. A change then needs only one lookup for each length. */
   readonly #lengths = new Map<number, number>();
 
   constructor(host: LogHost, waiters: Waiters) {
@@ -28,7 +34,7 @@ export class ChangeNotifier {
     this.#waiters = waiters;
   }
 
-  /** Resolves with encoded `Changes`. */
+  /** Waits up to `query.waitMillis` for a matching log to change, and resolves with encoded `Changes`. */
   async read(query: ChangesQuery, caller: Caller): Promise<Uint8Array> {
     const { prefix, waitMillis } = query;
     let isFirst = true;
@@ -39,7 +45,8 @@ export class ChangeNotifier {
         millis: waitMillis,
         caller,
         attempt: async () => {
-          // A worker that is cut off must refuse: it would answer for ever that nothing has changed.
+          // The barrier fails on a worker that is cut off, which would otherwise keep answering that nothing has
+          // changed.
           if (isFirst) await this.#host.barrier(caller.timeoutMillis);
           isFirst = false;
           return this.#changes(query);
@@ -52,7 +59,7 @@ export class ChangeNotifier {
     }
   }
 
-  /** Whether `changed` has nothing to do. */
+  /** True if calls of `changed` can be skipped, because nothing is tracked and no request waits. */
   get isIdle(): boolean {
     return this.#recent === null && this.#lengths.size === 0;
   }
@@ -85,13 +92,13 @@ interface Change {
   newer: Change | null;
 }
 
-/** The logs that have changed last, in that order. A log is here once, so a few busy ones push no others out. */
+/** The most recently changed logs, in order of their last change. Each appears once, so busy logs evict no others. */
 export class RecentChanges {
   readonly #maxLogs: number;
   readonly #byLog = new Map<string, Change>();
   #oldest: Change | null = null;
   #newest: Change | null = null;
-  /** The number of the latest change that is no longer known. */
+  /** The sequence number of the latest change that was evicted. */
   #forgotten = 0;
 
   constructor(maxLogs: number) {
@@ -118,7 +125,7 @@ export class RecentChanges {
     if (this.#byLog.size > this.#maxLogs) this.#forget(this.#oldest as Change);
   }
 
-  /** The logs whose last change came after `sequence`, oldest first; null if some are forgotten. Visits no others. */
+  /** Returns the logs that changed after `sequence`, oldest change first. Null if that is too old, or in the future. */
   since(sequence: number): readonly Pick<Change, 'log' | 'sequence'>[] | null {
     if (sequence < this.#forgotten || sequence > this.sequence) return null;
     const changes: Change[] = [];
@@ -141,5 +148,5 @@ export class RecentChanges {
   }
 }
 
-/** V8 keeps all of a long text alive for as long as a slice of it is. */
+/** Copies a name. The name is a slice of a long string, and V8 would keep that whole string alive for the slice. */
 const copyOf = (name: string): string => Buffer.from(name, 'latin1').toString('latin1');

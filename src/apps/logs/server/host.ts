@@ -1,16 +1,20 @@
-/** The dependencies that all parts of the named logs' service share. */
+/**
+ * What all parts of the named logs' service on a worker (see server.ts) depend on: the worker, and a few shared
+ * objects.
+ */
 import type { DataBlobStore } from '../../../net/rpc/data-blobs.ts';
 import type { BuiltInContext } from '../../../node/worker/built-in-service.ts';
 import { Sender } from '../client/sender.ts';
 import { type FlushThresholds, flushThresholdsOf } from './tiers/flush-thresholds.ts';
 import { TieredDataBlobs } from './tiers/tiered-data-blobs.ts';
 
+/** Sends a query to the state machine, and resolves with its answer. */
 export type Ask = (query: Uint8Array) => Promise<Uint8Array>;
 
 export interface LogHost extends BuiltInContext {
-  /** Operations take effect once, through whichever worker leads. */
+  /** Sends operations to the current leader, which may be another worker. Each operation takes effect at most once. */
   readonly sender: Sender;
-  /** The server closes it. */
+  /** Reads and writes data blobs. `LogServer` closes this store when it stops. */
   readonly dataBlobs: DataBlobStore;
   readonly flushing: FlushThresholds;
 }

@@ -1,4 +1,11 @@
-/** Gets the records of a log, wherever they are: from the state machine, from the cache, or from the scribes. */
+/**
+ * Answers reads of named logs on a worker. The answer to a read is a page: about 1 MiB of consecutive records at most.
+ *
+ * The state machine returns a finished page only if the records are in memory. Otherwise it returns their extents,
+ * which say where in the data blobs they lie. This file then either gives the client read tokens for those extents, or
+ * fetches the bytes through a cache and builds the page. A long record (over 2 MiB) fits into no page, and is read in
+ * parts.
+ */
 
 import { Semaphore } from '../../../base/concurrency.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -8,11 +15,11 @@ import { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import {
   decodeFlushedPage,
+  type FlushedPage,
   isLong,
   namesExtents,
   PAGE_BYTES,
   PART_BYTES,
-  type FlushedPage,
   recordsOf,
 } from '../format/flushed-page.ts';
 import { decodePageHead, encodeRead, type PartQuery, type ReadQuery } from '../format/queries.ts';
@@ -21,8 +28,11 @@ import type { Extent } from '../format/tiers.ts';
 import type { Ask, LogHost } from './host.ts';
 import { readTokenPage } from './read-token-page.ts';
 
-/** Pages that are being put together from data blobs. Further readers wait, and hold nothing meanwhile. */
+/**
+ * Maximum number of pages that are built from data blobs at once. Further reads wait, and hold no buffers meanwhile.
+ */
 const MAX_FLUSHED_READS = 16;
+/** Timeout for catching up with the replicated log after a data blob could not be read. */
 const BARRIER_MILLIS = 5000;
 const INDEX_BYTES = 8;
 const NOTHING = new Uint8Array(0);
@@ -39,13 +49,19 @@ export class PageReader {
     this.#barrier = barrier;
   }
 
-  /** Resolves with an encoded `Page` or `ReadTokenPage`, at once even if it is empty. `ask` puts the questions to the state machine. */
+  /**
+   * Resolves with an encoded `Page` or `ReadTokenPage`, without waiting for new records. `ask` queries the state
+   * machine.
+   */
   async page(query: ReadQuery, ask: Ask): Promise<Uint8Array> {
     let answer: Uint8Array | null = await ask(encodeRead(query));
     if (!namesExtents(answer)) return answer;
     const tokenPage =
-      query.readTokenBytes === undefined ? null : await readTokenPage(this.#dataBlobs, decodeFlushedPage(answer)!, query);
+      query.readTokenBytes === undefined
+        ? null
+        : await readTokenPage(this.#dataBlobs, decodeFlushedPage(answer)!, query);
     if (tokenPage !== null) return tokenPage;
+    // If this read must queue, drop the answer to save memory, and ask again when its turn comes.
     if (!this.#reading.isFree) answer = null;
     return await this.#reading.run(1, async () =>
       this.#resolve(answer ?? (await ask(encodeRead(query))), query, ask, (flushed) => this.#assemble(flushed, query)),
@@ -59,7 +75,11 @@ export class PageReader {
       const start = RECORD_HEADER_BYTES + offset;
       if (decodePageHead(head).id !== id || extent?.firstIndex !== index || !isLong(extent) || start >= extent.bytes)
         return NOTHING;
-      const reading = this.#dataBlobs.read(extent.dataBlob, extent.offset + start, Math.min(PART_BYTES, extent.bytes - start));
+      const reading = this.#dataBlobs.read(
+        extent.dataBlob,
+        extent.offset + start,
+        Math.min(PART_BYTES, extent.bytes - start),
+      );
       return await reading.catch((error: unknown) => ({ dataBlob: extent.dataBlob, error }));
     };
     const askForExtents: Ask = (question) => ask(question).then((answer) => (namesExtents(answer) ? answer : NOTHING));
@@ -68,7 +88,11 @@ export class PageReader {
     );
   }
 
-  /** A data blob may be emptied and deleted while it is read. It is only missing if the newest state still names it. */
+  /**
+   * Turns the state machine's answer `first` into bytes for the client, using `read` if the answer lists extents.
+   * Compaction may move the records and delete their data blob during the read. So after a failure, this catches up
+   * with the replicated log and asks again. It throws only if the new answer still names the data blob that failed.
+   */
   async #resolve(
     first: Uint8Array,
     query: ReadQuery,
@@ -80,7 +104,8 @@ export class PageReader {
       const flushed = decodeFlushedPage(answer);
       if (flushed === null) return answer;
       const dataBlob = failure?.dataBlob;
-      if (failure !== null && flushed.extents.some((extent) => extent.dataBlob === dataBlob)) throw unreadable(query, failure);
+      if (failure !== null && flushed.extents.some((extent) => extent.dataBlob === dataBlob))
+        throw unreadable(query, failure);
       const outcome = await read(flushed);
       if (outcome instanceof Uint8Array) return outcome;
       failure = outcome;
@@ -88,13 +113,14 @@ export class PageReader {
     }
   }
 
+  /** Fetches the extents and builds the page. If a data blob cannot be read, returns a `Failure` and does not throw. */
   async #assemble({ extents, head, tail }: FlushedPage, query: ReadQuery): Promise<Uint8Array | Failure> {
     const page = new PageBuilder(head, query);
     const wanted = extents.filter(({ firstIndex }) => firstIndex - page.start < query.limit);
     for (const extent of wanted) if (extent.records === undefined && !isLong(extent)) this.#cache.readAhead(extent);
     let end = 0;
     for (const extent of extents) {
-      // Ending where an extent ends lets each page of a sequential reader be one read of a data blob.
+      // End the page at an extent's boundary, so that a sequential reader needs each extent for one page only.
       if (page.isFull || (page.bytes > 0 && page.bytes + extent.bytes > PAGE_BYTES)) return page.encode();
       if (isLong(extent) && extent.oldestMillis >= query.sinceMillis) return page.announce(extent);
       try {
@@ -114,15 +140,19 @@ interface Failure extends Pick<Extent, 'dataBlob'> {
   readonly error: unknown;
 }
 
-/** To a reader, RANGE_GONE would mean that the records were dropped on purpose. */
+/**
+ * Returns the error for the reader. RANGE_GONE becomes CORRUPT, because a reader would take it for a deliberate trim.
+ */
 function unreadable({ log }: ReadQuery, { dataBlob, error }: Failure): unknown {
   if (!isScriptoriumError(error) || error.code !== 'RANGE_GONE') return error;
-  return new ScriptoriumError('CORRUPT', `no scribe has data blob ${dataBlob}, which holds records of ${log}`, { cause: error });
+  return new ScriptoriumError('CORRUPT', `no scribe has data blob ${dataBlob}, which holds records of ${log}`, {
+    cause: error,
+  });
 }
 
-/** Takes consecutive records, and keeps those that a query wants. */
+/** Builds a page from consecutive records. Skips records before the query's index or time, and stops at its limit. */
 class PageBuilder {
-  /** Index of the first record of the page, as far as it is known. */
+  /** Index of the page's first record. It advances while leading records are skipped. */
   start: number;
   bytes = 0;
   readonly #head: Uint8Array;
@@ -156,7 +186,7 @@ class PageBuilder {
     this.bytes += end - at;
   }
 
-  /** The page that has only the header of a long record. */
+  /** Returns a page with only the header of a long record. The client then fetches the record in parts. */
   announce({ firstIndex, bytes, oldestMillis }: Extent): Uint8Array {
     const header = new ByteWriter(RECORD_HEADER_BYTES);
     header.u32(bytes - RECORD_HEADER_BYTES);
@@ -174,7 +204,7 @@ class PageBuilder {
 }
 
 const MAX_CACHED_BYTES = 16 * 1024 * 1024;
-/** Nothing is read ahead while so much is on its way: it would be evicted before it is wanted. */
+/** Reading ahead pauses while this many bytes are being loaded. More would be evicted before they are used. */
 const MAX_LOADING_BYTES = MAX_CACHED_BYTES / 2;
 
 interface Part {
@@ -182,10 +212,10 @@ interface Part {
   readonly bytes: Promise<Uint8Array>;
 }
 
-/** A read cache: the parts of data blobs that were read last. Data blobs never change, so nothing here is ever out of date. */
+/** An LRU cache of ranges of data blobs. Data blobs are immutable, so an entry never needs to be invalidated. */
 class DataBlobCache {
   readonly #dataBlobs: DataBlobStore;
-  /** By data blob and offset, the most recently used last. */
+  /** Keyed by data blob and offset. The most recently used entry comes last. */
   readonly #parts = new Map<string, Part>();
   #cachedBytes = 0;
   #loadingBytes = 0;
@@ -232,5 +262,5 @@ class DataBlobCache {
   }
 }
 
-/** The bytes are a view of the whole blocks that a scribe has sent. */
+/** The memory that an entry may take. Its bytes are a view of whole blocks, so up to a block is added at each end. */
 const weightOf = ({ length }: Part): number => length + 2 * BLOB_BLOCK_BYTES;

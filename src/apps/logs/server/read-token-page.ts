@@ -1,17 +1,24 @@
-/** Decides whether a reader is sent to the scribes for a page, and for which extents. */
+/**
+ * Answers a read of flushed records with read tokens, so that the client fetches the bytes from the scribes and the
+ * worker need not relay them. This file decides whether that is worthwhile, and which extents the tokens cover.
+ */
 
 import type { DataBlobRange } from '../../../core/types.ts';
 import type { DataBlobStore } from '../../../net/rpc/data-blobs.ts';
 import { BLOB_BLOCK_BYTES } from '../../../wire/blob.ts';
-import { encodeReadTokenPage, isLong, PAGE_BYTES, PART_BYTES, type FlushedPage } from '../format/flushed-page.ts';
+import { encodeReadTokenPage, type FlushedPage, isLong, PAGE_BYTES, PART_BYTES } from '../format/flushed-page.ts';
 import { decodePageHead, type ReadQuery } from '../format/queries.ts';
 import type { Extent } from '../format/tiers.ts';
 
-/** Scribes send whole blocks. With extents below this size on average, a client would get mostly what it does not want. */
+/** Scribes send whole blocks. If extents are smaller than this on average, most of what a client receives is waste. */
 const MIN_MEAN_BYTES = BLOB_BLOCK_BYTES;
 
-/** Null if the worker is to deliver the records itself. */
-export async function readTokenPage(dataBlobs: DataBlobStore, page: FlushedPage, query: ReadQuery): Promise<Uint8Array | null> {
+/** Resolves with an encoded `ReadTokenPage`, or with null if the worker should deliver the records itself. */
+export async function readTokenPage(
+  dataBlobs: DataBlobStore,
+  page: FlushedPage,
+  query: ReadQuery,
+): Promise<Uint8Array | null> {
   const extents = wantedOf(page, query);
   const bytes = extents.reduce((sum, extent) => sum + extent.bytes, 0);
   if (extents.length === 0 || bytes < MIN_MEAN_BYTES * extents.length) return null;
@@ -22,7 +29,10 @@ export async function readTokenPage(dataBlobs: DataBlobStore, page: FlushedPage,
   return encodeReadTokenPage({ readTokens, extents, head: page.head, tail });
 }
 
-/** The extents that the reader wants up to their end. Only the worker searches one for a time, or cuts a few records out. */
+/**
+ * Returns the leading extents that the reader needs up to their end, as many as fit into `readTokenBytes`. Returns none
+ * for a search by time. The worker handles such searches, and reads that want only a few records of an extent.
+ */
 function wantedOf(
   { extents, head }: FlushedPage,
   { limit, sinceMillis, readTokenBytes = 0 }: ReadQuery,
@@ -40,6 +50,10 @@ function wantedOf(
   return wanted;
 }
 
+/**
+ * Returns the byte ranges to fetch for an extent: none if it is in memory, several for a long record, and otherwise
+ * one.
+ */
 function rangesOf(extent: Extent): DataBlobRange[] {
   const { dataBlob, offset, bytes, records } = extent;
   const step = isLong(extent) ? PART_BYTES : bytes;
@@ -51,7 +65,10 @@ function rangesOf(extent: Extent): DataBlobRange[] {
   }));
 }
 
-/** Each has one range, or a page's bytes at most. So several scribes share the work, and none holds up its log for long. */
+/**
+ * Divides the extents into requests, each with at most PAGE_BYTES or a single range. Small requests can be spread over
+ * several scribes, and do not delay a scribe's appends for long.
+ */
 function requestsFor(extents: readonly Extent[]): DataBlobRange[][] {
   const requests: DataBlobRange[][] = [];
   let bytes = Number.POSITIVE_INFINITY;

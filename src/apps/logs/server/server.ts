@@ -1,18 +1,29 @@
-/** Serves the reads of named logs, on every worker. It never changes a log but by an operation. */
+/**
+ * The service that runs beside the named logs' state machine on every worker. A state machine can neither wait nor do
+ * I/O, so this service does both for it. It changes logs only by proposing operations, as a client would.
+ *
+ * The worker passes each query to `LogServer.read` first, and calls `applied` with the names of the logs that changed.
+ *
+ * - page-reader.ts fetches records that have been flushed to data blobs.
+ * - waiters.ts holds long polls. They wait for records (this file), for a consumer group's work (waiting-consumers.ts),
+ *   or for a change of any log (change-notifier.ts).
+ * - summary.ts measures the logs, and status.ts turns the result into status, alarms and metrics.
+ * - tiers/flusher.ts flushes and compacts records, on the leader only.
+ */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { ServiceMetric, ServiceStatus } from '../../../net/status/services.ts';
 import type {
-  OutOfLinePolicy,
   BuiltInService,
   BuiltInServiceFactory,
   LiveDataBlobs,
+  OutOfLinePolicy,
 } from '../../../node/worker/built-in-service.ts';
 import type { Caller } from '../../../node/worker/service.ts';
-import { checkOutOfLineValue, MIN_OUT_OF_LINE_BYTES } from '../format/out-of-line.ts';
-import { GROUP_QUERY, OFFER_QUERY } from '../format/groups.ts';
-import { outOfLineRecordsOf, decodeCommand } from '../format/operations.ts';
 import { namesExtents } from '../format/flushed-page.ts';
+import { GROUP_QUERY, OFFER_QUERY } from '../format/groups.ts';
+import { decodeCommand, outOfLineRecordsOf } from '../format/operations.ts';
+import { checkOutOfLineValue, MIN_OUT_OF_LINE_BYTES } from '../format/out-of-line.ts';
 import {
   CHANGES_QUERY,
   decodeCatalog,
@@ -31,11 +42,12 @@ import { type LogHost, logHost } from './host.ts';
 import { PageReader } from './page-reader.ts';
 import { type LogsStatus, logsMetrics, logsStatus, updateLogsAlarms } from './status.ts';
 import { groupSummary, LogSummary, storageStats } from './summary.ts';
-import { Flusher } from './tiers/flusher.ts';
 import { outOfLineDataBlobBytesOf } from './tiers/flush-thresholds.ts';
+import { Flusher } from './tiers/flusher.ts';
 import { Waiters } from './waiters.ts';
 import { WaitingConsumers } from './waiting-consumers.ts';
 
+/** Interval at which the leader looks for expired streams. */
 const SWEEP_MILLIS = 1000;
 
 export const logsServiceWith =
@@ -54,6 +66,7 @@ export class LogServer implements BuiltInService {
   readonly #summary: LogSummary;
   readonly #notifier: ChangeNotifier;
   #isSweepPlanned = false;
+  /** Whether expiry is on hold after a restore, as last reported by the state machine. */
   #isHeld = false;
 
   constructor(host: LogHost) {
@@ -62,7 +75,8 @@ export class LogServer implements BuiltInService {
       dataBlobBytes: outOfLineDataBlobBytesOf(host.flushing),
       dataBlobMillis: host.flushing.flushMillis,
       check: (command, outOfLineValue) => {
-        const appends = decodeCommand(command, Number.POSITIVE_INFINITY).flatMap((it) => outOfLineRecordsOf(it) ?? []);
+        const operations = decodeCommand(command, Number.POSITIVE_INFINITY);
+        const appends = operations.flatMap((operation) => outOfLineRecordsOf(operation) ?? []);
         checkOutOfLineValue(appends, outOfLineValue);
         for (const { runs } of appends)
           for (const { bytes } of runs) if (bytes < MIN_OUT_OF_LINE_BYTES) this.#flusher.expectSmall(1);
@@ -107,6 +121,9 @@ export class LogServer implements BuiltInService {
     return { ...catalog, sizes: new Map(catalog.dataBlobs.map(({ id, bytes }) => [id, bytes])) };
   }
 
+  /**
+   * Answers the queries that need waiting or I/O. Returns null for all others, which go straight to the state machine.
+   */
   read(query: Uint8Array, caller: Caller): Promise<Uint8Array> | null {
     switch (query[0]) {
       case QUERY.read:
@@ -120,13 +137,14 @@ export class LogServer implements BuiltInService {
       case QUERY.flushed:
       case QUERY.plan:
         return Promise.reject(
-          new ScriptoriumError('BAD_OPTION', 'only a worker itself asks for a plan, or what is in data blobs'),
+          new ScriptoriumError('BAD_OPTION', 'queries for flush plans and flushed ranges are internal to a worker'),
         );
       default:
         return null;
     }
   }
 
+  /** Takes the state machine's `LogsReport` for a batch of entries, and wakes the requests that wait for those logs. */
   applied(given: unknown): void {
     const report = given as LogsReport | undefined;
     const isHeld = typeof report === 'object' && report !== null;
@@ -145,16 +163,17 @@ export class LogServer implements BuiltInService {
     }
   }
 
+  /** Called when the worker's role or the cluster's configuration has changed. */
   changed(): void {
     this.#flusher.roleChanged();
-    // The configuration says which data blobs are cold, and it changes while no log does.
+    // Refresh the summary even though no log has changed, because the configuration says which data blobs are cold.
     this.#summary.applied('');
     this.#planSweep();
   }
 
   /**
-   * Deletes expired streams that nobody asks for. That only frees their space and tells their readers: an operation never sees a
-   * stream whose time is up.
+   * Deletes the streams that have expired, to free their space and to notify their waiting readers. Correctness does
+   * not depend on this, because the state machine also deletes an expired stream before any operation on it.
    */
   async wake(): Promise<void> {
     const { readApplied, loggedMillis, sender } = this.#host;
@@ -179,12 +198,17 @@ export class LogServer implements BuiltInService {
   }
 }
 
-/** Answers reads of pages, and lets those wait that would be empty. */
+/**
+ * Answers reads of records. If a read has no records to return yet, holds it until its log changes or its time is up.
+ */
 class WaitingPages {
   readonly #host: LogHost;
   readonly #pages: PageReader;
   readonly #waiters: Waiters;
-  /** Pages that are being read, by log and place. Only those that were asked for since their log last changed. */
+  /**
+   * Reads in progress, by log and then by query, so that identical reads share one result. A log's entries are removed
+   * when the log changes, so that a later read never gets an outdated page.
+   */
   readonly #underWay = new Map<string, Map<string, Promise<Uint8Array>>>();
 
   constructor(host: LogHost, pages: PageReader, waiters: Waiters) {
@@ -213,7 +237,7 @@ class WaitingPages {
     });
   }
 
-  /** Whether `changed` has nothing to do. */
+  /** True if calls of `changed` can be skipped, because no read is in progress. */
   get isIdle(): boolean {
     return this.#underWay.size === 0;
   }
@@ -237,6 +261,6 @@ class WaitingPages {
   }
 }
 
-/** True if the page has a record, or shows that the wanted one will not come. */
+/** Whether a waiting read should return: the page has a record, or the wanted record will never come. */
 const isWorthSending = ({ isClosed, firstIndex, nextIndex, start }: PageHead, { from }: ReadQuery): boolean =>
   start !== nextIndex || isClosed || (from !== 0 && from < firstIndex);

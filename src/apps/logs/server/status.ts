@@ -1,10 +1,12 @@
-/** What a worker reports of its named logs. Its size does not grow with their number. */
+/**
+ * Turns a worker's summary of its named logs (kept by summary.ts) into status lines, tables, alarms and metrics. Only a
+ * few logs and groups are listed, so the output does not grow with their number.
+ */
 
 import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatCount, formatCounted } from '../../../base/format.ts';
 import {
   counter,
-  statsOf,
   gauge,
   type MetricSample,
   type ServiceMetric,
@@ -12,6 +14,7 @@ import {
   type ServicesStatus,
   type StatusTable,
   type StatusTile,
+  statsOf,
 } from '../../../net/status/services.ts';
 import type { GroupStatus } from '../format/groups.ts';
 
@@ -19,11 +22,11 @@ import type { GroupStatus } from '../format/groups.ts';
 export interface LogStats {
   /** The log's name. */
   readonly name: string;
-  /** Records that it holds now. */
+  /** Number of records that the log holds now. */
   readonly records: number;
   /** The size of its records, with 12 bytes of header for each. */
   readonly bytes: number;
-  /** Appended in about the last second. 0 also if the log was not measured a second ago. */
+  /** Records appended in about the last second. It is also 0 if the log was not measured a second ago. */
   readonly recordsPerSecond: number;
 }
 
@@ -35,34 +38,37 @@ export interface GroupStats extends GroupStatus {
   readonly name: string;
 }
 
-/** A summary of the named logs. It is about a second old; `bytes` and `largest` one more for each 5,000 logs. */
+/**
+ * A summary of the named logs, about a second old. `bytes` and `largest` can lag by another second for each 5,000 logs.
+ */
 export interface LogsStatus {
   /** How many logs there are. */
   readonly count: number;
-  /** Of the records of all logs, in memory or on disks. */
+  /** Total size of the records of all logs, in memory and in data blobs. */
   readonly bytes: number;
-  /** Where the records are: bytes in the memory of each worker, and the data blobs. */
+  /**
+   * Where the records are. `tailBytes` are in each worker's memory, and `dataBlobBytes` are in `dataBlobs` data blobs.
+   */
   readonly storage?: {
     readonly tailBytes: number;
     readonly dataBlobs: number;
     readonly dataBlobBytes: number;
-    /** The part of `dataBlobBytes` that scribes have left to the archive, if any. Each scribe keeps the rest. */
+    /** The part of `dataBlobBytes` that is cold: it is in the archive, and scribes need not keep it. Absent if 0. */
     readonly coldBytes?: number;
   };
-  /** Only at a leader that fails to flush records to data blobs or to free their space: why. If that lasts, appends are refused. */
+  /** The error if this worker leads and its flushing or compaction fails. If the failure lasts, appends are refused. */
   readonly flushError?: string;
-  /** Set while a restore holds expiry and timers. It is never out of date. */
+  /** Set while expiry and timers are on hold after a restore. Unlike the measurements, this is always current. */
   readonly isHeld?: boolean;
   /** Up to ten logs, the largest first. */
   readonly largest: readonly LogStats[];
   /** Up to ten logs, the busiest first. Among very many busy logs, they come from a sample. */
   readonly busiest: readonly LogStats[];
-  /** If there are consumer groups: up to 20 of them, first those that trimming has stopped, then by lag. */
+  /** The number of consumer groups, and up to 20 of them: stuck groups first, then by lag. Absent if there are none. */
   readonly groups?: { readonly count: number; readonly lagging: readonly GroupStats[] } | undefined;
 }
 
-export const logsStats = (status: ServicesStatus | null | undefined): LogsStatus | undefined =>
-  statsOf(status, 'logs');
+export const logsStats = (status: ServicesStatus | null | undefined): LogsStatus | undefined => statsOf(status, 'logs');
 
 const STOPPED_GROUP: AlarmKind = {
   code: 'stopped-group',
@@ -96,7 +102,10 @@ const FAILING_FLUSH: AlarmKind = {
   remedy: 'fix what the error names; the leader tries again by itself',
 };
 
-/** All workers have the same state, so only the one that `leads` raises the alarms that follow from it. */
+/**
+ * Raises or clears the alarms of named logs. All workers have the same state, so only the leader raises alarms about
+ * it.
+ */
 export function updateLogsAlarms(alarms: Alarms, logs: LogsStatus, leads: boolean): void {
   const { isHeld, flushError } = logs;
   alarms.update(HELD_EXPIRY, leads && isHeld === true ? 'expiry and timers are held since a restore' : null);
@@ -110,7 +119,9 @@ export function updateLogsAlarms(alarms: Alarms, logs: LogsStatus, leads: boolea
   updateGroupAlarm(alarms, REFUSED_DEAD_LETTERS, 'a dead-letter log refuses the records of', refused);
 }
 
-/** The names of groups and logs are users' data, so they go into the detail and not into the message. */
+/**
+ * Updates an alarm about `groups`. Names of groups and logs are user data, so they go in the cause, not the message.
+ */
 function updateGroupAlarm(alarms: Alarms, kind: AlarmKind, problem: string, groups: readonly GroupStats[]): void {
   const message = groups.length === 0 ? null : `${problem} ${formatCounted(groups.length, 'consumer group')}`;
   const names = groups.map(({ name, log }) => `${shortened(name)} of ${shortened(log)}`);
@@ -124,7 +135,12 @@ export const logsStatus = (logs: LogsStatus): ServiceStatus => ({
   tables: logTables(logs),
 });
 
-function describeDataBlobs({ dataBlobs, dataBlobBytes, tailBytes, coldBytes }: NonNullable<LogsStatus['storage']>): string {
+function describeDataBlobs({
+  dataBlobs,
+  dataBlobBytes,
+  tailBytes,
+  coldBytes,
+}: NonNullable<LogsStatus['storage']>): string {
   const all = `${formatBytes(tailBytes)} in memory, ${formatBytes(dataBlobBytes)} in ${formatCounted(dataBlobs, 'data blob')}`;
   if (coldBytes === undefined) return all;
   return `${all} (${formatBytes(dataBlobBytes - coldBytes)} on all scribes, ${formatBytes(coldBytes)} left to the archive)`;
@@ -166,7 +182,7 @@ function logsTile({ count, bytes, storage, flushError }: LogsStatus): StatusTile
 
 const NAME_END_LENGTH = 24;
 
-/** A name has up to 200 characters. Names mostly differ at one of their ends. */
+/** Shortens a long name for display. Keeps both ends, because that is where names usually differ. */
 const shortened = (name: string): string =>
   name.length <= 2 * NAME_END_LENGTH + 1 ? name : `${name.slice(0, NAME_END_LENGTH)}…${name.slice(-NAME_END_LENGTH)}`;
 
@@ -202,8 +218,7 @@ const logTables = (logs: LogsStatus): readonly StatusTable[] => [
 
 export function logsMetrics(logs: LogsStatus, sentDataBlobs: number): readonly ServiceMetric[] {
   const of = (field: 'lag' | 'pending' | 'trimmed' | 'refused' | 'deadLetters'): readonly MetricSample[] =>
-    logs.groups?.lagging.map((group) => ({ labels: { log: group.log, group: group.name }, value: group[field] })) ??
-    [];
+    logs.groups?.lagging.map((group) => ({ labels: { log: group.log, group: group.name }, value: group[field] })) ?? [];
   return [
     counter(
       'scriptorium_worker_sent_data_blobs_total',

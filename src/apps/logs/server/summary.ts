@@ -1,6 +1,9 @@
 /**
- * Keeps the summary of the named logs that `status` shows. Once a second it measures a sample of the logs that have
- * changed, and the next slice of all. It stops when it has seen every log since the last change.
+ * Keeps the summary of the named logs that a worker's status shows: their number and size, and the largest and busiest.
+ *
+ * Measuring all logs at once would block the state machine. So a refresh, once a second, measures only a sample of the
+ * recently changed logs, and the next slice (5,000 logs) of a pass over all logs. Refreshing stops after a complete
+ * pass without changes, and resumes at the next change.
  */
 
 import type { Alarms } from '../../../base/alarms/alarms.ts';
@@ -20,10 +23,10 @@ import type { Ask, LogHost } from './host.ts';
 import type { LogStats, LogsStatus } from './status.ts';
 
 const REFRESH_MILLIS = 1000;
-/** How many calls of `applied` are kept between two refreshes, at most. */
+/** Maximum number of lists of changed logs that are sampled between two refreshes. */
 const MAX_SAMPLES = 32;
 
-/** Gets the statistics of a feature. It is called at each refresh, so never while the logs are idle. */
+/** Fetches further fields of the summary, such as those of consumer groups. It is called at each refresh. */
 export type SummaryPart = () => Promise<Partial<LogsStatus>>;
 
 export class LogSummary {
@@ -32,14 +35,18 @@ export class LogSummary {
   readonly #parts: readonly SummaryPart[];
   readonly #alarms: Alarms;
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
-  /** Every `stride`th list of changed logs since the last refresh. */
+  /**
+   * Every `stride`-th list of changed logs since the last refresh. When the sample is full, it is halved and `stride`
+   * doubles.
+   */
   #sample = { lists: [] as string[], stride: 1, seen: 0 };
-  /** The pass over all logs: how far it has come, and whether another must follow it. */
+  /** The current pass: the last name visited, the bytes so far, and whether a log has changed since the pass began. */
   readonly #pass = { after: '', bytes: 0, isOutdated: false };
-  /** The first pass does not pause between slices. */
+  /** Whether the first pass has finished. Until then, slices are measured without a pause. */
   #hasPassed = false;
+  /** The sizes at the previous refresh, from which rates are computed. */
   #measured = { at: 0, sizes: new Map<string, LogSize>() };
-  /** Null unless a refresh is due or running. */
+  /** Cancels the timer of the next refresh. Null if no refresh is scheduled or running. */
   #cancel: (() => void) | null = null;
   #isStopped = false;
 
@@ -60,7 +67,7 @@ export class LogSummary {
     return this.#status;
   }
 
-  /** See `LogsReport`. Every write passes here, so the names are only taken apart later. */
+  /** Notes that logs have changed. `names` is separated by spaces. Every write gets here, so it is split only later. */
   applied(names: string): void {
     const sample = this.#sample;
     if (sample.seen++ % sample.stride === 0 && sample.lists.push(names) === MAX_SAMPLES) {
@@ -79,7 +86,9 @@ export class LogSummary {
   #schedule(millis: number): void {
     if (this.#isStopped) return;
     this.#cancel = this.#clock.setTimer(millis, async () => {
-      const refreshed = this.#alarms.attempt(FAILING_JOB, 'it cannot measure the named logs', () => this.#refresh());
+      const refreshed = this.#alarms.attempt(FAILING_JOB, 'the worker cannot measure the named logs', () =>
+        this.#refresh(),
+      );
       const hasFailed = await refreshed.then(
         () => false,
         () => true,
@@ -108,12 +117,12 @@ export class LogSummary {
       busiest: topOf(stats, 'recordsPerSecond'),
     };
     for (const part of this.#parts) {
-      const more = await part();
-      this.#status = { ...this.#status, ...more };
+      const fields = await part();
+      this.#status = { ...this.#status, ...fields };
     }
   }
 
-  /** The logs that are shown now, and those that have changed most often in the sample. */
+  /** Empties the sample, and returns the logs to measure: those in the summary now, and the most often changed. */
   #takeCandidates(): readonly string[] {
     const counts = new Map<string, number>();
     for (const list of this.#sample.lists)
@@ -150,7 +159,7 @@ export const groupSummary =
     return { groups: groups.count === 0 ? undefined : groups };
   };
 
-/** Where the records are, for `status`. */
+/** The part of a worker's status that says how many bytes are in memory, in data blobs and in the archive. */
 export async function storageStats(host: Pick<LogHost, 'readApplied' | 'coldTier'>): Promise<Partial<LogsStatus>> {
   const { tailBytes, dataBlobs } = decodeCatalog(await host.readApplied(encodeCatalogQuery()));
   const bytesThrough = (last: number): number =>

@@ -1,18 +1,25 @@
-/** Long polling: lets requests wait until one of their logs has changed. The state machine names what it has changed. */
+/**
+ * Long polling on a worker: holds a request until one of the named logs that it depends on has changed, and then tries
+ * the request again. The owner calls `changed` for each log that the state machine reports as changed.
+ */
 
 import { onAbort } from '../../../base/abort.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Caller } from '../../../node/worker/service.ts';
 
-/** Most requests that wait at one worker. Each takes about a kilobyte. */
+/** Maximum number of requests that wait at one worker. Each takes about a kilobyte. */
 export const MAX_WAITERS = 65_536;
 /** A wait ends this long before the caller's deadline, so that the answer still arrives. */
 const RETURN_TRIP_MILLIS = 250;
 
+/**
+ * A request that may wait. `attempt` computes its result, and `isFinal` says whether that result is worth returning.
+ */
 export interface Wait<Result> {
   /** A change of any of these logs leads to another attempt. */
   readonly logs: readonly string[];
+  /** The longest time to wait. With 0, there is just one attempt. */
   readonly millis: number;
   readonly caller: Caller;
   attempt(): Promise<Result>;
@@ -21,12 +28,12 @@ export interface Wait<Result> {
 
 class Waiter {
   hasChanged = false;
-  isOver = false;
+  hasEnded = false;
   error: ScriptoriumError | null = null;
   wake = (): void => {};
 
   end(error: ScriptoriumError | null): void {
-    this.isOver = true;
+    this.hasEnded = true;
     this.error ??= error;
     this.wake();
   }
@@ -47,8 +54,9 @@ export class Waiters {
   }
 
   /**
-   * Makes an attempt now and after each change, and resolves with the first result that is final, or with the latest
-   * one when the time is up. A change during an attempt is not missed. Rejects with OVERLOADED if too many wait.
+   * Calls `attempt` now and after each change, and resolves with the first final result. When the time is up, resolves
+   * with the latest result. A change during an attempt is not missed. Rejects with OVERLOADED if too many requests
+   * wait.
    */
   async until<Result>({ logs, millis, caller, attempt, isFinal }: Wait<Result>): Promise<Result> {
     if (millis === 0) return await attempt();
@@ -67,12 +75,12 @@ export class Waiters {
         waiter.hasChanged = false;
         const result = await attempt();
         if (isFinal(result)) return result;
-        if (!waiter.hasChanged && !waiter.isOver)
+        if (!waiter.hasChanged && !waiter.hasEnded)
           await new Promise<void>((resolve) => {
             waiter.wake = resolve;
           });
         if (waiter.error !== null) throw waiter.error;
-        if (waiter.isOver) return result;
+        if (waiter.hasEnded) return result;
       }
     } finally {
       cancelTimer();
@@ -88,7 +96,7 @@ export class Waiters {
     }
   }
 
-  /** Refuses all who wait, with an error after which clients ask again. */
+  /** Rejects all waiting requests with NO_LEADER, an error that makes clients retry. */
   stop(): void {
     this.#isStopped = true;
     const error = stopped();

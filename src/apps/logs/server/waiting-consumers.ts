@@ -1,7 +1,10 @@
 /**
- * The consumers that wait at this worker. Only as many are woken as there are records for, so that one record costs the
- * log one `receive` for each worker at which consumers wait, however many they are. It hands out nothing itself: a
- * consumer that has gone must not hold up a record.
+ * Holds the requests of consumers that wait at this worker for records of their consumer group. A consumer waits for an
+ * offer, which says that records are available, and then reserves them with a replicated `receive` operation.
+ *
+ * Waking all consumers for each record would flood the log with futile operations. So the worker wakes only as many
+ * consumers as there are records for. The worker never reserves records on a consumer's behalf, because the consumer
+ * may have disconnected, and the records would then be blocked until their deadline.
  */
 
 import { type Clock, systemClock } from '../../../base/clock.ts';
@@ -11,7 +14,7 @@ import type { LogHost } from './host.ts';
 import { MAX_WAITERS, type Waiters } from './waiters.ts';
 
 const LONGEST_TIMER_MILLIS = 60_000;
-/** If those who were woken take nothing for so long, they are thought to have gone. */
+/** If the woken consumers reserve nothing within this time, they are presumed gone, and others are woken. */
 const TAKE_MILLIS = 250;
 
 type Clocks = Pick<Clock, 'now' | 'setTimer'> & Pick<LogHost, 'loggedMillis'>;
@@ -19,6 +22,7 @@ type Clocks = Pick<Clock, 'now' | 'setTimer'> & Pick<LogHost, 'loggedMillis'>;
 type Outcome = { readonly offer: Offer | null } | { readonly error: unknown };
 
 interface Consumer {
+  /** The most records that this consumer will reserve. */
   readonly max: number;
   wake(outcome: Outcome): void;
 }
@@ -37,13 +41,16 @@ export class WaitingConsumers {
     this.#clock = { ...systemClock, setTimer: host.setLoggedTimer, loggedMillis: host.loggedMillis };
   }
 
-  /** Resolves with an encoded `Offer`, which offers nothing if the time is up. */
+  /**
+   * Waits until the group has work for this consumer, and resolves with an encoded `Offer`. On timeout, it offers
+   * nothing.
+   */
   async offer(query: OfferQuery, caller: Caller): Promise<Uint8Array> {
     const question = OFFER_QUERY.encode({ ...query, nowMillis: this.#clock.loggedMillis() });
     const answer = await this.#host.read(question, caller.timeoutMillis);
     const first = OFFER.decode(answer);
     if (first === null || query.waitMillis === 0) return answer;
-    // It waits for a name that no log can have, so that only its queue wakes it.
+    // Wait on a key that cannot be a log's name (it has a space), so that only the group's queue wakes this request.
     const waitName = `consumer ${++this.#lastWaiter}`;
     let outcome = null as Outcome | null;
     const wake = (given: Outcome): void => {
@@ -60,7 +67,7 @@ export class WaitingConsumers {
     return OFFER.encode(outcome.offer);
   }
 
-  /** Whether `changed` has nothing to do. */
+  /** True if calls of `changed` can be skipped, because no group has a queue. */
   get isIdle(): boolean {
     return this.#queues.size === 0;
   }
@@ -90,11 +97,15 @@ class Queue {
   readonly #clock: Clocks;
   readonly #ended: () => void;
   readonly #consumers: Consumer[] = [];
-  /** Number of records for which consumers were woken and have not come yet, and when they are given up. */
+  /** Number of records that woken consumers are expected to reserve, and have not reserved yet. */
   #promised = 0;
+  /** When the queue stops waiting for those consumers. */
   #promisedUntil = 0;
-  /** How many consumers are woken for a record. It doubles while nobody comes, to get past those who have gone. */
+  /**
+   * How many consumers are woken for each record. It doubles while none responds, to get past disconnected consumers.
+   */
   #overbooking = 1;
+  /** The group's running total of reserved records, as of the last offer. An increase shows that consumers respond. */
   #taken = 0;
   #isChecking = false;
   #isOutdated = false;
@@ -117,7 +128,9 @@ class Queue {
     this.#endIfIdle();
   }
 
-  /** Asks the state machine, one question at a time. */
+  /**
+   * Fetches the group's offer and wakes consumers for it. If a fetch is running, another follows when that one ends.
+   */
   check(): void {
     this.#isOutdated = this.#isChecking;
     if (this.#isChecking) return;
@@ -137,6 +150,7 @@ class Queue {
     this.#endIfIdle();
   }
 
+  /** Wakes enough consumers to take what `offer` has, and schedules the next check. */
   #share(offer: Offer): void {
     const now = this.#clock.now();
     const available = offer.ready + Math.min(1, offer.exhausted.length);
@@ -151,11 +165,12 @@ class Queue {
     const wasIdle = this.#promised === 0;
     let { exhausted } = offer;
     while (this.#promised < available * this.#overbooking && this.#consumers.length > 0) {
-      // The one who came last is the most likely to be still there.
+      // Wake the consumer that arrived last, because it is the most likely to be still connected.
       const { max, wake } = this.#consumers.pop() as Consumer;
       this.#promised += Math.max(1, Math.min(max, offer.ready));
       wake({ offer: { ...offer, exhausted } });
-      // One is enough to move the dead letters.
+      // Only the first consumer is asked to move exhausted records to the dead-letter log, unless consumers fail to
+      // respond.
       if (this.#overbooking === 1) exhausted = [];
     }
     if (wasIdle) this.#promisedUntil = now + TAKE_MILLIS;
@@ -167,8 +182,10 @@ class Queue {
   }
 
   /**
-   * A promise outlives the last consumer. Else one whose worker's clock is ahead of the leader's would be woken again at
-   * once, and ask the log in vain without a pause.
+   * Removes the queue if no consumer waits and no woken consumer is expected. The queue must outlive its last consumer:
+   * if this worker's clock is ahead of the leader's, it offers records that the leader does not yet consider due.
+   * Without `#promised`, the consumer would come back empty-handed, be woken again at once, and repeat that in a tight
+   * loop.
    */
   #endIfIdle(): void {
     if (this.#consumers.length > 0 || this.#promised > 0) return;

@@ -1,4 +1,6 @@
-/** Counts the items before the first one that fails `test`, by binary search: all items after it must fail as well. */
+/** A binary search, which the state machine of named logs uses on its sorted lists. */
+
+/** Counts the leading items that pass `test`. All items after the first failing item must fail as well. */
 export function countWhile<Item>(items: readonly Item[], test: (item: Item) => boolean): number {
   let low = 0;
   let high = items.length;

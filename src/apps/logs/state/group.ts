@@ -1,19 +1,24 @@
 /**
- * One consumer group: the index of the first record that was never taken, and the records before it that are not
- * acknowledged. It knows indexes only, never the bytes of a record.
+ * The replicated state of one consumer group. It stores the index of the first record that no consumer has taken yet,
+ * and the pending records: those that were taken and not acknowledged. It has only indexes, never the bytes of a
+ * record.
  *
- * A consumer first reserves a record, which costs the record nothing. Only the delivery to a handler counts. If a delivery
- * ends in silence, the record may have killed its consumer: it is a suspect, and is given out alone.
+ * A consumer first reserves a record, and then reports its delivery to a handler. Only deliveries are counted. If a
+ * delivery's deadline passes with no response, the record may have crashed its consumer. It is then a suspect, and is
+ * handed out alone.
+ *
+ * A record that has used up `maxDeliveries` is exhausted. It moves to the dead-letter log, where it is called a letter.
+ * A user can later send letters back to the group, which then delivers their records again.
  */
 import type { ByteReader } from '../../../wire/byte-reader.ts';
 import type { ByteWriter } from '../../../wire/byte-writer.ts';
 import {
+  DEAD_LETTER_RANGE,
+  type DeadLetterRange,
   GROUP_OPERATION,
   GROUP_SETTINGS,
   type GroupSettings,
   type GroupStatus,
-  DEAD_LETTER_RANGE,
-  type DeadLetterRange,
   type Located,
   MAX_PENDING,
   type Offer,
@@ -24,7 +29,7 @@ import {
 } from '../format/groups.ts';
 import { NAME } from '../format/names.ts';
 
-/** The indexes that the group's log has. */
+/** The range of indexes that a log currently holds. */
 export interface Span {
   readonly firstIndex: number;
   readonly nextIndex: number;
@@ -36,39 +41,54 @@ interface Logs {
 
 interface Pending {
   deliveries: number;
-  /** The token of the delivery that may still settle the record; 0 if there is none. */
+  /**
+   * The token of the current delivery, with which its consumer can acknowledge or release the record; 0 if there is
+   * none.
+   */
   token: number;
-  /** The token that may begin the next delivery; 0 if there is none. */
+  /** The token of the current reservation, with which its consumer can begin the next delivery; 0 if there is none. */
   reservation: number;
-  /** From this time on, anybody may have the record. */
+  /**
+   * The end of the record's deadline or delay. From this time on the record is due, and any consumer may reserve it.
+   */
   dueMillis: number;
+  /** The last attempt to move the record to the dead-letter log did not succeed. */
   isRefused: boolean;
   isSuspect: boolean;
-  /** It gets another delivery whatever its count, since the last delivery does not count against it. */
+  /**
+   * The record gets another delivery even if it has reached `maxDeliveries`, because its handler may never have run.
+   */
   isExcused: boolean;
 }
 
-/** A consumer holds the bytes of so many records while it moves them. */
+/**
+ * Maximum number of exhausted records in an offer. The consumer holds all their bytes in memory while it moves them.
+ */
 const MAX_EXHAUSTED_OFFERED = 32;
-/** Due by every clock, also by that of a worker which is behind the leader's. */
+/** A `dueMillis` that has passed on every clock, even on a worker whose clock is behind the leader's. */
 const AT_ONCE = 0;
 
-/** Of a record that is due: a delivery that still has its token has ended in silence. */
+/** Whether a due record must be handed out alone. If it still has a token, its last delivery ended with no response. */
 const comesAlone = ({ isSuspect, token }: Pending): boolean => isSuspect || token !== 0;
 
 export class Group {
   readonly id: number;
   readonly name: string;
   settings: GroupSettings;
+  /** Index of the first record that no consumer has taken yet. */
   #nextIndex: number;
   readonly #logs: Logs;
-  /** In order of index, but for those that were sent back. */
+  /** The pending records by index. They are in ascending order, except for records that were sent back. */
   readonly #pending = new Map<number, Pending>();
+  /** Where the letters lie that have not been sent back. */
   #letters: DeadLetterRange = { log: '', logId: 0, from: 0, end: 0 };
-  /** The index of the dead letter of each record that was sent back and has not ended again, in the order of the letters. */
+  /**
+   * For each unfinished record that was sent back, maps its index to its letter's index. In the order of the letters.
+   */
   readonly #sentBack = new Map<number, number>();
-  /** Those of them that are not pending yet. They come before new records. */
+  /** The records that were sent back and are not pending yet. They are handed out before new records. */
   readonly #queued = new Set<number>();
+  /** Running total of reservations and attempted moves. Workers watch it to see whether consumers respond to offers. */
   #taken = 0;
   #deadLetters = 0;
 
@@ -84,19 +104,19 @@ export class Group {
     return this.#letters;
   }
 
-  /** Whether what is appended to that log may come to lie among the letters that the group would send back. */
+  /** Whether the log `name` is this group's dead-letter log, or a former one that still has letters to send back. */
   keepsLettersIn(name: string): boolean {
     return name === this.settings.deadLetter || (name === this.#letters.log && this.#hasLetters());
   }
 
-  /** Whether a letter is left that was neither sent back, nor trimmed or deleted with its log. */
+  /** Whether any letter remains that has not been sent back, trimmed, or deleted with its log. */
   #hasLetters(): boolean {
     const { log, logId, from, end } = this.#letters;
     const { id, records } = this.#logs.at(log);
     return id === logId && Math.max(from, records.firstIndex) < end;
   }
 
-  /** Reserves up to `max` records, the oldest first, or one suspect. Returns whether there was any. */
+  /** Reserves up to `max` records, oldest first, or a single suspect. Returns whether it reserved any. */
   reserve(span: Span, max: number, reservation: number, nowMillis: number): boolean {
     if (this.#trimmed(span) > 0) return false;
     const dueMillis = nowMillis + this.settings.ackMillis;
@@ -128,12 +148,16 @@ export class Group {
     return count > 0;
   }
 
-  /** Returns false if the token is stale. That of a delivery is good beyond its deadline, until the next delivery begins. */
+  /**
+   * Applies an operation on one pending record, such as an ack. Returns false if the token is stale. A delivery's token
+   * stays valid after its deadline, until the next delivery begins.
+   */
   settle({ kind, index, token, millis }: Settle, nowMillis: number): boolean {
     const record = this.#pending.get(index);
     if (token === 0 || record === undefined || (token !== record.token && token !== record.reservation)) return false;
     const isDelivered = token === record.token;
-    // Its consumer lives after all.
+    // The consumer of the current delivery is alive after all, so cancel any reservation that another consumer has
+    // made.
     if (isDelivered) record.reservation = 0;
     switch (kind) {
       case GROUP_OPERATION.ack:
@@ -141,7 +165,8 @@ export class Group {
         break;
       case GROUP_OPERATION.deliver:
       case GROUP_OPERATION.deliverShared: {
-        // A neighbour may kill the consumer before this handler begins, and no dead letter must be one that never ran.
+        // Another record may crash the consumer before this record's handler begins. Excuse the first such delivery, so
+        // that a record never becomes a dead letter without having been tried.
         const isExcused = kind === GROUP_OPERATION.deliverShared && record.deliveries === 0;
         if (!isDelivered)
           Object.assign(record, { deliveries: record.deliveries + 1, token, reservation: 0, isExcused });
@@ -166,7 +191,12 @@ export class Group {
     return true;
   }
 
-  /** If the record is exhausted and due, lets `append` take it. One that is refused stays, and is due again later. */
+  /**
+   * Moves a record to the dead-letter log by calling `append`, if the record is exhausted and due. Returns whether it
+   * moved. If `append` returns false, the record stays pending, and is due again after `ackMillis`. `isSecondStep`
+   * marks the follow-up operation for a record that was too long for the first. It is accepted without waiting for that
+   * time.
+   */
   moveDeadLetter(
     index: number,
     nowMillis: number,
@@ -188,7 +218,10 @@ export class Group {
     return true;
   }
 
-  /** Letters are sent back in their order, so one number tells which have been. */
+  /**
+   * Queues the record of a dead letter for delivery, and returns a SEND_BACK code. Letters must be sent back in order,
+   * so that `#letters.from` alone records which have been.
+   */
   sendBack({ logId, after, letter, index }: SendBack): number {
     const { from, end } = this.#letters;
     if (logId !== this.#letters.logId || letter < from || letter >= end) return SEND_BACK.needless;
@@ -200,7 +233,7 @@ export class Group {
     return SEND_BACK.done;
   }
 
-  /** Gives up the records that the log has dropped, and returns their number. */
+  /** Skips the unfinished records that were trimmed from the log, and returns their number. */
   skipTrimmed(span: Span): number {
     const count = this.#trimmed(span);
     for (const index of this.#dropped(span)) this.#forget(index);
@@ -208,11 +241,13 @@ export class Group {
     return count;
   }
 
+  /** Describes the work that is available to consumers at `nowMillis`. Changes nothing. */
   offer(span: Span, nowMillis: number): Omit<Offer, 'logId' | 'isOver'> {
     const exhausted: Located[] = [];
     let ready = 0;
     let dueMillis = 0;
-    // A suspect ends a batch. A worker that was offered more would wait for its consumer to take the rest.
+    // Offer only what one `reserve` would return, which stops at a suspect. Otherwise the worker would expect the
+    // consumer that it wakes to take the remaining records too, and would wake no other consumer for them.
     let limit = Number.POSITIVE_INFINITY;
     for (const [index, record] of this.#pending) {
       if (record.dueMillis > nowMillis) dueMillis = Math.min(dueMillis || record.dueMillis, record.dueMillis);
@@ -240,13 +275,20 @@ export class Group {
     return this.#pending.size + this.#queued.size + Math.max(0, nextIndex - this.#nextIndex);
   }
 
-  /** It never falls: a record that was sent back has its bytes in its dead letter. */
+  /**
+   * The index up to which the group no longer needs its log's records. It never decreases: records that were sent back
+   * do not count, because their bytes are in their dead letters.
+   */
   get floor(): number {
     for (const index of this.#pending.keys()) if (!this.#sentBack.has(index)) return index - 1;
     return this.#nextIndex - 1;
   }
 
-  /** Whether the group needs help. A refused dead letter stays pending, so it comes to be the oldest record. */
+  /**
+   * Whether the group needs an operator: records were trimmed before it finished them, or a dead letter was refused.
+   * Only the oldest pending record is checked for a refusal, because a refused record stays pending and ends up the
+   * oldest.
+   */
   isStuck(span: Span): boolean {
     const [oldest] = this.#pending.values();
     return this.#trimmed(span) > 0 || oldest?.isRefused === true;
@@ -302,7 +344,10 @@ export class Group {
     if (this.#sentBack.delete(index)) this.#queued.delete(index);
   }
 
-  /** The last record of the dead-letter log is this group's. If that is another log than before, the old letters are left behind. */
+  /**
+   * Extends `#letters` to include the letter that was just appended. If the dead-letter log is not the one used before,
+   * the group forgets its letters in the old log.
+   */
   #noteLetter(): void {
     const log = this.settings.deadLetter;
     const { id: logId, records } = this.#logs.at(log);
@@ -316,17 +361,18 @@ export class Group {
     return { index, letter: index < firstIndex ? (this.#sentBack.get(index) ?? 0) : 0 };
   }
 
-  /** Number of records that can become pending. */
+  /** Returns how many more records could become pending now, within `maxPending`. */
   #fresh({ nextIndex }: Span): number {
     const waiting = this.#queued.size + Math.max(0, nextIndex - this.#nextIndex);
     return Math.max(0, Math.min(waiting, this.settings.maxPending - this.#pending.size));
   }
 
+  /** Returns the number of records that were trimmed before the group finished them. */
   #trimmed(span: Span): number {
     return Math.max(0, span.firstIndex - this.#nextIndex) + this.#dropped(span).length;
   }
 
-  /** The records that are pending or were sent back, and whose bytes no log has any more. */
+  /** Returns the pending or sent-back records whose bytes are in neither the group's log nor the dead-letter log. */
   #dropped({ firstIndex }: Span): number[] {
     const dropped: number[] = [];
     for (const index of this.#pending.keys()) {

@@ -1,16 +1,18 @@
-/** The consumer groups of all logs. A log without groups costs nothing here. */
+/**
+ * The consumer groups of all named logs, as part of the state machine. This file creates and deletes groups, enforces
+ * the limits on their number, and routes operations and queries to the right `Group` (group.ts).
+ */
 
 import type { EntryContext } from '../../../node/machine/contract.ts';
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
-import type { NewRecords } from '../format/out-of-line.ts';
 import { encodeDeadLetter } from '../format/dead-letter.ts';
 import {
   FROM_END,
-  GROUP_STATS,
   GROUP_LETTERS,
   GROUP_OPERATION,
   GROUP_QUERY,
+  GROUP_STATS,
   GROUP_STATUS,
   GROUP_STATUS_QUERY,
   type GroupOperation,
@@ -27,6 +29,7 @@ import {
 } from '../format/groups.ts';
 import { NAME, NAMES } from '../format/names.ts';
 import { type Answer, STATUS } from '../format/operations.ts';
+import type { NewRecords } from '../format/out-of-line.ts';
 import { Group, type Span } from './group.ts';
 
 /** What groups need of the table of logs. */
@@ -44,19 +47,26 @@ interface Logs {
 
 const DEFAULTS: GroupSettings = { ackMillis: 30_000, maxPending: 1000, maxDeliveries: 0, deadLetter: '' };
 const MAX_GROUPS_IN_LOG = 100;
-/** Each group reserves its `maxPending` of this when it is made, so that a busy group never starves another. */
+/**
+ * Limit for the sum of `maxPending` over all groups. Each group reserves its share up front, so none can starve
+ * another.
+ */
 const MAX_RESERVED = 1_000_000;
-/** A group reserves at least this, which bounds the number of groups. */
+/** Each group counts for at least this much of MAX_RESERVED, which limits the number of groups. */
 const MIN_RESERVED = 100;
+/** Maximum number of groups that a worker's status lists. */
 const MAX_SHOWN = 20;
 
 export class Groups {
   readonly #logs: Logs;
   readonly #byLog = new Map<string, Group[]>();
-  /** An index for `keepLettersIn`: the groups that have used a log for dead letters. Null if it must be made anew. */
+  /**
+   * A cache for `keepLettersIn`: the groups that use or have used each log for dead letters. Null if it must be
+   * rebuilt.
+   */
   #byLetterLog: Map<string, Set<Group>> | null = null;
   #reserved = 0;
-  /** The newest id or token. */
+  /** The highest group id or reservation token so far. Both come from this counter. */
   #lastNumber = 0;
 
   constructor(logs: Logs) {
@@ -90,7 +100,10 @@ export class Groups {
     }
   }
 
-  /** Such a log takes no other records: whoever may write to it could else have a group run a job that its log never had. */
+  /**
+   * Whether any group keeps its dead letters in the log `name`. Such a log refuses ordinary appends. Otherwise a writer
+   * could forge a dead letter, and sending it back would make the group handle a record that its log never had.
+   */
   keepLettersIn(name: string): boolean {
     if (this.#byLog.size === 0) return false;
     this.#byLetterLog ??= this.#indexLetterLogs();
@@ -106,7 +119,7 @@ export class Groups {
     return index;
   }
 
-  /** A log takes its groups with it. */
+  /** Removes the groups of a log that was deleted. */
   deleted(log: string): void {
     this.#remove(log, () => true);
   }
@@ -166,7 +179,7 @@ export class Groups {
     }
   }
 
-  /** The groups that are stuck, and then those that lag most. */
+  /** Returns the number of groups, and the status of up to MAX_SHOWN: stuck groups first, then those that lag most. */
   #lagging(): Lagging {
     const all = [...this.#byLog].flatMap(([log, groups]) => {
       const { records } = this.#logs.at(log);
@@ -180,7 +193,7 @@ export class Groups {
     return { count: all.length, lagging };
   }
 
-  /** Makes the group, or gives it the settings that are named. */
+  /** Creates the group, or updates an existing group with the settings that are given. */
   #open({ log, group: name, from, settings: given }: Open, context: EntryContext): Answer {
     const found = this.#named(log, name);
     const old = found?.settings ?? DEFAULTS;
@@ -201,7 +214,7 @@ export class Groups {
     }
     if (this.#byLog.get(log)?.length === MAX_GROUPS_IN_LOG)
       return { status: GROUP_STATUS.tooManyInLog, value: MAX_GROUPS_IN_LOG };
-    // The log need not exist, and is not made: its writer may want to create it as a stream of some type.
+    // Do not create a missing log here, because its writer may want to create it as a stream with a content type.
     const { firstIndex, nextIndex } = this.#logs.at(log).records;
     const start = from === FROM_END ? nextIndex : from || firstIndex;
     const group = new Group(this.#logs, this.#nextNumber(context), name, start, settings);
@@ -209,6 +222,7 @@ export class Groups {
     return done(group.id);
   }
 
+  /** Applies `deadLetter` or `longDeadLetter`. ../format/groups.ts describes the two steps for a long record. */
   #moveDeadLetter(group: Group, operation: MoveDeadLetter, context: EntryContext): Answer {
     const { log, index } = operation;
     const { deadLetter } = group.settings;
@@ -226,7 +240,10 @@ export class Groups {
     return details.length === 0 ? done(Number(isMoved)) : { ...done(0), details };
   }
 
-  /** A restored cluster's indexes jump. So its tokens are above all that were given out after the backup. */
+  /**
+   * Returns a new id or token, which is at least the entry's index. Entry indexes jump ahead after a restore, so a
+   * restored cluster never repeats a number that the original cluster gave out after the backup.
+   */
   #nextNumber({ index }: EntryContext): number {
     this.#lastNumber = Math.max(this.#lastNumber + 1, index);
     return this.#lastNumber;

@@ -1,21 +1,33 @@
-/** The named logs as a state machine. A command holds operations of many callers, and each has its own result. */
+/**
+ * The state machine of named logs, which every worker runs. A command is a list of operations from many callers, and
+ * its result has one answer for each. This file decodes commands and answers queries. The state is in the other files:
+ *
+ * - table.ts has all logs by name, with their fences and cursors, and applies the operations.
+ * - records.ts has the records of one log: the newest in memory (the tail), and the locations of the rest (the
+ *   extents).
+ * - groups.ts has the consumer groups, and streams.ts has what the HTTP protocol Durable Streams adds to a log.
+ * - tiers/ tracks the data blobs, and plans and applies the work of the leader's flusher.
+ *
+ * The state machine does no I/O. It answers a read of flushed records with their extents, and ../server/ gets the
+ * bytes.
+ */
 
 import { type BuiltInStateMachine, outOfLineValueOf } from '../../../node/machine/built-in-contract.ts';
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { EPOCHS, logIdAt } from '../format/epochs.ts';
+import { encodeFlushedPage, PAGE_BYTES } from '../format/flushed-page.ts';
 import { isGroupKind } from '../format/groups.ts';
 import { decodeCommand, encodeAnswers, NAME } from '../format/operations.ts';
-import { encodeFlushedPage, PAGE_BYTES } from '../format/flushed-page.ts';
 import { encodePlan, PLAN_QUERY } from '../format/plans.ts';
 import {
   CATALOG,
-  LIST_QUERY,
-  LOG_STATUS,
   FLUSHED_QUERY,
   FLUSHED_RANGES,
   type FlushedQuery,
   type FlushedRange,
+  LIST_QUERY,
+  LOG_STATUS,
   QUERY,
   SIZES,
   SIZES_QUERY,
@@ -29,6 +41,7 @@ import { measureLogs } from './sizes.ts';
 import { LogTable } from './table.ts';
 import { plan } from './tiers/planner.ts';
 
+/** Maximum number of names in the answer to a LIST_QUERY. */
 const MAX_LISTED = 1000;
 
 export default function createNamedLogs(): BuiltInStateMachine {
@@ -115,6 +128,7 @@ function list(table: LogTable, { prefix, after }: { prefix: string; after: strin
   return writer.written();
 }
 
+/** Answers a FLUSHED_QUERY: finds the records that lie in the given data blobs, in the next SLICE_LOGS logs. */
 function flushedIn(table: LogTable, { after, dataBlobs }: FlushedQuery): Uint8Array {
   const wanted = new Set(dataBlobs);
   const ranges: FlushedRange[] = [];
@@ -135,13 +149,13 @@ function flushedIn(table: LogTable, { after, dataBlobs }: FlushedQuery): Uint8Ar
   return FLUSHED_RANGES.encode({ last: '', ranges });
 }
 
-/** So much is named for this page and to read ahead. */
+/** An answer lists extents of about this many bytes: enough for the page, and for the worker to read ahead. */
 const LISTED_BYTES = 5 * PAGE_BYTES;
 const MAX_LISTED_EXTENTS = 64;
 
 /**
- * Answers a read: with the records if they are in memory, and otherwise with where they lie. `head` is the page without
- * records, and `from` is not below the first index.
+ * Returns the answer to a read: the records if they are in the tail, and otherwise their extents. `head` is the encoded
+ * start of the answer, which describes the log. `from` must not be below the log's first index.
  */
 function pageOf(records: Records, head: Uint8Array, from: number, limit: number): Uint8Array {
   const { tail } = records;
@@ -150,7 +164,7 @@ function pageOf(records: Records, head: Uint8Array, from: number, limit: number)
   let position = records.positionOf(from);
   let bytes = 0;
   let bytesInMemory = 0;
-  // A read by time may find nothing in the first extent, and must not end empty for that.
+  // List at least two extents. A read by time may match nothing in the first, and would then return an empty page.
   const wantsMore = (): boolean =>
     extents.length < 2 || (bytes < LISTED_BYTES && bytesInMemory < PAGE_BYTES && extents.length < MAX_LISTED_EXTENTS);
   for (; position < records.extents.length && wantsMore(); position++) {

@@ -1,10 +1,17 @@
-/** What one stream remembers of its idempotent producers, so that it stores a repeated append once. */
+/**
+ * Deduplicates appends to one HTTP stream. A producer is a writer that numbers its appends with an epoch (which it
+ * raises when it restarts) and a sequence number. The stream remembers each producer's last numbers, and so recognizes
+ * a retry.
+ */
 import type { ByteReader } from '../../../wire/byte-reader.ts';
 import type { ByteWriter } from '../../../wire/byte-writer.ts';
 import { type Producer, STREAM_STATUS, TEXT } from '../format/streams.ts';
 
 const MAX_PRODUCERS = 10_000;
-/** Only a producer that was silent for so long is forgotten for a new one: its repeat would be stored again. */
+/**
+ * A producer is evicted for a new one only after this long without an append, because its retries are then not
+ * recognized.
+ */
 const MIN_IDLE_MILLIS = 3_600_000;
 
 interface Progress {
@@ -13,14 +20,14 @@ interface Progress {
   readonly timeMillis: number;
 }
 
-/** A status, and the number that goes with it. */
+/** A STREAM_STATUS, and the number that explains it, such as the expected sequence number. */
 export type ProducerRejection = readonly [status: number, detail: number];
 
 export class Producers {
-  /** The one that has been silent for longest comes first. */
+  /** The last append of each producer, by id. The producer that has been idle longest comes first. */
   readonly #progress = new Map<string, Progress>();
 
-  /** Null if this is the producer's next append. */
+  /** Returns null if this is the producer's next append, and otherwise why the append is rejected. */
   check({ id, epoch, sequence }: Producer, timeMillis: number): ProducerRejection | null {
     const known = this.#progress.get(id);
     if (known === undefined) {
@@ -33,6 +40,9 @@ export class Producers {
     return sequence === known.sequence + 1 ? null : [STREAM_STATUS.gap, known.sequence + 1];
   }
 
+  /**
+   * Records an append that has passed `check`. If the table is full, evicts the producer that has been idle longest.
+   */
   accept({ id, epoch, sequence }: Producer, timeMillis: number): void {
     this.#progress.delete(id);
     if (this.#progress.size === MAX_PRODUCERS) this.#progress.delete(this.#progress.keys().next().value as string);
@@ -51,7 +61,7 @@ export class Producers {
     }
   }
 
-  /** Reads to the end. */
+  /** Reads what `write` wrote, up to the end of `reader`. */
   static read(reader: ByteReader): Producers {
     const producers = new Producers();
     while (!reader.isAtEnd)

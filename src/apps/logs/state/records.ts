@@ -1,11 +1,18 @@
 /**
- * The records of one log: extents, and then a tail in memory. The state machine cannot look into an extent. So
- * the first one may begin with records that were dropped, and one that a fork has inherited may end with records of the
- * other log, until the leader has compacted it. An extent counts up to where the next one, or the tail, begins.
+ * The records of one named log, as the state machine holds them: a list of extents, which locate older records in data
+ * blobs, followed by the tail, which has the newest records in memory.
+ *
+ * The state machine cannot read a data blob, so it cannot split an extent. Until the leader rewrites them, two kinds of
+ * extent therefore contain records that are not part of the log:
+ *
+ * - After a trim, the first extent may begin with dropped records. `firstIndex` hides them.
+ * - A fork is a log that starts with the records of another log, and shares its extents. The last shared extent may
+ *   have a "foreign end": records from after the fork point. They are hidden because an extent is only valid up to the
+ *   index at which the next extent, or the tail, begins.
  */
 import type { ByteReader } from '../../../wire/byte-reader.ts';
 import type { ByteWriter } from '../../../wire/byte-writer.ts';
-import { type OutOfLineRecords, MAX_RUN_BYTES } from '../format/out-of-line.ts';
+import { MAX_RUN_BYTES, type OutOfLineRecords } from '../format/out-of-line.ts';
 import { countOf, joined, RECORD_HEADER_BYTES, recordTime } from '../format/records.ts';
 import { type Cut, EXTENTS, type Extent, IN_MEMORY, KEEP_ALL, RETENTION } from '../format/tiers.ts';
 import { Extents } from './tiers/extents.ts';
@@ -17,9 +24,10 @@ const ALL = Number.POSITIVE_INFINITY;
 
 export class Records {
   retention = KEEP_ALL;
-  /** Others only read these three. */
+  /** Other classes may read `extents`, `tail` and `origins`, but must not change them. */
   readonly extents: Extents;
   readonly tail = new Tail();
+  /** The commands in which the in-memory records arrived. Null if none is known. */
   origins: Origins | null = null;
   readonly #ledger: Ledger;
   #firstIndex = 1;
@@ -38,7 +46,7 @@ export class Records {
     return this.tail.nextIndex;
   }
 
-  /** Bytes of all records with their headers. An extent that the leader has yet to compact counts in full. */
+  /** Size of all records with their headers. Includes the hidden records of extents that are not yet rewritten. */
   get byteLength(): number {
     return this.extents.byteLength + this.tail.byteLength;
   }
@@ -73,7 +81,10 @@ export class Records {
     tail.restore(firstIndex, []);
   }
 
-  /** Turns the tail into extents in memory. It is cut by content alone: where its buffers end differs between workers. */
+  /**
+   * Turns the tail into in-memory extents, so that an extent of out-of-line records can follow. The boundaries depend
+   * only on the records, and not on the tail's buffers, because those differ between workers.
+   */
   #sealTail(): void {
     const { extents, tail } = this;
     for (let { firstIndex } = tail; firstIndex < tail.nextIndex; ) {
@@ -86,7 +97,9 @@ export class Records {
     tail.truncatePrefix(tail.nextIndex);
   }
 
-  /** Drops the records up to and including `index`. A log that is deleted must drop all, to give up its data blobs. */
+  /**
+   * Drops the records up to and including `index`. Deleting a log must drop all this way, to release its data blobs.
+   */
   truncatePrefix(index: number): void {
     const first = Math.min(index + 1, this.nextIndex);
     if (first <= this.#firstIndex) return;
@@ -95,7 +108,10 @@ export class Records {
     this.#dropTail(first);
   }
 
-  /** The records before `nextIndex` as those of a new log, which shares the extents and has no retention. */
+  /**
+   * Returns the records before `nextIndex` for a new log. The extents are shared, and the tail is copied. Retention is
+   * not.
+   */
   fork(nextIndex: number): Records {
     const fork = new Records(this.#ledger);
     const end = Math.min(nextIndex, this.nextIndex);
@@ -107,7 +123,7 @@ export class Records {
     return fork;
   }
 
-  /** Position of the extent that has the record `index`; the number of extents if it is in the tail. */
+  /** Returns the position in `extents` of the record `index`, or the number of extents if the record is in the tail. */
   positionOf(index: number): number {
     if (index >= this.tail.firstIndex) return this.extents.length;
     return Math.max(0, this.extents.countBelow('firstIndex', index + 1) - 1);
@@ -119,7 +135,10 @@ export class Records {
     return firstIndex + count !== this.#endOf(position);
   }
 
-  /** The extent at `position`, whose `count` leaves out a foreign end. Its `bytes` cannot. */
+  /**
+   * Returns the extent at `position`, with a `count` that excludes any foreign end. Its `bytes` still includes that
+   * end.
+   */
   ownPartOf(position: number): Extent {
     const extent = this.extents.at(position);
     const count = this.#endOf(position) - extent.firstIndex;
@@ -130,7 +149,10 @@ export class Records {
     return position + 1 < this.extents.length ? this.extents.at(position + 1).firstIndex : this.tail.firstIndex;
   }
 
-  /** No record before this index has that time or a later one. Exact in the tail, else where an extent begins. */
+  /**
+   * Returns where to start looking for the first record at or after the given time. The index is exact if the record is
+   * inside the tail. Otherwise it is a lower bound, at the start of an extent.
+   */
   indexSince(timestampMillis: number): number {
     if (this.tail.oldestMillis < timestampMillis) return this.tail.indexSince(timestampMillis);
     const earlier = this.extents.countBelow('oldestMillis', timestampMillis);
@@ -138,8 +160,9 @@ export class Records {
   }
 
   /**
-   * Notes that records now lie in `extent`, and forgets what held them: the start of the tail, or whole extents. Returns
-   * false and changes nothing unless indexes and sizes agree. Records may have been dropped since they were copied.
+   * Records that a flush or compaction has copied some records to `extent`, and releases their old place: the start of
+   * the tail, or whole extents. Returns false, and changes nothing, if the indexes, sizes or times do not match. It is
+   * fine if some of the records were trimmed after they were copied.
    */
   place(extent: Extent): boolean {
     const end = extent.firstIndex + extent.count;
@@ -174,7 +197,10 @@ export class Records {
     return true;
   }
 
-  /** Whether `extent` is what is `held`, or that after records that were dropped. Both end with the same record. */
+  /**
+   * Whether `extent` has the same records as `held`, possibly preceded by records that were trimmed since. The caller
+   * has checked that both end with the same record. If `isSizeKnown` is false, `held.bytes` is only a lower bound.
+   */
   #covers(extent: Extent, held: Pick<Extent, 'firstIndex' | 'bytes' | 'oldestMillis'>, isSizeKnown = true): boolean {
     if (extent.firstIndex < held.firstIndex)
       return (
@@ -184,7 +210,10 @@ export class Records {
     return isSizeKnown ? extent.bytes === held.bytes : extent.bytes > held.bytes;
   }
 
-  /** Drops the records before `firstIndex`, and their bytes too if the first extent is the one that was read. */
+  /**
+   * Drops the records before `firstIndex`. If the first extent is still the one that the leader read for this cut, also
+   * shortens that extent by `skip` bytes, so that the dropped records no longer count as used space.
+   */
   cut({ firstIndex, dataBlob, offset, skip, oldestMillis }: Cut): void {
     this.truncatePrefix(firstIndex - 1);
     if (this.extents.length === 0) return;
@@ -204,7 +233,7 @@ export class Records {
     this.extents.replace(0, 1, [{ dataBlob, offset: offset + skip, firstIndex, count, bytes, oldestMillis }]);
   }
 
-  /** Writes all but the records of the tail, which `snapshot` yields. */
+  /** Writes this object's part of a snapshot, except for the records of the tail, which `snapshot` yields. */
   describe(writer: ByteWriter): void {
     writer.u64(this.#firstIndex);
     RETENTION.write(writer, this.retention);
@@ -217,7 +246,9 @@ export class Records {
     return this.tail.snapshot();
   }
 
-  /** Fills a new object from what `describe` wrote. `next` returns the pieces of `snapshot`. Throws if they are damaged. */
+  /**
+   * Fills a new object from what `describe` wrote. `next` returns the pieces of `snapshot`. Throws if they are damaged.
+   */
   restore(reader: ByteReader, next: () => Uint8Array): void {
     this.#firstIndex = reader.u64();
     this.retention = RETENTION.read(reader);
@@ -237,6 +268,7 @@ export class Records {
     this.#ledger.tailBytes -= before - this.tail.byteLength;
   }
 
+  /** Forgets the origins of records that are no longer in memory. */
   #forgetOrigins(): void {
     if (this.origins === null) return;
     const [firstIndex = this.tail.firstIndex] = this.extents.inMemory;

@@ -1,4 +1,8 @@
-/** Measures a bounded number of logs, so that no command waits long behind it. */
+/**
+ * Answers the SIZES_QUERY, from which a worker builds the summary of named logs in its status. One query measures the
+ * logs that it names, and a slice of SLICE_LOGS logs in order of name. That bound keeps it from delaying commands for
+ * long.
+ */
 import { type LogSize, type Sizes, type SizesQuery, SLICE_LOGS, TOP_LOGS } from '../format/queries.ts';
 import type { LogTable } from './table.ts';
 

@@ -1,11 +1,18 @@
-/** The rules of Durable Streams, over the logs of a table. */
+/**
+ * The part of the state machine that implements Durable Streams, the HTTP protocol for named logs. A stream is a named
+ * log with a content type, an optional expiry, and idempotent producers. The records stay in the table of logs
+ * (table.ts).
+ *
+ * A fork is a stream that starts with the records of another stream, its source. A source that is deleted while it has
+ * forks is "soft-deleted": its log is gone, but its name stays taken until its last fork is deleted.
+ */
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
-import { isOutOfLine, isNone, type NewRecords } from '../format/out-of-line.ts';
 import { EPOCHS, type Epoch, epochsBefore, type Lineage, logIdAt } from '../format/epochs.ts';
 import { isJson, JSON_TYPE } from '../format/json.ts';
 import { NAME } from '../format/names.ts';
 import { type Answer, STATUS } from '../format/operations.ts';
+import { isNone, isOutOfLine, type NewRecords } from '../format/out-of-line.ts';
 import {
   type Absence,
   type Ancestor,
@@ -40,29 +47,30 @@ interface Log extends Lineage {
 /** What streams need of the table. */
 export interface StreamLogs {
   at(name: string): Log;
-  /** Whether expiry is held after a restore. */
+  /** Whether expiry is suspended, as it can be after a restore until an operator releases the hold. */
   isHeld(): boolean;
   isForDeadLetters(name: string): boolean;
-  /** Whether there may be one more log. */
+  /** Whether the limit on the number of logs allows one more. */
   admits(): boolean;
   /** Whether memory has room for the records that a fork copies. */
   admitsCopies(): boolean;
-  /** Creates the log if it is missing. */
+  /** Appends records, and creates the log if it is missing. */
   append(name: string, records: NewRecords, timeMillis: number): void;
   /** Creates the log `name` with the records of `source` up to `lastIndex`. */
   fork(name: string, source: string, lastIndex: number): void;
   close(name: string): void;
-  /** Calls `Streams.deleted`. */
+  /** Deletes the log. The table then calls `Streams.deleted`. */
   delete(name: string): void;
 }
 
 const JSON_SETTINGS: Settings = { ...DEFAULT_SETTINGS, contentType: JSON_TYPE };
+/** Maximum number of expired streams in one answer of `due`. */
 const MAX_DUE = 2000;
 const NO_PRODUCERS = new Producers();
 
 export class Streams {
   readonly #logs: StreamLogs;
-  /** By the id of the log. */
+  /** The streams, by the id of their log. A log that never used a feature of streams has no entry. */
   readonly #streams = new Map<number, Stream>();
   readonly #expiring = new Set<Stream>();
   /** For each name, how many deleted streams of that name still have forks. */
@@ -95,7 +103,9 @@ export class Streams {
     return this.#answer(name, STATUS.done);
   }
 
-  /** Called before every operation on a log, so that none sees a stream whose time is up. */
+  /**
+   * Deletes the stream if it has expired. The table calls this before every operation, so none sees an expired stream.
+   */
   expire(name: string, timeMillis: number): void {
     if (this.#expiring.size > 0 && this.isExpired(this.#logs.at(name).id, timeMillis)) this.#logs.delete(name);
   }
@@ -104,7 +114,9 @@ export class Streams {
     return this.#streams.get(id)?.isDue(timeMillis) === true && !this.#logs.isHeld();
   }
 
-  /** Makes a JSON stream of a log that is about to get its first record, unless it has settings already. */
+  /**
+   * Makes the log a JSON stream, creating it if necessary. Does nothing if it has had records or has stream settings.
+   */
   declareJson(name: string): void {
     const found = this.#logs.at(name);
     if (found.records.nextIndex > 1 || (found.id === 0 && !this.#logs.admits())) return;
@@ -113,7 +125,7 @@ export class Streams {
     if (!this.#streams.has(id)) this.#add(new Stream(name, id, JSON_SETTINGS, null));
   }
 
-  /** Makes a log a stream of JSON or of bytes that never expires, whatever settings it had. */
+  /** Replaces a log's settings with those of a JSON stream or a byte stream that never expires. */
   reset(name: string, isJson: boolean): void {
     const old = this.#open(name, this.#logs.at(name).id);
     const settings = isJson ? JSON_SETTINGS : DEFAULT_SETTINGS;
@@ -129,14 +141,19 @@ export class Streams {
     return this.#streams.get(id)?.mediaType === JSON_TYPE;
   }
 
-  /** The answer if records that do not come by this protocol would break its rules. */
+  /**
+   * Checks a plain (not HTTP) append against the stream's rules. Returns the refusal, or null if the append is allowed.
+   */
   refusal({ id, isClosed }: Log, records: NewRecords): Answer | null {
     if (isClosed) return { status: STREAM_STATUS.closed, value: 0 };
     const isSound = !this.isJson(id) || (isOutOfLine(records) ? records.isJson : records.every(isJson));
     return isSound ? null : { status: STREAM_STATUS.notJson, value: 0 };
   }
 
-  /** Called when the log `id` was deleted. A source goes with its last fork, and so on up the line. */
+  /**
+   * Called when the log `id` was deleted. Forgets its stream unless that has forks. Forgetting a fork may in turn
+   * release its soft-deleted source, and that source's source.
+   */
   deleted(id: number): void {
     let stream = this.#streams.get(id);
     if (stream === undefined) return;
@@ -212,6 +229,7 @@ export class Streams {
     return id !== 0 && id === sourceId && lastIndex >= records.firstIndex - 1 && lastIndex < records.nextIndex;
   }
 
+  /** Whether an existing log has the settings that a `create` asks for, which makes the `create` a harmless repeat. */
   #matches({ id, isClosed, records }: Log, { settings: wanted, retention, closes, fork }: CreateStream): boolean {
     const { settings = DEFAULT_SETTINGS, parentage = null } = this.#streams.get(id) ?? {};
     const isSameFork =
@@ -220,7 +238,8 @@ export class Streams {
         : fork.sourceId === parentage.sourceId &&
           fork.subOffset === parentage.subOffset &&
           (fork.anchor === 0 || fork.anchor === parentage.anchor);
-    // Retention may change later, and clients that do not know it must still find their stream.
+    // Compare only the retention limits that the request names. Retention can be changed after creation, and a client
+    // that is unaware of it must still be able to repeat its `create`.
     const { maxAgeMillis = records.retention.maxAgeMillis, maxBytes = records.retention.maxBytes } = retention;
     return (
       isSameFork &&
@@ -252,7 +271,9 @@ export class Streams {
     return this.#answer(name, STATUS.done);
   }
 
-  /** The status of an append that has passed the checks of its producer. */
+  /**
+   * Returns the status of an append according to all rules except those for producers. `done` means that it is allowed.
+   */
   #check(operation: AppendToStream, log: Log, stream: Stream | undefined): number {
     const { producer, streamSequence, records, at, origin } = operation;
     const onlyCloses = isNone(records) && operation.closes;
@@ -297,6 +318,7 @@ export class Streams {
     return this.#softDeleted.has(name) ? 'softDeleted' : 'missing';
   }
 
+  /** Returns the `Stream` of a log, and creates it with default settings if the log has none. */
   #open(name: string, id: number): Stream {
     return this.#streams.get(id) ?? this.#add(new Stream(name, id, DEFAULT_SETTINGS, null));
   }
@@ -328,37 +350,41 @@ export class Streams {
   }
 }
 
-/** A producer must learn that its append is stored, or that it was replaced, even if the stream was closed since. */
+/**
+ * Whether a producer gets this rejection even if the stream is closed. The producer must still learn that its append is
+ * already stored, or that a newer epoch has replaced it.
+ */
 const outranksClosure = ([status]: ProducerRejection): boolean =>
   status === STREAM_STATUS.duplicate || status === STREAM_STATUS.staleEpoch;
 
+/** Where a fork came from. `anchor` and `subOffset` are kept from the request, to recognize a repeated `create`. */
 interface Parentage {
   readonly sourceId: number;
-  /** The records before this index are those of the source. */
+  /** The records before this index were inherited from the source. */
   readonly endIndex: number;
   readonly anchor: number;
   readonly subOffset: number;
-  /** Those of the source, which may be deleted before the fork. */
+  /** A copy of the source's epochs, because the source may be deleted before the fork. */
   readonly epochs: readonly Epoch[];
 }
 
-/** What a log has beyond its records if it was created as a stream, or was ever used like one. */
+/** The extra state of a log that was created as a stream, or that has used a feature of streams. */
 export class Stream {
   readonly name: string;
-  /** That of its log. */
+  /** The id of the stream's log. */
   readonly id: number;
   readonly settings: Settings;
   readonly mediaType: string;
-  /** Null unless it is a fork. */
+  /** Null unless the stream is a fork. */
   readonly parentage: Parentage | null;
-  /** 0: never. */
+  /** When the stream expires, by the cluster's clock. 0 means never. */
   deadlineMillis = 0;
-  /** The last Stream-Seq. */
+  /** The Stream-Seq header of the last append that had one. The next such header must sort after it. */
   sequence = '';
   producers: Producers | null = null;
-  /** How many streams name this one as their source. */
+  /** Number of forks whose source is this stream. */
   forks = 0;
-  /** Its log is gone, and it is kept for its forks. */
+  /** True if the log was deleted, and this object remains only for its forks. */
   isDeleted = false;
 
   constructor(name: string, id: number, settings: Settings, parentage: Parentage | null) {
@@ -380,7 +406,7 @@ export class Stream {
     return this.deadlineMillis !== 0 && this.deadlineMillis <= timeMillis;
   }
 
-  /** Its piece of a snapshot. */
+  /** Encodes the stream as one piece of a snapshot. */
   encode(): Uint8Array {
     const { parentage } = this;
     const writer = new ByteWriter(128);

@@ -1,11 +1,17 @@
-/** All named logs of a cluster. Only commands change them, so that they are equal on all workers. */
+/**
+ * The root of the named logs' replicated state: all logs by name. It applies each operation, or passes it on to the
+ * consumer groups, the streams or tiers/apply.ts, and it writes and restores snapshots. Only committed entries change
+ * the state, so it is equal on all workers.
+ *
+ * A typed state machine also embeds a table, and appends its events to logs in it. Such logs are "owned": clients can
+ * read them, but cannot append to them.
+ */
 
 import type { RestoreMark } from '../../../core/types.ts';
 import type { BuiltInEntryContext } from '../../../node/machine/built-in-contract.ts';
 import type { EntryContext } from '../../../node/machine/contract.ts';
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
-import { isOutOfLine, type NewRecords } from '../format/out-of-line.ts';
 import { EPOCHS, type Epoch, epochsBefore, type Lineage, logIdAt, NO_EPOCHS, type RecordId } from '../format/epochs.ts';
 import { isGroupOperation } from '../format/groups.ts';
 import {
@@ -19,6 +25,7 @@ import {
   STATUS,
   writeCursor,
 } from '../format/operations.ts';
+import { isOutOfLine, type NewRecords } from '../format/out-of-line.ts';
 import type { LogsReport } from '../format/queries.ts';
 import { isStreamOperation, STREAM_OPERATION } from '../format/streams.ts';
 import { KEEP_ALL, type SetRetention, TIER_OPERATION } from '../format/tiers.ts';
@@ -29,9 +36,10 @@ import { Streams } from './streams.ts';
 import { applyFlusherOperation } from './tiers/apply.ts';
 import { Ledger } from './tiers/ledger.ts';
 
+/** A read-only view of one log. */
 export interface NamedRecords extends Lineage {
   readonly isClosed: boolean;
-  /** Whether it has the events of the state machine around this table, and takes records from nobody else. */
+  /** Whether the log holds the events of a typed state machine, and refuses all other appends. */
   readonly isOwned: boolean;
   readonly records: Records;
   /** Highest number that `acquire` has given out for this log; 0 if nobody has called it. */
@@ -48,9 +56,9 @@ interface Log extends NamedRecords {
   cursors: Map<string, number>;
 }
 
-/** JavaScript has a limit of 2^24 for a Map. */
+/** Stays below V8's limit of 2^24 entries in a Map. */
 const MAX_LOGS = 2 ** 23;
-/** So that the status of a log fits into an answer. */
+/** Maximum number of cursors in a log. It keeps the log's status small enough for one answer. */
 const MAX_CURSORS = 1000;
 
 const SNAPSHOT_VERSION = 5;
@@ -85,17 +93,20 @@ export class LogTable {
   });
   readonly #logs = new Map<string, Log>();
   readonly #names = new SortedNames();
-  /** The owned logs that cannot be deleted. No part of the state: the code that runs says which they are. */
+  /** The owned logs that the running code has declared, which cannot be deleted. This set is not in snapshots. */
   readonly #declared = new Set<string>();
-  /** Fences are counted for all logs together, so that one from before a log was deleted is never valid again. */
+  /**
+   * The highest fence so far. All logs share this counter, so a fence never becomes valid again after its log is
+   * deleted.
+   */
   #lastFence = 0;
-  /** Of logs and of their epochs. */
+  /** The highest id of a log or of an epoch (see ../format/epochs.ts) so far. */
   #lastId = 0;
   #isHeld = false;
-  /** No part of the state. Null if no operation has come since `takeChanged`. */
+  /** The logs that have changed since `takeChanged`; null if no operation was applied. This set is not in snapshots. */
   #changed: Set<string> | null = null;
 
-  /** See `LogsReport`. */
+  /** Returns and forgets the names of the changed logs, separated by spaces. Null if no operation was applied. */
   takeChanged(): string | null {
     const changed = this.#changed;
     this.#changed = null;
@@ -106,7 +117,7 @@ export class LogTable {
     return this.#isHeld ? { isHeld: true, changed } : changed;
   }
 
-  /** Whether a restore has asked that nothing expire, and nobody has released that yet. */
+  /** Whether expiry and retention are suspended. A restore with `--hold` begins the hold, and `releaseHold` ends it. */
   get isHeld(): boolean {
     return this.#isHeld;
   }
@@ -115,12 +126,12 @@ export class LogTable {
     return this.#logs.size;
   }
 
-  /** Whether there may be so many more logs. */
+  /** Whether the limit on the number of logs allows `count` more. */
   admits(count: number): boolean {
     return this.#logs.size + count <= MAX_LOGS;
   }
 
-  /** A log that does not exist is like an empty one. */
+  /** Returns the log of that name. If there is none, returns an empty log with the id 0. */
   at(name: string): NamedRecords {
     return this.#logs.get(name) ?? NOTHING;
   }
@@ -130,23 +141,28 @@ export class LogTable {
     return this.#names.from(name);
   }
 
-  /** See `BuiltInStateMachine.packOpened`. */
+  /** Notes that out-of-line values go to `dataBlob` from now on. See `BuiltInStateMachine.packOpened`. */
   dataBlobOpened(dataBlob: number, { index }: EntryContext): void {
     if (this.ledger.openForOutOfLineValues(dataBlob, index)) this.#changed ??= new Set();
   }
 
-  /** See `StateMachine.clusterRestored`. Only a release ends a hold, so a held cluster can be restored or recovered in turn. */
+  /**
+   * Begins a new epoch in every log after a restore, and begins a hold if the restore asked for one. An existing hold
+   * continues, so that restoring or recovering a held cluster does not make its records expire.
+   */
   clusterRestored({ holds }: RestoreMark, { index }: EntryContext): void {
     this.#isHeld ||= holds;
     this.#lastId = Math.max(this.#lastId, index);
     for (const log of this.#logs.values()) {
       const firstIndex = log.records.nextIndex;
-      // An epoch that has no records here may have had some in the part that is lost, so it does not go on either.
+      // Replace even an epoch that is empty here, because it may have had records in the lost part of the history.
       log.epochs = epochsBefore(log.epochs, firstIndex).concat({ id: ++this.#lastId, firstIndex });
     }
   }
 
-  /** Makes `name` an owned log that always exists, whatever it was. One that has had records keeps its type. */
+  /**
+   * Makes `name` an owned log that is open and cannot be deleted. `isJson` is ignored if the log has ever had records.
+   */
   declare(name: string, isJson: boolean): void {
     const log = this.#open(name);
     log.isOwned = true;
@@ -156,7 +172,10 @@ export class LogTable {
     this.#declared.add(name);
   }
 
-  /** Appends events, of which the caller has checked that the log takes them. A log that begins with an event is owned. */
+  /**
+   * Appends a typed state machine's events. The caller has checked that this is allowed. A log that begins with one is
+   * owned.
+   */
   emit(name: string, records: readonly Uint8Array[], areJson: boolean, context: EntryContext): void {
     this.#begin(name, context);
     const log = this.#open(name);
@@ -167,17 +186,20 @@ export class LogTable {
     this.#store(log, records, context.timestampMillis);
   }
 
-  /** Returns false if the log refuses it. */
+  /** Appends a consumer group's dead letter. Returns false if the log refuses it. */
   appendDeadLetter(log: string, records: NewRecords, context: EntryContext): boolean {
     this.#begin(log, context);
     const append = { kind: OPERATION.append, log, fence: 0, at: 0, cursor: null, records };
     return this.at(log).fence === 0 && this.#append(append, context.timestampMillis).status === STATUS.done;
   }
 
-  /** Comes before every change. */
+  /**
+   * Prepares for a change to the log `name` (null: to no single log). Marks the log as changed, and deletes it if
+   * expired.
+   */
   #begin(name: string | null, { index, timestampMillis }: EntryContext): void {
     this.#changed ??= new Set();
-    // A restored cluster's indexes jump, so it gives no id that was given out after the backup.
+    // Keep ids above the entry's index, which jumps ahead after a restore. No id from the lost history is then reused.
     this.#lastId = Math.max(this.#lastId, index);
     this.ledger.index = index;
     if (name === null) return;
@@ -223,6 +245,7 @@ export class LogTable {
     return DONE;
   }
 
+  /** Whether the record is part of its log's history, even if it has been trimmed. */
   #has({ log: name, logId, index }: RecordId): boolean {
     const log = this.at(name);
     return index < log.records.nextIndex && (logId === 0 || logId === logIdAt(log, index));
@@ -250,6 +273,8 @@ export class LogTable {
     const log = existing ?? this.#open(name);
     this.#store(log, records, timestampMillis);
     if (cursor !== null) this.#moveCursor(log, cursor);
+    // The detail tells the client that this log is not a JSON stream, so it can stop checking that its records are
+    // JSON.
     const wasCheckNeedless = isOutOfLine(records) && records.isJson && !this.streams.isJson(log.id);
     return wasCheckNeedless
       ? { status: STATUS.done, value: nextIndex, details: [1] }
@@ -267,7 +292,7 @@ export class LogTable {
     const refusal = this.#refusal(this.#logs.get(name), null);
     if (refusal !== null) return refusal;
     const log = this.#open(name);
-    // A restored cluster's indexes jump. So its fences are above all that were given out after the backup.
+    // Entry indexes jump ahead after a restore, so this fence is above all that were given out in the lost history.
     this.#lastFence = Math.max(this.#lastFence + 1, index);
     log.fence = this.#lastFence;
     return { status: STATUS.done, value: log.fence };
@@ -300,13 +325,16 @@ export class LogTable {
     this.#changed?.add(name);
   }
 
-  /** The answer if there would be too many logs, or too many cursors. */
+  /**
+   * Returns the refusal if creating the missing `log`, or adding `cursor` to it, would exceed a limit. Otherwise null.
+   */
   #refusal(log: Log | undefined, cursor: Cursor | null): Answer | null {
     if (log === undefined) return this.#logs.size === MAX_LOGS ? { status: STATUS.full, value: MAX_LOGS } : null;
     const isNew = cursor !== null && cursor.position > 0 && !log.cursors.has(cursor.name);
     return isNew && log.cursors.size === MAX_CURSORS ? { status: STATUS.tooManyCursors, value: MAX_CURSORS } : null;
   }
 
+  /** Returns the log of that name, and creates it if it is missing. Only a restore from a snapshot passes `id`. */
   #open(name: string, id?: number): Log {
     const found = this.#logs.get(name);
     if (found !== undefined) return found;
@@ -333,7 +361,10 @@ export class LogTable {
     log.cursors.set(name, position);
   }
 
-  /** Yields the counters and the data blobs, and then for each log its description and its records. */
+  /**
+   * Yields a snapshot in pieces: the counters and data blobs, each log's description and tail, the groups, and the
+   * streams.
+   */
   *snapshot(): Generator<Uint8Array, void> {
     const head = new ByteWriter(32);
     head.u8(SNAPSHOT_VERSION);
@@ -361,7 +392,10 @@ export class LogTable {
     yield* this.streams.snapshot();
   }
 
-  /** Fills a new table with the pieces of `snapshot`; logs must then be declared again. Throws if they are damaged. */
+  /**
+   * Fills a new table from the pieces of `snapshot`. Throws if they are damaged. The caller must `declare` its logs
+   * again.
+   */
   restore(pieces: Iterable<Uint8Array>): void {
     const iterator = pieces[Symbol.iterator]();
     const next = (): Uint8Array => {
@@ -397,12 +431,12 @@ const OWNED: Answer = { status: STATUS.owned, value: 0 };
 
 const MAX_LIST_LENGTH = 1024;
 
-/** Names in order, in many short lists: adding a name to one list of a million would move half of them. */
+/** A sorted set of names. It is split into many short lists, because inserting into one huge array would be slow. */
 class SortedNames {
   /** Each list is sorted and not empty, and all its names come before those of the next one. */
   readonly #lists: string[][] = [];
 
-  /** `name` must not be there yet. */
+  /** Adds a name, which must not be in the set. */
   add(name: string): void {
     const position = Math.max(0, this.#listOf(name));
     const list = this.#lists[position];
@@ -418,7 +452,7 @@ class SortedNames {
     if (list.length > MAX_LIST_LENGTH) this.#lists.splice(position + 1, 0, list.splice(MAX_LIST_LENGTH / 2));
   }
 
-  /** `name` must be there. */
+  /** Removes a name, which must be in the set. */
   delete(name: string): void {
     const position = this.#listOf(name);
     const list = this.#lists[position] as string[];
@@ -429,7 +463,7 @@ class SortedNames {
     if (list.length === 0) this.#lists.splice(position, 1);
   }
 
-  /** Yields the names from `name` on, which need not be there, in order. */
+  /** Yields, in order, the names that are equal to or after `name`. */
   *from(name: string): Generator<string, void> {
     for (let position = Math.max(0, this.#listOf(name)); position < this.#lists.length; position++) {
       const list = this.#lists[position] as string[];

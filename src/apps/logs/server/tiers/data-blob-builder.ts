@@ -1,12 +1,20 @@
 /**
- * Builds one data blob: collects planned flushes and compactions until they fill it, and carries them out. Any part may fail or
- * come too late, and changes nothing then.
+ * Builds one data blob for the leader's flusher (flusher.ts). The builder collects the work that the state machine has
+ * planned until there is enough for a data blob, and then carries it out:
+ *
+ * 1. It proposes the trims, which drop old records.
+ * 2. It prepares the content: flushes bring records from memory, and compactions copy them from other data blobs.
+ * 3. It opens a data blob, stores it on the scribes, and commits it with one move for each run of records in it.
+ *
+ * If possible, the scribes get a `DataBlobPlan` instead of the bytes, and assemble the data blob from their own disks.
+ * Any step may fail or be outdated without harm: records move only when the state machine accepts the commit.
  */
 import { isScriptoriumError } from '../../../../base/errors.ts';
+import { assert } from '../../../../core/assert.ts';
 import { MAX_ENTRY_BYTES } from '../../../../core/limits.ts';
 import { putU64 } from '../../../../wire/byte-writer.ts';
-import { MAX_PLAN_BYTES, DataBlobPlan } from '../../../../wire/data-blob-plan.ts';
-import { type Flush, MAX_PLANNED, type Plan, type Compaction, type Trim } from '../../format/plans.ts';
+import { DataBlobPlan, MAX_PLAN_BYTES } from '../../../../wire/data-blob-plan.ts';
+import { type Compaction, type Flush, MAX_PLANNED, type Plan, type Trim } from '../../format/plans.ts';
 import { joined, RECORD_HEADER_BYTES, recordAfter, recordTime, TIME_OFFSET } from '../../format/records.ts';
 import {
   type Cut,
@@ -21,16 +29,20 @@ import { loadExtents } from './load-extents.ts';
 
 export type DataBlobBuilderHost = Pick<LogHost, 'sender' | 'dataBlobs' | 'flushing'>;
 
-/** Leaves space in the entry for one more plan, with names of 200 characters. */
+/** The builder is full when its commit operation has this size. One more `Plan`, with the longest names, still fits. */
 const ENOUGH_ENTRY_BYTES = MAX_ENTRY_BYTES - (MAX_PLANNED + 2) * (MOVE_BYTES + 200);
-/** So that a data blob of tiny extents takes little memory and time. */
+/** The builder is full with this many extents. This bounds the memory and time that tiny extents take. */
 const ENOUGH_EXTENTS = 20_000;
-/** A plan goes through the log, so bytes in it are written twice. This also leaves space for one more answer of the state machine. */
+/**
+ * Limit for the content of a `DataBlobPlan`. The plan travels through the replicated log, so bytes inside it are
+ * written twice. Half of the maximum also leaves room for one more answer of the state machine.
+ */
 const ENOUGH_CONTENT_BYTES = MAX_PLAN_BYTES / 2;
 
-/** Too few scribes could assemble a data blob from their own disks. They may still take it if they are sent its bytes. */
+/** Too few scribes could assemble a data blob from their own disks. Sending them the bytes may still succeed. */
 export class NotAssembled extends Error {}
 
+/** Proposes an operation, and resolves with the value of its answer. The value is 0 if the operation was stale. */
 export const send = async ({ sender }: DataBlobBuilderHost, operation: TierOperation): Promise<number> =>
   (await sender.send(operation)).value;
 
@@ -40,19 +52,25 @@ export class DataBlobBuilder {
   readonly #compactions: Compaction[] = [];
   readonly #trims: Trim[] = [];
   readonly #isLocal: boolean;
+  /** Size of the flushes' `content`, which is what must be sent to the scribes. */
   #contentBytes = 0;
+  /** Size of all records that will be read or written. */
   #bytes = 0;
+  /** Size of the moves in the commit operation. */
   #entryBytes = 0;
-  /** How many it reads or writes. */
+  /** Number of extents that the collected work reads or writes. */
   extents = 0;
 
-  /** `isLocal`: whether the scribes may be told to take the bytes from their own disks. */
+  /** If `isLocal` is false, the scribes are sent the bytes, and do not assemble the data blob from their own disks. */
   constructor(host: DataBlobBuilderHost, isLocal: boolean) {
     this.#host = host;
     this.#isLocal = isLocal;
   }
 
-  /** False once so many bytes must be sent anyway that they would not fit into a plan. */
+  /**
+   * Whether the scribes should assemble the data blob. Becomes false when the content is too large for a
+   * `DataBlobPlan`.
+   */
   get isLocal(): boolean {
     return this.#isLocal && this.#contentBytes < ENOUGH_CONTENT_BYTES;
   }
@@ -61,44 +79,54 @@ export class DataBlobBuilder {
     return this.#flushes.some(({ isPlan }) => isPlan);
   }
 
-  /** How many bytes the next plan may have; 0 if the data blob is full. */
+  /** How many more bytes of records the builder accepts; 0 if it is full. */
   get freeBytes(): number {
     if (this.#entryBytes >= ENOUGH_ENTRY_BYTES || this.extents >= ENOUGH_EXTENTS) return 0;
     if (!this.isLocal && this.#hasPlans) return 0;
     return Math.max(0, this.#host.flushing.flushBytes - this.#bytes);
   }
 
-  /** Whether carrying it out reads any data blob up to this id. */
+  /** Whether the collected work reads any data blob with an id up to `id`. */
   readsThrough(id: number): boolean {
     const read = [...this.#compactions.flatMap(({ extents }) => extents), ...this.#trims.map(({ extent }) => extent)];
     return read.some((extent) => extent !== null && extent.records === undefined && extent.dataBlob <= id);
   }
 
+  /** Adds the work in one answer of the state machine. The builder must not be full. */
   add({ flushes, compactions, trims }: Plan): void {
+    assert(this.freeBytes > 0, 'work is added to a data blob only while it has room');
     this.#flushes.push(...flushes);
     this.#compactions.push(...compactions);
     this.#trims.push(...trims);
     const moves = flushes.map(({ move }) => move);
     for (const { content } of flushes) this.#contentBytes += content.length;
     for (const { log } of [...moves, ...compactions]) this.#entryBytes += MOVE_BYTES + log.length;
-    for (const run of [...moves, ...compactions.flatMap(({ extents }) => extents), ...trims.map(({ extent }) => extent)]) {
+    for (const run of [
+      ...moves,
+      ...compactions.flatMap(({ extents }) => extents),
+      ...trims.map(({ extent }) => extent),
+    ]) {
       this.#bytes += run?.bytes ?? 0;
       this.extents++;
     }
   }
 
   /**
-   * Does all that can be done, and then throws the first error. Trims come first: they need no space, and make some.
-   * `readsArchive`: some of the data blobs to read are only there.
+   * Carries out the collected work. If an extent cannot be read, does the rest first, and then throws. Trims come
+   * first, because they free space and need none. `readsArchive` says that scribes may lack some of the data blobs to
+   * be read.
    */
   async carryOut(readsArchive: boolean): Promise<void> {
     const trimError = await this.#trim();
-    const isLocal = this.isLocal && !readsArchive && !this.#compactions.some((it) => it.hasForeignEnd);
+    const isLocal = this.isLocal && !readsArchive && !this.#compactions.some(({ hasForeignEnd }) => hasForeignEnd);
     const error = (isLocal ? this.#planCompactions() : await this.#loadCompactions()) ?? trimError;
     await this.#commit();
     if (error !== undefined) throw error;
   }
 
+  /**
+   * Proposes a `cut` for each trim, after reading its extent if necessary. Resolves with the first read error, if any.
+   */
   async #trim(): Promise<unknown> {
     const cuts = new Map(this.#trims.map((trim) => [trim, cutOf(trim)]));
     const trims = new Map(this.#trims.flatMap((trim) => (trim.extent === null ? [] : [[trim.extent, trim] as const])));
@@ -110,6 +138,7 @@ export class DataBlobBuilder {
     return error;
   }
 
+  /** Turns each compaction into a flush whose content tells the scribes which ranges to copy. */
   #planCompactions(): void {
     for (const compaction of this.#compactions) {
       const plan = new DataBlobPlan();
@@ -119,12 +148,14 @@ export class DataBlobBuilder {
     }
   }
 
-  /** Turns each compaction into a flush of the records that it has read. */
+  /**
+   * Reads the extents of each compaction, and turns it into a flush of those bytes. Resolves with the first read error.
+   */
   async #loadCompactions(): Promise<unknown> {
     const loaded = new Map<Extent, Uint8Array>();
     const wanted = this.#compactions.flatMap(({ extents }) => extents);
     const error = await loadExtents(this.#host.dataBlobs, wanted, (extent, records) => {
-      // A view would keep all that was read with it, which is mostly dead.
+      // Copy small results. A view would keep alive the whole buffer that was read, which is mostly dropped records.
       loaded.set(extent, records.buffer.byteLength > 2 * records.length ? Buffer.from(records) : records);
     });
     for (const compaction of this.#compactions) {
@@ -140,7 +171,7 @@ export class DataBlobBuilder {
     const moves = this.#flushes.map(({ move }) => move);
     if (moves.length === 0) return;
     let dataBlob = 0;
-    // One entry opens one data blob, and another builder's operation may have come first.
+    // A log entry can open only one data blob. If another builder's operation in the same entry got it, try again.
     while (dataBlob === 0) dataBlob = await send(this.#host, { kind: TIER_OPERATION.openDataBlob });
     await this.#store(dataBlob);
     await send(this.#host, { kind: TIER_OPERATION.commitDataBlob, dataBlob, moves });
@@ -154,7 +185,8 @@ export class DataBlobBuilder {
         this.#flushes.map(({ content }) => content),
       );
     await dataBlobs.assemble(dataBlob, this.#flushes.map(planOf)).catch((cause: unknown) => {
-      // Whatever the code says: it is that of one scribe, and the others may only lack a source.
+      // Fall back whatever the error's code is. It comes from one scribe, and the others may merely lack the source
+      // bytes.
       throw !isScriptoriumError(cause) ? cause : new NotAssembled(cause.message, { cause });
     });
   }
@@ -167,7 +199,11 @@ function moveOf({ log, id, extents }: Compaction, bytes: number): Move {
 
 const HEADER = Buffer.alloc(RECORD_HEADER_BYTES);
 
-/** The first record may have the time of its extent, and gets it for its own. If it is the only one, its length is known too. */
+/**
+ * Adds a copy of an extent to `plan`. The first record may be stored with the time 0, meaning "the time of my extent",
+ * which would be wrong in a merged extent. So the plan writes that time explicitly. If the extent has only one record,
+ * its length is known too, and the plan has the whole header.
+ */
 function planCopy(plan: DataBlobPlan, { dataBlob, offset, count, bytes, oldestMillis }: Extent): void {
   HEADER.writeUInt32LE(bytes - RECORD_HEADER_BYTES);
   putU64(HEADER, TIME_OFFSET, oldestMillis);
@@ -177,6 +213,7 @@ function planCopy(plan: DataBlobPlan, { dataBlob, offset, count, bytes, oldestMi
     plan.fromDataBlob({ dataBlob, offset: offset + RECORD_HEADER_BYTES, length: bytes - RECORD_HEADER_BYTES });
 }
 
+/** Returns the flush as an encoded `DataBlobPlan`. Plain records are wrapped in a plan that contains them. */
 function planOf({ isPlan, content }: Flush): Uint8Array {
   if (isPlan) return content;
   const plan = new DataBlobPlan();
@@ -184,11 +221,14 @@ function planOf({ isPlan, content }: Flush): Uint8Array {
   return plan.written();
 }
 
-/** What can be dropped without a look into a data blob. */
+/** Returns the `cut` for the part of a trim that is known without reading a data blob. */
 function cutOf({ log, id, retention, firstIndex }: Trim): Cut {
   return { kind: TIER_OPERATION.cut, log, id, retention, firstIndex, dataBlob: 0, offset: 0, skip: 0, oldestMillis: 0 };
 }
 
+/**
+ * Returns the `cut` for a trim, exact to the record, by scanning the `records` of the extent in which the trim ends.
+ */
 function exactCutOf(trim: Trim, { dataBlob, offset, firstIndex }: Extent, records: Uint8Array): Cut {
   let index = firstIndex;
   let skip = 0;

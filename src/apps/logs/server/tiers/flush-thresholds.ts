@@ -1,30 +1,37 @@
 /**
- * The thresholds at which records are flushed from memory to data blobs. The defaults suit everybody; tests and the simulator
- * make them small.
+ * The thresholds at which the leader flushes the tails of named logs (their newest records, in memory) to data blobs.
+ * Production uses the defaults. Tests and the simulator use small values.
  */
 import { MAX_DATA_BLOB_BYTES } from '../../../../wire/data-blob.ts';
 
 export interface FlushThresholds {
-  /** Tails are flushed when they have so many bytes together. The other sizes follow from it. */
+  /** Tails are flushed when they have this many bytes together. The other sizes in this file are derived from it. */
   readonly flushBytes: number;
-  /** Tails are flushed after so long at the latest. */
+  /** Tails are flushed after this many milliseconds, however small they are. */
   readonly flushMillis: number;
 }
 
 const DEFAULT_THRESHOLDS: FlushThresholds = { flushBytes: 8 * 1024 * 1024, flushMillis: 10_000 };
 
-/** From a worker's option `flushing`. A value that is missing or out of range gets its default. */
+/** Reads a worker's option `flushing`. A value that is missing or out of range gets its default. */
 export function flushThresholdsOf(given: Partial<FlushThresholds> | undefined): FlushThresholds {
   const settingOf = (key: keyof FlushThresholds, max: number): number => {
     const value = given?.[key] ?? 0;
     return Number.isInteger(value) && value > 0 && value <= max ? value : DEFAULT_THRESHOLDS[key];
   };
-  return { flushBytes: settingOf('flushBytes', MAX_DATA_BLOB_BYTES / 2), flushMillis: settingOf('flushMillis', 3_600_000) };
+  return {
+    flushBytes: settingOf('flushBytes', MAX_DATA_BLOB_BYTES / 2),
+    flushMillis: settingOf('flushMillis', 3_600_000),
+  };
 }
 
+/** The size that an extent should have. */
 export const extentBytesOf = ({ flushBytes }: FlushThresholds): number => Math.ceil(flushBytes / 8);
+/** The size of all tails at which the leader holds appends back. */
 export const maxTailBytesOf = ({ flushBytes }: FlushThresholds): number => 2 * flushBytes;
-/** The pause between two sweeps that compact, and after a failure. */
+/** The flusher's pause after a failure, and its shortest pause between two compaction passes over all logs. */
 export const tickMillisOf = ({ flushMillis }: FlushThresholds): number => Math.ceil(flushMillis / 10);
-/** Out-of-line values take no memory while their data blob fills, so it can be larger. */
+/**
+ * The size of a data blob of out-of-line values. It can be larger than a flush, because it takes no memory as it fills.
+ */
 export const outOfLineDataBlobBytesOf = ({ flushBytes }: FlushThresholds): number => 4 * flushBytes;

@@ -1,17 +1,26 @@
 /**
- * Flushing and compaction: the leader's job of moving records to the scribes and compacting the data blobs. The two go
- * on side by side, each a data blob at a time, and it sleeps while nothing is due. It keeps nothing that matters: a new leader starts from the
- * state machine's catalog.
+ * The flusher keeps the named logs within the workers' memory and the scribes' disks. It runs only on the leader, and
+ * does two jobs concurrently, each one data blob at a time:
+ *
+ * - Flushing moves the tails (each log's newest records, which are in memory) into data blobs on the scribes.
+ * - Compaction merges small extents, empties data blobs that are mostly unused, and enforces retention.
+ *
+ * Each job sweeps over all logs. It asks the state machine what to do (../../state/tiers/planner.ts), and has a
+ * `DataBlobBuilder` carry that out. The flusher also sends the scribes the catalog, the state machine's list of needed
+ * data blobs, so that they can delete the others. If either job falls behind, `admit` holds appends back.
+ *
+ * The flusher sleeps while nothing is due. It has no durable state: a new leader starts from the catalog.
  */
 
 import { systemClock } from '../../../../base/clock.ts';
 import { isScriptoriumError } from '../../../../base/errors.ts';
+import { assert } from '../../../../core/assert.ts';
 import { PLAN, PLAN_QUERY, SWEEP_START, type SweepPosition } from '../../format/plans.ts';
-import { type Catalog, decodeCatalog, encodeCatalogQuery, type DataBlobUsage } from '../../format/queries.ts';
+import { type Catalog, type DataBlobUsage, decodeCatalog, encodeCatalogQuery } from '../../format/queries.ts';
 import { TIER_OPERATION } from '../../format/tiers.ts';
 import type { LogHost } from '../host.ts';
-import { NotAssembled, DataBlobBuilder, type DataBlobBuilderHost, send } from './data-blob-builder.ts';
-import { extentBytesOf, maxTailBytesOf, type FlushThresholds, tickMillisOf } from './flush-thresholds.ts';
+import { DataBlobBuilder, type DataBlobBuilderHost, NotAssembled, send } from './data-blob-builder.ts';
+import { extentBytesOf, type FlushThresholds, maxTailBytesOf, tickMillisOf } from './flush-thresholds.ts';
 
 export type FlusherHost = DataBlobBuilderHost &
   Pick<LogHost, 'readApplied' | 'readHint' | 'isLeader' | 'loggedMillis' | 'coldTier' | 'logger' | 'resumeWrites'>;
@@ -21,53 +30,71 @@ type Job = 'reading the catalog' | 'flushing' | 'compaction' | 'telling the scri
 /** One pass over all logs. */
 interface Sweep {
   readonly isFlush: boolean;
+  /** Ids of the data blobs that this sweep empties. */
   readonly victims: readonly number[];
-  /** Null when it has ended. */
+  /** Where the sweep continues. Null when it has ended. */
   next: SweepPosition | null;
-  /** By the log's clock, when the next record gets too old. */
+  /** The earliest time, by the cluster's clock, at which a record of the visited logs exceeds its maximum age. */
   dueMillis: number;
   hasFailed: boolean;
-  /** How long the state machine has taken for its plans. */
+  /** Total time that the state machine has spent planning this sweep. */
   planningMillis: number;
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
-/** Appends wait when compaction is so far behind, or those that never let up would fill the memory with small extents. */
+/**
+ * Appends wait when compaction is this many extents behind. Otherwise busy clients could fill the memory with extents.
+ */
 const MAX_OWED_EXTENTS = 2 ** 20;
-/** Each step of compaction counts for at least so many, so that appends do not wait for a whole sweep that has other work. */
+/**
+ * Each compaction step reduces `#owedExtents` by at least this, so that appends need not wait for the end of a sweep.
+ */
 const STEP_EXTENTS = 2048;
-/** A sweep visits every log. With very many, this keeps it to a small part of the state machine's time. */
+/**
+ * After a compaction sweep, pause this many times as long as its planning took, to leave the state machine time for
+ * commands.
+ */
 const PAUSE_PER_PLANNING = 10;
-/** The log's clock may jump meanwhile. */
+/** Longest sleep. Retention follows the cluster's clock, which may jump while the flusher sleeps. */
 const MAX_SLEEP_MILLIS = 60_000;
 
 export class Flusher {
   readonly #host: FlusherHost;
   readonly #victims: Victims;
+  /** The latest error of each job that is currently failing. */
   readonly #errors = new Map<Job, string>();
   readonly #flushing = newSweep(true, []);
   #compacting: Sweep = { ...newSweep(false, []), next: null };
-  /** When the tails are to be flushed, however small they are; and the earliest time for the next sweep that compacts. */
+  /** When the tails must be flushed, however small they are. This and the next time are on `systemClock`. */
   #flushAt = NEVER;
+  /** The earliest start of the next compaction sweep. */
   #compactAt = 0;
-  /** Whether a command was applied since the last sweep that compacts began. */
+  /** Whether a command was applied since the last compaction sweep began. */
   #hasChanged = true;
-  /** Stands for the catalog that the scribes have heard. */
-  #told = '';
+  /** A fingerprint of the last catalog that the scribes received, so that an unchanged catalog is not sent again. */
+  #sentCatalog = '';
   #timer: { readonly at: number; cancel(): void } | null = null;
+  /** The compaction step that is running; null if none is. */
   #compactionStep: Promise<void> | null = null;
-  /** Whether the last step of compaction has read from the archive, which may be slow or away. Appends never wait for that. */
+  /**
+   * Whether the latest compaction step reads from the archive. Appends never wait for such a step, as it may be slow.
+   */
   #readsArchive = false;
+  /** An estimate of the new extents that compaction has not yet visited. */
   #owedExtents = 0;
-  /** Data blobs that were sent to the scribes, because too few could follow their plan. */
+  /**
+   * Number of data blobs whose bytes had to be sent, because too few scribes could assemble them from their own disks.
+   */
   sentDataBlobs = 0;
-  /** As last measured, and all that was admitted since. */
+  /** An estimate of the size of all tails: the last measurement, plus the commands that were admitted since. */
   #tailBytes = 0;
-  /** No bound holds before this leader has measured the tails. */
+  /** Appends wait when `#tailBytes` reaches this. Infinite until this worker leads and has measured the tails. */
   #maxTailBytes = Number.POSITIVE_INFINITY;
+  /** Whether `#round` is running. */
   #isRunning = false;
   #isStopped = false;
-  #led = false;
+  /** The value of `#leads` at the last call of `roleChanged`. */
+  #wasLeading = false;
 
   constructor(host: FlusherHost) {
     this.#host = host;
@@ -75,7 +102,7 @@ export class Flusher {
     this.roleChanged();
   }
 
-  /** What keeps failing; null if all is well. */
+  /** The errors of the jobs that are currently failing; null if none is. */
   get error(): string | null {
     return this.#errors.size === 0 ? null : Array.from(this.#errors, ([job, why]) => `${job}: ${why}`).join('; ');
   }
@@ -84,7 +111,7 @@ export class Flusher {
     return !this.#isStopped && this.#host.isLeader();
   }
 
-  /** Slows appends down to the speed of flushing and merging: returns why a command must wait. */
+  /** Applies backpressure. Returns null if a command of `bytes` may be proposed now, and otherwise why it must wait. */
   admit(bytes: number): string | null {
     if (this.#tailBytes >= this.#maxTailBytes)
       return `records of named logs wait to be flushed to a data blob (${this.error ?? 'they come faster than the scribes store them'})`;
@@ -94,12 +121,16 @@ export class Flusher {
     return null;
   }
 
-  /** An out-of-line value is going to bring so many small extents. One that is refused comes again, so the debt for these is bounded. */
+  /**
+   * Notes that an out-of-line value will add this many small extents for compaction to merge. The total is capped,
+   * because a command that is refused and retried is counted each time.
+   */
   expectSmall(extents: number): void {
     const owed = Math.min(this.#owedExtents + extents, MAX_OWED_EXTENTS + 4 * STEP_EXTENTS);
     this.#owedExtents = Math.max(this.#owedExtents, owed);
   }
 
+  /** Stores a new measurement of the tails, and lets the worker retry the commands that `admit` has held back. */
   #measured(tailBytes: number, maxTailBytes: number): void {
     this.#tailBytes = tailBytes;
     this.#maxTailBytes = maxTailBytes;
@@ -109,19 +140,20 @@ export class Flusher {
   /** Called when commands were applied. */
   applied(): void {
     this.#hasChanged = true;
-    if (!this.#led || this.#isRunning) return;
+    if (!this.#wasLeading || this.#isRunning) return;
     this.#wakeIn(this.#isFlushUrgent ? 0 : tickMillisOf(this.#host.flushing));
   }
 
+  /** Starts or stops the flusher if this worker has gained or lost leadership. */
   roleChanged(): void {
-    if (this.#leads === this.#led) return;
-    this.#led = !this.#led;
+    if (this.#leads === this.#wasLeading) return;
+    this.#wasLeading = !this.#wasLeading;
     this.#timer?.cancel();
     this.#timer = null;
     this.#errors.clear();
-    this.#told = '';
+    this.#sentCatalog = '';
     this.#hasChanged = true;
-    if (this.#led) this.#wakeIn(0);
+    if (this.#wasLeading) this.#wakeIn(0);
     else this.#measured(0, Number.POSITIVE_INFINITY);
   }
 
@@ -138,6 +170,7 @@ export class Flusher {
     return this.#errors.has('flushing') || this.#errors.has('reading the catalog');
   }
 
+  /** Schedules a round in `millis`, unless one is running or is scheduled earlier. */
   #wakeIn(millis: number): void {
     if (millis === NEVER || this.#isRunning || !this.#leads) return;
     const wait = Math.max(0, Math.min(millis, MAX_SLEEP_MILLIS));
@@ -148,6 +181,7 @@ export class Flusher {
   }
 
   async #run(): Promise<void> {
+    assert(!this.#isRunning, 'the flusher runs one round at a time');
     this.#timer = null;
     this.#isRunning = true;
     if (await this.#attempt('reading the catalog', () => this.#round())) this.#errors.delete('reading the catalog');
@@ -164,13 +198,18 @@ export class Flusher {
     return Math.min(this.#flushAt - now, Math.max(compactIn, this.#compactAt - now));
   }
 
+  /**
+   * Reads the catalog, flushes one data blob if that is due, and starts compaction in the background if that is due.
+   */
   async #round(): Promise<void> {
     const wasCompacting = this.#compactionStep !== null;
     let catalog = await this.#catalog();
     if (!this.#leads) return;
-    // Attempts that failed, here or at another leader, have left them. Closing them lets the scribes delete what they got.
+    // If no compaction was running, any open data blob was left by a failed attempt of this or an earlier leader.
+    // Commit it as empty, so that the scribes can delete whatever they received of it.
     if (!wasCompacting)
-      for (const dataBlob of catalog.writing) await send(this.#host, { kind: TIER_OPERATION.commitDataBlob, dataBlob, moves: [] });
+      for (const dataBlob of catalog.writing)
+        await send(this.#host, { kind: TIER_OPERATION.commitDataBlob, dataBlob, moves: [] });
     if (catalog.tailBytes >= this.#host.flushing.flushBytes || systemClock.now() >= this.#flushAt) {
       await this.#flush();
       catalog = await this.#catalog();
@@ -180,7 +219,9 @@ export class Flusher {
     this.#continueCompaction();
   }
 
+  /** Runs the steps of the current compaction sweep in the background, until the sweep ends or a step fails. */
   #continueCompaction(): void {
+    assert(this.#compactionStep === null, 'the flusher runs one compaction step at a time');
     if (this.#compacting.next === null || !this.#leads) return;
     this.#compactionStep = this.#compact().then((isDone) => {
       this.#compactionStep = null;
@@ -191,11 +232,14 @@ export class Flusher {
     });
   }
 
+  /** Flushes at most one data blob. When the flush sweep has visited all logs, it starts over. */
   async #flush(): Promise<void> {
+    assert(this.#isRunning, 'tails are flushed only within a round, so flushes never overlap');
     const sweep = this.#flushing;
     const isDone = await this.#attempt('flushing', () => this.#step(sweep));
     if (isDone) this.#errors.delete('flushing');
-    // Only the start of a tail can be flushed, and if the data blob was not taken, that has not moved.
+    // Resume at the start of the log's tail. Tails must be flushed in order, and the last commit may have been
+    // rejected.
     sweep.next = sweep.next === null ? null : { log: sweep.next.log, index: 0 };
     if (sweep.next !== null) return;
     sweep.next = SWEEP_START;
@@ -203,6 +247,7 @@ export class Flusher {
   }
 
   #beginCompactionIfDue({ dataBlobs, outOfLineDataBlob }: Catalog): void {
+    assert(this.#compactionStep === null, 'a compaction sweep is not replaced while one of its steps runs');
     const { next, dueMillis, hasFailed } = this.#compacting;
     if (next !== null || systemClock.now() < this.#compactAt) return;
     if (!this.#hasChanged && !hasFailed && this.#host.loggedMillis() < dueMillis) return;
@@ -216,7 +261,10 @@ export class Flusher {
     );
   }
 
-  /** The sweep goes on after a failure, so that one data blob that cannot be read holds up no other log. */
+  /**
+   * Runs one compaction step, and resolves with whether it succeeded. After a failure, the sweep still moves on, so
+   * that one unreadable data blob does not block the other logs.
+   */
   async #compact(): Promise<boolean> {
     const sweep = this.#compacting;
     const isDone = await this.#attempt('compaction', () => this.#step(sweep));
@@ -228,9 +276,12 @@ export class Flusher {
     return isDone;
   }
 
-  /** Takes a sweep further by one data blob at most. */
+  /**
+   * Advances a sweep by at most one data blob. If the scribes cannot assemble it, repeats the step and sends the bytes.
+   */
   async #step(sweep: Sweep): Promise<void> {
     const start = sweep.next;
+    assert(start !== null, 'a sweep that has ended takes no further step');
     try {
       await this.#build(sweep, new DataBlobBuilder(this.#host, true));
     } catch (error) {
@@ -245,6 +296,7 @@ export class Flusher {
     }
   }
 
+  /** Collects plans from the state machine until `builder` is full or the sweep ends, and then carries them out. */
   async #build(sweep: Sweep, builder: DataBlobBuilder): Promise<void> {
     const { isFlush, victims } = sweep;
     const extentBytes = extentBytesOf(this.#host.flushing);
@@ -273,7 +325,9 @@ export class Flusher {
     if (isFlush) this.#owedExtents += builder.extents;
   }
 
-  /** Reads the catalog, and passes on what it says to `admit` and to the scribes. */
+  /**
+   * Reads the catalog, updates the measurement of the tails, and sends the catalog to the scribes if it has changed.
+   */
   async #catalog(): Promise<Catalog> {
     const { flushing, dataBlobs } = this.#host;
     const catalog = decodeCatalog(await this.#host.readApplied(encodeCatalogQuery()));
@@ -282,24 +336,24 @@ export class Flusher {
     this.#measured(tailBytes, maxTailBytesOf(flushing));
     this.#flushAt = tailBytes === 0 ? NEVER : Math.min(this.#flushAt, systemClock.now() + flushing.flushMillis);
     if (tailBytes === 0) this.#errors.delete('flushing');
-    // Data blobs are added only as `through` grows, or from those that are open.
-    const told = `${through} ${live.filter((id) => !open.includes(id)).length} ${open}`;
-    if (through === 0 || told === this.#told) return catalog;
+    // Counting the data blobs is enough to detect a change, because none is added unless `through` or `open` changes.
+    const fingerprint = `${through} ${live.filter((id) => !open.includes(id)).length} ${open}`;
+    if (through === 0 || fingerprint === this.#sentCatalog) return catalog;
     if (await this.#attempt('telling the scribes', () => dataBlobs.retain({ index, through, live, open }))) {
       this.#errors.delete('telling the scribes');
-      this.#told = told;
+      this.#sentCatalog = fingerprint;
     }
     return catalog;
   }
 
-  /** Returns whether `work` has succeeded. */
+  /** Runs `work`, and resolves with whether it succeeded. Records a failure as the error of `job`. */
   async #attempt(job: Job, work: () => Promise<unknown>): Promise<boolean> {
     try {
       await work();
       return true;
     } catch (error) {
       if (!this.#leads) return false;
-      // A worker that stops refuses calls before it has handed over the lead.
+      // A stopping worker refuses calls while it is still the leader. That is expected, so it is not logged.
       const isStopping = isScriptoriumError(error) && error.code === 'CLOSED';
       const why = error instanceof Error ? error.message : String(error);
       if (!this.#errors.has(job) && !isStopping)
@@ -314,29 +368,38 @@ function newSweep(isFlush: boolean, victims: readonly number[]): Sweep {
   return { isFlush, victims, next: SWEEP_START, dueMillis: NEVER, hasFailed: false, planningMillis: 0 };
 }
 
-/** Data blobs may take this multiple of what is used of them. Below that, space that will die by itself is not copied. */
+/**
+ * Data blobs are compacted when their size exceeds this multiple of their used bytes. Less waste is not worth copying.
+ */
 const MAX_SPACE_FACTOR = 1.5;
-/** The factor for data blobs in the archive, where space is cheap, and what is copied comes back to the scribes. */
+/**
+ * The same limit for cold data blobs. It is higher, because archive space is cheap and the copy lands on the scribes.
+ */
 const MAX_COLD_SPACE_FACTOR = 8;
-/** Out-of-line values lie in segments of the log, which a scribe lets take this multiple of them. */
+/**
+ * Overhead of out-of-line values on disk. They stay in journal segments, which may take this multiple of their size.
+ */
 const SEGMENT_FACTOR = 1.2;
 const MIN_SMALL_DATA_BLOBS = 16;
 const MAX_VICTIMS = 4096;
 
 /**
- * Compaction policy. Chooses the data blobs that are worth emptying: those that are mostly dead, and small ones when they have
- * become many.
+ * The compaction policy. Chooses victims, the data blobs that compaction should empty: data blobs with much unused
+ * space, and small data blobs when there are many of them.
  */
 export class Victims {
   readonly #smallBytes: number;
-  /** The fewest small data blobs since they were last chosen. If merging cannot make them fewer, it is not tried forever. */
+  /**
+   * The lowest number of small data blobs since they were last chosen. They are chosen again only when that number has
+   * doubled, so that compaction does not repeat forever if it cannot reduce their number.
+   */
   #smallDataBlobs = 0;
 
   constructor(flushing: FlushThresholds) {
     this.#smallBytes = extentBytesOf(flushing);
   }
 
-  /** The data blobs up to `coldThrough` are only in the archive. */
+  /** Returns the ids of the victims. `dataBlobs` is sorted by id, and those up to `coldThrough` are cold. */
   choose(dataBlobs: readonly DataBlobUsage[], coldThrough: number): number[] {
     const cold = dataBlobs.filter(({ id }) => id <= coldThrough);
     const warm = dataBlobs.slice(cold.length);
@@ -352,9 +415,14 @@ export class Victims {
   }
 }
 
-/** The data blobs that take more than `factor` times what is used of them, if all together do. */
+/**
+ * Returns the data blobs whose size exceeds `factor` times their used bytes. Returns none if the total is within that
+ * limit.
+ */
 function wasteful(dataBlobs: readonly DataBlobUsage[], factor: number): readonly DataBlobUsage[] {
   const excessOf = ({ bytes, usedBytes, hasOutOfLineValues }: DataBlobUsage): number =>
     bytes * (hasOutOfLineValues ? SEGMENT_FACTOR : 1) - factor * Math.min(bytes, usedBytes);
-  return dataBlobs.reduce((sum, dataBlob) => sum + excessOf(dataBlob), 0) > 0 ? dataBlobs.filter((dataBlob) => excessOf(dataBlob) > 0) : [];
+  return dataBlobs.reduce((sum, dataBlob) => sum + excessOf(dataBlob), 0) > 0
+    ? dataBlobs.filter((dataBlob) => excessOf(dataBlob) > 0)
+    : [];
 }

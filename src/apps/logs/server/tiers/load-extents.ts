@@ -1,4 +1,7 @@
-/** Reads many extents with few calls. Data blobs are sorted by log, so those of neighbouring logs lie side by side. */
+/**
+ * Reads many extents for compaction and trimming, with few requests. Data blobs are sorted by log, so the extents of
+ * neighbouring logs lie side by side, and one request can cover several.
+ */
 import type { DataBlobStore } from '../../../../net/rpc/data-blobs.ts';
 import { spansOf } from '../../../../wire/data-blob.ts';
 import { recordsOf } from '../../format/flushed-page.ts';
@@ -6,7 +9,10 @@ import type { Extent } from '../../format/tiers.ts';
 
 const CONCURRENT_READS = 8;
 
-/** Calls `take` for each extent that can be read, with a view of a larger buffer. Resolves with the first error, if any. */
+/**
+ * Calls `take` with the records of each extent that can be read. `records` is a view of a larger buffer. A failed read
+ * does not reject: the promise resolves with the first such error, or with undefined if there was none.
+ */
 export async function loadExtents(
   dataBlobs: DataBlobStore,
   extents: readonly Extent[],

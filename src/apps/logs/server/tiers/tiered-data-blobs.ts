@@ -1,4 +1,8 @@
-/** Reads a data blob where it is: on the scribes, or in the archive. Each of the two stands in for the other. */
+/**
+ * A store of data blobs that reads from two tiers: the scribes and the archive. A cold data blob is read from the
+ * archive first, and any other from the scribes first. If that fails, the other tier is tried. Writes always go to the
+ * scribes.
+ */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../../base/errors.ts';
 import type { DataBlobRange } from '../../../../core/types.ts';
@@ -12,8 +16,9 @@ export class TieredDataBlobs implements DataBlobStore {
   readonly close: DataBlobStore['close'];
   readonly #scribes: DataBlobStore;
   readonly #cold: () => ColdTier | null;
-  /** Why the last read of the archive has failed; null if it has not. */
+  /** The error of the latest read from the archive; null if that read succeeded. */
   #failure: unknown = null;
+  /** Number of reads from the archive that are in progress. */
   #reading = 0;
 
   constructor(scribes: DataBlobStore, cold: () => ColdTier | null) {
@@ -26,8 +31,8 @@ export class TieredDataBlobs implements DataBlobStore {
   }
 
   /**
-   * Reads checked bytes of a data blob. Rejects with RANGE_GONE, CORRUPT, a scribe's error, or with UNREACHABLE while the
-   * archive may have the only copy and does not deliver it.
+   * Reads a range of a data blob, with its checksums verified. Rejects with RANGE_GONE, CORRUPT or a scribe's error.
+   * Rejects with UNREACHABLE if the archive may have the only copy, and does not deliver it.
    */
   async read(id: number, offset: number, length: number): Promise<Uint8Array> {
     const fromScribes = (): Promise<Uint8Array> => this.#scribes.read(id, offset, length);
@@ -39,7 +44,7 @@ export class TieredDataBlobs implements DataBlobStore {
     try {
       return await fromScribes();
     } catch (error) {
-      // The scribes may have heard before this worker that the data blob is cold.
+      // The scribes may have learned before this worker that the data blob is cold, and deleted it.
       const cold = this.#cold();
       if (cold === null) throw error;
       return await this.#fromArchive(cold, id, offset, length).catch((other: unknown) =>
@@ -48,13 +53,18 @@ export class TieredDataBlobs implements DataBlobStore {
     }
   }
 
-  /** Clients do not read the archive. */
+  /**
+   * Resolves with a read token for the ranges. Null if any of them is cold, because clients cannot read the archive.
+   */
   async readTokenFor(ranges: readonly DataBlobRange[]): Promise<Uint8Array | null> {
     const coldThrough = this.#cold()?.through ?? 0;
     return ranges.some(({ dataBlob }) => dataBlob <= coldThrough) ? null : await this.#scribes.readTokenFor(ranges);
   }
 
-  /** While the archive fails, one read at a time waits for it. More would take the turns of those who read from the scribes. */
+  /**
+   * Reads from the archive. While the archive is failing, only one read at a time tries it, and the others fail at
+   * once. Otherwise they would occupy all of the worker's slots for reads, and block the reads from the scribes.
+   */
   async #fromArchive(cold: ColdTier, id: number, offset: number, length: number): Promise<Uint8Array> {
     if (this.#failure !== null && this.#reading > 0) throw unreachable(cold, id, this.#failure);
     this.#reading++;
@@ -70,8 +80,9 @@ export class TieredDataBlobs implements DataBlobStore {
       this.#reading--;
     }
     if (bytes !== null) return bytes;
-    // A folder that is not mounted has nothing in it, so this does not mean that a cold data blob is lost.
-    if (id <= cold.through) throw unreachable(cold, id, new Error('it is not found there'));
+    // A cold data blob that is not found is reported as unreachable, not lost, because an unmounted folder looks empty
+    // too.
+    if (id <= cold.through) throw unreachable(cold, id, new Error('the data blob is not found there'));
     throw new ScriptoriumError('RANGE_GONE', `neither the scribes nor the archive have data blob ${id}`);
   }
 }

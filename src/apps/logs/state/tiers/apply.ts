@@ -1,4 +1,8 @@
-/** Applies the operations of the leader's flusher. It plans from a state that is older, so nothing is taken on trust. */
+/**
+ * Applies the operations of the leader's flusher to the state machine: opening a data blob, committing the records that
+ * were moved into it, and cutting old records off a log. The flusher planned each operation from an earlier state, so
+ * each is checked against the current state, and has no effect where it no longer fits.
+ */
 import { type Answer, STATUS } from '../../format/operations.ts';
 import {
   type CommitDataBlob,
@@ -15,7 +19,7 @@ import type { Ledger } from './ledger.ts';
 /** What this folder needs of the table of logs. */
 export interface Logs {
   readonly ledger: Ledger;
-  /** While it is, retention drops nothing. */
+  /** True while retention is suspended after a restore. */
   readonly isHeld: boolean;
   at(name: string): { readonly id: number; readonly isClosed: boolean; readonly records: Records };
   namesFrom(name: string): Iterable<string>;
@@ -32,6 +36,7 @@ export function applyFlusherOperation(logs: Logs, operation: Exclude<TierOperati
   return operation.kind === TIER_OPERATION.cut ? cut(logs, operation) : commit(logs, operation);
 }
 
+/** Points the logs at the records' new places in `dataBlob`. Answers with the number of moves that were still valid. */
 function commit(logs: Logs, { dataBlob, moves }: CommitDataBlob): Answer {
   const size = moves.reduce((sum, { bytes }) => sum + bytes, 0);
   let taken = 0;
@@ -43,11 +48,14 @@ function commit(logs: Logs, { dataBlob, moves }: CommitDataBlob): Answer {
       offset += bytes;
     }
   };
-  return size <= MAX_DATA_BLOB_BYTES && logs.ledger.commit(dataBlob, size, fill) ? { status: STATUS.done, value: taken } : STALE;
+  return size <= MAX_DATA_BLOB_BYTES && logs.ledger.commit(dataBlob, size, fill)
+    ? { status: STATUS.done, value: taken }
+    : STALE;
 }
 
 function cut(logs: Logs, operation: Cut): Answer {
-  if (logs.isHeld) return STALE; // a new leader plans while it still applies the log before the restore
+  // A new leader can plan a cut before it has applied the entry that begins the hold, so the hold is checked here too.
+  if (logs.isHeld) return STALE;
   const records = recordsOf(logs, operation);
   const { maxAgeMillis, maxBytes } = operation.retention;
   if (records === null || records.retention.maxAgeMillis !== maxAgeMillis || records.retention.maxBytes !== maxBytes)
@@ -56,6 +64,7 @@ function cut(logs: Logs, operation: Cut): Answer {
   return { status: STATUS.done, value: 0 };
 }
 
+/** Returns the records of the log, or null if the log was deleted or replaced by another log of the same name. */
 function recordsOf(logs: Logs, { log, id }: LogIdentity): Records | null {
   const found = logs.at(log);
   return id !== 0 && found.id === id ? found.records : null;

@@ -1,18 +1,24 @@
 /**
- * Where the flushed records of one log lie, oldest first. This is most of the state when there are many logs. So extents are
- * plain numbers and not objects, and a short list of them is encoded as a string, which takes a third of that again.
+ * The list of one named log's extents, oldest first. An extent locates consecutive records in a data blob.
+ *
+ * With many logs, these lists are most of the state machine's memory. So a list is a flat array of numbers, six for
+ * each extent, and not an array of objects. A short list is further encoded as a string, which takes a third of the
+ * array's memory. Every change is also reported to the ledger, which counts the used bytes of each data blob.
  */
 import { type Extent, IN_MEMORY } from '../../format/tiers.ts';
 import type { Ledger } from './ledger.ts';
 
 const FIELD = { dataBlob: 0, offset: 1, firstIndex: 2, count: 3, bytes: 4, oldestMillis: 5 } as const;
 const FIELDS = 6;
+/** A list of up to this many extents is stored as a string. */
 const MAX_ENCODED = 32;
-/** The most numbers in one call of `splice`: spreading all of a long log would overflow the stack. */
+/** Maximum number of values spread into one call of `splice`. Spreading a whole long list would overflow the stack. */
 const MAX_ARGUMENTS = 1024;
 const NONE: readonly number[] = [];
 
-/** The list that was decoded last. One log is worked on at a time. */
+/**
+ * A cache of the most recently decoded list. One entry is enough, because the state machine works on one log at a time.
+ */
 let decoded = { text: '', numbers: [] as readonly number[] };
 
 export class Extents {
@@ -46,12 +52,12 @@ export class Extents {
     return this.#extentIn(this.#numbers, position * FIELDS);
   }
 
-  /** Null if there is none. Like `push`, it leaves the others encoded. */
+  /** The last extent, or null if there is none. Does not decode the other extents. */
   get last(): Extent | null {
     const stored = this.#stored;
     if (this.#length === 0) return null;
     if (typeof stored !== 'string') return this.at(this.#length - 1);
-    // Goes back by FIELDS varints, each of which ends with a character below BASE.
+    // Scan back over FIELDS varints. Each varint ends with a character below BASE.
     let start = stored.length;
     for (let ends = 0; start > 0 && (stored.charCodeAt(start - 1) >= BASE || ends++ < FIELDS); ) start--;
     return this.#extentIn(decodeNumbers(stored, start), 0);
@@ -88,7 +94,10 @@ export class Extents {
     return extents;
   }
 
-  /** Counts the extents in which a field that never decreases is below `bound`. */
+  /**
+   * Counts the extents whose `field` is below `bound`. Both fields never decrease along the list, so this is a binary
+   * search.
+   */
   countBelow(field: 'firstIndex' | 'oldestMillis', bound: number): number {
     let low = 0;
     let high = this.length;
@@ -106,11 +115,11 @@ export class Extents {
     this.#use(dataBlob, bytes);
     if (typeof this.#stored !== 'string') this.#stored.push(...added);
     else if (this.#length >= MAX_ENCODED) this.#stored = [...this.#numbers, ...added];
-    else this.#stored = [this.#stored, encodeNumbers(added)].join(''); // `+` would keep a tree of the parts
+    else this.#stored = [this.#stored, encodeNumbers(added)].join(''); // With `+`, V8 would keep both parts in memory.
     this.#length++;
   }
 
-  /** Puts `extents` in the place of those from `start` to before `end`. */
+  /** Replaces the extents at the positions from `start` up to, but not including, `end` with `extents`. */
   replace(start: number, end: number, extents: readonly Extent[]): void {
     if (start === end && extents.length === 0) return;
     const added: number[] = [];
@@ -125,7 +134,7 @@ export class Extents {
     for (const { firstIndex, records } of extents)
       if (records !== undefined) this.#held = (this.#held ?? new Map()).set(firstIndex, new Uint8Array(records));
     const numbers = typeof this.#stored === 'string' ? this.#numbers.slice() : this.#stored;
-    // One data blob may move thousands of extents of a log, so the others are not touched one by one.
+    // Splice in place, without rebuilding the list: one commit may call this thousands of times for the same log.
     numbers.splice(start * FIELDS, (end - start) * FIELDS, ...added.slice(0, MAX_ARGUMENTS));
     for (let at = MAX_ARGUMENTS; at < added.length; at += MAX_ARGUMENTS)
       numbers.splice(start * FIELDS + at, 0, ...added.slice(at, at + MAX_ARGUMENTS));
@@ -133,6 +142,7 @@ export class Extents {
     this.#stored = numbers.length > MAX_ENCODED * FIELDS ? numbers : encodeNumbers(numbers);
   }
 
+  /** Updates the totals for an extent that was added (positive `bytes`) or removed (negative `bytes`). */
   #use(dataBlob: number, bytes: number): void {
     this.#ledger.use(dataBlob, bytes);
     this.#ledger.extents += Math.sign(bytes);
@@ -142,7 +152,9 @@ export class Extents {
 
 const BASE = 128;
 
-/** Varints: whole numbers in a string, seven bits to a character. No other kind of value holds a few bytes in as little memory. */
+/**
+ * Encodes integers as varints, seven bits to a character. In V8, a string is the most compact way to hold a few bytes.
+ */
 function encodeNumbers(numbers: readonly number[]): string {
   const codes: number[] = [];
   for (let number of numbers) {

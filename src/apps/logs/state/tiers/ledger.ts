@@ -1,6 +1,7 @@
 /**
- * Space accounting: counts what all logs together hold in memory and in each data blob. A data blob that nothing lies in any more is
- * forgotten.
+ * Space accounting for the state machine of named logs. The ledger counts the bytes that all logs together hold in
+ * memory, and the bytes that they use in each data blob. When a data blob's used bytes reach 0, the ledger forgets it.
+ * It then drops out of the catalog (the list of needed data blobs), and the scribes delete it.
  */
 
 import type { DataBlobRange } from '../../../../core/types.ts';
@@ -14,22 +15,30 @@ import type { Source } from './origins.ts';
 const MAX_TAIL_BYTES_FOR_COPIES = 64 * 1024 * 1024;
 
 export class Ledger {
+  /** Size of all records that are in memory. */
   tailBytes = 0;
   /** Number of the extents of all logs. */
   extents = 0;
-  /** Index of the entry with the last operation. */
+  /** Index of the log entry with the most recently applied operation. */
   index = 0;
-  /** No part of the state. Null while the records that come are not those of a command. */
+  /** The command that is being applied, or null if there is none. It is not in snapshots. */
   source: Source | null = null;
   readonly #dataBlobs = new Map<number, { bytes: number; usedBytes: number; readonly hasOutOfLineValues: boolean }>();
+  /** The highest id of a data blob that was ever opened. */
   #lastDataBlob = 0;
-  /** The data blobs that can still be committed, each with the number of those that were opened since. */
+  /**
+   * The data blobs that are open and can still be committed. Maps each id to the number of data blobs opened after it.
+   */
   readonly #writing = new Map<number, number>();
-  /** The data blob that out-of-line values go to, or 0; and where the last out-of-line value in it ends. */
+  /** Id of the data blob that currently receives out-of-line values; 0 if there is none. */
   #outOfLineDataBlob = 0;
+  /** The offset in that data blob at which its last out-of-line value ends. */
   #outOfLineBytes = 0;
 
-  /** Forks and dead letters copy records, and the leader's throttle does not see that coming. So they have this bound. */
+  /**
+   * Whether memory has room for the records that a fork or a dead letter copies. These need a limit of their own,
+   * because the leader's backpressure looks only at the size of commands.
+   */
   get admitsCopies(): boolean {
     return this.tailBytes < MAX_TAIL_BYTES_FOR_COPIES;
   }
@@ -54,7 +63,10 @@ export class Ledger {
     return this.#dataBlobs.get(id)?.hasOutOfLineValues === true;
   }
 
-  /** Gives out the index of this entry as the id of a data blob; null if it has done so already. */
+  /**
+   * Opens a data blob, and returns its id, which is the current entry's index. Null if this entry has already opened
+   * one.
+   */
   open(): number | null {
     if (this.index <= this.#lastDataBlob) return null;
     this.#opened(this.index);
@@ -62,7 +74,9 @@ export class Ledger {
     return this.index;
   }
 
-  /** See `BuiltInStateMachine.packOpened`. Returns whether anything has changed. */
+  /**
+   * Notes that out-of-line values go to the data blob `id` from now on (0: to none). Returns false if they already did.
+   */
   openForOutOfLineValues(id: number, index: number): boolean {
     if (id === this.#outOfLineDataBlob) return false;
     this.#outOfLineDataBlob = id;
@@ -72,14 +86,16 @@ export class Ledger {
     return true;
   }
 
-  /** An out-of-line value takes space in its data blob, whatever becomes of its command. */
+  /** Adds an out-of-line value to its data blob's size. The value takes that space even if its appends are refused. */
   noteOutOfLineValue({ dataBlob, offset, length }: DataBlobRange, index: number): void {
-    this.openForOutOfLineValues(dataBlob, index); // other code may have run when it was opened
+    // The data blob may have been opened before a code upgrade, in which case this ledger has not seen it yet.
+    this.openForOutOfLineValues(dataBlob, index);
     this.#outOfLineBytes = offset + length;
     const known = this.#dataBlobs.get(dataBlob);
     if (known !== undefined) known.bytes = this.#outOfLineBytes;
   }
 
+  /** Notes a newly opened data blob, and abandons any open data blob that now has MAX_LATER_DATA_BLOBS successors. */
   #opened(id: number): void {
     this.#lastDataBlob = Math.max(this.#lastDataBlob, id);
     for (const [earlier, later] of this.#writing)
@@ -87,10 +103,12 @@ export class Ledger {
       else this.#writing.delete(earlier);
   }
 
-  /** Closes a data blob and lets `fill` put extents into it. Returns false if it is not being written. */
+  /**
+   * Closes an open data blob of size `bytes`, and calls `fill` to place extents in it. Returns false if it is not open.
+   */
   commit(id: number, bytes: number, fill: () => void): boolean {
     if (!this.#writing.delete(id)) return false;
-    // It counts as used while it is filled, lest it be forgotten halfway.
+    // Count one extra byte as used during `fill`, so that the data blob is not forgotten halfway.
     this.#dataBlobs.set(id, { bytes, usedBytes: 1, hasOutOfLineValues: false });
     fill();
     this.use(id, -1);
@@ -111,9 +129,15 @@ export class Ledger {
     if (dataBlob.usedBytes === 0) this.#dataBlobs.delete(id);
   }
 
-  /** What is used is not written: the logs count it again as they are restored. */
+  /** Writes the ledger to a snapshot. Used bytes are left out, because restoring the logs counts them again. */
   write(writer: ByteWriter): void {
-    for (const number of [this.index, this.#lastDataBlob, this.#outOfLineDataBlob, this.#writing.size, ...[...this.#writing].flat()])
+    for (const number of [
+      this.index,
+      this.#lastDataBlob,
+      this.#outOfLineDataBlob,
+      this.#writing.size,
+      ...[...this.#writing].flat(),
+    ])
       writer.u64(number);
     writer.u32(this.#dataBlobs.size);
     for (const [id, { bytes, hasOutOfLineValues }] of this.#dataBlobs) {
@@ -124,7 +148,9 @@ export class Ledger {
   }
 
   restore(reader: ByteReader): void {
-    [this.index, this.#lastDataBlob, this.#outOfLineDataBlob] = [reader.u64(), reader.u64(), reader.u64()];
+    this.index = reader.u64();
+    this.#lastDataBlob = reader.u64();
+    this.#outOfLineDataBlob = reader.u64();
     for (let left = reader.u64(); left > 0; left--) this.#writing.set(reader.u64(), reader.u64());
     for (let left = reader.u32(); left > 0; left--)
       this.#dataBlobs.set(reader.u64(), { bytes: reader.u32(), usedBytes: 0, hasOutOfLineValues: reader.flag() });

@@ -1,15 +1,18 @@
 /**
- * Remembers in which commands the records of the tails have come, so that scribes can assemble data blobs from their own log. This is no
- * part of the state: a state machine that was restored knows none, and such records are sent to the scribes once more.
+ * Remembers the origin of each in-memory record of a named log: the log entry in which it arrived, and its offset
+ * there. The scribes already have those entries. So to flush the records, the leader can send a `DataBlobPlan` that
+ * refers to the entries, and need not send the bytes again.
+ *
+ * Origins are only an optimization, and are not in snapshots. A record without a known origin is sent to the scribes.
  */
 
 import type { DataBlobRange } from '../../../../core/types.ts';
 import { DataBlobPlan } from '../../../../wire/data-blob-plan.ts';
 import { RECORD_HEADER_BYTES, recordAfter } from '../../format/records.ts';
 
-/** A smaller record travels in the plan: to name it takes 34 bytes, and each scribe must read and find it. */
+/** A smaller record is copied into the plan. A reference takes 34 bytes, and makes each scribe read the entry. */
 const MIN_NAMED_BYTES = 256;
-/** The index of the record, that of its log entry, and its offset in the command. */
+/** Numbers for each origin: the record's index, the index of its log entry, and its offset in the command. */
 const FIELDS = 3;
 
 /** The command that is being applied. */
@@ -19,14 +22,16 @@ export interface Source {
   readonly outOfLineValue: DataBlobRange | undefined;
 }
 
-/** Whether a record is worth naming, and is a view of the command. Events and dead letters may be neither. */
+/**
+ * Whether `record` is large enough to track, and is a view of the command. Events and dead letters are built elsewhere.
+ */
 export const comesFrom = ({ command }: Source, record: Uint8Array): boolean =>
   record.length >= MIN_NAMED_BYTES &&
   record.buffer === command.buffer &&
   record.byteOffset >= command.byteOffset &&
   record.byteOffset + record.length <= command.byteOffset + command.length;
 
-/** Of one tail, in the order of its records. */
+/** The known origins of one log's in-memory records, in order of index. */
 export class Origins {
   readonly #numbers: number[] = [];
 
@@ -42,7 +47,10 @@ export class Origins {
     this.#numbers.splice(0, this.#positionOf(recordIndex));
   }
 
-  /** The plan for the records in `parts`, which begin with `firstIndex`; null if the origin of none is known. */
+  /**
+   * Returns an encoded `DataBlobPlan` for the `count` records in `parts`, from `firstIndex` on. Null if none has an
+   * origin.
+   */
   planFor(firstIndex: number, count: number, parts: readonly Uint8Array[]): Uint8Array | null {
     const numbers = this.#numbers;
     let position = this.#positionOf(firstIndex);

@@ -1,10 +1,17 @@
 /**
- * Plans flushes and compactions: finds the work for the leader's flusher. A plan is small, so that no command waits long
- * behind the query.
+ * Finds work for the leader's flusher. This runs in the state machine, as a query that changes nothing. The flusher
+ * asks for one of two kinds of plan:
+ *
+ * - A flush plan lists in-memory records to write to a data blob.
+ * - A compaction plan lists records to trim, small extents to merge, and extents to move out of victims, which are the
+ *   data blobs that the flusher wants to empty.
+ *
+ * Commands wait while a query runs, so each plan covers a bounded amount of work, and says where the next should
+ * continue.
  */
 import { keepShape } from '../../../../base/keep-shape.ts';
-import { MIN_OUT_OF_LINE_BYTES } from '../../format/out-of-line.ts';
 import { recordsOf } from '../../format/flushed-page.ts';
+import { MIN_OUT_OF_LINE_BYTES } from '../../format/out-of-line.ts';
 import { emptyPlan, MAX_PLANNED, type Plan, type PlanQuery, SWEEP_START, type Trim } from '../../format/plans.ts';
 import { countOf, joined, recordTime } from '../../format/records.ts';
 import { type Extent, IN_MEMORY, type LogIdentity } from '../../format/tiers.ts';
@@ -12,16 +19,21 @@ import type { Records } from '../records.ts';
 import type { Logs } from './apply.ts';
 import { Ledger } from './ledger.ts';
 
-/** Logs and extents that one query visits. */
+/** Maximum number of logs and extents that one query visits. */
 const MAX_VISITS = 10_000;
-/** With one more extent and one more record, the answer stays below 4 MiB. */
+/** A plan is full at this many bytes. It can overshoot by an extent and a record, and still stays below 4 MiB. */
 const MAX_ENOUGH_BYTES = 1024 * 1024;
 const MAX_EXTENT_BYTES = 1024 * 1024;
-/** Small extents are merged when there are so many, and the result has GROWTH times the size of the oldest. */
+/**
+ * Small extents are merged if at least MIN_MERGED are adjacent, and together have GROWTH times the size of the first.
+ */
 const MIN_MERGED = 8;
 const MAX_MERGED = 256;
 const GROWTH = 4;
-/** A large append is not written again for the sake of merging, unless all logs have so many extents. Each takes 48 bytes. */
+/**
+ * Large out-of-line appends are not rewritten just to merge them, until all logs have this many extents (48 bytes
+ * each).
+ */
 const MAX_EXTENTS = 2 ** 20;
 
 export const plan = (logs: Logs, query: PlanQuery): Plan => new Planner(query, logs).sweep(logs);
@@ -63,7 +75,10 @@ class Planner {
     return this.#plan;
   }
 
-  /** Plans to flush what a log has in memory. Returns the index at which the plan became full, or null if it is through with the log. */
+  /**
+   * Plans to flush a log's in-memory records from `start` on. Returns the index to continue at, or null if the log is
+   * done.
+   */
   #flush(identity: LogIdentity, records: Records, start: number): number | null {
     const { extents, tail } = records;
     for (const firstIndex of extents.inMemory) {
@@ -81,7 +96,7 @@ class Planner {
     return null;
   }
 
-  /** Returns the number of records. */
+  /** Plans to flush the consecutive records in `parts` as one extent, and returns their number. */
   #flushRun({ log, id }: LogIdentity, { origins }: Records, firstIndex: number, parts: readonly Uint8Array[]): number {
     let count = 0;
     let bytes = 0;
@@ -96,6 +111,9 @@ class Planner {
     return count;
   }
 
+  /**
+   * Plans a log's trim and compactions from `start` on. Returns the index to continue at, or null if the log is done.
+   */
   #compact(identity: LogIdentity, records: Records, start: number): number | null {
     const trim = start === 0 && !this.#isHeld ? trimOf(identity, records, this.#query.nowMillis) : null;
     if (trim !== null) {
@@ -116,8 +134,8 @@ class Planner {
   }
 
   /**
-   * The extents from `position` on that are to become one; none if that one stays. Merging by tiers copies a byte a few
-   * times only, and leaves a log a few small extents for each full one, however many records it has.
+   * Returns the extents from `position` on that should be rewritten as one, or none if the extent there should stay.
+   * This is size-tiered compaction: each merge multiplies an extent's size, so a byte is copied only a few times.
    */
   #compactionAt(records: Records, position: number): Extent[] {
     if (records.extents.dataBlobAt(position) === IN_MEMORY) return [];
@@ -125,7 +143,11 @@ class Planner {
     const last = Math.min(records.extents.length, position + MAX_MERGED);
     let end = position;
     let sum = 0;
-    for (; end < last && sum < full && this.#mayMerge(records.extents.dataBlobAt(end), records.extents.bytesAt(end)); end++)
+    for (
+      ;
+      end < last && sum < full && this.#mayMerge(records.extents.dataBlobAt(end), records.extents.bytesAt(end));
+      end++
+    )
       sum += records.extents.bytesAt(end);
     const isMany = end - position >= MIN_MERGED && sum >= GROWTH * records.extents.bytesAt(position);
     if (isMany || sum >= full || end - position === MAX_MERGED)
@@ -150,6 +172,7 @@ class Planner {
   }
 }
 
+// Keep one instance alive, so that V8 does not discard the class's optimized code between queries.
 keepShape(
   new Planner(
     {
@@ -166,8 +189,8 @@ keepShape(
 );
 
 /**
- * What a log has too much: records beyond its retention, and dropped ones at the start of its first extent.
- * Null if there is nothing to drop.
+ * Returns what to drop from the start of a log: records beyond its retention, and already dropped records that still
+ * take space in its first extent. Returns null if there is nothing to drop.
  */
 function trimOf(identity: LogIdentity, records: Records, nowMillis: number): Trim | null {
   const { retention, extents } = records;
@@ -184,18 +207,21 @@ function trimOf(identity: LogIdentity, records: Records, nowMillis: number): Tri
   return { retention, firstIndex, extent: mustRead ? found : null, beforeMillis, excessBytes, lastIndex, ...identity };
 }
 
-/** When the oldest record gets too old. */
+/** Returns the time at which the log's oldest record exceeds the maximum age, or infinity if that will not happen. */
 function dueMillisOf({ retention, extents, tail }: Records): number {
   if (retention.maxAgeMillis === undefined) return Number.POSITIVE_INFINITY;
   return (extents.length > 0 ? extents.at(0) : tail).oldestMillis + retention.maxAgeMillis + 1;
 }
 
-/** All before `index` is too much, and `excessBytes` of the extent that begins there. */
+/**
+ * Finds what a log must drop to fit into its `maxBytes`: all records before `index`, and `excessBytes` more from the
+ * extent that begins at `index`.
+ */
 function boundaryBySize(records: Records): { readonly index: number; readonly excessBytes: number } {
   const { extents, tail } = records;
   let excessBytes = records.byteLength - (records.retention.maxBytes ?? Number.POSITIVE_INFINITY);
   if (excessBytes <= 0) return NO_EXCESS;
-  // Bytes of another log must not push out records of this one. Such an extent is compacted first.
+  // A fork's extent may include bytes of its source, which must not count against this log. Wait until it is compacted.
   for (let position = 0; position < extents.length; position++) if (records.hasForeignEnd(position)) return NO_EXCESS;
   for (let position = 0; position < extents.length; position++) {
     const { firstIndex, count, bytes } = extents.at(position);

@@ -1,13 +1,19 @@
-/** The newest records of one log, in a few large buffers. An object for each would take more memory than most records. */
+/**
+ * The tail of a named log: its newest records, which stay in the state machine's memory until the leader flushes them
+ * to a data blob. The records are encoded back to back (see ../../format/records.ts) in a few buffers, called chunks,
+ * because an object for each record would take more memory than most records do.
+ */
 import { putU32, putU64 } from '../../../../wire/byte-writer.ts';
 import { RECORD_HEADER_BYTES, recordAfter, recordTime } from '../../format/records.ts';
 import { countWhile } from '../count-while.ts';
 
-/** Buffers grow up to this size. A longer record has its own. */
+/** Chunks grow up to this size. A longer record gets a chunk of its own. */
 const CHUNK_BYTES = 64 * 1024;
 /** A full buffer is replaced by one that is larger than needed by this factor. */
 const GROWTH = 1.5;
-/** Up to this size it grows faster: an allocation costs as much as several appends, and each data blob makes a tail start anew. */
+/**
+ * Small buffers grow faster, because an allocation costs as much as several appends, and every flush empties the tail.
+ */
 const SMALL = { bytes: 8 * 1024, growth: 4 };
 
 interface Chunk {
@@ -19,7 +25,7 @@ interface Chunk {
   end: number;
 }
 
-/** Most logs have no tail most of the time. Never changed. */
+/** Shared by all empty tails to save memory, since most tails are empty most of the time. It must never be modified. */
 const NO_CHUNKS: Chunk[] = [];
 
 export class Tail {
@@ -47,7 +53,10 @@ export class Tail {
     bytes.set(record, end - record.length);
   }
 
-  /** Appends a record that the caller must write at once, into the `length` bytes before `end`. */
+  /**
+   * Appends a record without its content. The caller must at once write the content into the `length` bytes before
+   * `end`.
+   */
   appendBlank(length: number, timestampMillis: number): { readonly bytes: Buffer; readonly end: number } {
     const size = RECORD_HEADER_BYTES + length;
     const chunk = this.#reserve(size);
@@ -108,8 +117,8 @@ export class Tail {
   }
 
   /**
-   * Yields up to `limit` records from the index `from` on, as views that are valid until the next change. Ends with the
-   * record that reaches `enoughBytes`.
+   * Yields up to `limit` records from the index `from` on, and stops after the record that reaches `enoughBytes`. Each
+   * yielded buffer holds one or more encoded records, and is a view that is valid until the tail next changes.
    */
   *read(from: number, limit: number, enoughBytes: number): Generator<Uint8Array, void> {
     if (from >= this.#nextIndex || limit === 0) return;
@@ -129,7 +138,7 @@ export class Tail {
     }
   }
 
-  /** Number of pieces of `snapshot`. */
+  /** Number of pieces that `snapshot` yields. */
   get chunkCount(): number {
     return this.#chunks.length;
   }
@@ -138,7 +147,9 @@ export class Tail {
     for (const { bytes, start, end } of this.#chunks) yield bytes.subarray(start, end);
   }
 
-  /** Fills a new object with the pieces of `snapshot`. Throws if they do not consist of records. */
+  /**
+   * Fills an empty tail with pieces from `snapshot`, starting at `firstIndex`. Throws if a piece is not whole records.
+   */
   restore(firstIndex: number, pieces: Iterable<Uint8Array>): void {
     this.#firstIndex = firstIndex;
     this.#nextIndex = firstIndex;
@@ -154,7 +165,7 @@ export class Tail {
     }
   }
 
-  /** Returns a buffer with room for `size` bytes after its end. */
+  /** Returns the last chunk, after growing it or adding a new one if it has no room for `size` more bytes. */
   #reserve(size: number): Chunk {
     const last = this.#chunks.at(-1);
     if (last !== undefined) {
@@ -166,7 +177,8 @@ export class Tail {
       }
       if (last.end - last.start < last.bytes.length) resize(last, last.end - last.start);
     }
-    // A long tail has earned a whole buffer. Growing each from one record on would take a dozen allocations.
+    // Size the new chunk in proportion to the tail. Growing every chunk from a single record would take many
+    // allocations.
     const capacity = Math.max(size, Math.min(CHUNK_BYTES, Math.floor(this.#byteLength * (GROWTH - 1))));
     const chunk = { firstIndex: this.#nextIndex, bytes: Buffer.allocUnsafeSlow(capacity), start: 0, end: 0 };
     this.#add(chunk);
@@ -174,12 +186,12 @@ export class Tail {
   }
 
   #add(chunk: Chunk): void {
-    // `push` would reserve room for 16 more, and most logs have one buffer.
+    // In V8, `push` on an empty array reserves room for 16 more elements, and most logs have only one chunk.
     if (this.#chunks === NO_CHUNKS) this.#chunks = [chunk];
     else this.#chunks.push(chunk);
   }
 
-  /** Position of the buffer that has the record `index`; -1 if there is no buffer. */
+  /** Returns the position in `#chunks` of the chunk with the record `index`; -1 if no chunk begins at or before it. */
   #chunkOf(index: number): number {
     return countWhile(this.#chunks, ({ firstIndex }) => firstIndex <= index) - 1;
   }
@@ -202,7 +214,7 @@ const after = ({ bytes }: Chunk, offset: number): number => recordAfter(bytes, o
 
 const timeAt = ({ bytes }: Chunk, offset: number): number => recordTime(bytes, offset);
 
-/** Offset of the record `index`, or of the first record if it comes later. */
+/** Returns the offset of the record `index` in the chunk, or the chunk's start if `index` is before the chunk. */
 function offsetOf(chunk: Chunk, index: number): number {
   let offset = chunk.start;
   for (let at = chunk.firstIndex; at < index; at++) offset = after(chunk, offset);
