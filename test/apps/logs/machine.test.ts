@@ -141,8 +141,8 @@ test('an out-of-line value is refused unless it has just the records that its ap
     );
   };
   append(record);
-  assert.throws(() => append(record, true), /no JSON/);
-  assert.throws(() => append(record.with(0, 0)), /other records/);
+  assert.throws(() => append(record, true), /not JSON/);
+  assert.throws(() => append(record.with(0, 0)), /do not have the declared size/);
   assert.throws(() => append(record.with(0, 2)), /ends inside/);
   assert.throws(() => append(record.with(5, 1)), /time of its own/);
   assert.throws(() => append(Buffer.concat([record, record])), /more than records/);

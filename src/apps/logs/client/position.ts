@@ -61,7 +61,8 @@ export class Position {
     const { log, from } = this;
     const end = restoredEndOf(page, this.id);
     if (end !== null) return `${log} was restored up to record ${end}, so the record ${from - 1} that was read is lost`;
-    return `${log} was deleted${page.id === 0 ? '' : ' and made again'} before record ${from} was read, or a restore has lost what was read`;
+    const change = page.id === 0 ? 'deleted' : 'deleted and made again';
+    return `${log} was ${change} before record ${from} was read, or a restore has lost what was read`;
   }
 
   /** Returns the error for the reader if `page` does not continue at this position, and otherwise null. */

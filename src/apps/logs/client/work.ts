@@ -49,8 +49,8 @@ interface Source<Value> {
 const MAX_BACKOFF_FACTOR = 64;
 const STOPPED = 'the work has stopped before the outcome of the handler was recorded, so the record may come again';
 const TOO_LATE =
-  'the outcome of the handler was not recorded: the deadline had passed, and the record was delivered again or given up; ' +
-  'raise ackMillis above the time for which the event loop is blocked or the cluster is away';
+  'the outcome of the handler was not recorded: the deadline had passed, and the record was delivered again ' +
+  'or given up; raise ackMillis above the time for which the event loop is blocked or the cluster is away';
 
 const checkWorkOptions = optionsCheck<WorkOptions<never>>({
   concurrency: integer(1, 1000),

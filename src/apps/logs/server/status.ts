@@ -141,9 +141,11 @@ function describeDataBlobs({
   tailBytes,
   coldBytes,
 }: NonNullable<LogsStatus['storage']>): string {
-  const all = `${formatBytes(tailBytes)} in memory, ${formatBytes(dataBlobBytes)} in ${formatCounted(dataBlobs, 'data blob')}`;
+  const flushed = `${formatBytes(dataBlobBytes)} in ${formatCounted(dataBlobs, 'data blob')}`;
+  const all = `${formatBytes(tailBytes)} in memory, ${flushed}`;
   if (coldBytes === undefined) return all;
-  return `${all} (${formatBytes(dataBlobBytes - coldBytes)} on all scribes, ${formatBytes(coldBytes)} left to the archive)`;
+  const warm = formatBytes(dataBlobBytes - coldBytes);
+  return `${all} (${warm} on all scribes, ${formatBytes(coldBytes)} left to the archive)`;
 }
 
 function describeLogs(logs: LogsStatus): string {
@@ -204,7 +206,8 @@ const groupTable = (groups: readonly GroupStats[]): StatusTable => ({
     health: trimmed > 0 ? 'warning' : 'good',
     why: '',
     cells: [
-      `${shortened(name)} of ${shortened(log)}${trimmed > 0 ? `: stopped, ${formatCount(trimmed)} trimmed under it` : ''}`,
+      `${shortened(name)} of ${shortened(log)}` +
+        (trimmed > 0 ? `: stopped, ${formatCount(trimmed)} trimmed under it` : ''),
       ...[lag, pending, deadLetters].map(formatCount),
     ],
   })),

@@ -113,8 +113,10 @@ export class Flusher {
 
   /** Applies backpressure. Returns null if a command of `bytes` may be proposed now, and otherwise why it must wait. */
   admit(bytes: number): string | null {
-    if (this.#tailBytes >= this.#maxTailBytes)
-      return `records of named logs wait to be flushed to a data blob (${this.error ?? 'they come faster than the scribes store them'})`;
+    if (this.#tailBytes >= this.#maxTailBytes) {
+      const why = this.error ?? 'they come faster than the scribes store them';
+      return `records of named logs wait to be flushed to a data blob (${why})`;
+    }
     if (this.#compactionStep !== null && this.#owedExtents > MAX_OWED_EXTENTS && !this.#readsArchive)
       return 'records of named logs wait to be merged (they come faster than the scribes sort them)';
     this.#tailBytes += bytes;

@@ -92,6 +92,7 @@ const hasCode = (error: unknown, code: string): boolean => isScriptoriumError(er
 const unreachable = ({ url }: ColdTier, id: number, cause: unknown): ScriptoriumError =>
   new ScriptoriumError(
     'UNREACHABLE',
-    `old records are in data blob ${id} of the archive ${url}, which this worker cannot read now (${(cause as Error).message}); retry`,
+    `old records are in data blob ${id} of the archive ${url}, which this worker cannot read now ` +
+      `(${(cause as Error).message}); retry`,
     { cause },
   );
