@@ -3,8 +3,7 @@
  * describes the log, followed by records (see queries.ts). But the state machine cannot read data blobs, so it answers
  * with a `FlushedPage`, which says where the records are:
  *
- *   MARK, the extents, u32 length of the head, the head, and the first records of the log's tail if the page may reach
- *   them
+ *   MARK, the extents, u32 length of the head, the head, and any in-memory records that the page may reach
  *
  * The worker then either fetches the bytes and builds the page, or sends the client a `ReadTokenPage`. That is the same
  * answer with read tokens after the MARK, with which the client fetches the bytes from the scribes.

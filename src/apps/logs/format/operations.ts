@@ -6,9 +6,11 @@
  * Integers are little-endian. A name is a `u8 length` and ASCII text. Each operation begins with a `u8 kind`:
  *
  *   acquire         log name
- *   append          log name, u64 fence, u64 at, cursor, u8 hasFrom, u64 from (if hasFrom), records (see
- *   out-of-line.ts) delete          log name, u64 fence truncatePrefix  log name, u64 fence, u64 index setCursor
- *   log name, u64 fence, cursor basedOn         a RECORD_ID, which is a precondition of the operation that follows
+ *   append          log name, u64 fence, u64 at, cursor, u8 hasFrom, u64 from (if hasFrom), records (out-of-line.ts)
+ *   delete          log name, u64 fence
+ *   truncatePrefix  log name, u64 fence, u64 index
+ *   setCursor       log name, u64 fence, cursor
+ *   basedOn         a RECORD_ID, which is a precondition of the operation that follows
  *   releaseHold     no fields
  *
  * A cursor is a name and a `u64 position`. An omitted number is 0, and an omitted cursor has an empty name.
