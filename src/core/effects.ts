@@ -1,4 +1,8 @@
-/** The protocol logic does no I/O. It takes events and returns effects, which the caller carries out in order. */
+/**
+ * The interface between the protocol core and its drivers. The core does no I/O and reads no clock. A driver passes it
+ * one event at a time, and gets back effects: records to write, messages to send, entries to apply. The driver must
+ * carry out the effects in order. scribe/core.ts and worker/core.ts explain the protocol.
+ */
 import type { MembershipChange } from './membership.ts';
 import type { Append, Message, PeerKey } from './messages.ts';
 import type {
@@ -27,8 +31,9 @@ export type Persist =
   | { readonly kind: 'hardState'; readonly hardState: HardState }
   | { readonly kind: 'append'; readonly batch: Batch }
   | { readonly kind: 'truncateSuffix'; readonly from: Index }
-  /** Drops the entries up to `through`, for which a snapshot on the same disk stands. */
+  /** Drops the entries up to and including `through`. A snapshot on the same disk covers them. */
   | { readonly kind: 'truncatePrefix'; readonly through: EntryId }
+  /** Notes that the log is committed up to `commit`. After a restart, the scribe still refuses to truncate that part. */
   | { readonly kind: 'commitHint'; readonly commit: EntryId };
 
 export type Peer =
@@ -40,16 +45,17 @@ interface LinkEvents {
   linkUp: { readonly kind: 'linkUp'; readonly from: PeerKey; readonly peer: Peer };
   linkDown: { readonly kind: 'linkDown'; readonly from: PeerKey };
   message: { readonly kind: 'message'; readonly from: PeerKey; readonly message: Message };
-  /** Part of a large message from this peer has arrived. A request that waits for the message gets a new deadline. */
+  /** Part of a large message from this peer has arrived. Requests that wait for the peer get a new deadline. */
   moving: { readonly kind: 'moving'; readonly from: PeerKey };
+  /** The time `wakeAt` of the core has come. A tick at any other time is harmless. */
   tick: { readonly kind: 'tick' };
 }
 
 export type ScribeEvent =
   | LinkEvents[keyof LinkEvents]
-  /** An append that the journal has no room for (S27). The scribe takes it only as a sign that the leader is alive. */
+  /** An append that the journal has no room for (S27). It only tells the scribe that the leader is alive. */
   | { readonly kind: 'unstored'; readonly from: PeerKey; readonly message: Append }
-  /** The journal has made all records up to number `write` durable. Numbering starts at 1 after every start. */
+  /** All records up to number `write` are durable. The core's `Persist` records are numbered from 1 after each start. */
   | { readonly kind: 'durable'; readonly write: number; readonly fsyncMicros: number }
   /** The journal cannot read the entries from index `from` to index `to` from disk (R29). */
   | { readonly kind: 'damaged'; readonly from: Index; readonly to: Index }
@@ -62,11 +68,12 @@ export type ScribeEvent =
 
 /** Read durable batches from index `from` to `to` from the journal: at most `maxBytes`, but at least one batch. */
 export interface ReadLog {
+  /** Identifies the read. The `logRead` event repeats it. */
   readonly token: number;
   readonly from: Index;
   readonly to: Index;
   readonly maxBytes: number;
-  /** The bulk batches up to this entry may be replaced by their stubs. */
+  /** Bulk batches up to this index may be returned as stubs, that is, without their content. */
   readonly stubsThrough?: Index;
 }
 
@@ -83,12 +90,14 @@ export interface ScribeStart {
   readonly scribeId: ScribeId;
   readonly storageUuid: StorageUuid;
   readonly hardState: HardState;
-  /** The newest complete snapshot on this disk. The log may not start there yet, if the scribe has crashed. */
+  /** The newest complete snapshot on this disk. After a crash, the log may still have the entries that it covers. */
   readonly snapshot: SnapshotBase | null;
   /** The last entry that was dropped from the start of the log. The log keeps only later entries. */
   readonly logStart: EntryId;
   readonly tail: EntryId;
+  /** The index at which each term begins in the log, in ascending order. */
   readonly termRuns: readonly { readonly term: Term; readonly firstIndex: Index }[];
+  /** The commit hint that was saved last. The true commit index may be higher. */
   readonly commit: EntryId;
   /** All configuration entries in the log, in ascending order. The last one is active. */
   readonly configurations: readonly FoundConfiguration[];
@@ -104,6 +113,7 @@ export type WorkerEvent =
   | { readonly kind: 'change'; readonly request: number; readonly change: MembershipChange }
   /** Hand leadership to worker `to`, or to the most up-to-date worker if `to` is null. */
   | { readonly kind: 'transfer'; readonly request: number; readonly to: Incarnation | null }
+  /** The state machine has applied all entries up to `index`. */
   | { readonly kind: 'applied'; readonly index: Index };
 
 /** What a worker does in its term: it follows the leader, asks for votes, or leads. */
@@ -119,9 +129,11 @@ export interface MissingEntry extends EntryId {
 export type Anomaly = DiskAnomaly | ({ readonly kind: 'lacks-committed' } & MissingEntry);
 
 interface DiskAnomaly {
-  /** `disk-went-back`: a disk has lost entries that it acknowledged, so the leader stops counting it (R26).
-   *  `unknown-disk`: a scribe uses another disk than the configuration says, so its answers do not count (R13).
-   *  `far-term`: a scribe reports a term that the others are nowhere near, so it is not believed (P26). */
+  /**
+   * `disk-went-back`: a disk has lost entries that it acknowledged, so the leader stops counting the scribe (R26).
+   * `unknown-disk`: a scribe uses another disk than the configuration names, so its answers do not count (R13).
+   * `far-term`: a scribe reports a term far above the terms of the other scribes, so the report is ignored (P26).
+   */
   readonly kind: 'disk-went-back' | 'unknown-disk' | 'far-term';
   readonly scribeId: ScribeId;
   readonly storageUuid: StorageUuid;
@@ -129,8 +141,10 @@ interface DiskAnomaly {
 
 export interface ChangeAnswer {
   readonly request: number;
-  /** `done`: the change is complete and committed. `refused` or `not-leader`: nothing was changed. `unknown`:
-   *  leadership ended during the change, and the next leader continues the change. */
+  /**
+   * `done`: the change is complete and committed. `refused` or `not-leader`: nothing was changed.
+   * `unknown`: leadership ended during the change, and the next leader may continue the change.
+   */
   readonly outcome: 'done' | 'refused' | 'not-leader' | 'unknown';
   readonly reason: string;
 }
@@ -150,19 +164,22 @@ export interface WorkerEffects {
   readonly truncatedFrom: Index | null;
   /** Reads that may be served once the state machine has applied the entry at `index`. */
   readonly readable: readonly { readonly request: number; readonly index: Index }[];
+  /** Request numbers of reads that this worker cannot serve. The caller may try them again. */
   readonly refusedReads: readonly number[];
   readonly changes: readonly ChangeAnswer[];
   readonly transfers: readonly TransferAnswer[];
   readonly anomalies: readonly Anomaly[];
-  /** Set if scribes have dropped entries that this worker needs. It must start again, from a snapshot that covers this
-   *  index or a later one. */
+  /**
+   * Set if the scribes have dropped entries that this worker needs. The worker must then start again from a snapshot
+   * that covers this index.
+   */
   readonly outdatedBy: Index | null;
   /** True if the role, term, leader or configuration changed, or if the worker stopped waiting for a leader. */
   readonly changed: boolean;
 }
 
 export interface ScribeOptions {
-  /** A leader counts as live for at least this many milliseconds after its last message (R8). It may ask for more. */
+  /** A leader counts as live for this many milliseconds after its last message, or longer if it asks for that (R8). */
   readonly electionTimeoutMinMillis: number;
   /** The longest lease that this scribe grants a leader, in milliseconds (R22). 0: no leases. */
   readonly maxLeaseMillis: number;
@@ -175,8 +192,9 @@ export interface WorkerOptions {
   readonly electionTimeoutMinMillis: number;
   readonly electionTimeoutMaxMillis: number;
   /**
-   * How long a candidate with an empty log waits for answers from all scribes, not only from a quorum: others may know
-   * of committed entries that the quorum has lost (R31). Must be below the minimum election timeout. 0: no wait.
+   * How long a candidate that has no log entries yet waits for answers from all scribes, not only from a quorum. A
+   * scribe outside the quorum may have committed entries that the quorum has lost (R31). Must be below the minimum
+   * election timeout. 0: no wait.
    */
   readonly hearingMillis: number;
   /**
@@ -199,7 +217,10 @@ export interface WorkerOptions {
   readonly maxAppendBytes: number;
   /** Maximum number of learners that the leader sends the log to. Further learners read the log from scribes. */
   readonly maxFedLearners: number;
-  /** Further learners are sent committed batches at once while these have no more bytes than this between two heartbeats. */
+  /**
+   * The leader still sends committed batches to those further learners while the log is quiet, which means that it
+   * grows by at most this many bytes between two heartbeats.
+   */
   readonly quietLogBytes: number;
   /** Maximum bytes of unapplied entries. Above this limit, proposals are refused and catch-up reads pause. */
   readonly maxUnappliedBytes: number;
@@ -216,6 +237,7 @@ export interface WorkerStart {
   readonly random: () => number;
   /** Encodes the no-op batch that starts a term (R11). The batch's timestamp is at least `atLeastMillis`. */
   readonly encodeNoop: (term: Term, firstIndex: Index, atLeastMillis: number) => Batch;
+  /** Encodes a batch with one configuration entry. The batch's timestamp is at least `atLeastMillis`. */
   readonly encodeConfiguration: (
     place: { readonly term: Term; readonly firstIndex: Index; readonly atLeastMillis: number },
     configuration: Configuration,
@@ -223,34 +245,42 @@ export interface WorkerStart {
   readonly now: number;
 }
 
-/** A record of the journal, and where the log ends once it is durable. */
+/** One journal write: its write sequence number, and the index at which the log ends once the write is durable. */
 interface FastPathWrite {
   readonly writeSequence: number;
   readonly tail: number;
 }
 
-/** What a scribe's core tells its fast path (native/link/fast_path.h). All indexes are of entries of `term`. */
+/**
+ * The state with which a scribe's core hands the leader's link to the native fast path (native/link/fast_path.h). The
+ * fast path then stores and acknowledges ordinary appends of that leader without calling JavaScript.
+ */
 export interface FastPathGrant {
+  /** Term and incarnation of the leader. The fast path takes no other leader's appends. */
   readonly term: number;
   readonly incarnation: string;
+  /** Indexes of the last entry in the log, the last durable entry and the last entry acknowledged to the leader. */
   readonly tail: number;
   readonly durable: number;
   readonly acknowledged: number;
   readonly commit: number;
+  /** The highest ReadIndex round that the leader has sent. Replies repeat it. */
   readonly round: number;
   readonly fsyncMicros: number;
+  /** The lease that the scribe grants this leader now, and the longest lease that it would grant. */
   readonly leaseMillis: number;
   readonly maxLeaseMillis: number;
+  /** The journal writes that are not durable yet, oldest first. */
   readonly unfinished: readonly FastPathWrite[];
 }
 
-/** What a fast path has done since it last told. */
+/** What the fast path has done since its last report. */
 export interface FastPathProgress extends Pick<FastPathGrant, 'acknowledged' | 'commit' | 'round' | 'fsyncMicros'> {
-  /** Of those that are durable, only the last one. */
+  /** The new journal writes, oldest first. Of the writes that are durable already, only the last is listed. */
   readonly writes: readonly FastPathWrite[];
   readonly durableWriteSequence: number;
   readonly appendedBytes: number;
-  /** The last append, and how long ago it came; null if none has. */
+  /** The fields of the last append, and how long ago it arrived. Null if no append has arrived since the last report. */
   readonly heard: {
     readonly commit: number;
     readonly leaderTimeoutMillis: number;

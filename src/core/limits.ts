@@ -9,12 +9,15 @@ export const MAX_BATCH_BYTES = 4 * 1024 * 1024;
 /** Maximum size of one command in bytes. */
 export const MAX_ENTRY_BYTES = 1024 * 1024;
 
-/** Maximum size of a command's out-of-line value in bytes: 16 MiB, and one more for an application's own framing. */
+/** Maximum size of a command's out-of-line value in bytes: 16 MiB, plus 1 MiB for an application's own framing. */
 export const MAX_OUT_OF_LINE_BYTES = 17 * 1024 * 1024;
 
 /** Maximum size in bytes of a command's result or a query's answer. Either must fit into one frame. */
 export const MAX_RESULT_BYTES = 4 * 1024 * 1024;
-/** Drop results of a log batch beyond this many bytes. All workers have equal batches and so drop the same results. */
+/**
+ * Maximum total size in bytes of the results of one log batch. Further results are dropped. All workers apply the same
+ * batches, so they all drop the same results.
+ */
 export const MAX_BATCH_RESULTS_BYTES = 16 * 1024 * 1024;
 
 /** Maximum size in bytes of one frame, the unit in which messages are sent over a link. */
@@ -25,7 +28,7 @@ export const MAX_SCRIBES = 15;
 /** Maximum length of a scribe or worker id. Allowed characters: letters, digits, `.`, `_` and `-`. */
 export const MAX_ID_LENGTH = 64;
 
-/** A message is not believed if its term is more than this far above the local term (P26). See decision 0034. */
+/** A message is ignored if its term is more than this far above the local term (P26). See decision 0034. */
 export const MAX_TERM_JUMP = 2 ** 32;
 
 /** Highest election timeout that can be set, in milliseconds. A leader that is silent for this long may be replaced. */
@@ -35,7 +38,7 @@ export const MAX_LEADER_TIMEOUT_MILLIS = 60_000;
 export const MAX_CATCH_UP_READS = 4;
 
 /**
- * A worker's memory is full when the state needs this part of it. Beyond that, the next garbage collection, which is the next
- * measurement of the heap, may come only when half of the rest is used up.
+ * A worker's memory counts as full when the state uses this share of it. The heap is measured only at a garbage
+ * collection, and the next one may not come before half of the remaining memory is used, so the margin must be wide.
  */
 export const FULL_SHARE = 3 / 4;

@@ -1,11 +1,18 @@
-/** Compares a leader's batches with a follower's log (Raft §5.3, AppendEntries steps 2–4), without changing the log. */
+/**
+ * Compares the batches of a leader's append with a follower's log, and says what to truncate and what to append (Raft
+ * §5.3, AppendEntries steps 2–4). Scribes and learners both use it. It does not change the log.
+ */
+import { assert } from './assert.ts';
 import type { TermMap } from './term-map.ts';
 import { type Batch, type EntryId, type Index, lastIndex } from './types.ts';
 
 export type Match =
   /** The log does not contain the entry `prev`. The sender should try again from `hint` (R18). */
   | { readonly kind: 'conflict'; readonly hint: EntryId }
-  /** Truncate from `truncateFrom` on, unless null. Append `fresh`. The log then equals the leader's up to `through`. */
+  /**
+   * The follower truncates its log from `truncateFrom` on, unless that is null, and appends `fresh`. Its log then
+   * equals the leader's up to the index `through`.
+   */
   | {
       readonly kind: 'match';
       readonly truncateFrom: Index | null;
@@ -13,7 +20,10 @@ export type Match =
       readonly through: Index;
     };
 
-/** Truncate only from the first entry that differs from the leader's: a late message may lack newer entries (R12). */
+/**
+ * `batches` follow the entry `prev` in the leader's log. The log is truncated only at an entry whose term differs from
+ * the leader's (R12), never just because it is longer: the message may be old, and the extra entries acknowledged.
+ */
 export function matchBatches(log: TermMap, prev: EntryId, batches: readonly Batch[]): Match {
   const through = batches.length === 0 ? prev.index : lastIndex(batches[batches.length - 1] as Batch);
   if (prev.index >= log.base.index && !log.holds(prev)) return { kind: 'conflict', hint: log.hintFor(prev) };
@@ -23,6 +33,8 @@ export function matchBatches(log: TermMap, prev: EntryId, batches: readonly Batc
     if (term === batch.term) continue; // same index and term: same batch, as a term has only one leader
     // Terms never decrease in a leader's log. Ignore all batches of a message that breaks this rule.
     if (!follows(log, batch)) return { kind: 'match', truncateFrom: null, fresh: [], through: prev.index };
+    assert(batch.firstIndex > log.base.index, 'new entries lie after the start of the log');
+    assert(batch.firstIndex <= log.tail.index + 1, 'new entries leave no gap in the log');
     return {
       kind: 'match',
       truncateFrom: term === undefined ? null : batch.firstIndex,
@@ -33,6 +45,7 @@ export function matchBatches(log: TermMap, prev: EntryId, batches: readonly Batc
   return { kind: 'match', truncateFrom: null, fresh: [], through };
 }
 
+/** True if the log has an entry just before the batch, and the term of that entry is not higher than the batch's. */
 function follows(log: TermMap, { firstIndex, term }: Batch): boolean {
   const before = log.termAt(firstIndex - 1);
   return before !== undefined && before <= term;

@@ -2,12 +2,13 @@
  * Membership changes (Raft §6), as pure functions from one configuration to the next. Each step is one log entry. An
  * entry takes effect when it is appended. The next one is appended only after the entry before it is committed.
  *
- *   {voters}  →  {voters, target}            non-voters get the log but no vote; this step is skipped without non-voters
+ *   {voters}  →  {voters, target}            new scribes copy the log and have no vote; skipped if none is added
  *             →  {target, outgoing: voters}  joint configuration: every decision needs a quorum of both sets
  *             →  {target}
  *
  * Each entry contains the goal of the change, so that a new leader can complete the change.
  */
+import { assert } from './assert.ts';
 import { MAX_SCRIBES } from './limits.ts';
 import { membersOf, whyNotQuorums } from './quorum.ts';
 import type { ArchiveSetting, Configuration, Quorums, ScribeId, ScribeMember, StorageUuid, Voters } from './types.ts';
@@ -23,11 +24,11 @@ export type MembershipChange =
   /** Replace a scribe by one on another disk, perhaps with the same name (R26), or change the scribe's address. */
   | { readonly kind: 'replace'; readonly scribeId: ScribeId; readonly member: ScribeMember }
   | { readonly kind: 'quorums'; readonly quorums: QuorumChoice }
-  /** Set the archive, or turn it off with null. Afterwards, no server of protocol 18 can take part any more. */
+  /** Set the archive, or turn it off with null. Servers that speak only protocol 18 can no longer take part then. */
   | {
       readonly kind: 'archive';
       readonly archive: ArchiveSetting | null;
-      /** @internal Only the leader gives it: in place of a change, the new `Configuration.coldThrough`. */
+      /** @internal Set only by the leader. The archive stays, and this becomes `Configuration.coldThrough`. */
       readonly coldThrough?: number;
     };
 
@@ -39,6 +40,7 @@ export type Plan =
   | { readonly kind: 'same' }
   | { readonly kind: 'refused'; readonly reason: string };
 
+/** True if no change of the voters is in progress. */
 export const isStable = (configuration: Configuration): boolean =>
   configuration.target === undefined && configuration.outgoing === undefined;
 
@@ -52,6 +54,7 @@ const sameSet = (left: readonly ScribeMember[], right: readonly ScribeMember[]):
 const sameQuorums = (left: Quorums | undefined, right: Quorums | undefined): boolean =>
   left?.commit === right?.commit && left?.vote === right?.vote;
 
+/** True if the voters already use the quorum sizes that the change asks for, or if the change names no sizes. */
 export const decidesBy = ({ quorums }: Voters, change: MembershipChange): boolean =>
   !('quorums' in change) || change.quorums === undefined || sameQuorums(quorums, numbersOf(change.quorums));
 
@@ -60,19 +63,19 @@ const numbersOf = (choice: QuorumChoice): Quorums | undefined => (choice === 'ma
 const voters = (scribes: readonly ScribeMember[], quorums: Quorums | undefined): Voters =>
   quorums === undefined ? { scribes } : { scribes, quorums };
 
-/** True if the configuration has this archive, or none for null. */
+/** True if the configuration's archive setting equals `wanted`. Null stands for "no archive". */
 export const archivesTo = ({ archive }: Configuration, wanted: ArchiveSetting | null): boolean =>
   archive?.url === wanted?.url &&
   archive?.keyId === wanted?.keyId &&
   archive?.retentionDays === wanted?.retentionDays &&
   !archive?.tiering === !wanted?.tiering;
 
-/** True if what the configuration's archive holds can be read by this setting too. */
+/** True if `wanted` names the same store and key as the current archive, so that archived data stays readable. */
 export const keepsStore = ({ archive }: Configuration, wanted: ArchiveSetting | null): boolean =>
   archive !== undefined && archive.url === wanted?.url && archive.keyId === wanted.keyId;
 
-/** What a change of the voters leaves as it is. */
-const keptOf = ({ archive, coldThrough, hadArchive, wasRestored }: Configuration): Partial<Configuration> => ({
+/** The fields about the archive and about restores. A change of the voters must carry them over. */
+const carriedOver = ({ archive, coldThrough, hadArchive, wasRestored }: Configuration): Partial<Configuration> => ({
   ...(archive && { archive }),
   ...(coldThrough !== undefined && { coldThrough }),
   ...(hadArchive && { hadArchive }),
@@ -88,6 +91,7 @@ export const withoutArchive = ({ scribes, quorums, outgoing, target }: Configura
 
 const refused = (reason: string): Plan => ({ kind: 'refused', reason });
 
+/** Returns the configuration with the address of `member`. Null if it is no member, or has that address already. */
 export function withAddress<Known extends Configuration>(configuration: Known, member: ScribeMember): Known | null {
   if (!membersOf(configuration).some((one) => sameMember(one, member) && one.address !== member.address)) return null;
   const relocate = <Set extends Voters>(set: Set): Set => ({
@@ -116,21 +120,24 @@ export function planChange(configuration: Configuration, change: MembershipChang
       : planEviction(configuration, change.archive, change.coldThrough);
   const plan = planVoters(configuration, change);
   return plan.kind === 'append'
-    ? { ...plan, configuration: { ...plan.configuration, ...keptOf(configuration) } }
+    ? { ...plan, configuration: { ...plan.configuration, ...carriedOver(configuration) } }
     : plan;
 }
 
-/** The archive does not affect votes, so one entry changes it. */
+/** The archive does not affect votes, so a single entry changes it, without a joint configuration. */
 function planArchive(configuration: Configuration, archive: ArchiveSetting | null): Plan {
   if (!isStable(configuration)) return refused('another change of the members is under way');
   if (archivesTo(configuration, archive)) return { kind: 'same' };
   const now = voters(configuration.scribes, configuration.quorums);
   if (archive === null) return { kind: 'append', configuration: { ...now, hadArchive: true } };
-  const kept = keepsStore(configuration, archive) && keptOf(configuration);
+  const kept = keepsStore(configuration, archive) && carriedOver(configuration);
   return { kind: 'append', configuration: { ...now, ...kept, archive } };
 }
 
-/** It goes on during a change of the voters, which may take hours, or the disks would fill meanwhile. */
+/**
+ * Moves `coldThrough`, which lets scribes delete data blobs that the archive holds. This is allowed during a change of
+ * the voters: such a change may take hours, and the disks would fill meanwhile.
+ */
 function planEviction(configuration: Configuration, archive: ArchiveSetting | null, coldThrough: number): Plan {
   if (!keepsStore(configuration, archive)) return refused('the cluster has another archive now');
   const { coldThrough: before = 0, ...rest } = configuration;
@@ -139,8 +146,8 @@ function planEviction(configuration: Configuration, archive: ArchiveSetting | nu
   return { kind: 'append', configuration: { ...rest, ...(coldThrough > 0 && { coldThrough }) } };
 }
 
-/** True for a change that is complete with its one entry, even while the voters are being changed. */
-export const isAside = (configuration: Configuration, change: MembershipChange): boolean =>
+/** True for a new address or a new `coldThrough`. Both take a single entry, even during a change of the voters. */
+export const isSingleEntryChange = (configuration: Configuration, change: MembershipChange): boolean =>
   change.kind === 'archive' ? change.coldThrough !== undefined : moved(configuration, change) !== null;
 
 function planVoters(configuration: Configuration, change: VotersChange): Plan {
@@ -162,19 +169,26 @@ function planVoters(configuration: Configuration, change: VotersChange): Plan {
   }
   if (isDone(now, change)) return { kind: 'same' };
   if (typeof goal === 'string') return refused(goal);
+  assert(goal.scribes.length > 0, 'a membership change leaves at least one scribe');
+  assert(goal.scribes.length <= MAX_SCRIBES, 'a membership change stays within the maximum number of scribes');
   return { kind: 'append', configuration: addsScribes(now, goal) ? { ...now, target: goal } : joint(now, goal) };
 }
 
+/**
+ * Returns the next configuration of a change in progress. Null if there is no change, or if a new scribe still has to
+ * copy the log. `caughtUp` says whether a scribe has done that.
+ */
 export function nextStep(
   configuration: Configuration,
   caughtUp: (storageUuid: StorageUuid) => boolean,
 ): Configuration | null {
   const { scribes, quorums, outgoing, target } = configuration;
+  assert(outgoing === undefined || target === undefined, 'a configuration is in one phase of a change at a time');
   const now = voters(scribes, quorums);
-  if (outgoing !== undefined) return { ...now, ...keptOf(configuration) };
+  if (outgoing !== undefined) return { ...now, ...carriedOver(configuration) };
   if (target === undefined) return null;
   const ready = target.scribes.every(({ storageUuid }) => caughtUp(storageUuid) || holds(scribes, storageUuid));
-  return ready ? { ...joint(now, target), ...keptOf(configuration) } : null;
+  return ready ? { ...joint(now, target), ...carriedOver(configuration) } : null;
 }
 
 const joint = (outgoing: Voters, goal: Voters): Configuration => ({ ...goal, outgoing });
@@ -201,6 +215,7 @@ function isDone(now: Voters, change: VotersChange): boolean {
   return !scribes.some(({ scribeId }) => scribeId === change.scribeId);
 }
 
+/** Returns the voters after the change, or the reason why the change is refused. */
 function goalOf(from: Voters, change: VotersChange): Voters | string {
   const scribes = change.kind === 'quorums' ? from.scribes : scribesAfter(from.scribes, change);
   if (typeof scribes === 'string') return scribes;
@@ -213,6 +228,7 @@ function goalOf(from: Voters, change: VotersChange): Voters | string {
   return (quorums && whyNotQuorums(quorums, scribes.length)) ?? voters(scribes, quorums);
 }
 
+/** Returns the scribes after the change, or the reason why the change is refused. */
 function scribesAfter(
   scribes: readonly ScribeMember[],
   change: Exclude<VotersChange, { kind: 'quorums' }>,

@@ -1,4 +1,7 @@
-/** All messages between workers and scribes. None names its sender: the handshake has authenticated the peer. */
+/**
+ * All messages between workers and scribes. wire/message.ts encodes and validates them. The handshake of a link has
+ * authenticated the peer, so a message need not say who sent it.
+ */
 import type {
   Batch,
   EntryId,
@@ -19,10 +22,14 @@ export const workerKey = (incarnation: Incarnation): PeerKey => `worker:${incarn
 /** Worker to scribe: ask for term, log end and leader before an election (PreVote). Changes no state (R7). */
 export interface Probe {
   readonly kind: 'probe';
+  /** Chosen by the worker. The reply repeats it. */
   readonly round: number;
 }
 
-/** `repairing`: the scribe can vote, but its disk has lost part of the log, which other scribes must supply (R29). */
+/**
+ * `not-member`: the scribe has no vote. `repairing`: the scribe can vote, but part of its log is unreadable, and other
+ * scribes must supply that part (R29).
+ */
 export type StorageState = 'ok' | 'not-member' | 'repairing';
 
 export interface ProbeReply {
@@ -35,13 +42,16 @@ export interface ProbeReply {
   readonly logStart: EntryId;
   /** The highest entry that the scribe knows to be committed, or `ORIGIN` if it knows none. */
   readonly commit: EntryId;
+  /** The newest configuration that the scribe knows. Empty, with the id `ORIGIN`, if its disk cannot read it. */
   readonly configuration: LoggedConfiguration;
+  /** The leader of the scribe's term, and the time since its last message. Null if the scribe has heard none. */
   readonly leader: { readonly identity: WorkerIdentity; readonly term: Term; readonly silentMillis: number } | null;
   /** True if the scribe would refuse to vote now because of a live leader or a lease (R8, R9). */
   readonly leaderLive: boolean;
   readonly storage: StorageState;
 }
 
+/** What a candidate says when it asks for a vote: the term that it wants to lead, and the last entry of its log. */
 export interface Candidacy {
   readonly term: Term;
   readonly incarnation: Incarnation;
@@ -70,7 +80,7 @@ export interface VoteReply {
   readonly tail: EntryId;
 }
 
-/** Leader to scribe or learner: batches after `prev`, or none as a heartbeat (R15). The reply repeats `round` (R19). */
+/** Leader to scribe or learner: the batches that follow the entry `prev`. Without batches, it is a heartbeat. */
 export interface Append {
   readonly kind: 'append';
   readonly term: Term;
@@ -78,9 +88,12 @@ export interface Append {
   readonly prev: EntryId;
   readonly batches: readonly Batch[];
   readonly commit: Index;
+  /** The leader's newest ReadIndex round. By repeating it, a scribe confirms that the sender still leads (R19). */
   readonly round: number;
-  /** If true, reply at once and do not wait until the batches are durable. The leader needs the reply for a read, or to
-   *  find where the logs diverge. A learner replies to an empty append only if `echo` is true. */
+  /**
+   * If true, reply at once and do not wait until the batches are durable. The leader needs the reply for a read, or to
+   * find where the logs diverge. A learner replies to an empty append only if `echo` is true.
+   */
   readonly echo: boolean;
   /** Lease request: vote for nobody else for this many milliseconds (R22). 0: no lease. */
   readonly leaseMillis: number;
@@ -100,10 +113,14 @@ export interface AppendReply {
   readonly round: number;
   /** The lease that the scribe grants the leader (R22): it votes for nobody else for this many milliseconds. */
   readonly leaseMillis: number;
+  /** How long the scribe's last fsync took. Only for metrics. */
   readonly fsyncMicros: number;
 }
 
-/** Scribe to leader: your log contradicts an entry that I know to be committed. Scribes have lost entries (R31). */
+/**
+ * Scribe to leader: the leader's log contradicts an entry that this scribe knows to be committed. That can only happen
+ * if the scribes that elected the leader have lost data. The leader then stops serving (R31).
+ */
 export interface CommitConflict {
   readonly kind: 'commitConflict';
   readonly term: Term;
@@ -112,15 +129,18 @@ export interface CommitConflict {
   readonly committed: EntryId;
 }
 
-/** Asks a scribe for its durable entries after `prev`, up to the entry `asOf` (R6). A scribe that lacks `asOf` refuses,
- *  because its earlier entries may also differ from those of the leader (R16). */
+/**
+ * Asks a scribe for its durable entries after `prev`, up to the entry `asOf`. The scribe sends entries only if its log
+ * contains `prev`, so they continue the reader's log (R6). It must also contain `asOf`: otherwise its entries might
+ * belong to another leader's log than the one that the reader wants (R16).
+ */
 export interface Read {
   readonly kind: 'read';
   readonly request: number;
   readonly prev: EntryId;
   readonly asOf: EntryId | null;
   readonly maxBytes: number;
-  /** Stubs will do for bulk batches that are committed. */
+  /** Set if the reader does not need the content of committed bulk batches, so that stubs are enough. */
   readonly takesStubs?: true;
 }
 
@@ -134,11 +154,16 @@ export interface ReadReply {
    */
   readonly outcome: 'entries' | 'conflict' | 'gone' | 'unable' | 'unknown';
   readonly batches: readonly Batch[];
+  /** With `conflict`: the last entry that both logs may share. With `gone`: the last entry that was dropped. */
   readonly hint: EntryId;
+  /** The highest entry that the scribe knows to be committed. */
   readonly commit: EntryId;
 }
 
-/** Leader to follower: read the log from the scribe `source`. It holds the entry `upTo`, which is committed (R16). */
+/**
+ * Leader to follower: read the log up to the committed entry `upTo` from the scribe `source`. The leader sends this
+ * when it no longer has the entries in memory, or to spare itself the load (R16).
+ */
 export interface Fetch {
   readonly kind: 'fetch';
   readonly term: Term;
@@ -149,10 +174,13 @@ export interface Fetch {
   readonly leaderTimeoutMillis: number;
 }
 
-/** The newest configuration. Any worker may send it to a removed scribe, to say that it is no longer a member (R27). */
+/**
+ * A worker sends the newest configuration to a server that cannot learn it from its own log: a scribe that is new, was
+ * removed (R27) or cannot read its copy, or a follower that is far behind.
+ */
 export interface ConfigurationNotice {
   readonly kind: 'configurationNotice';
-  /** The configuration with the highest `term` wins. Only a leader sends its current term, to overrule the others. */
+  /** A scribe keeps the notice with the highest term. A leader sends its own term, so it overrules other workers. */
   readonly term: Term;
   readonly configuration: LoggedConfiguration;
   readonly committed: boolean;
@@ -200,7 +228,7 @@ export interface IndexReply {
   readonly index: Index | null;
 }
 
-/** Scribe to worker: my clock says so many milliseconds since 1970. It decides timestamps, and nothing in Raft (P34). */
+/** Scribe to worker: the scribe's time of day, in milliseconds since 1970. Used for timestamps, never by Raft (P34). */
 interface Time {
   readonly kind: 'time';
   readonly wallMillis: number;

@@ -25,6 +25,7 @@ export function whyNotQuorums({ commit, vote }: Quorums, size: number): string |
   return null;
 }
 
+/** The sets of voters that must each agree: two in a joint configuration, otherwise one. */
 const sets = (configuration: Configuration): readonly Voters[] =>
   configuration.outgoing === undefined ? [configuration] : [configuration, configuration.outgoing];
 
@@ -34,9 +35,11 @@ function countOf({ scribes }: Voters, holds: (storageUuid: StorageUuid) => boole
   return count;
 }
 
+/** True if the scribes for which `holds` is true include a commit quorum. */
 export const isCommitQuorum = (configuration: Configuration, holds: (storageUuid: StorageUuid) => boolean): boolean =>
   sets(configuration).every((set) => countOf(set, holds) >= commitQuorumOf(set));
 
+/** True if the scribes for which `holds` is true include a vote quorum. */
 export const isVoteQuorum = (configuration: Configuration, holds: (storageUuid: StorageUuid) => boolean): boolean =>
   sets(configuration).every((set) => countOf(set, holds) >= voteQuorumOf(set));
 
@@ -47,7 +50,7 @@ export function commitValue(configuration: Configuration, value: (storageUuid: S
   return reached;
 }
 
-/** Sorts by insertion, highest first. This runs for every commit, and `sort` allocates far more than these few values. */
+/** `commitValue` for one set. It runs for every commit, so it sorts by insertion: `sort` would allocate far more. */
 function reachedIn(set: Voters, value: (storageUuid: StorageUuid) => number): number {
   const values: number[] = [];
   for (const { storageUuid } of set.scribes) {
@@ -60,8 +63,10 @@ function reachedIn(set: Voters, value: (storageUuid: StorageUuid) => number): nu
 }
 
 /**
- * The time of day that a majority of the voters' clocks has reached, and that which a majority has not passed; infinite if too
- * few are heard. Always a majority, since a commit quorum may be one scribe. Beside a single voter, the worker's own clock counts.
+ * Estimates the true time of day from the voters' clocks, so that a minority of wrong clocks cannot decide it. A
+ * majority of the clocks shows `earliest` or later, and a majority shows `latest` or earlier. Both bounds are infinite
+ * if too few clocks are known. This uses a majority and not a commit quorum, which may be a single scribe. If there is
+ * only one voter, the worker's own clock `ownMillis` counts as a second clock.
  */
 export function timeBoundsOf(
   configuration: Configuration,
@@ -96,7 +101,10 @@ export const membersOf = (configuration: Configuration): readonly ScribeMember[]
     ? votersOf(configuration)
     : distinct([...votersOf(configuration), ...configuration.target.scribes]);
 
-/** Where a scribe finds the other members. One that it replaces may have had its address, and is not to be found there. */
+/**
+ * The addresses at which the scribe `storageUuid` finds the other members. Its own address is left out even if another
+ * member has it too: that member is the old disk which this scribe replaces.
+ */
 export function peerAddressesOf(configuration: Configuration, storageUuid: StorageUuid): readonly string[] {
   const members = membersOf(configuration);
   const own = members.find((member) => member.storageUuid === storageUuid);

@@ -14,13 +14,17 @@ export class TermMap {
   /** The last entry that was dropped from the start of the log. The log holds the entries `(base, tail]`. */
   #base: EntryId;
   #runs: TermRun[] = [];
+  /** The last entry of the log. It equals `base` if the log is empty. */
   #tail: EntryId;
 
   constructor(base: EntryId, runs: readonly TermRun[] = [], tailIndex: Index = base.index) {
     this.#base = base;
     this.#runs = [...runs];
     this.#tail = { index: tailIndex, term: runs.at(-1)?.term ?? base.term };
-    assert(runs.length === 0 ? tailIndex === base.index : runs[0]?.firstIndex === base.index + 1, 'runs start at base');
+    assert(
+      runs.length === 0 ? tailIndex === base.index : runs[0]?.firstIndex === base.index + 1,
+      'the first term run begins right after the start of the log',
+    );
   }
 
   get base(): EntryId {
@@ -31,34 +35,40 @@ export class TermMap {
     return this.#tail;
   }
 
+  /** The term of the entry at `index`, which may be `base`. Undefined if the index is outside the log. */
   termAt(index: Index): Term | undefined {
     if (index === this.#base.index) return this.#base.term;
     if (index < this.#base.index || index > this.#tail.index) return undefined;
     return this.#runs[this.#runAt(index)]?.term;
   }
 
+  /** Like `termAt`, for an index that the caller knows to be from `base` to `tail`. */
   idAt(index: Index): EntryId {
     const term = this.termAt(index);
-    assert(term !== undefined, 'index within the log');
+    assert(term !== undefined, 'the index is within the log');
     return { index, term };
   }
 
+  /** True if the log has an entry with this index and term. `base` counts as such an entry. */
   holds(id: EntryId): boolean {
     return this.termAt(id.index) === id.term;
   }
 
   append(count: number, term: Term): void {
-    assert(term >= this.tail.term, 'terms never fall along a log');
+    assert(count >= 0, 'an append never shortens the log');
+    assert(term >= this.#tail.term, 'terms never decrease along a log');
     if (this.#runs.length === 0 || this.#tail.term !== term)
       this.#runs.push({ term, firstIndex: this.#tail.index + 1 });
     this.#tail = { index: this.#tail.index + count, term };
   }
 
+  /** Removes the entry at `from` and all later ones. */
   truncateFrom(from: Index): void {
-    assert(from > this.#base.index, 'the base is never truncated');
+    assert(from > this.#base.index, 'a truncation stays after the start of the log');
     if (from > this.#tail.index) return;
     this.#tail = this.idAt(from - 1);
     while (this.#runs.length > 0 && (this.#runs.at(-1) as TermRun).firstIndex >= from) this.#runs.pop();
+    assert((this.#runs.at(-1) ?? this.#base).term === this.#tail.term, 'the last term run has the term of the tail');
   }
 
   /** Drops the start of the log, up to and including the entry at `index`. That entry becomes the new `base`. */
@@ -74,7 +84,10 @@ export class TermMap {
     this.#runs[0] = { term: (this.#runs[0] as TermRun).term, firstIndex: index + 1 };
   }
 
-  /** The first entry of the first run that cannot be in a log with `id`: of a later term, or with another entry there. */
+  /**
+   * Finds where to truncate this log so that nothing in it contradicts the given entry of another log. That is the
+   * start of the first run that has a later term, or that reaches the entry's index. Null if nothing contradicts it.
+   */
   firstAgainst({ index, term }: EntryId): Index | null {
     const found = this.#runs.find(
       (run, position) => run.term > term || index < (this.#runs[position + 1]?.firstIndex ?? this.#tail.index + 1),
@@ -82,14 +95,18 @@ export class TermMap {
     return found === undefined || this.termAt(index) === term ? null : found.firstIndex;
   }
 
-  /** Drops all entries. The log now starts after `base`, which it did not hold. */
+  /** Drops all entries. The log now starts after `base`, an entry that it did not contain. */
   restart(base: EntryId): void {
+    assert(base.index >= this.#base.index, 'a log never restarts before its old start');
     this.#base = base;
     this.#runs = [];
     this.#tail = { index: base.index, term: base.term };
   }
 
-  /** Guesses the last entry shared with another log, which has entry `id`. At most one guess per term fails (R18). */
+  /**
+   * Returns the last entry that this log may share with another log, which contains the entry `id`. The guess skips a
+   * whole term at a time, so finding the common part takes one round trip per term and not per entry (R18).
+   */
   hintFor(id: EntryId): EntryId {
     const index = Math.min(id.index, this.#tail.index);
     if (index <= this.#base.index) return this.#base;
@@ -102,7 +119,9 @@ export class TermMap {
     return this.#base;
   }
 
+  /** The position in `#runs` of the run that contains `index`. */
   #runAt(index: Index): number {
+    assert(index > this.#base.index && index <= this.#tail.index, 'only an entry of the log has a term run');
     let low = 0;
     let high = this.#runs.length - 1;
     while (low < high) {

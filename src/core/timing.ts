@@ -39,7 +39,10 @@ export interface WorkerTiming {
   readonly leaseMillis?: number | undefined;
 }
 
-/** Assume that a restarted scribe has granted a lease (R10), except in term 1, before any leader was elected. */
+/**
+ * Checks a scribe's timing options. `term` is the term on its disk. A restarted scribe must assume that it has granted
+ * a lease (R10), except in term 1, before any leader was elected.
+ */
 export function scribeTiming(settings: ScribeTiming, term: Term): ScribeOptions {
   return {
     electionTimeoutMinMillis: electionTimeout(settings.electionTimeoutMillis),
@@ -107,5 +110,5 @@ const BOUNDS = {
   maxUnappliedBytes: 64 * MEBIBYTE,
 };
 
-/** For how long a scribe must be dead before a spare replaces it. The default outlasts the restart of a machine. */
+/** How long a scribe must be dead before a spare replaces it. The default outlasts the reboot of a machine. */
 export const REPLACE_AFTER_MILLIS = { min: 5000, default: 10 * 60_000 };

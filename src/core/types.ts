@@ -32,19 +32,28 @@ export const ORIGIN: EntryId = { index: 0, term: 0 };
 export const FIRST_TERM: Term = 1;
 
 /**
- * `skip`: an operator's order that no state machine apply an earlier entry (R33). `codeUpgrade`: an operator's order that another
- * module run the state machine from here on. `synthetic`: the load of a benchmark or a `ReplayNote`, which no state machine sees.
+ * What the entries of a batch are.
+ * - `noop`: the first entry of a leader's term.
+ * - `command`: commands for the state machine.
+ * - `configuration`: the scribes and their quorums.
+ * - `skip`: an operator's order that no state machine apply a certain earlier entry (R33).
+ * - `codeUpgrade`: an operator's order that other code run the state machine from here on.
+ * - `synthetic`: the load of a benchmark, or a `ReplayNote`. No state machine sees these entries.
+ * - a bulk kind: see `BulkKind`.
  */
 export type BatchKind = 'noop' | 'command' | 'configuration' | 'skip' | 'codeUpgrade' | 'synthetic' | BulkKind;
 
-/** Bulk batches hold what only scribes need. `outOfLineValue`: a part of a later command's out-of-line value. `plan`: how to assemble a data blob. */
+/**
+ * Bulk batches carry content that only scribes need, and that ends up in a data blob. The content is either a part of
+ * the out-of-line value of a later command, or a `plan`: instructions for assembling a data blob.
+ */
 export type BulkKind = 'outOfLineValue' | 'plan';
 
 export const isBulk = (kind: BatchKind): kind is BulkKind => kind === 'outOfLineValue' || kind === 'plan';
 
-/** `length` bytes of the data blob with the id `dataBlob`, from the byte `offset` on. */
+/** A range of bytes in a data blob. */
 export interface DataBlobRange {
-  /** The data blob's id. */
+  /** The id of the data blob. */
   readonly dataBlob: number;
   /** Bytes from the start of the data blob's content. */
   readonly offset: number;
@@ -52,19 +61,22 @@ export interface DataBlobRange {
   readonly length: number;
 }
 
-/** True for the kinds that hold what callers propose. The others hold one entry of the cluster's own. */
+/** True for batches that carry what callers propose. Every other batch is one entry that the cluster needs itself. */
 export const isLoad = (kind: BatchKind): boolean => kind === 'command' || kind === 'synthetic' || isBulk(kind);
 
 /** Identifies the code of a state machine by the hash of its bundle, or by its version, as 32 hex digits. */
 export interface MachineCode {
   /**
-   * The file that a bundle was made of. It serves messages, and finding the file for `upgrade-code`; it is no part of the identity of the
-   * state machine. An engine or a state machine of this package has its name here.
+   * The file from which the bundle was made. It appears in messages, and helps to find the file for a code upgrade. It
+   * is not part of the code's identity. For an engine or a built-in state machine, this is its name.
    */
   readonly file: string;
   /** 32 hex digits. */
   readonly hash: string;
-  /** If an operator has upgraded to it: code that command lines may still name, and that is not to be deployed again. */
+  /**
+   * Set if an operator has upgraded to this code by hand. It lists the replaced code, which the workers' command lines
+   * may still name, and which they must not deploy again.
+   */
   readonly overrides?: readonly MachineCode[];
 }
 
@@ -74,36 +86,42 @@ export interface CodeUpgrade {
   readonly from: MachineCode;
   /** The code that applies the entries after it. */
   readonly to: MachineCode;
-  /** The state is not handed over: `to` builds it again from the log, for which it has given the same answers as `from`. */
+  /** Set if `to` does not take over the state, but rebuilds it from the log. It gave the same results in a dry run. */
   readonly replays?: true;
 }
 
-/** What a leader logs so that whoever applies its entries again comes to its answers, or notices that it does not. */
+/** A note that a leader logs, so that a worker that applies the log later can notice if it computes other results. */
 export type ReplayNote =
-  /** Every worker makes a state hash after this entry. The entries after it are answered by this version of Node.js. */
+  /** Every worker computes a state hash after this entry. The leader applies later entries on this Node.js version. */
   | { readonly kind: 'mark'; readonly nodeMajor: number }
-  /** The leader's state hash at the mark in the entry `index`. */
+  /** The state hash that the leader computed at the mark in the entry `index`. */
   | { readonly kind: 'stateHash'; readonly index: Index; readonly results: number; readonly digest: string | null }
-  /** Another version of Node.js takes over. The snapshot up to `index` is truer than what that has computed from the log. */
+  /**
+   * A leader on another version of Node.js takes over. Workers must use the snapshot up to `index`, and not a state
+   * that the new version has computed from older entries.
+   */
   | { readonly kind: 'snapshot'; readonly index: Index }
-  /** The state hash of an engine: hashes of some of its state after the entries before this one, in the engine's own format. */
+  /** The state hash of an engine: hashes of part of its state before this entry, in the engine's own format. */
   | { readonly kind: 'engine'; readonly hashes: Uint8Array };
 
-/** Marks the place in a log at which a restore or a recovery has made a new cluster of an old one's history. */
+/** Marks the place in a log where a restore or a recovery has started a new cluster from an old cluster's history. */
 export interface RestoreMark {
-  /** The last entry that was taken over. What the old cluster logged after it is lost, though its clients may know it. */
+  /** The last entry taken from the old cluster. Its later entries are lost, although clients may have seen them. */
   readonly lastIndex: Index;
-  /** Whether the operator wants nothing to expire, and no timer to fire, until released. */
+  /** True if nothing may expire and no timer may fire until the operator releases the hold. */
   readonly holds: boolean;
 }
 
-/** Stands for any file of a name. */
+/** In place of a `MachineCode.hash`: matches any code with the same file name. */
 export const ANY_HASH = '0'.repeat(32);
 
-/** Whether an order says which state machine the log is for, before any command. */
+/** True for the code upgrade that comes before any command, and only says which state machine the log is for. */
 export const isNamingCommand = ({ from }: CodeUpgrade): boolean => from.hash === ANY_HASH;
 
-/** How much memory a state needs: of its heap, or with the process and a snapshot's copy, of its container. */
+/**
+ * How much memory a state uses. The limit is either the heap's, or the container's. Against the container's limit, the
+ * rest of the process and the copy needed for a snapshot count too.
+ */
 export interface MemoryUse {
   /** Part of `limitBytes` that the state needs. The state machine dies shortly before 1. */
   readonly share: number;
@@ -111,7 +129,7 @@ export interface MemoryUse {
   readonly limitBytes: number;
 }
 
-/** Stands for the whole state of a state machine after the log entry `index`. */
+/** A hash of the whole state of a state machine after the log entry `index`. */
 export interface StateDigest {
   /** The last entry that the state includes. */
   readonly index: Index;
@@ -140,19 +158,19 @@ export interface Batch {
   readonly configuration?: Configuration;
   /** In a batch of kind `skip`: index of the entry that is not to be applied. */
   readonly skipped?: Index;
-  /** Set in a batch of kind `codeUpgrade`. */
+  /** Set in a batch that is a code upgrade. */
   readonly codeUpgrade?: CodeUpgrade;
   /** Set in the no-op that is the last entry of a restore or a recovery. */
   readonly restored?: RestoreMark;
-  /** Set in a synthetic batch that holds one. */
+  /** Set in a synthetic batch that holds a replay note. */
   readonly note?: ReplayNote;
-  /** Set in a bulk batch: the data blob that its content is for. */
+  /** Set in a bulk batch: where in a data blob its content belongs. */
   readonly place?: DataBlobRange;
-  /** Set in a bulk batch that has its content: the same entry without it. */
+  /** Set in a bulk batch that has its content: the same batch without the content. Learners are sent this stub. */
   readonly stub?: Batch;
 }
 
-/** Whether the content of a bulk batch is left out. No scribe may ever be sent such a batch. */
+/** True for a stub: a bulk batch whose content is left out. A scribe must never be sent a stub. */
 export const isStub = ({ place, stub }: Batch): boolean =>
   place !== undefined && place.length > 0 && stub === undefined;
 
@@ -193,13 +211,13 @@ export interface Configuration extends Voters {
   /** Where the cluster archives its log; absent if it does not. */
   readonly archive?: ArchiveSetting;
   /**
-   * The data blobs up to this id are cold: their copies in `archive` were read back and compared while every worker could read it, so
-   * a scribe may lack them. Absent if there are none.
+   * The data blobs up to this id are cold, which means that scribes may delete them. Their copies in `archive` were
+   * read back and verified, at a time when every worker could read the archive. Absent if no data blob is cold.
    */
   readonly coldThrough?: number;
-  /** Set in place of `archive` once that was turned off: log and snapshots still hold what only protocol 19 reads. */
+  /** Set once the archive is turned off. The log and the snapshots still hold data that needs protocol 19 or later. */
   readonly hadArchive?: true;
-  /** Set by a restore or a recovery, until there is an archive: only protocol 19 reads the mark that it has left in the log. */
+  /** Set by a restore or a recovery, until an archive is set. The `RestoreMark` in the log needs protocol 19. */
   readonly wasRestored?: true;
 }
 
@@ -207,11 +225,11 @@ export interface Configuration extends Voters {
 export interface ArchiveSetting {
   /** `s3://…` or the absolute path of a folder; at most 1024 bytes. */
   readonly url: string;
-  /** The fingerprint of the key that seals the archive, as 8 to 64 hex digits; absent if it is not sealed. */
+  /** The fingerprint of the key that encrypts the archive, as 8 to 64 hex digits. Absent if it is not encrypted. */
   readonly keyId?: string;
   /** How far back a restore must be possible, from 1 to 65535 days; absent: nothing is ever removed. */
   readonly retentionDays?: number;
-  /** True if a scribe that is short of space may leave old data blobs to the archive. Absent: the archive is only a backup. */
+  /** True if a scribe that is short of space may delete old data blobs that the archive holds. Absent: backup only. */
   readonly tiering?: boolean;
 }
 
@@ -258,6 +276,12 @@ export const compareIds = (left: EntryId, right: EntryId): number => left.term -
 export const sameId = (left: EntryId, right: EntryId): boolean =>
   left.term === right.term && left.index === right.index;
 
-/** A scribe's own view of its membership. `unsure`: it cannot read the member list on its disk (R29). `ok`: it votes.
- *  `joining`: it is catching up to become a voter. `removed`: a worker told it that it is no longer a member. */
+/**
+ * A scribe's own view of its membership.
+ * - `ok`: it votes.
+ * - `joining`: it is copying the log to become a voter.
+ * - `unsure`: it cannot read the configuration on its disk (R29).
+ * - `removed`: a worker has told it that it is no longer a member.
+ * - `not-member`: its configuration does not list its disk.
+ */
 export type MembershipState = 'unsure' | 'ok' | 'joining' | 'removed' | 'not-member';

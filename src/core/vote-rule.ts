@@ -1,12 +1,19 @@
-/** Decides whether a scribe votes for a candidate. */
+/**
+ * Decides whether a scribe votes for a candidate (Raft §5.2 and §5.4.1). A scribe votes at most once in a term, and
+ * only for a candidate whose log is at least as up to date as its own. So each term has at most one leader, and that
+ * leader has every committed entry.
+ */
+import { assert } from './assert.ts';
 import type { Candidacy, ProbeReply, VoteReason } from './messages.ts';
 import { compareIds, type EntryId, type HardState } from './types.ts';
 
+/** The state of the scribe that is asked for its vote. */
 export interface Voter {
   readonly hardState: HardState;
   readonly tail: EntryId;
   /** True if a live leader or a lease forbids the vote. A leader that asked for this election does not forbid it. */
   readonly leaderLive: boolean;
+  /** True if the scribe's disk is a member of the cluster (R26). */
   readonly storageOk: boolean;
 }
 
@@ -28,10 +35,12 @@ export function decideVote(voter: Voter, request: Candidacy): VoteDecision {
   if (compareIds(request.tail, voter.tail) < 0) {
     return { reason: 'log-behind', hardState: request.term > term ? { term: request.term, votedFor: null } : null };
   }
+  assert(again || request.term > term, 'a scribe votes for only one candidate in a term');
   // Vote for an incarnation, not for a worker id: a restarted worker counts as another candidate (R1).
   return { reason: 'granted', hardState: again ? null : { term: request.term, votedFor: request.incarnation } };
 }
 
+/** True if the scribe that sent this probe reply might grant a vote now. A transfer overrides a live leader. */
 export function couldVote({ leaderLive, storage }: ProbeReply, isTransfer: boolean): boolean {
   return (isTransfer || !leaderLive) && storage !== 'not-member';
 }

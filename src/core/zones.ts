@@ -1,25 +1,25 @@
 /**
- * What the loss of one zone does to the scribes. A zone is a label for servers that can fail together. No quorum counts
- * zones: they only decide which layouts are refused, reported or chosen.
+ * Works out what the loss of one zone would do to the scribes' quorums. A zone is a label for servers that can fail
+ * together. Quorums never count zones. Zones only decide which sets of scribes are refused, reported or preferred.
  */
 import { type MembershipChange, planChange } from './membership.ts';
 import { quorumsOf } from './quorum.ts';
 import type { Configuration, ScribeId, StorageUuid, Voters } from './types.ts';
 
-/** Null: the scribe has no label. Undefined: it has not been asked in time. Either counts as a zone of its own. */
+/** A scribe's zone. Null if it has no label, undefined if its label is not known. Both count as a zone of its own. */
 export type ZoneOf = (storageUuid: StorageUuid) => string | null | undefined;
 
 /** A zone without which no leader can be elected. */
 export interface ZoneRisk {
   readonly zone: string;
   readonly scribes: readonly ScribeId[];
-  /** How many scribes too few are left for a vote quorum, which is never smaller than a commit quorum. */
+  /** How many scribes a vote quorum lacks without this zone. A commit quorum is never larger than a vote quorum. */
   readonly shortfall: number;
   /** True if the zone has a commit quorum, so that an acknowledged entry may be nowhere else. */
   readonly commitsAlone: boolean;
 }
 
-/** The worst first. */
+/** Returns the zones without which no leader can be elected, the worst one first. */
 export function risksOf(voters: Voters, zoneOf: ZoneOf): ZoneRisk[] {
   const { commit, vote } = quorumsOf(voters);
   const zones = new Set(voters.scribes.flatMap(({ storageUuid }) => zoneOf(storageUuid) ?? []));
@@ -42,8 +42,8 @@ export function describeRisk(voters: Voters, { zone, scribes, commitsAlone }: Zo
 }
 
 /**
- * Says how a change makes the loss of a zone worse than it is now. Null if it does not, so that a bad layout can be
- * fixed step by step, and if the change is refused or done anyway.
+ * Says how a change would make the loss of a zone worse than it is now. Returns null if it would not, so that a bad
+ * layout can be fixed step by step. Also returns null if the change would be refused anyway, or is already done.
  */
 export function whyWorse(configuration: Configuration, change: MembershipChange, zoneOf: ZoneOf): string | null {
   const plan = planChange(configuration, change);

@@ -1,9 +1,30 @@
 /**
- * A scribe stores the log and votes, but never leads. Term, vote and entries are durable before the scribe sends a
- * message that depends on them (R3). An acknowledgement covers only durable entries that equal the leader's log (R14).
- * After the term rises, nothing is acknowledged in the old term (R4). Invalid messages never cause a crash.
+ * The protocol logic of a scribe. A scribe is the half of a Raft server that needs a disk: it stores the log and votes.
+ * It never leads and never applies an entry; workers do that (see ../worker/core.ts).
+ *
+ * `ScribeCore` does no I/O and reads no clock. The driver (node/scribe/driver.ts) calls `step` with one event, such as
+ * a message or a completed write, and carries out the returned effects. The core holds no entries, only their terms.
+ * It updates its state as soon as it asks for a write, and learns from a later `durable` event that the write is on
+ * disk. Every reply that depends on a write waits for that event.
+ *
+ * A scribe has four jobs:
+ * - It stores the batches that the leader appends, and acknowledges them (log.ts, current-leader.ts).
+ * - It answers the probes and vote requests of candidates (../vote-rule.ts, hard-state.ts, own-membership.ts).
+ * - It serves its log to workers and scribes that catch up (donor.ts).
+ * - It copies entries from other scribes, when it is far behind (fetch.ts) or its disk is damaged (repair.ts).
+ *
+ * Most appends never reach `step`. While the scribe simply follows its leader, the driver hands the leader's link to
+ * native code, the fast path. `grant` gives that code the core's state, and `absorb` takes over what it has done.
+ *
+ * Guarantees:
+ * - Term and vote are durable before the scribe sends a message that depends on them (R3).
+ * - An acknowledgement covers only entries that are durable and known to equal the leader's (R14).
+ * - After the term has risen, nothing is acknowledged in the old term (R4).
+ * - An entry that the scribe knows to be committed is never truncated for a leader (R31).
+ * - A message that makes no sense is ignored or refused. It never makes an assertion fail.
  */
 
+import { assert } from '../assert.ts';
 import type {
   FastPathGrant,
   FastPathProgress,
@@ -56,16 +77,24 @@ export class ScribeCore {
   readonly #reads: ScribeReads;
   readonly #fetch: ScribeFetch;
   readonly #repair: ScribeRepair;
+  /** The peers that have a link to this scribe now. */
   readonly #peers = new Map<PeerKey, Peer>();
   readonly #hardState: OwnHardState;
   readonly #heard: CurrentLeader;
   readonly #maxLeaseMillis: number;
+  /**
+   * The highest entry known to be committed. Its index never decreases and is never before the start of the log. It
+   * lies beyond the end of the log only if the disk has lost entries.
+   */
   #commit: EntryId;
   /** Vote requests that wait until no writes are in progress (R4). Oldest first, one per candidate. */
   #waitingVotes: { from: PeerKey; request: VoteRequest | TransferVoteRequest }[] = [];
+  /** The highest index acknowledged to the current leader. 0 for a new leader. Avoids repeated acknowledgements. */
   #acknowledged: Index = 0;
   #disbelieved: WorkerIdentity | null = null;
+  /** How long the last fsync took. Replies report it for the leader's metrics. */
   #fsyncMicros = 0;
+  /** Effects of the current step. Both lists are empty between steps. */
   #sends: Send[] = [];
   #repairs: readonly Batch[] = [];
   #now: number;
@@ -81,7 +110,8 @@ export class ScribeCore {
     this.#maxLeaseMillis = options.maxLeaseMillis;
     this.#commit = start.commit.index < start.logStart.index ? start.logStart : start.commit;
     this.#now = now;
-    // A disk stores snapshots only as a member's, so the scribe need not know its configuration to go by this one.
+    // A crash may have come between storing a snapshot and dropping the entries that it covers, so drop them now.
+    // Membership need not be checked: the snapshot was only stored because this disk was a member.
     if (start.snapshot !== null) this.#dropCovered(start.snapshot);
   }
 
@@ -107,48 +137,57 @@ export class ScribeCore {
   get membershipState(): MembershipState {
     return this.#membership.membershipState;
   }
-  /** True if this disk may store log entries and snapshots. A disk that is no member's must not come to count (R26). */
+  /** True if this disk may store entries and snapshots. A disk that is no member must not collect a log (R26). */
   get mayStore(): boolean {
     return this.#membership.mayStore;
   }
-  /** False if the snapshot contradicts an entry that this scribe knows to be committed, or may not be stored here. */
+  /** True if the scribe may adopt this snapshot. False if it is outdated, or contradicts a committed entry. */
   takes({ id }: SnapshotBase): boolean {
     const { terms } = this.#log;
-    // Terms never decrease along a log, so a later entry of an earlier term is of another log.
+    // Terms never decrease along a log. So a snapshot with a later index but an earlier term is from another log.
     const isSound = id.index > this.#commit.index ? id.term >= this.#commit.term : terms.holds(id);
     return this.mayStore && isSound && id.index >= terms.base.index && !this.#jumpsTooFar(id.term);
   }
+  /** The current leader, if it has a link to this scribe. */
   get leader(): WorkerIdentity | null {
     const leader = this.#heard.leader;
     return leader?.linked === true ? leader.identity : null;
   }
-  /** How well this scribe follows its leader; null without a link to one. `agreed`: what it may acknowledge. */
+  /** Progress in following the leader; null without a link to one. `agreed` is the last index to acknowledge. */
   get following(): (Pick<Leader, 'heardAt' | 'leaderTimeoutMillis' | 'commit'> & { readonly agreed: Index }) | null {
     const { leader } = this.#heard;
     return leader?.linked === true ? { ...leader, agreed: this.#agreed(leader).index } : null;
   }
-  /** The worker that last named a term too far ahead to be believed (P26); null if none did. */
+  /** The last worker whose message was ignored because its term was implausibly far ahead (P26), or null. */
   get disbelieved(): WorkerIdentity | null {
     return this.#disbelieved;
   }
+  /** The ranges of log indexes that the disk cannot read and that are not repaired yet. */
   get damaged(): readonly { readonly from: Index; readonly to: Index }[] {
     return this.#repair.damaged;
   }
+  /** The time at which the driver must send the next `tick`. Infinite if no timeout is running. */
   get wakeAt(): number {
     return Math.min(this.#fetch.wakeAt, this.#repair.wakeAt, this.#heard.wakeAt);
   }
 
-  /** The leader whose appends a fast path may take until the next step. Null unless the scribe just follows it, without a gap. */
+  /**
+   * The leader whose appends the fast path may take until the next step. The fast path can only extend the log within
+   * one term. So this is null unless the log ends with entries of that leader, and the scribe has nothing else to do.
+   */
   get fastPathLeader(): Readonly<Leader> | null {
     const { leader } = this.#heard;
     if (leader?.linked !== true || leader.term !== this.#commit.term || !this.#membership.mayStore) return null;
     if (leader.matched.index !== this.#log.tail.index || leader.term !== this.#log.durableTail.term) return null;
+    if (leader.term !== this.#log.tail.term) return null;
     const isBusy = this.#waitingVotes.length > 0 || this.#fetch.isActive || this.#repair.damaged.length > 0;
     return isBusy || !this.#hardState.isDurable ? null : leader;
   }
 
-  /** The state from which a fast path goes on. `unfinished`: the writes that are not durable yet. */
+  /** The state from which the fast path continues. `unfinished` lists the journal writes that are not durable yet. */
   grant(leader: Readonly<Leader>, unfinished: readonly { write: number; writeSequence: number }[]): FastPathGrant {
+    assert(leader === this.#heard.leader, 'the fast path serves the current leader');
+    assert(this.#hardState.isDurable, 'the fast path starts only when term and vote are durable');
     return {
       term: leader.term,
       incarnation: leader.identity.incarnation,
@@ -165,11 +204,15 @@ export class ScribeCore {
   }
 
   /**
-   * Takes over what a fast path has done, as if the core had done it. Must come before the next step. Each of its writes gets
-   * the next number, and those up to `durableWrite` are durable. `now` must not be earlier than the report.
+   * Updates the core with what the fast path has done, as if the core had done it. Call it before the next step. Each
+   * reported write gets the next write number, and the writes up to `durableWrite` are durable. `now` must not be
+   * earlier than the time of the report.
    */
   absorb(progress: FastPathProgress, durableWrite: number, now: number): void {
-    const leader = this.#heard.leader as Leader;
+    const { leader } = this.#heard;
+    assert(leader !== null, 'the leader stays the same while the fast path runs');
+    assert(progress.commit >= this.#commit.index, 'the fast path never lowers the commit index');
+    assert(progress.acknowledged >= this.#acknowledged, 'the fast path never takes an acknowledgement back');
     const { term, leaseMillis } = leader;
     const { heard, round } = progress;
     for (const { tail } of progress.writes) this.#log.extend(tail, term);
@@ -181,7 +224,10 @@ export class ScribeCore {
     this.#fsyncMicros = progress.fsyncMicros;
   }
 
+  /** Handles one event, and returns what the driver must do. `now` is a time on a monotonic clock. */
   step(event: ScribeEvent, now: number): ScribeEffects {
+    const termBefore = this.#hardState.current.term;
+    const commitBefore = this.#commit.index;
     this.#now = now;
     let reads: readonly ReadLog[] = [];
     switch (event.kind) {
@@ -229,10 +275,23 @@ export class ScribeCore {
     this.#acknowledge();
     this.#sends.push(...this.#fetch.poll(this.#now, this.#log.drained));
     if (this.#repair.damaged.length > 0) this.#sends.push(...this.#repair.poll(this.#now, this.#membership.others));
+    this.#assertInvariants(termBefore, commitBefore);
     const effects = { persists: this.#log.takePersists(), sends: this.#sends, reads, repairs: this.#repairs };
     this.#sends = [];
     this.#repairs = [];
     return effects;
+  }
+
+  /** Checks the state at the end of each step, before any effect of that step leaves the core. */
+  #assertInvariants(termBefore: Term, commitBefore: Index): void {
+    const { term } = this.#hardState.current;
+    assert(term >= termBefore, "a scribe's term never decreases");
+    assert(this.#commit.index >= commitBefore, "a scribe's commit index never decreases");
+    assert(this.#commit.index >= this.#log.terms.base.index, 'a scribe drops only committed entries');
+    const { leader } = this.#heard;
+    if (leader === null) return;
+    assert(leader.term === term, 'a scribe follows only the leader of its current term');
+    assert(leader.matched.index <= this.#log.tail.index, "entries that match the leader's log are in the log");
   }
 
   #receive(from: PeerKey, message: Message): readonly ReadLog[] {
@@ -291,6 +350,7 @@ export class ScribeCore {
     if (this.#heard.linkDown(from, this.#now)) this.#announceLeaderGone();
   }
 
+  /** Tells all workers that the leader's link has closed, so that they need not wait for a timeout (R9). */
   #announceLeaderGone(): void {
     this.#sends.push(...announceLeaderGone(this.#peers, this.#answerProbe(0)));
   }
@@ -316,12 +376,15 @@ export class ScribeCore {
 
   #onVote(from: PeerKey, request: VoteRequest | TransferVoteRequest): void {
     const candidate = this.#workerOf(from);
-    if (candidate?.incarnation !== request.incarnation || this.#isBeyondReach(request.term, candidate)) return;
+    if (candidate?.incarnation !== request.incarnation || this.#rejectsFarTerm(request.term, candidate)) return;
     this.#waitingVotes = this.#waitingVotes.filter((waiting) => waiting.from !== from);
     this.#waitingVotes.push({ from, request });
   }
 
-  /** Answers vote requests once no disk write is in progress (R4). While a leader is live, refuses them at once. */
+  /**
+   * Answers the waiting vote requests once no write is in progress, so that the candidate's log is compared with the
+   * log on disk (R4). While a leader is live, the answer is a refusal, which need not wait.
+   */
   #answerVotes(): void {
     for (let next = this.#waitingVotes[0]; next !== undefined; next = this.#waitingVotes[0]) {
       const { from, request } = next;
@@ -333,7 +396,12 @@ export class ScribeCore {
         { hardState: this.#hardState.current, tail: this.#log.tail, leaderLive, storageOk: this.#membership.isMember },
         request,
       );
+      assert(reason !== 'granted' || this.#log.drained, 'a vote is granted only when no write is in progress');
       if (hardState !== null) this.#adopt(hardState);
+      assert(
+        reason !== 'granted' || this.#hardState.current.votedFor === request.incarnation,
+        'a granted vote is recorded in the hard state',
+      );
       const reply = { kind: 'voteReply', requestTerm: request.term, reason, tail: this.#log.tail } as const;
       this.#sendDurably(from, { ...reply, term: this.#hardState.current.term });
     }
@@ -359,15 +427,17 @@ export class ScribeCore {
     if (leader !== null) this.#reply(leader);
   }
 
+  /** Checks the sender of an append. Returns the leader, or null if the append must not be stored. */
   #heardLeader(from: PeerKey, message: Append): Leader | null {
     const identity = this.#workerOf(from);
-    if (identity?.incarnation !== message.incarnation || this.#isBeyondReach(message.term, identity)) return null;
+    if (identity?.incarnation !== message.incarnation || this.#rejectsFarTerm(message.term, identity)) return null;
     if (!this.#membership.mayStore) {
-      // This disk has lost the cluster configuration. A probe reply says so, and the leader sends it again (R29).
-      if (this.#membership.wantsWord) this.#send(from, this.#answerProbe(0));
+      // If the disk cannot read its configuration, a probe reply tells the leader, which then sends a copy (R29).
+      if (this.#membership.needsConfiguration) this.#send(from, this.#answerProbe(0));
       return null;
     }
     if (message.term < this.#hardState.current.term) {
+      // The reply carries the newer term, which makes the outdated leader step down.
       this.#sendDurably(from, this.#appendReply(message.incarnation, ORIGIN, null, message.round));
       return null;
     }
@@ -379,6 +449,7 @@ export class ScribeCore {
 
   /** Accepts the sender as the leader of `term`. Returns null if another worker already leads in that term (R1). */
   #recognise(from: PeerKey, identity: WorkerIdentity, term: Term): Leader | null {
+    assert(term >= this.#hardState.current.term, 'the leader of an older term is never accepted');
     if (term > this.#hardState.current.term) this.#adopt({ term, votedFor: null });
     const { leader } = this.#heard;
     if (leader?.term === term) return leader.key === from ? leader : null;
@@ -388,8 +459,12 @@ export class ScribeCore {
     return fresh;
   }
 
-  /** Stores batches of the leader's log, sent by the leader or by another scribe (R16). Returns how many are new. */
+  /**
+   * Stores batches of the leader's log that follow the entry `prev`. They come from the leader, or from another scribe
+   * (R16). Returns how many batches were new, or 'conflict' if this log lacks `prev`.
+   */
   #accept(leader: Leader, prev: EntryId, batches: readonly Batch[]): number | 'conflict' {
+    assert(leader.term === this.#hardState.current.term, 'entries are stored only for the leader of the current term');
     if (prev.index <= this.#log.terms.base.index && this.#log.contradictsStart(prev, batches)) {
       this.#reportCommitConflict(leader);
       return 0;
@@ -397,7 +472,8 @@ export class ScribeCore {
     const match = matchBatches(this.#log.terms, prev, batches);
     if (match.kind === 'conflict') return 'conflict';
     if (match.truncateFrom !== null) {
-      if (match.truncateFrom <= leader.matched.index) return 0; // never truncate entries that equal the leader's log
+      // A leader never changes its own log, so a message that replaces entries of this same leader is faulty.
+      if (match.truncateFrom <= leader.matched.index) return 0;
       if (match.truncateFrom <= this.#commit.index) {
         this.#reportCommitConflict(leader);
         return 0;
@@ -419,26 +495,31 @@ export class ScribeCore {
     this.#send(key, { kind: 'commitConflict', term, incarnation: identity.incarnation, committed: this.#commit });
   }
 
-  #learnCommit(leader: Leader, message: Append, fresh: boolean): void {
+  /** Raises the commit index to the leader's, but only over entries that are known to equal the leader's. */
+  #learnCommit(leader: Leader, message: Append, hasNewBatches: boolean): void {
     const commit = Math.min(message.commit, leader.matched.index);
     if (commit <= this.#commit.index) return;
     this.#commit = this.#log.terms.idAt(commit);
     // Save the commit index on disk, but not for an append that only confirms a read: reads must not cause writes.
-    if (fresh || !message.echo) this.#log.saveCommitHint(this.#commit);
+    if (hasNewBatches || !message.echo) this.#log.saveCommitHint(this.#commit);
   }
 
-  /** Drops the log entries that a snapshot on this disk covers. They were committed, whatever this log holds there. */
+  /** Drops the entries that a snapshot on this disk covers. The snapshot is committed, so it wins over the log. */
   #dropCovered(snapshot: SnapshotBase): void {
     const { id } = snapshot;
     if (id.index < this.#log.terms.base.index) return;
-    // There has been a leader in the snapshot's term. Obey no earlier one, whose log may lack what the snapshot covers.
+    // The snapshot's term has had a leader. Move to that term, since an earlier leader may lack the snapshot's entries.
     if (id.term > this.#hardState.current.term) this.#adopt({ term: id.term, votedFor: null });
     if (id.index > this.#commit.index) this.#commit = id;
     this.#log.startAfter(snapshot);
+    // Only a faulty peer sends a snapshot that replaces entries of the current leader. Nothing is known to match then.
+    const { leader } = this.#heard;
+    if (leader !== null && leader.matched.index > this.#log.tail.index) leader.matched = ORIGIN;
     this.#repair.forgetDropped();
     this.#fetch.stop();
   }
 
+  /** The leader says to copy the log up to `message.upTo` from another scribe, unless this log has that entry. */
   #onFetch(from: PeerKey, message: Fetch): void {
     const { leader } = this.#heard;
     if (leader?.key !== from || leader.term !== message.term || message.term !== this.#hardState.current.term) return;
@@ -447,16 +528,19 @@ export class ScribeCore {
     const { terms } = this.#log;
     if (this.#log.contradictsStart(message.upTo, [])) this.#reportCommitConflict(leader);
     else if (message.upTo.index < terms.base.index || terms.holds(message.upTo)) {
-      // Log Matching: all earlier entries are equal, too.
+      // Two logs that share an entry also share all entries before it (Log Matching).
       if (message.upTo.index > leader.matched.index) leader.matched = message.upTo;
       this.#reply(leader);
     } else this.#fetch.start(message, this.#now);
   }
 
-  /** The last entry that may be acknowledged. Damaged uncommitted entries must not count towards a commit (R29). */
+  /**
+   * The last entry that may be acknowledged: it is durable, equals the leader's, and no uncommitted entry up to it is
+   * damaged. A copy that cannot be read must not count towards a commit (R29).
+   */
   #agreed(leader: Leader): EntryId {
     const { terms, durableTail } = this.#log;
-    // A snapshot covers this entry, and more. Whether the leader's log holds the rest is not known yet.
+    // A snapshot has moved the start of the log past the matched entry. The leader's log may not reach that far.
     if (leader.matched.index < terms.base.index) return leader.matched;
     const held = Math.min(leader.matched.index, durableTail.index);
     const lost = this.#repair.firstIn(this.#commit.index + 1, held);
@@ -466,6 +550,8 @@ export class ScribeCore {
 
   #reply(leader: Leader): void {
     const agreed = this.#agreed(leader);
+    assert(agreed.index <= this.#log.durableTail.index, 'only durable entries are acknowledged');
+    assert(agreed.index <= leader.matched.index, "only entries of the leader's log are acknowledged");
     this.#acknowledged = Math.max(this.#acknowledged, agreed.index);
     this.#sendDurably(leader.key, this.#appendReply(leader.identity.incarnation, agreed, null, leader.round));
   }
@@ -489,6 +575,7 @@ export class ScribeCore {
     return { kind: 'appendReply', term, incarnation, durable, conflict, round, leaseMillis, fsyncMicros };
   }
 
+  /** Changes term or vote. A higher term ends everything that was done for the leader of the old term. */
   #adopt(hardState: HardState): void {
     if (hardState.term > this.#hardState.current.term) {
       this.#heard.forget();
@@ -497,15 +584,17 @@ export class ScribeCore {
     this.#hardState.save(hardState);
   }
 
+  /** True if the term is so far ahead that accepting such terms would soon exhaust the range of terms (P26). */
   #jumpsTooFar(term: Term): boolean {
     return term - this.#hardState.current.term > MAX_TERM_JUMP;
   }
 
   /**
-   * True if the term of a worker's message is implausibly far ahead (P26). A scribe that hears no leader may really have missed
-   * so much, so its own term rises as far as is plausible. After some more messages it is near enough.
+   * True if a worker's message must be ignored because its term is implausibly far ahead (P26). A scribe that hears no
+   * leader may really be that far behind. So it raises its own term by the largest plausible step, and after a few
+   * more messages it is close enough to accept them.
    */
-  #isBeyondReach(term: Term, worker: WorkerIdentity): boolean {
+  #rejectsFarTerm(term: Term, worker: WorkerIdentity): boolean {
     if (!this.#jumpsTooFar(term)) return false;
     this.#disbelieved = worker;
     const { term: own } = this.#hardState.current;

@@ -1,7 +1,9 @@
 /**
- * The current leader, as a scribe sees it. While that leader is live or holds a lease (R22), the scribe votes for
- * nobody else (R8). The scribe also tells the workers when a leader appears and when it is gone (R9).
+ * The current leader, as a scribe sees it. A worker that is cut off from a healthy leader must not be able to depose
+ * that leader. So the scribe votes for nobody else while the leader is live (R8) or holds a lease (R22). The scribe
+ * also tells the workers when a leader appears and when its link closes, so a failover need not wait for a timeout (R9).
  */
+import { assert } from '../assert.ts';
 import type { Peer, ScribeOptions, Send } from '../effects.ts';
 import { MAX_LEADER_TIMEOUT_MILLIS } from '../limits.ts';
 import type { Append, PeerKey, ProbeReply } from '../messages.ts';
@@ -11,19 +13,23 @@ export interface Leader {
   readonly key: PeerKey;
   readonly identity: WorkerIdentity;
   readonly term: Term;
+  /** When the leader's last message arrived. */
   heardAt: number;
+  /** False while the leader's link is closed. The leader does not count as live then. */
   linked: boolean;
-  /** Up to this entry, the scribe's log is known to equal the leader's log in this term. */
+  /** Up to this entry, the scribe's log is known to equal the leader's. It is never beyond the end of the log. */
   matched: EntryId;
-  /** The commit index that this leader has told. The scribe may lack entries up to it. */
+  /** The commit index that the leader last reported. The scribe may lack entries up to it. */
   commit: Index;
+  /** The highest ReadIndex round that the leader has sent (R19). It never decreases. Replies repeat it. */
   round: number;
   /** The lease that the scribe last granted this leader, in milliseconds (R22). */
   leaseMillis: number;
+  /** How long after `heardAt` the leader still counts as live. */
   leaderTimeoutMillis: number;
 }
 
-/** What each append tells of its leader. */
+/** The fields of an append that describe the leader, as opposed to its log. */
 type Heard = Pick<Append, 'term' | 'commit' | 'round' | 'leaseMillis' | 'leaderTimeoutMillis'>;
 
 type Peers = ReadonlyMap<PeerKey, Peer>;
@@ -34,7 +40,9 @@ type Peers = ReadonlyMap<PeerKey, Peer>;
  */
 class VotePromise {
   readonly #maxMillis: number;
+  /** When the promise ends. It never moves to an earlier time. */
   #until = Number.NEGATIVE_INFINITY;
+  /** Term of the leader that got the promise. Only that leader or a later one can release the scribe from it. */
   #term: Term;
 
   /** `term` was recovered from disk. A lease from before the restart belongs to this term or an earlier one. */
@@ -55,6 +63,7 @@ class VotePromise {
   give(askedMillis: number, term: Term, now: number): void {
     const millis = this.allowed(askedMillis);
     if (millis === 0) return;
+    assert(term >= this.#term, 'no lease is granted to an earlier leader than the last one');
     this.#until = Math.max(this.#until, now + millis);
     this.#term = term;
   }
@@ -89,13 +98,16 @@ export class CurrentLeader {
     return (askedIn === null && this.#isLive(now)) || this.#promise.forbids(askedIn, now);
   }
 
+  /** The leader as a probe reply describes it. */
   shown(now: number): ProbeReply['leader'] {
     if (this.#leader === null) return null;
     const { identity, term, heardAt } = this.#leader;
     return { identity, term, silentMillis: Math.max(0, now - heardAt) };
   }
 
+  /** Notes the first message of a new leader. */
   record(key: PeerKey, identity: WorkerIdentity, term: Term, now: number): Leader {
+    assert(this.#leader === null, 'a scribe accepts only one leader in a term');
     const leaderTimeoutMillis = this.#leaderTimeoutMillis;
     this.#leader = {
       key,
@@ -112,7 +124,9 @@ export class CurrentLeader {
     return this.#leader;
   }
 
+  /** Notes an append of the current leader, which keeps the leader live and renews its lease. */
   hear(leader: Leader, { commit, round, leaseMillis, leaderTimeoutMillis, term }: Heard, now: number): void {
+    assert(leader === this.#leader && term === leader.term, 'only the current leader renews its timeout and lease');
     leader.heardAt = now;
     // The leader sets its own heartbeat interval. A timeout shorter than that would expire between heartbeats (R8).
     leader.leaderTimeoutMillis = Math.max(
@@ -144,16 +158,19 @@ export class CurrentLeader {
     return false;
   }
 
+  /** Returns true if the leader's link is closed and its lease has just ended, so that the workers must be told. */
   tick(now: number): boolean {
     if (now < this.#noticeAt) return false;
     this.#noticeAt = Number.POSITIVE_INFINITY;
     return this.#leader?.linked === false;
   }
 
+  /** Tells a worker that has just connected who leads. */
   welcome(to: PeerKey, peer: Peer, now: number): readonly Send[] {
     return peer.role === 'worker' && this.#isLive(now) ? this.#notices([to]) : [];
   }
 
+  /** Tells all other workers who leads. */
   announce(peers: Peers): readonly Send[] {
     return this.#notices(workersOf(peers).filter((to) => to !== this.#leader?.key));
   }

@@ -1,8 +1,10 @@
 /**
- * Serves this scribe's durable log to workers and scribes that catch up (R6, R16). If the disk cannot read the next
- * entries, the reply says so. It never claims that the log ends there (R29).
+ * Serves this scribe's durable log to workers and scribes that catch up. A reader names the entry before the entries
+ * that it wants, and gets entries only if this log contains that entry (R6). If the disk cannot read the next entries,
+ * the reply says so. It never claims that the log ends there, or a candidate could skip a committed entry (R29).
  */
 
+import { assert } from '../assert.ts';
 import type { ReadLog, Send } from '../effects.ts';
 import { MAX_CATCH_UP_READS } from '../limits.ts';
 import type { PeerKey, Read, ReadReply } from '../messages.ts';
@@ -13,15 +15,18 @@ import type { ScribeRepair } from './repair.ts';
 /** Maximum size in bytes of the log entries in one reply, even if the reader asks for more. */
 const MAX_READ_BYTES = 4 * 1024 * 1024;
 
+/** A peer's request whose journal read is in progress. */
 interface Pending {
   readonly to: PeerKey;
   readonly read: Read;
+  /** `ScribeLog.truncations` when the read began. If it has changed, the result may hold replaced entries. */
   readonly truncations: number;
 }
 
 export class ScribeReads {
   readonly #log: ScribeLog;
   readonly #repair: ScribeRepair;
+  /** By the token of the journal read. At most `MAX_CATCH_UP_READS` for each peer. */
   readonly #pending = new Map<number, Pending>();
   #nextToken = 1;
 
@@ -37,7 +42,7 @@ export class ScribeReads {
       read: null,
     });
     const { terms, durableTail } = this.#log;
-    // Also if this log starts after another entry with that index: nothing before it can tell where the logs part.
+    // If the logs differ at the very start of this log, no earlier entry is left to offer as a hint. Report `gone`.
     const isAtStart = read.prev.index === terms.base.index && !terms.holds(read.prev);
     if (read.prev.index < terms.base.index || isAtStart) return now('gone', terms.base);
     if (read.asOf !== null && !this.#holdsDurably(read.asOf)) return now('unable');
@@ -53,10 +58,13 @@ export class ScribeReads {
     this.#pending.set(token, { to, read, truncations: this.#log.truncations });
     const maxBytes = Math.min(read.maxBytes, MAX_READ_BYTES);
     const range = { token, from: read.prev.index + 1, to: damaged === null ? last : damaged - 1, maxBytes };
-    // A worker may have to replicate what is not committed, once it leads. It cannot do that with a stub.
+    assert(range.from > terms.base.index && range.from <= range.to, 'a read covers entries that are in the log');
+    assert(range.to <= durableTail.index, 'only durable entries are served');
+    // Only committed batches may be stubs. A worker that becomes leader must replicate the others with their content.
     return { send: null, read: read.takesStubs === true ? { ...range, stubsThrough: commit.index } : range };
   }
 
+  /** Turns the result of a journal read into the reply. Returns nothing if the reader's link has ended meanwhile. */
   answer(token: number, batches: readonly Batch[], commit: EntryId): readonly Send[] {
     const pending = this.#pending.get(token);
     if (pending === undefined) return [];
@@ -66,6 +74,7 @@ export class ScribeReads {
     return [{ to: pending.to, message }];
   }
 
+  /** Forgets the reads of a peer whose link has closed or was replaced. */
   forget(peer: PeerKey): void {
     for (const [token, pending] of this.#pending) if (pending.to === peer) this.#pending.delete(token);
   }

@@ -1,8 +1,11 @@
 /**
- * Copies from another scribe the batches that the leader no longer has in memory. That scribe must hold the entry that
- * the leader named (R16). Each chunk must be durable before the next is requested, to bound memory.
+ * Copies entries from another scribe, when this scribe is so far behind that the leader no longer has them in memory
+ * (R16). The leader names a source and a committed entry `upTo`. The source answers only if its log contains `upTo`,
+ * so everything it sends belongs to the leader's log. To bound memory, each chunk must be durable before the next one
+ * is requested. If anything goes wrong, the fetch just ends, and the leader names another source.
  */
 
+import { assert } from '../assert.ts';
 import type { ScribeOptions, Send } from '../effects.ts';
 import { type Fetch, type PeerKey, type ReadReply, scribeKey } from '../messages.ts';
 import { type Batch, type EntryId, lastIndex, sameId } from '../types.ts';
@@ -14,7 +17,9 @@ const CHUNK_BYTES = 128 * 1024;
 interface Task {
   readonly source: PeerKey;
   readonly upTo: EntryId;
+  /** The entry after which the next chunk begins. It steps back until the source's log contains it. */
   prev: EntryId;
+  /** Number of the request that awaits its reply. Null if the next request has not been sent yet. */
   request: number | null;
   /** When to stop waiting for this scribe. The leader then names another scribe to read from. */
   deadline: number;
@@ -55,10 +60,12 @@ export class ScribeFetch {
     if (this.#task?.source === peer) this.#task.request = null;
   }
 
+  /** Part of a large reply has arrived, so the source is alive and gets a new deadline. */
   moving(from: PeerKey, now: number): void {
     if (this.#task?.source === from) this.#task.deadline = now + this.#timeoutMillis;
   }
 
+  /** Returns the batches to store and the entry before them. Null if the reply has none that can be used. */
   receive(from: PeerKey, reply: ReadReply, now: number): { prev: EntryId; batches: readonly Batch[] } | null {
     const task = this.#task;
     if (task === null || task.source !== from || task.request !== reply.request) return null;
@@ -73,10 +80,12 @@ export class ScribeFetch {
     }
     const last = batches[batches.length - 1] as Batch;
     const { prev } = task;
+    assert(lastIndex(last) <= task.upTo.index, 'a fetch stops at the entry that the leader named');
     task.prev = { index: lastIndex(last), term: last.term };
     return { prev, batches };
   }
 
+  /** Returns the next request, if one is due. `drained` is true if no journal write is in progress. */
   poll(now: number, drained: boolean): readonly Send[] {
     const task = this.#task;
     if (task === null) return [];

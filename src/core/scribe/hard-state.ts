@@ -1,5 +1,9 @@
-/** A scribe's term and vote. Replies that depend on them are held back until both are durable (R3). */
+/**
+ * A scribe's term and vote. If the scribe announced either and then forgot it in a crash, it could vote twice in one
+ * term. So replies that depend on them are held back here until both are durable (R3).
+ */
 
+import { assert } from '../assert.ts';
 import type { Send } from '../effects.ts';
 import type { HardState } from '../types.ts';
 import type { ScribeLog } from './log.ts';
@@ -8,6 +12,7 @@ const NOTHING: readonly Send[] = [];
 
 export class OwnHardState {
   readonly #log: ScribeLog;
+  /** The newest term and vote, durable or not. The term never decreases, and the vote changes only with the term. */
   #current: HardState;
   /** Number of the journal write that stores the current term and vote. 0 if they were recovered from disk. */
   #hardStateWrite = 0;
@@ -28,18 +33,21 @@ export class OwnHardState {
   }
 
   save(hardState: HardState): void {
-    // After the term rises, the scribe must not acknowledge entries in the old term (R4).
-    if (hardState.term > this.#current.term) this.retract();
+    assert(hardState.term > this.#current.term, 'term and vote are saved only when the term rises');
+    this.retract(); // the scribe must not acknowledge entries in the old term any more (R4)
     this.#current = hardState;
     this.#hardStateWrite = this.#log.saveHardState(hardState);
   }
 
+  /** Returns the reply if it may be sent now. Otherwise keeps it for `release`, and returns nothing. */
   hold(send: Send): readonly Send[] {
     if (this.#hardStateWrite <= this.#log.durableWrite) return [send];
+    assert((this.#held.at(-1)?.write ?? 0) <= this.#hardStateWrite, 'held replies are in the order of their writes');
     this.#held.push({ write: this.#hardStateWrite, send });
     return [];
   }
 
+  /** Drops the held acknowledgements, but not the held vote replies. Returns true if there were any. */
   retract(): boolean {
     const kept = this.#held.filter(({ send }) => send.message.kind !== 'appendReply');
     const any = kept.length < this.#held.length;
@@ -47,6 +55,7 @@ export class OwnHardState {
     return any;
   }
 
+  /** Returns the held replies whose term and vote have become durable. */
   release(): readonly Send[] {
     if (this.#held.length === 0) return NOTHING;
     const ready = this.#held.findIndex(({ write }) => write > this.#log.durableWrite);

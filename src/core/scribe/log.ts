@@ -1,7 +1,11 @@
 /**
- * The terms of a scribe's log entries, and how much of the log is durable. Journal writes are numbered 1, 2, 3 … and
- * complete in this order. Entries up to `durableIndex` survive any crash, unless the log is truncated later.
+ * A scribe's view of its log: the term of each entry, the configurations, and how much of the log is durable. The
+ * entries themselves are only in the journal. Each change takes effect here at once and queues a record for the
+ * journal. These writes are numbered 1, 2, 3 … and complete in that order.
+ *
+ * Invariant: `terms.base.index ≤ durableTail.index ≤ tail.index`.
  */
+import { assert } from '../assert.ts';
 import type { Persist, ScribeStart } from '../effects.ts';
 import { TermMap } from '../term-map.ts';
 import {
@@ -17,7 +21,10 @@ import {
   type Term,
 } from '../types.ts';
 
-/** The configuration that was in force where the log starts now: in the snapshot, since its entry was dropped. */
+/**
+ * The configuration in force at the start of the log. Its entry was dropped, so only the snapshot has it. Without that
+ * snapshot, it counts as unreadable.
+ */
 function baseConfiguration({ snapshot, logStart }: ScribeStart): readonly FoundConfiguration[] {
   if (logStart.index === 0) return [];
   const isKnown = snapshot !== null && sameId(snapshot.id, logStart);
@@ -26,12 +33,17 @@ function baseConfiguration({ snapshot, logStart }: ScribeStart): readonly FoundC
 
 export class ScribeLog {
   readonly terms: TermMap;
+  /** Records that the driver has not taken yet. */
   #persists: Persist[] = [];
+  /** Number of the last write that was requested. */
   #written = 0;
+  /** Number of the last write that is durable. It never decreases, and never exceeds `#written`. */
   #durableWrite = 0;
+  /** The entries up to this index survive a crash. A truncation lowers it at once. */
   #durableIndex: Index;
-  /** Appends and truncations in progress: the number of each write, and the end of the log after that write. */
+  /** Appends in progress, oldest first: the number of each write, and how far the log is durable after that write. */
   #inFlight: { write: number; tailIndex: Index }[] = [];
+  /** The configuration at the start of the log, and all configuration entries in it, in ascending order. */
   #configurations: FoundConfiguration[];
   #truncations = 0;
 
@@ -78,6 +90,7 @@ export class ScribeLog {
   }
 
   append(batch: Batch): void {
+    assert(batch.firstIndex === this.tail.index + 1, "a batch directly follows the end of a scribe's log");
     this.terms.append(batch.count, batch.term);
     if (batch.configuration !== undefined) {
       const id = { index: batch.firstIndex, term: batch.term };
@@ -87,18 +100,19 @@ export class ScribeLog {
     this.#inFlight.push({ write: this.#written, tailIndex: this.tail.index });
   }
 
-  /** Notes a write that the journal has taken already, after which the log ends at `tailIndex`. */
+  /** Notes a write that the fast path has already given to the journal. After it, the log ends at `tailIndex`. */
   extend(tailIndex: Index, term: Term): void {
+    assert(term === this.tail.term, 'the fast path extends the log only within the term of its last entry');
     this.terms.append(tailIndex - this.tail.index, term);
     this.#inFlight.push({ write: ++this.#written, tailIndex });
   }
 
-  /** Up to which index the log is durable once this write is. */
+  /** The index up to which the log is durable once the write with this number is durable. */
   tailAfter(write: number): Index {
     return this.#inFlight.findLast((entry) => entry.write <= write)?.tailIndex ?? this.#durableIndex;
   }
 
-  /** True if a log with `prev` and these batches cannot hold what was committed and dropped here. */
+  /** True if a log that has `prev` and these batches cannot contain `terms.base`, the last entry dropped here. */
   contradictsStart(prev: EntryId, batches: readonly Batch[]): boolean {
     const { base } = this.terms;
     const ends = batches.map((batch) => ({ index: lastIndex(batch), term: batch.term }));
@@ -116,6 +130,7 @@ export class ScribeLog {
   }
 
   truncateFrom(from: Index): void {
+    assert(from <= this.tail.index, 'a truncation removes at least one entry');
     this.terms.truncateFrom(from);
     this.#truncations++;
     this.#durableIndex = Math.min(this.#durableIndex, from - 1);
@@ -125,50 +140,61 @@ export class ScribeLog {
   }
 
   /**
-   * Lets the log start after the last entry that a durable snapshot covers. If it starts there already, the snapshot was
-   * damaged and has been stored again, which tells the scribe its configuration again.
+   * Makes the log start after the last entry that a durable snapshot covers. If the log starts there already, a damaged
+   * snapshot has been stored again, and only its configuration is new to the scribe.
    */
   startAfter({ id, configuration }: SnapshotBase): void {
+    assert(id.index >= this.terms.base.index, 'the start of the log never moves back');
     if (!sameId(id, this.terms.base)) this.#dropThrough(id);
     this.#configurations = [configuration, ...this.#configurations.filter((found) => found.id.index > id.index)];
   }
 
   /**
-   * Drops all entries up to `id`. If the log does not hold this entry, all its entries are dropped: it is too short, or was
-   * written by a leader that lost its term. A crash in between does no harm: the scribe finds the snapshot at its next start
-   * and does the same again.
+   * Drops all entries up to `id`. If the log does not contain that entry, the whole log is dropped: it is too short, or
+   * its end comes from a leader that was deposed. A crash between the writes does no harm, because the scribe finds the
+   * snapshot at its next start and does the same again.
    */
   #dropThrough(id: EntryId): void {
     if (this.terms.holds(id)) this.terms.dropThrough(id.index);
     else {
+      // The journal lets a log restart at `id` only if no entry contradicts `id`, so truncate such entries first.
       const against = this.terms.firstAgainst(id);
-      if (against !== null) this.truncateFrom(against); // a log can only start beyond its end if its terms are not later
+      if (against !== null) this.truncateFrom(against);
       this.terms.restart(id);
       this.#truncations++; // a read under way may return entries that are not in the log any more
     }
     // The snapshot is durable, and so is everything that it covers.
     this.#durableIndex = Math.max(this.#durableIndex, id.index);
     for (const entry of this.#inFlight) entry.tailIndex = Math.max(entry.tailIndex, id.index);
+    assert(sameId(this.terms.base, id), 'the log starts right after the snapshot');
+    assert(this.#durableIndex <= this.tail.index, 'a snapshot leaves no durable index beyond the end of the log');
     this.#persist({ kind: 'truncatePrefix', through: id });
   }
 
+  /** Returns the number of the write. */
   saveHardState(hardState: HardState): number {
     return this.#persist({ kind: 'hardState', hardState });
   }
 
   saveCommitHint(commit: EntryId): void {
+    assert(commit.index <= this.tail.index, 'a commit hint names an entry of the log');
     this.#persist({ kind: 'commitHint', commit });
   }
 
+  /** Notes that all writes up to the number `write` are durable. */
   completed(write: number): void {
+    assert(write <= this.#written, 'only a write that was requested becomes durable');
     this.#durableWrite = Math.max(this.#durableWrite, write);
     let done = 0;
     for (const entry of this.#inFlight) {
       if (entry.write > write) break;
+      assert(entry.tailIndex >= this.#durableIndex, 'a completed write never shortens the durable log');
       this.#durableIndex = entry.tailIndex;
       done++;
     }
     this.#inFlight.splice(0, done);
+    assert(this.#durableIndex <= this.tail.index, 'the durable log ends within the log');
+    assert(this.#inFlight.length > 0 || this.#durableIndex === this.tail.index, 'without writes, all is durable');
   }
 
   takePersists(): readonly Persist[] {

@@ -14,6 +14,7 @@ const NO_CONFIGURATION: LoggedConfiguration = { id: ORIGIN, configuration: { scr
 export class OwnMembership {
   readonly #storageUuid: StorageUuid;
   readonly #log: ScribeLog;
+  /** The newest configuration that a worker has sent. It is not stored, and never gives this scribe a vote. */
   #told: ConfigurationNotice | null = null;
 
   constructor(storageUuid: StorageUuid, log: ScribeLog) {
@@ -21,10 +22,12 @@ export class OwnMembership {
     this.#log = log;
   }
 
+  /** The newest readable configuration in the log. Empty if there is none. */
   get logged(): LoggedConfiguration {
     return this.#log.configuration ?? NO_CONFIGURATION;
   }
 
+  /** The newest configuration from the log or from a worker's notice, committed or not. */
   get newest(): LoggedConfiguration {
     const told = this.#told?.configuration;
     return told !== undefined && compareIds(told.id, this.logged.id) > 0 ? told : this.logged;
@@ -45,14 +48,17 @@ export class OwnMembership {
     return !this.#log.isConfigurationLost && this.#isIn(this.logged) && this.#isIn(this.settled);
   }
 
-  /** If the configuration in the scribe's log is unreadable, a worker's copy lets it store, but not vote (R29). */
+  /**
+   * True for a member, and for a new scribe that is copying the log. If the configuration in the log is unreadable, a
+   * worker's copy that lists this scribe lets it store entries, but not vote (R29).
+   */
   get mayStore(): boolean {
     if (this.isMember || isNonVoter(this.newest.configuration, this.#storageUuid)) return true;
     return this.#log.isConfigurationLost && this.#told !== null && this.#isIn(this.#told.configuration);
   }
 
   /** True if a leader must resend the cluster configuration, because this scribe's disk cannot read its own copy. */
-  get wantsWord(): boolean {
+  get needsConfiguration(): boolean {
     return this.#log.isConfigurationLost && !this.mayStore;
   }
 
@@ -63,11 +69,13 @@ export class OwnMembership {
     return this.mayStore ? 'joining' : 'not-member';
   }
 
+  /** The other scribes of the newest configuration. */
   get others(): PeerKey[] {
     const others = membersOf(this.newest.configuration).filter(({ storageUuid }) => storageUuid !== this.#storageUuid);
     return others.map(({ storageUuid }) => scribeKey(storageUuid));
   }
 
+  /** Keeps a worker's notice, unless a newer one is known. */
   hear(notice: ConfigurationNotice): void {
     const { term, configuration } = notice;
     const told = this.#told;

@@ -4,26 +4,32 @@
  * are not affected, because the indexes and terms of damaged entries are still known.
  */
 
+import { assert } from '../assert.ts';
 import type { ScribeOptions, Send } from '../effects.ts';
 import type { PeerKey, ReadReply } from '../messages.ts';
 import { type Batch, type Index, lastIndex } from '../types.ts';
 import type { ScribeLog } from './log.ts';
 
+/** Maximum bytes of entries to request at once. */
 const CHUNK_BYTES = 128 * 1024;
 /** First request number for repairs: so high that no other read from a peer has the same number (R16). */
 const FIRST_REQUEST = 2 ** 32;
 
+/** The log indexes from `from` to `to`, both included. */
 interface Range {
   readonly from: Index;
   readonly to: Index;
 }
 
+/** One attempt to get a damaged range from one peer. */
 interface Task {
   readonly range: Range;
   readonly peer: PeerKey;
+  /** Number of the request that awaits its reply, or null. */
   request: number | null;
   /** True once the peer has answered the request for lost entries. Its copies may still have to be written to disk. */
   answered: boolean;
+  /** When this attempt counts as failed, unless the range has been repaired. */
   deadline: number;
   /** True if all peers have now been asked for all damaged parts. Then wait for the deadline before asking again. */
   readonly isLast: boolean;
@@ -32,7 +38,7 @@ interface Task {
 export class ScribeRepair {
   readonly #log: ScribeLog;
   readonly #timeoutMillis: number;
-  /** Damaged parts of the log, in ascending order and without overlaps. */
+  /** Damaged parts of the log, in ascending order and without overlaps. All lie within the log. */
   #damaged: Range[] = [];
   #task: Task | null = null;
   /** Number of failed requests for lost entries. It determines which peer is asked next, and for which lost entries. */
@@ -52,6 +58,7 @@ export class ScribeRepair {
     return this.#damaged;
   }
 
+  /** The first damaged index from `from` to `to`, or null if there is none. */
   firstIn(from: Index, to: Index): Index | null {
     const range = this.#damaged.find((each) => each.to >= from);
     return range === undefined || range.from > to ? null : Math.max(range.from, from);
@@ -66,6 +73,7 @@ export class ScribeRepair {
     this.#damaged.sort((left, right) => left.from - right.from);
   }
 
+  /** Notes that the entries from `from` to `to` are no longer damaged. */
   repaired(from: Index, to: Index): void {
     this.#remove(from, to);
     if (this.#task !== null && !this.#damaged.includes(this.#task.range)) this.#task = null;
@@ -82,10 +90,12 @@ export class ScribeRepair {
     if (this.#task?.peer === peer) this.#task.request = null;
   }
 
+  /** Part of a large reply has arrived, so the peer is alive and gets a new deadline. */
   moving(from: PeerKey, now: number): void {
     if (this.#task?.peer === from && !this.#task.answered) this.#task.deadline = now + this.#timeoutMillis;
   }
 
+  /** Returns the batches of a peer's reply that can replace damaged ones: those with the same index and term. */
   receive(from: PeerKey, reply: ReadReply, now: number): readonly Batch[] {
     const task = this.#task;
     if (task === null || task.peer !== from || task.request !== reply.request) return [];
@@ -109,6 +119,7 @@ export class ScribeRepair {
     );
   }
 
+  /** Ends an attempt that has timed out, and returns the next request, if one is due. */
   poll(now: number, peers: readonly PeerKey[]): readonly Send[] {
     if (this.#task !== null && now >= this.#task.deadline) {
       this.#task = null;
@@ -125,6 +136,8 @@ export class ScribeRepair {
     if (task === null || task.answered || task.request !== null) return [];
     task.request = this.#nextRequest++;
     const { terms } = this.#log;
+    assert(task.range.from > terms.base.index, 'dropped entries are not repaired');
+    assert(task.range.to <= terms.tail.index, 'truncated entries are not repaired');
     const prev = terms.idAt(Math.max(task.range.from - 1, terms.base.index));
     const asOf = terms.idAt(task.range.to);
     return [{ to: task.peer, message: { kind: 'read', request: task.request, prev, asOf, maxBytes: CHUNK_BYTES } }];

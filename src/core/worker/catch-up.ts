@@ -1,9 +1,15 @@
 /**
- * Reads missing log entries from scribes (R6), until this worker's log contains the entry `target`. A long gap is split
- * into parts, which are read from several scribes in parallel and joined in order. If a scribe fails, the others serve
- * its part. A request must name the term of the entry before the requested part. A worker that does not know this term
- * guesses, and the scribe rejects a wrong guess (R18).
+ * Reads missing log entries from scribes, until this worker's log contains the entry `target`. A candidate does this
+ * before it asks for votes, and a learner when the leader no longer has the entries in memory. A scribe that is read
+ * from is called a donor.
+ *
+ * Each request names the entry before the wanted entries, and a donor answers only if its log contains that entry. So
+ * entries are appended only where they continue this log (R6). A long gap is split into pieces, which are read from
+ * several donors in parallel and appended in order. For a piece further ahead, the worker does not know the term of the
+ * entry before it. It guesses the term, and the donor corrects a wrong guess (R18). If a donor fails or sends nonsense,
+ * the other donors serve its pieces.
  */
+import { assert } from '../assert.ts';
 import { MAX_CATCH_UP_READS } from '../limits.ts';
 import type { PeerKey, ReadReply } from '../messages.ts';
 import { type Batch, type EntryId, type Index, lastIndex, ORIGIN, sameId, type Term } from '../types.ts';
@@ -11,8 +17,8 @@ import type { WorkerState } from './state.ts';
 
 /** Minimum size of a catch-up read in bytes, used for scribes on a very slow link. */
 const MIN_READ_BYTES = 16 * 1024;
-/** Catch-up reads grow slowly, so that they do not overload a link: each full-size read adds 1/16 to their size. */
-const MEMORY = 16;
+/** The read size and the estimate of entries per read grow slowly, by 1/16 per read, so as not to overload a link. */
+const GROWTH_DIVISOR = 16;
 /** After this many wrong guesses of the term before the requested entries, the worker stops reading from the scribe. */
 const MAX_TRIES = 3;
 
@@ -25,14 +31,12 @@ export interface Donor {
   readonly asOf: EntryId;
 }
 
-interface Reading {
+/** What this catch-up knows about one donor. */
+interface DonorState {
   readonly asOf: EntryId;
   /** Log indexes after which this scribe cannot read on: 7 means that it cannot read entry 8 from its disk (R29). */
   readonly unread: Set<Index>;
 }
-
-// Checks what a scribe (the "donor") answers to a catch-up read. Keeps R6: a batch is taken only if the donor's log
-// shows that it directly follows the last entry of this log.
 
 /** One read of missing entries from a scribe. The answer is kept until this log has all entries before it. */
 interface Piece {
@@ -45,7 +49,9 @@ interface Piece {
   number: number;
   /** When the request was sent or the scribe last sent anything, whichever is later. */
   heardAt: number;
+  /** How many guesses of the term of `prev` the donor has rejected. */
   tries: number;
+  /** The batches that have arrived, and the donor's commit hint. Null while the request is unanswered. */
   answer: { readonly batches: readonly Batch[]; readonly commit: EntryId } | null;
 }
 
@@ -69,7 +75,7 @@ function isSound({ prev, asOf, maxBytes }: Piece, batches: readonly Batch[]): bo
 }
 
 /** Of the batches that a scribe sent, returns those that this log lacks. Null if they do not continue this log (R6). */
-function following(tail: EntryId, prev: EntryId, batches: readonly Batch[]): readonly Batch[] | null {
+function missingBatches(tail: EntryId, prev: EntryId, batches: readonly Batch[]): readonly Batch[] | null {
   const at = batches.findIndex((batch) => lastIndex(batch) > tail.index);
   const first = batches[at];
   if (first === undefined) return [];
@@ -79,9 +85,10 @@ function following(tail: EntryId, prev: EntryId, batches: readonly Batch[]): rea
 
 export class CatchUp {
   readonly #state: WorkerState;
+  /** The entry that the log must contain in the end. Its index never decreases. */
   #target: EntryId = ORIGIN;
   /** Scribes to read from, the preferred one first. A scribe that fails is removed. */
-  readonly #donors = new Map<PeerKey, Reading>();
+  readonly #donors = new Map<PeerKey, DonorState>();
   /** Log parts that this worker has requested from scribes but not yet appended to its own log. Sorted by log index. */
   #pieces: Piece[] = [];
   /** Index of the last entry that this worker has read from a scribe and appended to its log; 0 if there is none. */
@@ -90,9 +97,8 @@ export class CatchUp {
   #entriesPerRead = 0;
   /** The term that the next missing entries probably have. A read must name a term; the scribe corrects a wrong one. */
   #term: Term = 0;
-
   #isRefuted = false;
-  /** The last entry that a scribe has dropped, if it was asked for such entries. */
+  /** Set if a donor has answered that it dropped the wanted entries: the last entry that it dropped. */
   #gone: EntryId | null = null;
 
   constructor(state: WorkerState) {
@@ -126,23 +132,24 @@ export class CatchUp {
       this.#term = target.term;
     }
     for (const { key, asOf } of donors) this.#donors.set(key, { asOf, unread: new Set() });
-    return this.#goOn();
+    return this.#advance();
   }
 
   receive(from: PeerKey, reply: ReadReply): CatchUpResult {
     const piece = this.#underWay(from).find(({ number }) => number === reply.request);
     if (piece === undefined) return 'going';
     for (const other of this.#underWay(from)) other.heardAt = this.#state.now; // the scribe is alive: restart timeouts
-    if (reply.outcome === 'conflict') this.#parts(piece, reply.hint);
+    if (reply.outcome === 'conflict') this.#onConflict(piece, reply.hint);
     else if (reply.outcome === 'unknown') this.#cannotRead(piece);
     else if (reply.outcome === 'entries' && isSound(piece, reply.batches)) this.#keep(piece, reply);
     else {
       if (reply.outcome === 'gone') this.#gone = reply.hint;
       this.#giveUp(from);
     }
-    return this.#goOn();
+    return this.#advance();
   }
 
+  /** Part of a large reply has arrived, so the donor is alive and its timeouts restart. */
   moving(from: PeerKey): void {
     for (const piece of this.#underWay(from)) piece.heardAt = this.#state.now;
   }
@@ -154,22 +161,23 @@ export class CatchUp {
     // Ask for smaller reads after a timeout: the link may be too slow for large ones.
     const less = Math.max(MIN_READ_BYTES, Math.floor(this.#readBytes / 2));
     if (silent.length > 0) this.#state.readBytes = Math.min(this.#readBytes, less);
-    return this.#goOn();
+    return this.#advance();
   }
 
   linkDown(from: PeerKey): CatchUpResult {
     this.#giveUp(from);
-    return this.#goOn();
+    return this.#advance();
   }
 
   /** This scribe has reconnected. Requests on the old link are lost: forget them and ask again. */
   linkUp(from: PeerKey): CatchUpResult {
     this.#forgetReadsOf(from);
-    return this.#goOn();
+    return this.#advance();
   }
 
+  /** Continues after the state machine has applied entries, which may end a pause. */
   resume(): CatchUpResult {
-    return this.#goOn();
+    return this.#advance();
   }
 
   /** How long a scribe may be silent. Parallel reads may share one link, so the timeout grows with their number. */
@@ -182,26 +190,31 @@ export class CatchUp {
     this.#drop(piece);
   }
 
+  /** Stores a valid answer. If the read was of full size, it also adjusts the size and the spacing of later reads. */
   #keep(piece: Piece, { batches, commit }: ReadReply): void {
+    assert(piece.answer === null, 'a piece is answered only once');
+    assert(batches.length > 0, 'an answered piece has entries');
     piece.answer = { batches, commit };
     const { index } = endOf(batches.at(-1) as Batch);
     if (piece.maxBytes < this.#readBytes || index >= piece.asOf.index) return;
     const { maxAppendBytes } = this.#state.options;
-    this.#state.readBytes = Math.min(maxAppendBytes, Math.ceil(this.#readBytes * (1 + 1 / MEMORY)));
+    this.#state.readBytes = Math.min(maxAppendBytes, Math.ceil(this.#readBytes * (1 + 1 / GROWTH_DIVISOR)));
     const entries = index - piece.prev.index;
     const before = this.#entriesPerRead;
-    this.#entriesPerRead = before === 0 || entries < before ? entries : before + (entries - before) / MEMORY;
+    this.#entriesPerRead = before === 0 || entries < before ? entries : before + (entries - before) / GROWTH_DIVISOR;
   }
 
-  #goOn(): CatchUpResult {
-    this.#join();
+  /** Appends what has arrived, sends further requests, and says whether the catch-up is over. */
+  #advance(): CatchUpResult {
+    assert(this.#state.role !== 'leader', 'a leader never reads its log from scribes');
+    this.#appendArrived();
     const { log } = this.#state;
     if (this.#target.index < log.base.index || log.terms.holds(this.#target)) return 'done';
     if (this.#isPaused) return 'going';
     this.#askForGaps();
     this.#askAhead();
     if (this.#underWay().length > 0) return 'going';
-    // The scribes that could have helped have dropped the entries: only a snapshot helps now.
+    // No donor can serve the entries. If one has dropped them, the worker needs a snapshot.
     if (this.#gone !== null) this.#state.outdated(this.#gone);
     return 'failed';
   }
@@ -212,14 +225,14 @@ export class CatchUp {
   }
 
   /** Append the received batches that continue this log. Discard batches that no longer fit: the log has changed. */
-  #join(): void {
+  #appendArrived(): void {
     const { log } = this.#state;
     for (;;) {
       const [head] = this.#pieces;
       if (head === undefined || head.answer === null || head.prev.index > log.tail.index) return;
       this.#pieces.shift();
       const { batches, commit } = head.answer;
-      const fresh = following(log.tail, head.prev, batches);
+      const fresh = missingBatches(log.tail, head.prev, batches);
       // Batches are never split. If a received batch overlaps this log only partly, the scribe that sent it is faulty.
       if (fresh === null && sameId(head.prev, log.tail)) this.#giveUp(head.donor);
       if (fresh === null || fresh.length === 0) continue;
@@ -253,12 +266,14 @@ export class CatchUp {
     return this.#state.readBytes;
   }
 
+  /** Requests entries after `prev`, as far as the index `before`. Returns undefined if no read can start now. */
   #ask(prev: EntryId, before: Index): Piece | undefined {
     const hasSpace = this.#underWay().length < MAX_CATCH_UP_READS && this.#pieces.length < 2 * MAX_CATCH_UP_READS;
     if (!hasSpace) return undefined;
-    const donor = this.#idlest(prev);
+    const donor = this.#leastBusyDonor(prev);
     if (donor === undefined) return undefined;
-    const { asOf } = this.#donors.get(donor) as Reading;
+    assert(prev.index < before, 'a read asks for at least one entry');
+    const { asOf } = this.#donors.get(donor) as DonorState;
     const share = Math.min(1, (before - prev.index) / Math.max(1, this.#entriesPerRead));
     const maxBytes = Math.ceil(share * this.#readBytes);
     const piece: Piece = { donor, asOf, maxBytes, prev, number: 0, heardAt: 0, tries: 0, answer: null };
@@ -269,8 +284,9 @@ export class CatchUp {
   }
 
   /** The least busy scribe that can continue the log after `prev`, or can correct the log if `prev` is outdated. */
-  #idlest(prev: EntryId): PeerKey | undefined {
-    let [best, leastLoad]: [PeerKey | undefined, number] = [undefined, Number.POSITIVE_INFINITY];
+  #leastBusyDonor(prev: EntryId): PeerKey | undefined {
+    let best: PeerKey | undefined;
+    let leastLoad = Number.POSITIVE_INFINITY;
     for (const [key, { asOf, unread }] of this.#donors) {
       const canTell = (asOf.index > prev.index || asOf.term > prev.term) && !unread.has(prev.index);
       const load = this.#underWay(key).length;
@@ -283,6 +299,8 @@ export class CatchUp {
   }
 
   #send(piece: Piece): void {
+    assert(piece.answer === null, 'only an unanswered piece is requested');
+    assert(this.#donors.has(piece.donor), 'a donor that has failed is not asked again');
     piece.number = this.#state.nextRequest();
     piece.heardAt = this.#state.now;
     const { donor, number: request, prev, asOf, maxBytes } = piece;
@@ -290,13 +308,14 @@ export class CatchUp {
   }
 
   /** The scribe refused to send entries: its log differs from what this worker expected just before them. */
-  #parts(piece: Piece, hint: EntryId): void {
+  #onConflict(piece: Piece, hint: EntryId): void {
     const { tail } = this.#state.log;
     if (piece.prev.index > tail.index) this.#guessAgain(piece, hint);
     else if (sameId(piece.prev, tail)) this.#stepBack(piece, hint);
     else this.#drop(piece); // this log has changed since the read was sent, so the answer is useless
   }
 
+  /** The guessed term before a piece further ahead was wrong. Ask again with the term that the donor suggests. */
   #guessAgain(piece: Piece, hint: EntryId): void {
     this.#term = hint.index === piece.prev.index ? hint.term : this.#target.term;
     piece.prev = { index: piece.prev.index, term: this.#term };
@@ -304,6 +323,7 @@ export class CatchUp {
     else this.#giveUp(piece.donor);
   }
 
+  /** The donor's log lacks the last entry of this log. Truncate to the last entry that both logs may share. */
   #stepBack({ donor, prev }: Piece, hint: EntryId): void {
     const { log, commit, accepted } = this.#state;
     const common = log.hintFor(hint);
@@ -331,6 +351,7 @@ export class CatchUp {
     this.#pieces = this.#pieces.filter((other) => other !== piece);
   }
 
+  /** The pieces that await an answer, from the donor `key` or from any donor. */
   #underWay(key?: PeerKey): readonly Piece[] {
     return this.#pieces.filter(({ donor, answer }) => answer === null && (key === undefined || donor === key));
   }

@@ -1,5 +1,25 @@
-/** Passes events to the role of a worker: learner, candidate or leader. A worker persists nothing and never votes. */
+/**
+ * The protocol logic of a worker. A worker is the half of a Raft server that needs no disk: it can lead, and it applies
+ * committed entries. It stores nothing and has no vote; scribes do both (see ../scribe/core.ts). A worker that restarts
+ * is a new incarnation with an empty log.
+ *
+ * `WorkerCore` does no I/O and reads no clock. The driver (node/worker/driver.ts) calls `step` with one event, such as
+ * a message or a proposal, and carries out the returned effects. This file decides the role and passes each event to
+ * the object for that role. All of those objects share one `WorkerState` (state.ts).
+ *
+ *   learner    Receives the log from the leader and applies what is committed (following.ts). When the leader falls
+ *              silent or its link closes, the learner becomes a candidate (election-timing.ts says when).
+ *   candidate  Probes the scribes, reads the entries that it lacks from them, and asks for their votes (election.ts).
+ *              Unlike in plain Raft, a worker with a short log can therefore win.
+ *   leader     Appends batches, replicates them, and commits what a quorum of scribes has on disk (leadership.ts). It
+ *              steps down when it sees a higher term or loses its quorum. In the second case it keeps probing the
+ *              scribes as a learner, and leads again if nobody was elected meanwhile (resumption.ts).
+ *
+ * Guarantees: committed batches are reported once and in log order, and are never truncated. A message that makes no
+ * sense is ignored or refused; it never makes an assertion fail.
+ */
 
+import { assert } from '../assert.ts';
 import type { MissingEntry, Role, WorkerEffects, WorkerEvent, WorkerStart } from '../effects.ts';
 import { MAX_LEADER_TIMEOUT_MILLIS, MAX_TERM_JUMP } from '../limits.ts';
 import {
@@ -44,13 +64,17 @@ export class WorkerCore {
   readonly #following: Following;
   readonly #electionTiming: ElectionTiming;
   readonly #forwardedReads: ForwardedReads;
+  /** Set exactly while the role is `candidate`. */
   #election: Election | null = null;
+  /** Set exactly while the role is `leader`. */
   #leadership: Leadership | null = null;
   /** Set after this worker has lost its quorum as leader. It leads again if the quorum returns before an election. */
   #resumption: Resumption | null = null;
+  /** True if the last election was started by a leadership transfer. */
   #tookOver = false;
   /** How long the last leader may be silent before it counts as dead, as that leader announced (R8). */
   #leaderTimeoutMillis = 0;
+  /** When a learner starts an election unless it hears a leader first. Each message of the leader postpones it. */
   #electionAt: number;
   #heard: LeaderContact = { at: Number.NEGATIVE_INFINITY, leaderTimeoutMillis: 0, commit: 0 };
 
@@ -103,9 +127,11 @@ export class WorkerCore {
   get tookOver(): boolean {
     return this.#leadership !== null && this.#tookOver;
   }
+  /** True if this worker has a link to the peer now. */
   linked(key: PeerKey): boolean {
     return this.#state.linked(key);
   }
+  /** True if this worker leads, and the scribe has acknowledged an entry of the current term. */
   counts(storageUuid: StorageUuid): boolean {
     return this.#leadership?.counts(storageUuid) === true;
   }
@@ -129,6 +155,7 @@ export class WorkerCore {
   get timestampMillis(): number {
     return this.#state.log.timestampMillis;
   }
+  /** True if this worker leads and has room for another batch. */
   get canPropose(): boolean {
     return this.#leadership?.takesProposals === true && !this.#state.congested;
   }
@@ -137,6 +164,7 @@ export class WorkerCore {
     if (this.#leadership !== null || this.halted !== null) return false;
     return this.#election !== null || this.#resumption !== null || this.#electionTiming.isLeaderMissed;
   }
+  /** The time at which the driver must send the next `tick`. */
   get wakeAt(): number {
     if (this.#leadership !== null) return this.#leadership.wakeAt;
     if (this.#resumption !== null) return this.#resumption.wakeAt;
@@ -144,7 +172,9 @@ export class WorkerCore {
     return Math.min(this.#electionAt, this.#electionTiming.standAt, this.#following.wakeAt);
   }
 
+  /** Handles one event, and returns what the driver must do. `now` is a time on a monotonic clock. */
   step(event: WorkerEvent, now: number): WorkerEffects {
+    const commitBefore = this.#state.commit;
     this.#state.now = now;
     const waited = this.awaitsLeader;
     switch (event.kind) {
@@ -152,7 +182,7 @@ export class WorkerCore {
         this.#state.peers.set(event.from, event.peer);
         this.#following.linkUp(event.from);
         this.#forwardedReads.refuse(event.from); // the leader reconnected: its answers to earlier requests may be lost
-        this.#progress(this.#election?.linkUp(event.from));
+        this.#onElectionResult(this.#election?.linkUp(event.from));
         this.#resumption?.linkUp(event.from);
         if (this.#leadership !== null) this.#leadership.linkUp(event.from, event.peer);
         else this.#state.tellIfRemoved(event.from, this.#state.configuration.id.term);
@@ -188,17 +218,31 @@ export class WorkerCore {
       }
       case 'applied':
         this.#state.markApplied(event.index, this.#leadership?.shared ?? 0);
-        this.#progress(this.#election?.applied());
+        this.#onElectionResult(this.#election?.applied());
         this.#following.applied();
         break;
       case 'tick':
         this.#tick();
         break;
     }
-    if (this.#resumption?.isOver === true) this.#giveUp();
+    if (this.#resumption?.isOver === true) this.#abandonResumption();
     if (this.#leadership === null) this.#following.follow();
     if (waited && !this.awaitsLeader) this.#state.changed = true;
+    this.#assertInvariants(commitBefore);
     return this.#state.takeEffects();
+  }
+
+  /** Checks the state at the end of each step, before any effect of that step leaves the core. */
+  #assertInvariants(commitBefore: Index): void {
+    const { role, log, commit, applied, accepted } = this.#state;
+    assert((role === 'leader') === (this.#leadership !== null), 'exactly a leader has the state of a leader');
+    assert((role === 'candidate') === (this.#election !== null), 'exactly a candidate runs an election');
+    assert(this.#resumption === null || role === 'learner', 'only a learner waits to resume its leadership');
+    assert(commit >= commitBefore, "a worker's commit index never decreases");
+    assert(log.base.index <= applied, 'a worker drops only applied entries');
+    assert(applied <= commit, 'the applied index never passes the commit index');
+    assert(commit <= log.tail.index, "the commit index is within the worker's log");
+    assert(accepted <= log.tail.index, 'entries accepted from the leader are in the log');
   }
 
   /** True if this worker leads, or has lost contact with its quorum but may lead again without an election (R8). */
@@ -236,14 +280,14 @@ export class WorkerCore {
         if (message.leader !== null && message.leaderLive) this.#hearLeader(message.leader);
         if (this.#resumption?.receive(from, message) === true) this.#lead(this.#resumption.term, new Set());
         else this.#leadership?.probed(from, message);
-        this.#progress(this.#election?.receive(from, message));
+        this.#onElectionResult(this.#election?.receive(from, message));
         break;
       case 'voteReply':
-        this.#progress(this.#election?.receive(from, message));
+        this.#onElectionResult(this.#election?.receive(from, message));
         break;
       case 'readReply':
         this.#following.receiveRead(from, message);
-        this.#progress(this.#election?.receive(from, message));
+        this.#onElectionResult(this.#election?.receive(from, message));
         break;
       case 'follow':
         this.#onFollow(from, message.tail);
@@ -266,10 +310,10 @@ export class WorkerCore {
     }
   }
 
-  /** A scribe reports a term far ahead. An election finds out whether a quorum does (P26). */
+  /** A scribe reports a term far ahead. Only an election may believe that, and only if a quorum agrees (P26). */
   #onFarTerm(from: PeerKey, reply: ProbeReply): void {
-    if (this.#resumption !== null) this.#giveUp();
-    this.#progress(this.#election?.receive(from, reply));
+    if (this.#resumption !== null) this.#abandonResumption();
+    this.#onElectionResult(this.#election?.receive(from, reply));
   }
 
   /** Learn a configuration that another server has sent in a notice (R28). */
@@ -277,7 +321,10 @@ export class WorkerCore {
     this.#state.hearLog({ index: configuration.id.index, term }, configuration);
   }
 
-  /** Handle a message from a leader. If this worker leads too, it obeys only if the sender's term is higher. */
+  /**
+   * Handles a message from a leader. If this worker leads too, it obeys only if the sender's term is higher. `take`
+   * processes the message, and returns false if the sender is not accepted as the leader.
+   */
   #onLeader({ term, leaderTimeoutMillis }: Append | Fetch, commit: Index, take: () => boolean): void {
     if (this.#holdsTerm && term <= this.#state.term) return;
     if (this.#leadership !== null) this.#stepDown();
@@ -296,14 +343,17 @@ export class WorkerCore {
     const isLeader = leader?.term === term && leader.identity.incarnation === incarnation;
     if (!isLeader || from !== workerKey(incarnation) || this.#leadership !== null || !sameId(log.tail, tail)) return;
     this.#endElection();
-    this.#stand(term);
+    this.#startElection(term);
   }
 
-  #stand(askedIn: Term | null): void {
+  /** Starts an election. `askedIn` is the term of the leader that asked this worker to take over, or null. */
+  #startElection(askedIn: Term | null): void {
+    assert(this.#leadership === null, 'a leader starts no election');
+    assert(this.#election === null, 'a worker runs one election at a time');
     this.#following.stop();
     this.#enter('candidate');
     this.#election = new Election(this.#state, askedIn);
-    this.#progress(this.#election.begin(askedIn === null ? this.#electionTiming.take() : NO_REPLIES));
+    this.#onElectionResult(this.#election.begin(askedIn === null ? this.#electionTiming.take() : NO_REPLIES));
   }
 
   #onAppendReply(from: PeerKey, reply: AppendReply): void {
@@ -315,6 +365,7 @@ export class WorkerCore {
     } else if (reply.term === this.#state.term) this.#leadership.receive(from, reply);
   }
 
+  /** A learner asks for the log. If this worker does not lead, it answers with the leader that it knows. */
   #onFollow(from: PeerKey, tail: EntryId): void {
     if (this.#leadership !== null) this.#leadership.follow(from, { kind: 'follow', tail });
     else if (this.#resumption !== null) this.#resumption.learners.add(from);
@@ -333,9 +384,9 @@ export class WorkerCore {
   /** A scribe reports that its link to the leader closed (R9). */
   #onGone(from: PeerKey, gone: LeaderGone): void {
     if (this.#leadership !== null || this.#jumpsTooFar(gone.answer.term)) return;
-    if (this.#election !== null) this.#progress(this.#election.receive(from, gone));
+    if (this.#election !== null) this.#onElectionResult(this.#election.receive(from, gone));
     else this.#electionTiming.told(from, gone);
-    this.#standInTurn();
+    this.#startElectionInTurn();
   }
 
   /** Called when another server reports who leads. If that leader has a higher term, this worker stops leading. */
@@ -348,23 +399,25 @@ export class WorkerCore {
     this.#electionTiming.leaderHeard(leader.term, false);
   }
 
+  /** Prepares an election, unless this worker still has its own link to the leader. */
   #leaderMayBeGone(): void {
     const { leader } = this.#state;
     if (this.#holdsTerm || this.#election !== null) return;
     if (leader !== null && this.#state.linked(workerKey(leader.identity.incarnation))) return;
     this.#electionTiming.miss();
-    this.#standInTurn();
+    this.#startElectionInTurn();
   }
 
-  #standInTurn(): void {
+  /** Starts an election if this worker's turn to replace a lost leader has come. */
+  #startElectionInTurn(): void {
     if (this.#holdsTerm || this.#election !== null) return;
-    if (this.#electionTiming.standAt <= this.#state.now) this.#stand(null);
+    if (this.#electionTiming.standAt <= this.#state.now) this.#startElection(null);
   }
 
   #linkDown(from: PeerKey): void {
     this.#state.peers.delete(from);
     this.#following.linkDown(from);
-    this.#progress(this.#election?.linkDown(from));
+    this.#onElectionResult(this.#election?.linkDown(from));
     this.#leadership?.linkDown(from);
     this.#resumption?.linkDown(from);
     this.#forwardedReads.refuse(from);
@@ -381,18 +434,20 @@ export class WorkerCore {
     this.#resumption?.tick();
     if (this.#resumption !== null) return;
     this.#following.tick();
-    if (this.#election !== null) this.#progress(this.#election.tick());
-    else if (now >= Math.min(this.#electionAt, this.#electionTiming.standAt)) this.#stand(null);
+    if (this.#election !== null) this.#onElectionResult(this.#election.tick());
+    else if (now >= Math.min(this.#electionAt, this.#electionTiming.standAt)) this.#startElection(null);
   }
 
-  #progress(result: ElectionResult | undefined): void {
+  /** Acts on the result of the election, once it has one. */
+  #onElectionResult(result: ElectionResult | undefined): void {
     if (result === undefined || result.kind === 'going') return;
     this.#tookOver = this.#election?.isTransfer === true;
     this.#endElection();
     const { now, options, random } = this.#state;
     if (result.kind === 'won') this.#lead(result.term, result.caughtUp);
     else if (result.kind === 'leader-lives') {
-      // What this worker has heard of a leader that nobody elected must not keep it from following the one that lives (P26).
+      // This worker may have heard of a leader in a term that no quorum has reached, so nobody elected that leader.
+      // Forget it, or its high term would keep this worker from following the real leader (P26).
       if ((this.#state.leader?.term ?? 0) > result.term) {
         this.#following.forgetLeader();
         this.#electionTiming.leaderHeard(Number.POSITIVE_INFINITY, true);
@@ -401,11 +456,14 @@ export class WorkerCore {
     } else this.#electionAt = now + options.heartbeatMillis + random() * options.electionTimeoutMinMillis;
   }
 
+  /** Starts to lead `term`. `caughtUp` are the scribes whose logs are known to end where this worker's log ends. */
   #lead(term: Term, caughtUp: ReadonlySet<PeerKey>): void {
+    assert(this.#leadership === null, 'a worker that becomes leader does not lead already');
+    assert(this.#election === null, 'the election is over before its winner leads');
     this.#following.stop();
     this.#state.term = term;
     this.#state.halted = null;
-    this.#state.leader = null; // one of a later term was not elected (P26)
+    this.#state.leader = null; // if a leader of a later term was reported, that report was false (P26)
     this.#state.hearLeader({ identity: this.#state.identity, term });
     this.#electionTiming.leaderHeard(term, true);
     this.#enter('leader');
@@ -415,19 +473,21 @@ export class WorkerCore {
 
   /** Stop leading because no commit quorum answers (R8). The worker may resume later in this term. */
   #suspend(): void {
+    assert(this.#resumption === null, 'a leader is not waiting to resume its leadership');
     const resumption = this.#leadership?.suspend() ?? null;
     this.#stepDown();
     this.#resumption = resumption;
   }
 
   /** Stop trying to regain leadership without an election (R8), because there may be a newer leader. */
-  #giveUp(): void {
+  #abandonResumption(): void {
     this.#resumption = null;
     this.#electionAt = this.#timeoutFromNow();
   }
 
   #stepDown(): void {
-    this.#leadership?.resign();
+    assert(this.#leadership !== null, 'only a leader steps down');
+    this.#leadership.resign();
     this.#leadership = null;
     this.#state.leader = null;
     this.#electionAt = this.#timeoutFromNow();
@@ -450,6 +510,7 @@ export class WorkerCore {
     this.#state.changed = true;
   }
 
+  /** A random election timeout from now. It is longer if this log lags, so that an up-to-date worker tries first. */
   #timeoutFromNow(): number {
     const { now, random, options } = this.#state;
     const { electionTimeoutMinMillis, electionTimeoutMaxMillis } = options;

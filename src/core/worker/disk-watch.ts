@@ -9,12 +9,14 @@ import type { WorkerState } from './state.ts';
 
 export class DiskWatch {
   readonly #state: WorkerState;
+  /** For each probed scribe: the number of the probe, and the last entry that the scribe had acknowledged by then. */
   readonly #asked = new Map<PeerKey, { readonly round: number; readonly acknowledged: EntryId }>();
 
   constructor(state: WorkerState) {
     this.#state = state;
   }
 
+  /** Probes a scribe that has just connected. */
   ask(key: PeerKey, acknowledged: EntryId): void {
     if (acknowledged.index === 0) return; // the scribe has acknowledged no log entry yet, so no loss can be detected
     const round = this.#state.nextRequest();
@@ -22,6 +24,7 @@ export class DiskWatch {
     this.#state.send(key, { kind: 'probe', round });
   }
 
+  /** True if the reply answers that probe and shows that the scribe has lost data. */
   wentBack(key: PeerKey, reply: ProbeReply): boolean {
     const asked = this.#asked.get(key);
     if (asked?.round !== reply.round) return false;

@@ -1,9 +1,10 @@
 /**
- * Election timing: decides when a worker tries to become leader after the leader is lost (R9). When a scribe loses its
- * connection to the leader, it reports this to all workers and tells them in which order to try. Once a vote quorum of
- * scribes has reported, the first worker asks for votes at once. The others wait, so it can win. Only the votes decide who
- * leads.
+ * Decides when a worker starts an election after the leader is lost, without waiting for a timeout (R9). If all workers
+ * started at once, they would split the votes. So a scribe whose link to the leader closes reports that to all workers,
+ * and gives each its turn. Once a vote quorum of scribes has reported, the first worker asks for votes at once, and the
+ * others wait long enough for it to win. This affects only timing: the votes alone decide who leads.
  */
+import { assert } from '../assert.ts';
 import { type LeaderGone, type PeerKey, type ProbeReply, scribeKey, workerKey } from '../messages.ts';
 import { isVoteQuorum } from '../quorum.ts';
 import { compareIds, type Index, type Term } from '../types.ts';
@@ -26,11 +27,14 @@ export const NO_REPLIES: ProbeResults = { answers: new Map(), since: 0 };
 
 export class ElectionTiming {
   readonly #state: WorkerState;
+  /** The scribes' recent reports that the leader is gone, and when the first of them arrived. */
   #told = new Map<PeerKey, LeaderGone>();
   #toldAt = 0;
+  /** When those reports reached a vote quorum. Null if they have not. */
   #quorumAt: number | null = null;
   /** The time when the leader was lost, its term, and the wait before an election. Null while a leader is live. */
   #missed: { readonly at: number; readonly term: Term; readonly waitShare: number } | null = null;
+  /** True if this worker has used its turn. Further attempts wait for the ordinary election timeout. */
   #stood = false;
 
   constructor(state: WorkerState) {
@@ -41,6 +45,7 @@ export class ElectionTiming {
     return this.#missed !== null;
   }
 
+  /** When this worker's turn to start an election comes. Infinite if the leader is not lost, or the turn is used. */
   get standAt(): number {
     const missed = this.#missed;
     if (missed === null || this.#stood) return Number.POSITIVE_INFINITY;
@@ -49,6 +54,7 @@ export class ElectionTiming {
     return this.#quorumAt + unit * (TURN * this.#turn + lagShare(this.#lag));
   }
 
+  /** Records a scribe's report that its link to the leader has closed. */
   told(from: PeerKey, gone: LeaderGone): void {
     const { leader, now } = this.#state;
     if (gone.answer.term < (leader?.term ?? 0)) return; // ignore reports about an older leader
@@ -84,7 +90,7 @@ export class ElectionTiming {
     this.#stood = false;
   }
 
-  /** Return the scribes' reports that the leader is lost. Omit old reports: the leader may have come back (R7). */
+  /** Uses this worker's turn, and returns the scribes' reports. Omits old reports: the leader may be back (R7). */
   take(): ProbeResults {
     const { now, options } = this.#state;
     const results =
@@ -113,11 +119,13 @@ export class ElectionTiming {
 
   /** This worker's place in the order of candidates, one place later if it is still connected to the leader. */
   get #turn(): number {
+    assert(this.#told.size > 0, 'a turn comes from the report of a scribe');
     const { leader } = this.#state;
     const linked = leader !== null && this.#state.linked(workerKey(leader.identity.incarnation));
     return Math.max(...[...this.#told.values()].map(({ turn }) => turn)) + (linked ? 1 : 0);
   }
 
+  /** How many entries this log lacks, according to the reports. Infinite if the log is empty. */
   get #lag(): Index {
     const { tail } = this.#state.log;
     const tails = [...this.#told.values()].map(({ answer }) => answer.tail);

@@ -1,9 +1,17 @@
 /**
- * One attempt of a worker to become leader: probe the scribes, read missing batches from them, ask for votes. If the
- * worker's log is up to date, that takes two round trips and one fsync. Probes and reads change no state (R7). Safety
- * rests on the votes alone: each is a durable promise of one scribe to one incarnation in one term (R1, R3).
+ * One attempt of a worker to become leader. A worker has no disk, so its log may be short or empty. It therefore goes
+ * through three phases, of which the first two change nothing on any scribe and so disturb no live leader (R7):
+ *
+ *   probing      Ask the scribes for their term, the end of their log, and whether they hear a leader (PreVote).
+ *                Continue only if a vote quorum would vote.
+ *   catching-up  Read the missing entries of the most up-to-date log among the answers (catch-up.ts).
+ *   voting       Ask for votes in a term above the reported ones.
+ *
+ * If the worker's log is up to date, that takes two round trips and one fsync. Safety rests on the votes alone: each is
+ * a durable promise of one scribe to one incarnation in one term (R1, R3).
  */
 
+import { assert } from '../assert.ts';
 import { MAX_INTEGER, MAX_TERM_JUMP } from '../limits.ts';
 import { type Message, type PeerKey, type ProbeReply, scribeKey, type VoteReply } from '../messages.ts';
 import { isCommitQuorum, isVoteQuorum, votersOf } from '../quorum.ts';
@@ -26,7 +34,7 @@ export type ElectionResult =
   | { readonly kind: 'going' }
   /** This worker was elected for `term`. `caughtUp`: voters whose logs end exactly where this worker's log ends. */
   | { readonly kind: 'won'; readonly term: Term; readonly caughtUp: ReadonlySet<PeerKey> }
-  /** `term`: no leader of a later term has been elected. */
+  /** A commit quorum hears a live leader. No leader of a term above `term` has been elected. */
   | { readonly kind: 'leader-lives'; readonly term: Term }
   | { readonly kind: 'lost' };
 
@@ -38,30 +46,39 @@ export class Election {
   readonly askedIn: Term | null;
   readonly #state: WorkerState;
   #phase: 'probing' | 'catching-up' | 'voting' = 'probing';
+  /** Number of the latest probe. Replies to earlier probes are ignored. 0 until the first probe is sent. */
   #round = 0;
+  /** When the scribes were last probed. Answers that are older than an election timeout are not acted on. */
   #probedAt = 0;
   /** The configuration when the scribes were last probed. If it has changed since, they must be probed again. */
   #probedIn: LoggedConfiguration;
+  /** When the probing or voting phase counts as lost. */
   #deadline = 0;
-  /** Until this time, wait for answers of all voters and not just a quorum: one more voter may know of more entries. */
-  #heardAt = 0;
-  #hears = false;
-  /** The round in which terms were far apart at first. */
-  #doubtedIn = -1;
+  /** True while the election waits for all voters and not just a quorum: one more voter may know of more entries. */
+  #awaitsAllVoters = false;
+  /** When that wait ends. */
+  #awaitsAllUntil = 0;
+  /** The probe round in which the election has already waited because the reported terms were far apart. */
+  #waitedInRound = -1;
+  /** The voters' answers to the latest probe. */
   #probes = new Map<PeerKey, ProbeReply>();
+  /** The voters' answers to the vote request for `#term`. */
   #votes = new Map<PeerKey, VoteReply>();
+  /** The term in which votes are requested. 0 before the first request. */
   #term: Term = 0;
   /** True on the second and last try to get votes. The first one failed because this worker's log lacked entries. */
-  #knewTooLittle = false;
+  #isSecondTry = false;
+  /** Set exactly while entries are being read from scribes. */
   #catchUp: CatchUp | null = null;
+  /** The last index of this log when the catch-up began. */
   #readFrom: Index = 0;
   /** Scribes that this election ignores. Their last log entry cannot be read, or contradicts a committed entry. */
-  readonly #spent = new Set<PeerKey>();
+  readonly #ignored = new Set<PeerKey>();
   /** True if the scribes' most complete log lacks an entry that this worker knows to be committed (R31). */
   #isRefuted = false;
   /** Scribes that have the next entry this worker needs but cannot read it from disk (R29). */
   readonly #unreadable = new Set<PeerKey>();
-  /** The last entry of this log when those scribes could not read the next one. A live leader may have sent it since. */
+  /** The end of this log when `#unreadable` was last filled. If the log has grown since, the worker is not stuck. */
   #unreadableAfter: Index = 0;
 
   constructor(state: WorkerState, askedIn: Term | null) {
@@ -77,7 +94,7 @@ export class Election {
     for (const { tail, configuration } of answers.values()) this.#state.hearLog(tail, configuration);
     this.#probedIn = this.#state.configuration;
     for (const [from, answer] of answers) {
-      const result = this.#weigh(from, answer);
+      const result = this.#onProbeReply(from, answer);
       if (this.#phase !== 'probing' || this.#round > 0) return result;
     }
     this.#probe();
@@ -89,18 +106,18 @@ export class Election {
   }
 
   get wakeAt(): number {
-    return this.#catchUp?.wakeAt ?? (this.#hears ? this.#heardAt : this.#deadline);
+    return this.#catchUp?.wakeAt ?? (this.#awaitsAllVoters ? this.#awaitsAllUntil : this.#deadline);
   }
 
   linkUp(from: PeerKey): ElectionResult {
     if (this.#phase === 'probing' && this.#isScribe(from))
       this.#state.send(from, { kind: 'probe', round: this.#round });
     if (this.#phase === 'voting' && this.#isVoter(from)) this.#state.send(from, this.#voteRequest());
-    return this.#goOn(this.#catchUp?.linkUp(from));
+    return this.#onCatchUpResult(this.#catchUp?.linkUp(from));
   }
 
   linkDown(from: PeerKey): ElectionResult {
-    return this.#goOn(this.#catchUp?.linkDown(from));
+    return this.#onCatchUpResult(this.#catchUp?.linkDown(from));
   }
 
   moving(from: PeerKey): void {
@@ -108,18 +125,18 @@ export class Election {
   }
 
   receive(from: PeerKey, message: Message): ElectionResult {
-    if (message.kind === 'probeReply') return message.round === this.#round ? this.#weigh(from, message) : GOING;
-    if (message.kind === 'leaderGone') return this.#weigh(from, message.answer);
+    if (message.kind === 'probeReply') return message.round === this.#round ? this.#onProbeReply(from, message) : GOING;
+    if (message.kind === 'leaderGone') return this.#onProbeReply(from, message.answer);
     if (message.kind === 'voteReply') return this.#onVoteReply(from, message);
-    if (message.kind === 'readReply') return this.#goOn(this.#catchUp?.receive(from, message));
+    if (message.kind === 'readReply') return this.#onCatchUpResult(this.#catchUp?.receive(from, message));
     return GOING;
   }
 
   tick(): ElectionResult {
     if (this.#state.now < this.wakeAt) return GOING;
-    if (this.#catchUp !== null) return this.#goOn(this.#catchUp.tick());
-    if (this.#hears) {
-      this.#hears = false;
+    if (this.#catchUp !== null) return this.#onCatchUpResult(this.#catchUp.tick());
+    if (this.#awaitsAllVoters) {
+      this.#awaitsAllVoters = false;
       return this.#decide();
     }
     const isStuck = this.#unreadable.size > 0 && this.#state.log.tail.index === this.#unreadableAfter;
@@ -129,49 +146,53 @@ export class Election {
   }
 
   applied(): ElectionResult {
-    return this.#goOn(this.#catchUp?.resume());
+    return this.#onCatchUpResult(this.#catchUp?.resume());
   }
 
   #probe(): void {
     this.#phase = 'probing';
     this.#catchUp = null;
     this.#probes = new Map();
-    this.#spent.clear();
+    this.#ignored.clear();
     this.#round = this.#state.nextRequest();
     this.#probedAt = this.#state.now;
     this.#probedIn = this.#state.configuration;
     const { log, now, options } = this.#state;
     this.#deadline = now + options.electionTimeoutMinMillis;
-    this.#heardAt = now + options.hearingMillis;
-    this.#hears = log.tail.index === this.#state.start.index && options.hearingMillis > 0 && !this.isTransfer;
+    this.#awaitsAllUntil = now + options.hearingMillis;
+    this.#awaitsAllVoters = log.tail.index === this.#state.start.index && options.hearingMillis > 0 && !this.isTransfer;
     // Probe non-voters, too: they may know of a newer configuration that replaces all current voters (R28).
     const probe = { kind: 'probe', round: this.#round } as const;
     for (const key of this.#state.peers.keys()) if (this.#isScribe(key)) this.#state.send(key, probe);
   }
 
-  #weigh(from: PeerKey, reply: ProbeReply): ElectionResult {
+  /** Takes in one scribe's answer to a probe. */
+  #onProbeReply(from: PeerKey, reply: ProbeReply): ElectionResult {
     if (this.#phase === 'voting') return GOING;
     if (this.#state.hearLog(reply.tail, reply.configuration)) {
       this.#probe(); // the configuration has changed: ask all scribes for their state again (R28)
       return GOING;
     }
     if (!this.#isVoter(from)) return GOING; // ignore the log of a scribe that has no vote (R26, R27)
-    if (reply.configuration.id.index === 0) this.#namePeers(from, reply.term);
+    if (reply.configuration.id.index === 0) this.#sendConfiguration(from, reply.term);
     this.#probes.set(from, reply);
-    this.#spent.delete(from);
+    this.#ignored.delete(from);
     return this.#phase === 'probing' ? this.#decide() : GOING;
   }
 
   /**
-   * A voter that cannot read its configuration does not know whom to ask for it, and there may be no leader without its vote.
-   * This word gives it peers, but no vote: that comes back only with the lost bytes (R26, R29).
+   * Sends the configuration to a voter that cannot read its own copy. That voter does not know which scribes could
+   * repair it, and without its vote there may never be a leader to tell it. The notice gives it the addresses, but no
+   * vote: it votes again only when the damaged entry is repaired (R26, R29).
    */
-  #namePeers(to: PeerKey, term: Term): void {
+  #sendConfiguration(to: PeerKey, term: Term): void {
     const { configuration } = this.#state;
     this.#state.send(to, { kind: 'configurationNotice', term, configuration, committed: false });
   }
 
+  /** Ends the probing phase if the answers so far allow it. */
   #decide(): ElectionResult {
+    assert(this.#phase === 'probing', 'probe replies are counted only in the probing phase');
     const { configuration } = this.#state.configuration;
     this.#awaitOthers();
     const says = (holds: (reply: ProbeReply) => boolean) => (uuid: StorageUuid) => {
@@ -179,9 +200,9 @@ export class Election {
       return answer !== undefined && holds(answer);
     };
     const mayElect = says((answer) => couldVote(answer, this.isTransfer));
-    const isHeardOut =
-      !this.#hears || votersOf(configuration).every(({ storageUuid }) => this.#probes.has(scribeKey(storageUuid)));
-    if (isVoteQuorum(configuration, mayElect)) return isHeardOut ? this.#fetchMissing() : GOING;
+    const hasWaitedEnough =
+      !this.#awaitsAllVoters || votersOf(configuration).every(({ storageUuid }) => this.#probes.has(scribeKey(storageUuid)));
+    if (isVoteQuorum(configuration, mayElect)) return hasWaitedEnough ? this.#fetchMissing() : GOING;
     // If a commit quorum reports a live leader, the other scribes are too few for a vote quorum.
     const leaderIsAlive =
       !this.isTransfer &&
@@ -192,35 +213,36 @@ export class Election {
     if (!leaderIsAlive) return GOING;
     // Every vote quorum meets every commit quorum, so no leader of a later term was elected.
     const term = this.#settledTermOf(isCommitQuorum);
-    this.#believe(term);
+    this.#adoptFarTerm(term);
     return { kind: 'leader-lives', term };
   }
 
-  /** If terms are far apart in the first quorum that answers, wait for other scribes, to see which to believe (P26). */
+  /** If the terms of the first quorum are far apart, waits briefly for other scribes to show which is true (P26). */
   #awaitOthers(): void {
     const isFarApart = this.#settledTerm - Math.min(...this.#reportedTerms) > MAX_TERM_JUMP;
-    if (!isFarApart || this.#doubtedIn === this.#round) return;
-    this.#doubtedIn = this.#round;
+    if (!isFarApart || this.#waitedInRound === this.#round) return;
+    this.#waitedInRound = this.#round;
     const until = this.#state.now + this.#state.options.heartbeatMillis;
-    this.#heardAt = this.#hears ? Math.max(this.#heardAt, until) : until;
-    this.#hears = true;
+    this.#awaitsAllUntil = this.#awaitsAllVoters ? Math.max(this.#awaitsAllUntil, until) : until;
+    this.#awaitsAllVoters = true;
   }
 
-  /** This worker ignores messages of terms far above its own, unless a quorum has come to them (P26). */
-  #believe(settled: Term): void {
+  /** Adopts a term far above this worker's own, because a quorum reports it. Otherwise it would be ignored (P26). */
+  #adoptFarTerm(settled: Term): void {
     if (settled - this.#state.term > MAX_TERM_JUMP) this.#state.hearTerm(settled);
   }
 
   /**
-   * Read the log entries that this worker lacks from the scribes, then ask for votes (R5). The newest entry may be
-   * unreadable on every disk that has it. If a vote quorum of scribes lacks this entry, it was never committed, so
-   * continue without it.
+   * Reads the entries that this worker lacks from the scribe with the most up-to-date log (R5), then asks for votes.
+   * The last entries of that log may be unreadable on every disk that has them. If a vote quorum of the other scribes
+   * lacks those entries, they were never committed, and the election continues without them.
    */
   #fetchMissing(): ElectionResult {
-    this.#hears = false;
+    assert(this.#catchUp === null, 'an election runs one catch-up at a time');
+    this.#awaitsAllVoters = false;
     const { configuration } = this.#state.configuration;
-    const isSetAside = (key: PeerKey): boolean => this.#unreadable.has(key) || this.#spent.has(key);
-    const answers = [...this.#probes].filter(([key]) => !isSetAside(key));
+    const isIgnored = (key: PeerKey): boolean => this.#unreadable.has(key) || this.#ignored.has(key);
+    const answers = [...this.#probes].filter(([key]) => !isIgnored(key));
     const counted = new Set(answers.map(([key]) => key));
     if (answers.length < this.#probes.size && !isVoteQuorum(configuration, (uuid) => counted.has(scribeKey(uuid)))) {
       // Too few answers for a vote quorum: send a probe if none was sent yet (R9), or wait for more answers.
@@ -229,7 +251,8 @@ export class Election {
       return GOING;
     }
     const { log, commit } = this.#state;
-    // A leader must be able to replicate what is not committed. So it reads that again with its content, if any voter has it.
+    // A leader must be able to replicate every uncommitted entry, and a stub lacks its content. So drop the log from
+    // the first uncommitted stub on, and read those entries again from the scribes.
     const stub = log.between(commit, log.wholeAfter.index).find(isStub);
     if (stub !== undefined) {
       this.#state.truncateFrom(stub.firstIndex);
@@ -239,14 +262,15 @@ export class Election {
     if (sameId(target, log.tail)) return this.#caughtUp();
     if (target.index <= this.#state.commit) {
       this.#isRefuted = true;
-      return this.#setAside(target);
+      return this.#retryWithout(target);
     }
     this.#phase = 'catching-up';
     this.#readFrom = log.tail.index;
     this.#catchUp = new CatchUp(this.#state);
-    return this.#goOn(this.#catchUp.name(target, this.#donors(target, answers)));
+    return this.#onCatchUpResult(this.#catchUp.name(target, this.#donors(target, answers)));
   }
 
+  /** The scribes to read from: those whose log ends at `target`, and others as far as their log is committed. */
   #donors(target: EntryId, answers: readonly (readonly [PeerKey, ProbeReply])[]): readonly Donor[] {
     const holders = answers.filter(([, { tail }]) => sameId(tail, target));
     const others = answers.filter(([, { tail, commit }]) => !sameId(tail, target) && commit.index > this.#state.commit);
@@ -256,7 +280,8 @@ export class Election {
     ];
   }
 
-  #goOn(result: CatchUpResult | undefined): ElectionResult {
+  /** Acts on the result of the catch-up, once it has one. */
+  #onCatchUpResult(result: CatchUpResult | undefined): ElectionResult {
     const catchUp = this.#catchUp;
     if (catchUp === null || result === undefined || result === 'going') return GOING;
     this.#catchUp = null;
@@ -270,11 +295,12 @@ export class Election {
       return GOING;
     }
     this.#isRefuted ||= catchUp.isRefuted;
-    return this.#setAside(catchUp.target);
+    return this.#retryWithout(catchUp.target);
   }
 
-  #setAside(target: EntryId): ElectionResult {
-    for (const [key, { tail }] of this.#probes) if (sameId(tail, target)) this.#spent.add(key);
+  /** The entry `target` cannot be had. Tries again without the scribes whose logs end there. */
+  #retryWithout(target: EntryId): ElectionResult {
+    for (const [key, { tail }] of this.#probes) if (sameId(tail, target)) this.#ignored.add(key);
     return this.#fetchMissing();
   }
 
@@ -288,20 +314,23 @@ export class Election {
   }
 
   #askForVotes(): void {
+    assert(this.#catchUp === null, 'votes are requested only after the catch-up');
+    assert(this.#probedIn === this.#state.configuration, 'votes are requested from the scribes that were probed');
     this.#phase = 'voting';
     this.#votes = new Map();
     this.#deadline = this.#state.now + this.#state.options.electionTimeoutMinMillis;
     // Choose a term above all terms that the scribes have reported, because they refuse votes in an older term (R2).
     // A single scribe or worker that reports a term far above those of the others is not believed (P26).
     const settled = this.#settledTerm;
-    this.#believe(settled);
+    this.#adoptFarTerm(settled);
     for (const [from, { term }] of this.#probes) if (term - settled > MAX_TERM_JUMP) this.#state.distrustTerm(from);
     const terms = this.#reportedTerms;
     const plausible = [...terms, this.#state.term].filter((term) => term - settled <= MAX_TERM_JUMP);
     const { leader, options, random } = this.#state;
     const skipped = leader === null ? Math.floor(random() * options.termSpread) : 0;
     this.#term = Math.max(...plausible, settled) + 1 + skipped;
-    if (this.#term > MAX_INTEGER) return; // no vote can be had from a scribe at the end of all terms
+    if (this.#term > MAX_INTEGER) return; // the range of terms is used up, so the election just times out
+    assert(this.#term > settled, "a candidate's term is above the terms of a vote quorum");
     const request = this.#voteRequest();
     for (const { storageUuid } of votersOf(this.#state.configuration.configuration))
       this.#state.send(scribeKey(storageUuid), request);
@@ -315,7 +344,7 @@ export class Election {
     return this.#settledTermOf(isVoteQuorum);
   }
 
-  /** The lowest term that a quorum of the scribes that answered is not past; 0 without a quorum. */
+  /** The lowest term T such that a quorum has reported terms of at most T. 0 if no quorum has answered. */
   #settledTermOf(isQuorum: typeof isVoteQuorum): Term {
     const { configuration } = this.#state.configuration;
     const termOf = (uuid: StorageUuid): Term => this.#probes.get(scribeKey(uuid))?.term ?? Number.POSITIVE_INFINITY;
@@ -337,14 +366,16 @@ export class Election {
     if (reply.reason !== 'granted') this.#state.hearTerm(reply.term);
     const { configuration } = this.#state.configuration;
     const granted = (uuid: StorageUuid): boolean => this.#isGrant(this.#votes.get(scribeKey(uuid)));
-    // The leader that has asked this worker to take over may have gone on, and sent a stub.
+    // During a transfer, the old leader may have sent more entries. A worker with an uncommitted stub must not lead.
     if (this.#state.log.wholeAfter.index > this.#state.commit) return LOST;
+    // Only a faulty peer sends entries of a term above those that the scribes report. No entry could follow them.
+    if (this.#state.log.tail.term > this.#term) return LOST;
     if (isVoteQuorum(configuration, granted))
       return { kind: 'won', term: this.#term, caughtUp: this.#votersAtOurTail() };
     const mayGrant = (uuid: StorageUuid): boolean => !this.#votes.has(scribeKey(uuid)) || granted(uuid);
     if (isVoteQuorum(configuration, mayGrant)) return GOING;
-    if (this.#knewTooLittle || ![...this.#votes.values()].some(({ reason }) => reason === 'log-behind')) return LOST;
-    this.#knewTooLittle = true;
+    if (this.#isSecondTry || ![...this.#votes.values()].some(({ reason }) => reason === 'log-behind')) return LOST;
+    this.#isSecondTry = true;
     this.#probe();
     return GOING;
   }

@@ -1,5 +1,11 @@
-/** Replication by the leader: sends scribes and learners what they lack. leadership.ts decides what is committed. */
+/**
+ * Replication by the leader: sends each follower, scribe or learner, the part of the log that it lacks. Appends are
+ * pipelined within a bounded window. A link may lose messages, so only a follower's answer counts as progress (R15).
+ * A follower that needs entries which the leader no longer has in memory is told to read them from a scribe (R16).
+ * This file only tracks what each follower has; leadership.ts decides what is committed.
+ */
 
+import { assert } from '../assert.ts';
 import type { WorkerOptions } from '../effects.ts';
 import { MAX_SCRIBES } from '../limits.ts';
 import { type Append, type AppendReply, type PeerKey, scribeKey } from '../messages.ts';
@@ -8,19 +14,24 @@ import { type Batch, type EntryId, type Index, lastIndex, type ScribeMember, typ
 import type { Admission, ReadIndex } from './read-index.ts';
 import type { WorkerState } from './state.ts';
 
-/** A small append costs the leader about as much as so many bytes in a large one. */
+/** The fixed cost of sending one append, expressed as the number of payload bytes that cost the leader as much. */
 const APPEND_COST_BYTES = 4096;
 
 /**
- * What a leader knows about one follower (a scribe or a learner), and what it may send next. There are four modes:
- * `probe` searches for the last common entry, one message at a time. `replicate` streams entries within a bounded
- * window. `fetch` waits while the follower reads, from a scribe, entries that the leader no longer has in memory (R16).
- * `relay` sends entries only while the log is quiet: each heartbeat names a scribe from which this learner reads the rest.
+ * What a leader knows about one follower, and what it may send next. There are four modes:
+ * - `probe` searches for the last entry that both logs share, one message at a time.
+ * - `replicate` streams entries within a bounded window.
+ * - `fetch` waits while the follower reads, from a scribe, entries that the leader no longer has in memory (R16).
+ * - `relay` is for learners beyond `maxFedLearners`. Each heartbeat names a scribe from which the learner reads the
+ *   committed entries. The leader sends them itself only while the log is quiet.
+ *
+ * Invariant: `match < next ≤ the leader's last index + 1`.
  */
 class Progress {
   #mode: 'probe' | 'replicate' | 'fetch' | 'relay' = 'probe';
   /** Up to this index, the follower's log is known to equal the leader's. Never decreases within a term (R13). */
   match: Index = 0;
+  /** Index of the next entry to send. The entries between `match` and `next` are in flight, or assumed to match. */
   next: Index;
   /** Highest ReadIndex round that the follower has answered in this term (R19). */
   round = 0;
@@ -28,12 +39,14 @@ class Progress {
   promisedRound = 0;
   /** When the follower last answered (R8). */
   answeredAt: number;
+  /** When the last append was sent, and the commit index that it carried. */
   sentAt = Number.NEGATIVE_INFINITY;
   sentCommit: Index = 0;
   /** True while the leader waits for this follower to answer, or to read missing log entries from a scribe. */
   waiting = false;
+  /** The index up to which the follower was last told to read from a scribe. */
   fetchUpTo: Index = 0;
-  /** In `relay` mode: what the committed batches since the last heartbeat cost to send. */
+  /** In `relay` mode: the cost of the appends since the last heartbeat. `quietLogBytes` limits it. */
   relayCostBytes = 0;
   /** How many times the follower was told to read from a scribe. The count selects a different scribe each time. */
   fetches = 0;
@@ -41,11 +54,13 @@ class Progress {
   movedAt: number;
   /** Appends that the follower has not answered, oldest first: last log index and size in bytes. */
   #inFlight: { lastIndex: Index; bytes: number }[] = [];
+  /** The sum of the sizes in `#inFlight`. */
   #inFlightBytes = 0;
   /** Bytes that the follower has acknowledged since it was last probed. */
   #answeredBytes = 0;
 
   constructor(next: Index, now: number) {
+    assert(next > 0, 'log indexes start at 1');
     this.next = next;
     this.answeredAt = now;
     this.movedAt = now;
@@ -65,6 +80,7 @@ class Progress {
   }
 
   sent(lastIndex: Index, bytes: number): void {
+    assert(lastIndex >= this.next, 'an append with entries moves the next index forward');
     this.#inFlight.push({ lastIndex, bytes });
     this.#inFlightBytes += bytes;
     this.next = lastIndex + 1;
@@ -82,6 +98,7 @@ class Progress {
       this.#inFlightBytes -= bytes;
       this.#answeredBytes += bytes;
     }
+    assert(this.#inFlight.length > 0 || this.#inFlightBytes === 0, 'no bytes are in flight without an append');
   }
 
   /** Probe again from `next`, after a reconnect or because the logs differ. Never go back below `match`. */
@@ -108,22 +125,26 @@ class Progress {
   }
 }
 
+/** Learners do not need the content of bulk batches, so they are sent the stubs. */
 const asStubs = (batches: readonly Batch[]): readonly Batch[] => batches.map((batch) => batch.stub ?? batch);
 
 export class Followers {
   readonly #state: WorkerState;
   /** Provides the number of the newest ReadIndex round, which every append carries (R19). */
   readonly #reads: Pick<ReadIndex, 'round'>;
+  /** One entry for each learner, and for each member that is not fenced. */
   readonly #progress = new Map<PeerKey, Progress>();
+  /** The connected workers that have asked to follow this leader. */
   readonly #learners = new Set<PeerKey>();
-  /** Scribes whose disks have lost entries that they acknowledged. */
-  readonly #fenced = new Set<PeerKey>();
+  /** Scribes whose disks have lost entries that they acknowledged. They get no entries and count for no quorum. */
+  /** The scribes of the active configuration, voters and non-voters. */
   readonly #members = new Map<PeerKey, ScribeMember>();
   /** The key of each member, so that counting a quorum builds and hashes no strings. */
   readonly #keys = new Map<StorageUuid, PeerKey>();
   #leaving: ScribeMember[] = [];
   /** New scribes that must still be told that they are members (R26), each with the number of its admission request. */
   readonly #unadmitted = new Map<PeerKey, number>();
+  /** Admission requests that `takeAdmissions` has not returned yet. */
   #admissions: Admission[] = [];
   /** The last append that was built. Followers at the same position share this object, so it is encoded once. */
   #shared: Append | null = null;
@@ -142,6 +163,7 @@ export class Followers {
     return this.#leaving;
   }
 
+  /** Brings the set of followers in line with the active configuration. */
   reconfigure(): void {
     const { configuration, log, now } = this.#state;
     let hasMoved = false;
@@ -154,7 +176,7 @@ export class Followers {
       this.#progress.set(key, new Progress(log.tail.index + 1, now));
       this.#awaitAdmission(key);
     }
-    // A new scribe answers only once it has copied from the others, so it cannot learn their new addresses from the log.
+    // A new scribe may need a changed address in order to copy the log, so it cannot learn that address from the log.
     if (hasMoved) for (const key of this.#members.keys()) this.#awaitAdmission(key);
     for (const key of this.#unadmitted.keys()) if (!this.#isNonVoter(key)) this.#unadmitted.delete(key);
     for (const [key, member] of this.#members) {
@@ -168,6 +190,7 @@ export class Followers {
     this.#leaving = this.#leaving
       .filter(({ storageUuid }) => !this.#members.has(scribeKey(storageUuid)))
       .slice(-MAX_SCRIBES);
+    assert(this.#keys.size === this.#members.size, 'each member has exactly one key');
   }
 
   /** Tell removed scribes of their removal once it is committed. A scribe that is down is told when it reconnects. */
@@ -193,6 +216,7 @@ export class Followers {
     return this.#heartbeatAt;
   }
 
+  /** The last index that every follower is known to hold. */
   get lowestMatch(): Index {
     let lowest = this.#state.log.tail.index;
     for (const { match } of this.#progress.values()) lowest = Math.min(lowest, match);
@@ -232,6 +256,7 @@ export class Followers {
     return this.#fenced.has(scribeKey(storageUuid));
   }
 
+  /** The learner that has acknowledged the most, apart from those in `except`. Null if there is none. */
   furthestLearner(except: ReadonlySet<PeerKey>): PeerKey | null {
     let furthest: PeerKey | null = null;
     for (const key of this.#learners) {
@@ -244,7 +269,7 @@ export class Followers {
   /** The leader sends the log to the first few learners only. The others read it from scribes, to spare the leader. */
   addLearner(key: PeerKey, tail: EntryId): void {
     const { log, now, options } = this.#state;
-    const start = log.terms.holds(tail) ? tail : log.hintFor(tail);
+    const start = log.endsBatch(tail) ? tail : log.hintFor(tail);
     const progress = new Progress(start.index + 1, now);
     this.#learners.add(key);
     this.#progress.set(key, progress);
@@ -272,6 +297,7 @@ export class Followers {
     return { index, term: this.#state.log.terms.termAt(index) ?? 0 };
   }
 
+  /** Stops counting a scribe, and sending to it, for the rest of this leadership (R26). */
   fence(key: PeerKey): void {
     this.#progress.delete(key);
     this.#fenced.add(key);
@@ -331,9 +357,11 @@ export class Followers {
     if (next !== undefined) this.feed(next);
   }
 
+  /** Records a follower's answer. Returns its progress, or null if the answer must be ignored. */
   heard(key: PeerKey, reply: AppendReply): Progress | null {
+    assert(reply.term === this.#state.term, 'only answers of the current term count');
     const progress = this.#progress.get(key);
-    // An answer to a question that was not asked yet would also count for later reads (N20).
+    // A reply must not name a ReadIndex round that has not begun. It would confirm reads that arrive later (N20).
     if (progress === undefined || reply.round > this.#reads.round) return null;
     const { log, now } = this.#state;
     progress.answeredAt = now;
@@ -345,15 +373,16 @@ export class Followers {
       return progress;
     }
     const { durable } = reply;
-    // An acknowledgement counts only if this log contains the entry that it names (R14).
-    if (durable.index > log.tail.index || (durable.index >= log.base.index && !log.terms.holds(durable)))
-      return progress;
+    // An acknowledgement counts only if this log contains the entry that it names (R14). Followers store whole batches,
+    // so only a faulty one names an entry in the middle of a batch.
+    if (durable.index >= log.base.index && !log.endsBatch(durable)) return progress;
     progress.acknowledged(durable.index, now);
     if (progress.mode === 'probe' || (progress.mode === 'fetch' && progress.match >= this.#baseFor(key).index))
       progress.stream();
     return progress;
   }
 
+  /** The follower's log lacks the entry before an append. Probe again from the last entry that both may share. */
   #stepBack(progress: Progress, hint: EntryId): void {
     if (progress.mode === 'fetch' || progress.mode === 'relay' || hint.index >= progress.next) return;
     const { log } = this.#state;
@@ -368,8 +397,11 @@ export class Followers {
     this.#progress.forEach((progress, key) => void this.supply(key, progress));
   }
 
+  /** Sends a follower whatever its mode and its window allow now. */
   supply(key: PeerKey, progress: Progress): void {
     const { log, commit } = this.#state;
+    assert(progress.match < progress.next, 'the next entry to send lies after the matched entries');
+    assert(progress.next <= log.tail.index + 1, "the next entry to send is at most one past the leader's log");
     if (!this.#state.linked(key) || this.#unadmitted.has(key)) return;
     if (progress.mode === 'relay') {
       this.#sendIfQuiet(key, progress);
@@ -386,13 +418,17 @@ export class Followers {
     }
   }
 
-  /** What this follower needs up to this entry, it must read from a scribe. */
+  /**
+   * The leader can send this follower only the entries after the returned one. Earlier entries are no longer in memory,
+   * or, for a scribe, may be stubs.
+   */
   #baseFor(key: PeerKey): EntryId {
     const { log } = this.#state;
     return this.#learners.has(key) ? log.base : log.wholeAfter;
   }
 
   #stream(key: PeerKey, progress: Progress): void {
+    assert(progress.mode === 'replicate', 'entries are streamed only to a follower whose log is known to match');
     const { log, options } = this.#state;
     while (progress.next <= log.tail.index && progress.hasSpace(options)) {
       const whole = log.slice(progress.next, options.maxAppendBytes);
@@ -404,12 +440,15 @@ export class Followers {
     }
   }
 
-  /** Whoever follows a quiet log at this learner should not wait for a heartbeat. A busy log stays the scribes' work. */
+  /**
+   * Sends committed batches to a learner in `relay` mode, so that its readers need not wait for the next heartbeat.
+   * Once the log grows faster than `quietLogBytes` per heartbeat, the learner must read from the scribes.
+   */
   #sendIfQuiet(key: PeerKey, progress: Progress): void {
     const { log, commit, options } = this.#state;
     const sent = progress.next - 1;
     if (progress.relayCostBytes >= options.quietLogBytes || !progress.hasSpace(options)) return;
-    // A learner that has acknowledged nothing may have another log, and one that reads from a scribe is behind.
+    // Skip a learner that has acknowledged nothing, since its log may differ, and one that still reads from a scribe.
     if (progress.match === 0 || sent >= commit || sent < Math.max(log.base.index, progress.fetchUpTo)) return;
     const batches = asStubs(log.between(sent, commit));
     const bytes = batches.reduce((sum, batch) => sum + batch.bytes.length, 0);
@@ -419,7 +458,10 @@ export class Followers {
     progress.sent(commit, bytes);
   }
 
-  /** Tell learners of a new commit index at once. Scribes learn it from the next append, unless readers need an out-of-line value from them. */
+  /**
+   * Tells learners of a new commit index at once. Scribes learn it from the next append, unless a bulk batch was
+   * committed: a reader may ask them for its content right away.
+   */
   tellCommit(): void {
     for (const key of this.#state.scribes) {
       const progress = this.#progress.get(key);
@@ -427,7 +469,8 @@ export class Followers {
         this.#append(key, progress, [], true);
     }
     for (const key of this.#learners) {
-      const progress = this.#progress.get(key) as Progress;
+      const progress = this.#progress.get(key);
+      assert(progress !== undefined, 'the leader tracks the progress of every learner');
       this.supply(key, progress);
       if (progress.mode === 'replicate' && progress.sentCommit < this.#state.commit) {
         this.#append(key, progress, [], false);
@@ -443,6 +486,7 @@ export class Followers {
     }
   }
 
+  /** Sends heartbeats if they are due, and repeats orders to read from a scribe that have led to nothing. */
   heartbeat(): void {
     const { now, options } = this.#state;
     if (now < this.#heartbeatAt) return;
@@ -463,7 +507,9 @@ export class Followers {
     const { log, term, identity, commit, now, options } = this.#state;
     const { leaseMillis, electionTimeoutMinMillis: leaderTimeoutMillis } = options;
     const { round } = this.#reads;
+    assert(this.#state.role === 'leader', 'only a leader sends appends');
     const prev = log.terms.idAt(Math.max(progress.next - 1, log.base.index));
+    assert(batches.length === 0 || batches[0]?.firstIndex === prev.index + 1, 'the batches of an append follow prev');
     const shared = this.#shared;
     const same =
       shared !== null &&
@@ -496,6 +542,7 @@ export class Followers {
   /** Tell a follower to read log entries from a scribe (R16). Each call names another scribe, to spread the load. */
   #tellToFetch(key: PeerKey, progress: Progress, upTo: EntryId): void {
     const { term, identity, configuration, now, options } = this.#state;
+    assert(upTo.index <= this.#state.commit, 'a follower is sent to a scribe only for committed entries');
     if (progress.waiting) return;
     const holders = membersOf(configuration.configuration).filter(
       ({ storageUuid }) => scribeKey(storageUuid) !== key && this.matchOf(storageUuid) >= upTo.index,

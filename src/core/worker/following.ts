@@ -1,8 +1,10 @@
 /**
- * A worker that does not lead. It receives the log from the leader, or reads older entries from a scribe. Keeps R17: it
- * commits only entries that it accepted, in the same term, from the leader that reports them as committed.
+ * The learner's side of replication. A learner receives the log from the leader, or reads older entries from a scribe
+ * that the leader names. Its log may end with entries of an earlier leader that were never committed. So it commits
+ * only entries that are known to be in the log of the leader that reports them as committed (R17).
  */
 
+import { assert } from '../assert.ts';
 import { matchBatches } from '../matching.ts';
 import { type Append, type Fetch, type PeerKey, type ReadReply, scribeKey, workerKey } from '../messages.ts';
 import type { EntryId, Index, Term } from '../types.ts';
@@ -13,6 +15,7 @@ export class Following {
   readonly #state: WorkerState;
   /** Term of the newest leader that has sent log entries or told this worker where to read them. */
   #term: Term = 0;
+  /** Set while this worker reads entries from scribes on the leader's order. */
   #catchUp: CatchUp | null = null;
   /** The leader that this worker asked for the log, and the leader's term. Null if the worker must ask again. */
   #followed: string | null = null;
@@ -27,6 +30,7 @@ export class Following {
     return this.#catchUp?.wakeAt ?? Number.POSITIVE_INFINITY;
   }
 
+  /** How many entries this worker is known to lack. Infinite if its log is empty. */
   get lag(): number {
     const { tail } = this.#state.log;
     if (tail.index === 0) return Number.POSITIVE_INFINITY;
@@ -62,6 +66,7 @@ export class Following {
     this.#state.send(key, { kind: 'follow', tail: log.tail });
   }
 
+  /** Stores the batches of an append, and replies. Returns false if the sender is not accepted as the leader. */
   append(from: PeerKey, message: Append): boolean {
     if (!this.#recognise(from, message.term, message.incarnation)) return false;
     const { log, commit, accepted } = this.#state;
@@ -71,8 +76,9 @@ export class Following {
       return true;
     }
     if (match.truncateFrom !== null) {
-      // Ignore a faulty message that would drop committed entries, or entries that this same leader has sent.
+      // Ignore a faulty message that would drop committed entries, entries of this same leader, or part of a batch.
       if (match.truncateFrom <= Math.max(commit, accepted)) return true;
+      if (!log.endsBatch(log.terms.idAt(match.truncateFrom - 1))) return true;
       this.#state.truncateFrom(match.truncateFrom);
     }
     for (const batch of match.fresh) this.#state.append(batch);
@@ -124,6 +130,7 @@ export class Following {
     this.#reply(workerKey(leader.identity.incarnation), null);
   }
 
+  /** The state machine has made progress. Continues a paused catch-up, and sends a reply that was held back. */
   applied(): void {
     this.#conclude(this.#catchUp?.resume());
     const leader = this.#state.leader;
@@ -144,7 +151,9 @@ export class Following {
     this.#state.leader = null;
   }
 
+  /** Accepts the sender as the leader of `term`. Returns false if it is no such worker, or a newer leader is known. */
   #recognise(from: PeerKey, term: Term, incarnation: string): boolean {
+    assert(this.#state.role !== 'leader', 'a leader steps down before it follows another');
     const peer = this.#state.peers.get(from);
     if (peer?.role !== 'worker' || peer.identity.incarnation !== incarnation || term < this.#term) return false;
     if ((this.#state.leader?.term ?? 0) > term) return false;
@@ -157,7 +166,9 @@ export class Following {
     return true;
   }
 
+  /** Notes that this log equals the leader's up to `index`. */
   #accept(index: Index): void {
+    assert(index <= this.#state.log.tail.index, 'only entries in the log are accepted');
     this.#state.accepted = Math.max(this.#state.accepted, index);
   }
 

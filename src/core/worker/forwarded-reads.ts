@@ -2,11 +2,13 @@
  * Linearizable reads at a worker that does not lead (R20). The worker asks the leader which index it must apply first.
  * If the link to that leader closes or is replaced, the answer may never come, so the read is refused.
  */
+import { assert } from '../assert.ts';
 import { type IndexReply, type PeerKey, workerKey } from '../messages.ts';
 import type { WorkerState } from './state.ts';
 
 export class ForwardedReads {
   readonly #state: WorkerState;
+  /** For each unanswered request number, the leader that was asked. */
   readonly #asked = new Map<number, PeerKey>();
 
   constructor(state: WorkerState) {
@@ -20,6 +22,7 @@ export class ForwardedReads {
       this.#state.refuseRead(request);
       return;
     }
+    assert(this.#state.role !== 'leader', 'a leader asks no other worker for a read index');
     this.#asked.set(request, key);
     this.#state.send(key, { kind: 'indexRequest', request });
   }
@@ -31,6 +34,7 @@ export class ForwardedReads {
     else this.#state.readable(request, index);
   }
 
+  /** Refuses all reads that wait for an answer of this peer. */
   refuse(leader: PeerKey): void {
     for (const [request, asked] of this.#asked) {
       if (asked !== leader) continue;

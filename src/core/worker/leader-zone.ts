@@ -1,33 +1,37 @@
 /**
- * Decides when a leader outside its preferred zone transfers leadership into it. Leadership goes only to a worker that
- * would keep it, so workers that prefer different zones never pass it round.
+ * Decides when a leader hands leadership to a worker in the zone where the operator wants the leader to be. Leadership
+ * goes only to a worker that would keep it, so workers that prefer different zones never pass it back and forth.
  */
 import type { Incarnation } from '../types.ts';
 
 /** How long a worker must have been fit before it is asked to lead. */
 const FIT_MILLIS = 5000;
-/** The wait doubles with each transfer, up to this: a worker that fails whenever it leads must not get it at once again. */
+/** The wait doubles with each transfer, up to this limit, because a worker may fail every time that it leads. */
 const MAX_FIT_MILLIS = 10 * 60_000;
-/** A transfer so long ago no longer lengthens the wait. */
+/** After this long without a transfer, the wait returns to `FIT_MILLIS`. */
 const FORGET_MILLIS = 3 * MAX_FIT_MILLIS;
 
 export interface Placed {
+  /** The zone in which a worker runs. */
   readonly zone?: string | undefined;
+  /** The zone in which that worker wants the leader to run. */
   readonly leaderZone?: string | undefined;
 }
 
 export interface Successor extends Placed {
   readonly incarnation: Incarnation;
-  /** True if it serves, has memory to spare, and reaches a vote quorum. */
+  /** True if the worker serves, has memory to spare, and reaches a vote quorum. */
   readonly isFit: boolean;
 }
 
-/** True if this worker gives leadership away when it can. */
+/** True if the worker is outside its preferred zone, and so gives leadership away when it can. */
 export const isMisplaced = ({ zone, leaderZone }: Placed): boolean => leaderZone !== undefined && zone !== leaderZone;
 
 export class LeaderZone {
   readonly #own: Placed;
+  /** The workers that could take over, each with the time since which it has been fit without a break. */
   #fitSince = new Map<Incarnation, number>();
+  /** How long a worker must have been fit before the next transfer. */
   #waitMillis = FIT_MILLIS;
   #transferredAt = Number.NEGATIVE_INFINITY;
 
@@ -35,7 +39,7 @@ export class LeaderZone {
     this.#own = own;
   }
 
-  /** `followers`: none while this worker does not lead. Returns the worker to which leadership is to go now. */
+  /** Returns the worker to hand leadership to now, or null. `followers` is empty while this worker does not lead. */
   observe(followers: readonly Successor[], now: number): Incarnation | null {
     if (!isMisplaced(this.#own)) return null;
     const fit = followers.filter((it) => it.isFit && it.zone === this.#own.leaderZone && !isMisplaced(it));
@@ -43,7 +47,7 @@ export class LeaderZone {
     if (now - this.#transferredAt > FORGET_MILLIS) this.#waitMillis = FIT_MILLIS;
     const [chosen] = [...this.#fitSince].find(([, since]) => now - since >= this.#waitMillis) ?? [];
     if (chosen === undefined) return null;
-    // If it does not take over, the others have been fit for longer, so one of them is next.
+    // Give the other workers a head start, so that one of them is chosen next if this transfer fails.
     for (const other of this.#fitSince.keys()) this.#fitSince.set(other, now - FIT_MILLIS);
     this.#fitSince.delete(chosen);
     this.#waitMillis = Math.min(2 * this.#waitMillis, MAX_FIT_MILLIS);

@@ -1,9 +1,17 @@
 /**
- * A worker while it leads. Invariants: the commit index moves only to entries of this term (R11); the leader is part of
- * no quorum; answers to other leaders or terms are ignored (R13). If disks have lost data, a leader may lack a
- * committed entry. It then refuses all requests and commits nothing (R31).
+ * A worker while it leads. The leader appends proposed batches to its log in memory and replicates them (followers.ts).
+ * It commits an entry when a commit quorum of scribes has the entry on disk; the leader's own copy never counts. It
+ * also serves linearizable reads (read-index.ts, lease.ts), changes the members (reconfiguration.ts) and hands over
+ * leadership (transfer.ts).
+ *
+ * An entry of an earlier term can still be overwritten even when a quorum has it (Raft §5.4.2). So the commit index
+ * moves only to entries of this term, and the term begins with a no-op that commits the older entries with it (R11).
+ *
+ * If disks have lost data, a worker can be elected although it lacks a committed entry. Once a scribe reports that, the
+ * leader is halted: it refuses all requests and commits nothing (R31).
  */
 
+import { assert } from '../assert.ts';
 import type { Peer } from '../effects.ts';
 import { isStable, type MembershipChange } from '../membership.ts';
 import type { AppendReply, Follow, CommitConflict, PeerKey, ProbeReply } from '../messages.ts';
@@ -31,8 +39,14 @@ export class Leadership {
   /** Index of the no-op entry that starts the term. Older entries are committed only together with the no-op (R11). */
   readonly #firstOfTerm: Index;
 
-  /** `caughtUp`: scribes with the same log. `resumed`: set if this leader lost its quorum and now continues (R8). */
+  /**
+   * Starts the term by appending its no-op. `caughtUp` are the scribes whose logs end where this log ends. `resumed` is
+   * set if this worker had lost its quorum and now continues in the same term (R8).
+   */
   constructor(state: WorkerState, caughtUp: ReadonlySet<PeerKey>, resumed: Resumption | null) {
+    assert(state.term >= state.log.tail.term, "a leader's term is at least that of its last entry");
+    assert(state.log.wholeAfter.index <= state.commit, 'a leader has the content of every uncommitted entry');
+    assert(resumed === null || resumed.term === state.term, 'leadership is resumed only in the same term');
     this.#state = state;
     this.#reads = new ReadIndex(resumed?.round ?? 0);
     state.trustLog();
@@ -40,7 +54,7 @@ export class Leadership {
     this.#disks = new DiskWatch(state);
     this.#lease = new Lease(state.options);
     this.#renewLease();
-    for (const peer of state.peers.values()) this.#identify(peer);
+    for (const peer of state.peers.values()) this.#reportIfUnknownDisk(peer);
     this.#firstOfTerm = state.log.tail.index + 1;
     this.#members = new Reconfiguration(state, this.#firstOfTerm);
     this.#transfer = new Transfer(state, this.#followers);
@@ -85,6 +99,7 @@ export class Leadership {
     return this.#followers.matchOf(storageUuid) >= this.#firstOfTerm;
   }
 
+  /** Appends and replicates a batch. Ignores a batch that was built for another term or another place in the log. */
   propose(batch: Batch): void {
     const { log, term } = this.#state;
     if (!this.takesProposals || batch.term !== term || batch.firstIndex !== log.tail.index + 1) return;
@@ -118,7 +133,7 @@ export class Leadership {
     this.#appendConfiguration(this.#members.request(request, change));
   }
 
-  /** Serve a read. `from` is the learner that asked (R20), or null for a read of this worker. */
+  /** Serves a linearizable read. `from` is the learner that asked (R20), or null for a read of this worker. */
   read(from: PeerKey | null, request: number): void {
     const read = { kind: 'read', from, request } as const;
     if (this.#isHalted) {
@@ -139,7 +154,7 @@ export class Leadership {
   }
 
   linkUp(from: PeerKey, peer: Peer): void {
-    this.#identify(peer);
+    this.#reportIfUnknownDisk(peer);
     if (peer.role === 'scribe') this.#disks.ask(from, this.#followers.acknowledgedBy(from));
     this.#followers.linkUp(from);
     this.#askAdmissions();
@@ -207,6 +222,8 @@ export class Leadership {
   }
 
   #serve({ from, request }: ReadRequest, index: Index): void {
+    assert(index >= this.#firstOfTerm, 'a read is served only after an entry of this term is committed');
+    assert(index <= this.#state.commit, 'a read is served at a committed index');
     if (from === null) this.#state.readable(request, index);
     else this.#state.send(from, { kind: 'indexReply', request, index });
   }
@@ -216,8 +233,9 @@ export class Leadership {
   }
 
   /**
-   * Prepare to lead again in the same term, without an election. Return null if that is unsafe (R22, R31), for example
-   * if a scribe's disk has lost data: this worker would forget that it must not count that scribe (R26).
+   * Prepares to lead again in the same term, without an election. Returns null if that would be unsafe: the term's
+   * no-op is not committed, another worker may be taking over, the leader is halted (R31), or a scribe is fenced. A
+   * resumed leader would forget that it must not count a fenced scribe (R26).
    */
   suspend(): Resumption | null {
     const { commit } = this.#state;
@@ -227,12 +245,14 @@ export class Leadership {
     return new Resumption(this.#state, this.#reads.round, this.#followers.learners, acknowledged);
   }
 
+  /** Answers everything that still waits for this leader: reads, membership changes and a transfer. */
   resign(): void {
     this.#members.resign();
     this.#transfer.resign();
     for (const read of this.#reads.abandon()) this.#refuse(read);
   }
 
+  /** Appends the next step of a membership change, if one is due. */
   #advanceMembers(): void {
     if (this.#isHalted) return;
     this.#appendConfiguration(this.#members.next((uuid) => this.#followers.matchOf(uuid)));
@@ -240,7 +260,10 @@ export class Leadership {
 
   #appendConfiguration(next: Configuration | null): void {
     if (next === null) return;
-    const { log, term, encodeConfiguration } = this.#state;
+    const { log, term, encodeConfiguration, commit, configuration } = this.#state;
+    assert(commit >= this.#firstOfTerm, 'the configuration changes only after an entry of this term is committed');
+    assert(commit >= configuration.id.index, 'a configuration is committed before the next one is appended');
+    assert(!this.#isHalted, 'a halted leader does not change the configuration');
     const place = { term, firstIndex: log.tail.index + 1, atLeastMillis: log.timestampMillis };
     this.#state.append(encodeConfiguration(place, next));
     this.#followers.reconfigure();
@@ -249,7 +272,7 @@ export class Leadership {
   }
 
   /** Report an anomaly if a scribe of the configuration connects with another disk. Its answers do not count (R13). */
-  #identify(peer: Peer): void {
+  #reportIfUnknownDisk(peer: Peer): void {
     if (peer.role !== 'scribe') return;
     const { scribeId, storageUuid } = peer;
     const { configuration } = this.#state.configuration;
@@ -261,17 +284,20 @@ export class Leadership {
     this.#followers.supplyAll();
   }
 
+  /** Commits the entries that a commit quorum has on disk, if the last of them is of this term (R11). */
   #commitDurable(): void {
     if (this.#isHalted) return;
     const state = this.#state;
     const durable = commitValue(state.configuration.configuration, (uuid) => this.#followers.matchOf(uuid));
     if (durable < this.#firstOfTerm || durable <= state.commit) return;
+    assert(state.log.terms.termAt(durable) === state.term, 'a leader commits only up to an entry of its own term');
     state.advanceCommit(durable);
     this.#followers.tellRemoved();
     this.#beginReads();
     this.#followers.tellCommit();
   }
 
+  /** Queues the admissions of new scribes. Like reads, they wait until a quorum confirms this leader (R26). */
   #askAdmissions(): void {
     for (const admission of this.#followers.takeAdmissions()) this.#reads.add(admission);
     this.#beginReads();
@@ -283,6 +309,7 @@ export class Leadership {
     this.#followers.askScribes();
   }
 
+  /** Serves the reads and admissions of the current ReadIndex round, once a commit quorum has answered it. */
   #confirmReads(): void {
     if (!this.#reads.isAsking) return;
     const { configuration } = this.#state.configuration;

@@ -3,6 +3,7 @@
  * answers a leader promises to vote for nobody else for `leaseMillis`. The lease needs the promises of a commit quorum,
  * and starts when the leader sends the message, not when the answer arrives.
  */
+import { assert } from '../assert.ts';
 import type { WorkerOptions } from '../effects.ts';
 
 export class Lease {
@@ -21,10 +22,12 @@ export class Lease {
 
   /** Renew the lease right before sending a heartbeat. It then ends before any scribe may vote for another leader. */
   begin(round: number, now: number): void {
+    assert(round > (this.#rounds.at(-1)?.round ?? 0), 'each renewal of a lease has a higher round number');
     this.#rounds = this.#rounds.filter(({ sentAt }) => now < sentAt + this.#spanMillis);
     this.#rounds.push({ round, sentAt: now });
   }
 
+  /** True if a scribe that has answered the heartbeat `round` is still bound by its promise at the time `now`. */
   isBound(round: number, now: number): boolean {
     const newest = this.#rounds.findLast((begun) => begun.round <= round);
     return newest !== undefined && now < newest.sentAt + this.#spanMillis;

@@ -1,6 +1,8 @@
 /**
  * A worker's log in memory. It keeps every uncommitted entry, so that this worker can take over without reading from
  * scribes. It also keeps a bounded window of applied batches for followers that are slightly behind (R16).
+ *
+ * Invariant: `base.index ≤ applied ≤ tail.index`, and the batches cover exactly the entries after `base`.
  */
 import { assert } from '../assert.ts';
 import { TermMap } from '../term-map.ts';
@@ -9,20 +11,25 @@ import { type Batch, type EntryId, type Index, isStub, lastIndex } from '../type
 /** Dropped batches leave empty slots at the front of the array. The slots are removed once there are this many. */
 const COMPACT_AFTER = 1024;
 /**
- * What a leader keeps although all its followers have it, for a learner that reconnects. It is little, so that the memory
- * of batches is soon reused or freed: buffers that outlive the young generation cause full collections.
+ * How many bytes of batches a leader keeps although all its followers have them, for a learner that reconnects. The
+ * amount is small so that buffers are soon reused or freed. Buffers that outlive V8's young generation cause full
+ * garbage collections.
  */
 const SHARED_BYTES = 64 * 1024;
 
 export class VolatileLog {
   readonly terms: TermMap;
+  /** The batches in log order, from the position `#head` on. Earlier slots are empty. */
   #batches: (Batch | undefined)[] = [];
   #head = 0;
-  /** The last stub, if that is after `base`. */
+  /** Index of the last stub in the log. If it is not after `base`, the log has no stub. */
   #lastStub: Index = 0;
+  /** Total size of all batches, and of those after `#applied`. */
   #bytes = 0;
   #unappliedBytes = 0;
+  /** The end of the last batch that the state machine has applied. */
   #applied: Index;
+  /** The highest timestamp of any batch so far. A truncation does not lower it. */
   #timestampMillis: number;
 
   /** `base`: the last entry that the state machine has applied already. */
@@ -36,7 +43,7 @@ export class VolatileLog {
     return this.terms.base;
   }
 
-  /** What follows this entry can be sent to a scribe. */
+  /** All batches after this entry have their content, so they can be sent to a scribe. It is the last stub or `base`. */
   get wholeAfter(): EntryId {
     return this.#lastStub > this.base.index ? this.terms.idAt(this.#lastStub) : this.base;
   }
@@ -54,7 +61,8 @@ export class VolatileLog {
   }
 
   append(batch: Batch): void {
-    assert(batch.firstIndex === this.tail.index + 1, 'batches are adjacent');
+    assert(batch.firstIndex === this.tail.index + 1, "a batch directly follows the end of a worker's log");
+    assert(batch.count > 0, 'a batch has at least one entry');
     this.terms.append(batch.count, batch.term);
     this.#batches.push(batch);
     if (isStub(batch)) this.#lastStub = batch.firstIndex;
@@ -71,6 +79,9 @@ export class VolatileLog {
       this.#bytes -= length;
       this.#unappliedBytes -= length;
     }
+    const last = this.#batches.at(-1);
+    assert(last === undefined || lastIndex(last) === this.tail.index, 'a truncation never splits a batch');
+    assert(this.#unappliedBytes >= 0, 'a truncation removes only unapplied bytes');
     if (this.#lastStub >= from) this.#lastStub = this.between(this.base.index, from).findLast(isStub)?.firstIndex ?? 0;
   }
 
@@ -95,10 +106,18 @@ export class VolatileLog {
       dropped = batch;
     }
     if (dropped !== null) this.terms.dropThrough(lastIndex(dropped));
+    assert(this.#unappliedBytes >= 0 && this.#unappliedBytes <= this.#bytes, 'unapplied batches stay in memory');
+    assert(this.#head < this.#batches.length || this.#bytes === 0, 'an empty log has no bytes');
     if (this.#head > COMPACT_AFTER) {
       this.#batches.splice(0, this.#head);
       this.#head = 0;
     }
+  }
+
+  /** True if `id` is the last entry of a batch in this log, or `base`. */
+  endsBatch(id: EntryId): boolean {
+    if (!this.terms.holds(id)) return false;
+    return id.index === this.tail.index || this.#batches[this.#positionAfter(id.index)]?.firstIndex === id.index + 1;
   }
 
   /** `id` is an entry of another log. Returns the end of the last batch that both logs may have in common (R18). */
@@ -112,6 +131,7 @@ export class VolatileLog {
   /** Whole batches from index `from`, which must start a batch: about `maxBytes`, but at least one if there is any. */
   slice(from: Index, maxBytes: number): readonly Batch[] {
     const start = this.#positionAfter(from - 1);
+    assert(from > this.tail.index || this.#batches[start]?.firstIndex === from, 'a slice begins where a batch begins');
     let end = start;
     for (let bytes = 0; end < this.#batches.length; end++) {
       bytes += (this.#batches[end] as Batch).bytes.length;
@@ -120,6 +140,7 @@ export class VolatileLog {
     return this.#batches.slice(start, end) as Batch[];
   }
 
+  /** The batches that begin after the index `after` and end at or before the index `through`. */
   between(after: Index, through: Index): readonly Batch[] {
     const start = this.#positionAfter(after);
     let end = start;
@@ -127,6 +148,7 @@ export class VolatileLog {
     return this.#batches.slice(start, end) as Batch[];
   }
 
+  /** The position in `#batches` of the first batch that begins after `index`. */
   #positionAfter(index: Index): number {
     let low = this.#head;
     let high = this.#batches.length;

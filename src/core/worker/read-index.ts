@@ -1,7 +1,9 @@
 /**
- * ReadIndex (R19): a leader serves a read at its commit index only after a commit quorum, asked after the read arrived,
- * has confirmed that it still leads. Only one round of questions runs at a time, so many reads share its cost.
+ * ReadIndex (R19). A leader may have been deposed without knowing it, and would then serve stale data. So it serves a
+ * read only after a commit quorum, asked after the read arrived, has confirmed that it still leads. Each time the
+ * leader asks is a numbered round. Reads wait for one round at a time, so many reads share its cost.
  */
+import { assert } from '../assert.ts';
 import type { PeerKey } from '../messages.ts';
 import type { Index } from '../types.ts';
 
@@ -23,7 +25,9 @@ export interface Admission {
 export type LeaderRequest = ReadRequest | Admission;
 
 export class ReadIndex {
+  /** Requests that arrived after the current round began. They need the next round. */
   #waiting: LeaderRequest[] = [];
+  /** The round that awaits its quorum: its number, the commit index when it began, and its requests. */
   #asked: { round: number; index: Index; requests: readonly LeaderRequest[] } | null = null;
   #round: number;
 
@@ -59,13 +63,16 @@ export class ReadIndex {
     return true;
   }
 
+  /** Ends the current round if `isConfirmed` says that a quorum has answered it. Returns its requests, or null. */
   confirm(isConfirmed: (round: number) => boolean): { index: Index; requests: readonly LeaderRequest[] } | null {
     const asked = this.#asked;
     if (asked === null || !isConfirmed(asked.round)) return null;
+    assert(asked.round <= this.#round, 'only a round that has begun is confirmed');
     this.#asked = null;
     return asked;
   }
 
+  /** Forgets all requests, and returns the reads among them, which the caller must refuse. */
   abandon(): readonly ReadRequest[] {
     const requests = [...(this.#asked?.requests ?? []), ...this.#waiting];
     this.#asked = null;

@@ -3,16 +3,19 @@
  * step before is committed. It starts only after it has committed an entry of its own term: otherwise two leaders could
  * change different configurations. A new leader completes a change that it finds unfinished in its log.
  */
-import { isAside, isStable, type MembershipChange, nextStep, planChange } from '../membership.ts';
+import { assert } from '../assert.ts';
+import { isSingleEntryChange, isStable, type MembershipChange, nextStep, planChange } from '../membership.ts';
 import type { Configuration, Index, StorageUuid } from '../types.ts';
 import type { WorkerState } from './state.ts';
 
 export class Reconfiguration {
   readonly #state: WorkerState;
+  /** Index of the no-op that starts this leader's term. */
   readonly #firstOfTerm: Index;
+  /** Numbers of the requests that are answered when the change in progress is complete and committed. */
   #waiting: number[] = [];
-  /** Requests that only change a scribe's address, or evict data blobs. They are answered once the newest configuration is committed. */
-  #waitingForMove: number[] = [];
+  /** Requests that take a single entry (see `isSingleEntryChange`). They are answered once the newest configuration is committed. */
+  #waitingForCommit: number[] = [];
   /** Commit index at the last timer event. A new scribe that has this entry is up to date and may vote. */
   #keepsUpAt = Number.POSITIVE_INFINITY;
 
@@ -21,20 +24,21 @@ export class Reconfiguration {
     this.#firstOfTerm = firstOfTerm;
   }
 
+  /** Takes a request. Returns the configuration that the leader must append for it, or null if there is none. */
   request(request: number, change: MembershipChange): Configuration | null {
     const { commit, configuration } = this.#state;
     if (commit < this.#firstOfTerm) {
       this.#state.answerChange({ request, outcome: 'not-leader', reason: 'the leader has only just been elected' });
       return null;
     }
-    const isMove = isAside(configuration.configuration, change);
+    const isSingleEntry = isSingleEntryChange(configuration.configuration, change);
     const plan = planChange(configuration.configuration, change);
     if (plan.kind === 'refused' || (plan.kind === 'append' && configuration.id.index > commit)) {
       const reason = plan.kind === 'refused' ? plan.reason : 'another change of the members is under way';
       this.#state.answerChange({ request, outcome: 'refused', reason });
       return null;
     }
-    if (isMove) this.#waitingForMove.push(request);
+    if (isSingleEntry) this.#waitingForCommit.push(request);
     else {
       if (plan.kind === 'append') this.#answer('refused', 'the change was called off');
       this.#waiting.push(request);
@@ -48,29 +52,31 @@ export class Reconfiguration {
     this.#keepsUpAt = this.#state.commit;
   }
 
+  /** Answers the requests that are done. Returns the next configuration to append, or null if none is due. */
   next(matchOf: (storageUuid: StorageUuid) => Index): Configuration | null {
     const { commit, configuration } = this.#state;
     const { id, configuration: newest } = configuration;
     if (commit < this.#firstOfTerm || commit < id.index) return null;
-    if (this.#waiting.length > 0 || this.#waitingForMove.length > 0) this.#answerDone();
+    if (this.#waiting.length > 0 || this.#waitingForCommit.length > 0) this.#answerDone();
     if (isStable(newest)) return null;
     return nextStep(newest, (uuid) => matchOf(uuid) >= Math.max(id.index, this.#keepsUpAt));
   }
 
   resign(): void {
-    this.#waiting.push(...this.#waitingForMove);
+    this.#waiting.push(...this.#waitingForCommit);
     this.#answer('unknown', 'leadership ended; the next leader goes on with the change');
   }
 
   #answerDone(): void {
     const { commit, configuration } = this.#state;
     if (commit < configuration.id.index) return;
-    for (const request of this.#waitingForMove) this.#state.answerChange({ request, outcome: 'done', reason: '' });
-    this.#waitingForMove = [];
+    for (const request of this.#waitingForCommit) this.#state.answerChange({ request, outcome: 'done', reason: '' });
+    this.#waitingForCommit = [];
     if (isStable(configuration.configuration)) this.#answer('done', '');
   }
 
   #answer(outcome: 'done' | 'refused' | 'unknown', reason: string): void {
+    assert(outcome !== 'done' || isStable(this.#state.configuration.configuration), 'a change is done only at its end');
     for (const request of this.#waiting) this.#state.answerChange({ request, outcome, reason });
     this.#waiting = [];
   }

@@ -1,16 +1,18 @@
 /**
- * Decides when a spare takes the place of a dead scribe. It is an ordinary membership change, which loses nothing whenever
- * it is made (P27). The rules here keep it from doing other harm: from throwing out a scribe that lives, or one whose copy
- * may be needed, and from trading a zone that is away for a layout that stays worse.
+ * Decides when a spare replaces a dead scribe. The replacement is an ordinary membership change, so it never loses
+ * data (P27). But a badly timed one could still do harm. The rules here prevent three things: removing a scribe that
+ * is alive but cut off from the leader, removing a scribe whose copy may be needed to repair another, and ending up
+ * with a worse spread over the zones because one zone was down for a while.
  */
+import { assert } from '../assert.ts';
 import { isStable, type MembershipChange, planChange } from '../membership.ts';
 import { isNonVoter } from '../quorum.ts';
 import type { Configuration, ScribeMember, StorageUuid, Term } from '../types.ts';
 import { whyWorse, type ZoneOf } from '../zones.ts';
 
-/** The other servers and the spare must have been well for the set time, or for this long if that is less. */
+/** The other scribes and the spare must have been healthy for `afterMillis`, or for this long if that is less. */
 const MAX_CALM_MILLIS = 60_000;
-/** After a longer gap between two observations, the leader itself was away, and knows nothing of that time. */
+/** A longer gap between two observations means that the leader itself was paused. All waiting times then restart. */
 const MAX_GAP_MILLIS = 5000;
 
 /** What a leader sees at one time. */
@@ -19,26 +21,28 @@ export interface Observation {
   readonly configuration: Configuration;
   /** The scribes that this leader or any other worker reaches. */
   readonly alive: ReadonlySet<StorageUuid>;
-  /** The scribes that keep up with this leader, and have all that they should, undamaged. */
+  /** The scribes that keep up with this leader, and whose data is complete and undamaged. */
   readonly healthy: ReadonlySet<StorageUuid>;
-  /** False if a worker that follows has not told which scribes it reaches. */
+  /** False if some learner has not reported which scribes it reaches. */
   readonly hasAllWorkerAnswers: boolean;
   /** The addresses that the operator has given for spares. */
   readonly spareAddresses: readonly string[];
-  /** The scribes that answer there and can store a log: blank ones, and those that have begun to join. */
+  /** The scribes that answer at those addresses and can store a log: blank ones, and those that have begun to join. */
   readonly spares: readonly ScribeMember[];
   readonly zoneOf: ZoneOf;
 }
 
+/** `undo` cancels the joining of a spare that has failed. `why` and `what` are texts for the operator. */
 export type Decision =
   | { readonly kind: 'none' }
   | { readonly kind: 'wait'; readonly why: string }
   | { readonly kind: 'replace' | 'undo'; readonly change: MembershipChange; readonly what: string };
 
-/** Since when each of some scribes has been in a state without a break. */
+/** Tracks since when each scribe has met some condition without a break. */
 class Streaks {
   #since = new Map<StorageUuid, number>();
 
+  /** `scribes` are those that meet the condition now. All others lose their streak. */
   note(scribes: readonly ScribeMember[], now: number): void {
     this.#since = new Map(scribes.map(({ storageUuid }) => [storageUuid, this.#since.get(storageUuid) ?? now]));
   }
@@ -56,7 +60,9 @@ export class Replacement {
   readonly #calmMillis: number;
   readonly #dead = new Streaks();
   readonly #healthy = new Streaks();
+  /** Spares that answer and could join. */
   readonly #ready = new Streaks();
+  /** Spares that have begun to join and no longer answer. */
   readonly #stalled = new Streaks();
   #last = { term: 0, at: 0 };
 
@@ -66,14 +72,14 @@ export class Replacement {
     this.#calmMillis = Math.min(afterMillis, MAX_CALM_MILLIS);
   }
 
-  /** To be called every second or so while this worker leads. A change must be requested before the configuration changes. */
+  /** Call this about once a second while leading. Request a returned change at once, while it fits the configuration. */
   observe(seen: Observation, now: number): Decision {
     if (seen.term !== this.#last.term || now - this.#last.at > MAX_GAP_MILLIS)
       for (const streaks of [this.#dead, this.#healthy, this.#ready, this.#stalled]) streaks.note([], now);
     this.#last = { term: seen.term, at: now };
     const { configuration } = seen;
     const dead = configuration.scribes.filter(({ storageUuid }) => !seen.alive.has(storageUuid));
-    // One at a time: the calm before the next replacement begins when this change is over.
+    // No scribe counts as healthy during a change. So the wait for the next replacement begins after this one.
     const healthy = isStable(configuration) ? configuration.scribes : [];
     const joining = joiningSpares(configuration, seen.spareAddresses);
     const stalled = joining.filter((it) => !seen.spares.some(({ storageUuid }) => storageUuid === it.storageUuid));
@@ -97,6 +103,8 @@ export class Replacement {
 
   #decide(seen: Observation, dead: ScribeMember, now: number): Decision {
     const { configuration } = seen;
+    assert(isStable(configuration), 'a scribe is replaced only while no other change is in progress');
+    assert(!seen.alive.has(dead.storageUuid), 'a scribe that is alive is not replaced');
     const stays = `scribe ${dead.scribeId} is not replaced`;
     const unwell = configuration.scribes.filter(
       (it) => it !== dead && !this.#healthy.hasLasted(it, this.#calmMillis, now),
@@ -119,7 +127,7 @@ export class Replacement {
   }
 }
 
-/** Known by their address, so that a leader also undoes what the one before it has begun. */
+/** The non-voters that are spares. Their addresses identify them, so a new leader recognises them too. */
 const joiningSpares = (configuration: Configuration, addresses: readonly string[]): readonly ScribeMember[] =>
   (configuration.target?.scribes ?? []).filter(
     ({ storageUuid, address }) => isNonVoter(configuration, storageUuid) && addresses.includes(address),

@@ -6,6 +6,7 @@
  * replaced meanwhile, the new ones report log entries of a later term (R28).
  */
 
+import { assert } from '../assert.ts';
 import { type PeerKey, type ProbeReply, scribeKey } from '../messages.ts';
 import { isCommitQuorum, isVoter } from '../quorum.ts';
 import type { EntryId, StorageUuid, Term } from '../types.ts';
@@ -16,11 +17,16 @@ export class Resumption {
   readonly term: Term;
   /** The last ReadIndex round before the quorum was lost. Late answers to that round must not confirm newer reads. */
   readonly round: number;
+  /** The learners to send the log to when this worker leads again. */
   readonly learners: Set<PeerKey>;
   readonly #state: WorkerState;
+  /** The number that all probes of this resumption carry. */
   readonly #probe: number;
+  /** When the scribes are probed next. */
   #probeAt: number;
+  /** When each voter last answered a probe. */
   readonly #answeredAt = new Map<PeerKey, number>();
+  /** The last entry that each scribe had acknowledged. A scribe that now lacks that entry has lost data. */
   readonly #acknowledged: ReadonlyMap<PeerKey, EntryId>;
   /** True if this worker must not lead again in its old term: a scribe lost data or has an entry of a later term. */
   #isPast = false;
@@ -31,6 +37,7 @@ export class Resumption {
     learners: ReadonlySet<PeerKey>,
     acknowledged: ReadonlyMap<PeerKey, EntryId>,
   ) {
+    assert(state.log.tail.term === state.term, 'the log of a suspended leader ends in its own term');
     this.#state = state;
     this.#acknowledged = acknowledged;
     this.term = state.term;
@@ -45,6 +52,7 @@ export class Resumption {
     return this.#probeAt;
   }
 
+  /** True if this worker can only lead again through an election. */
   get isOver(): boolean {
     return this.#isPast || this.#state.term > this.term;
   }

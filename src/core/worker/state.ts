@@ -1,4 +1,9 @@
-/** State that a worker keeps in every role, and effects of its current step. Code for one role belongs elsewhere. */
+/**
+ * The state that a worker keeps in every role: its log, term, commit index and configuration. The objects for the
+ * roles share it, and collect here the effects of the current step. Code for a single role belongs elsewhere.
+ *
+ * Invariant: `log.base.index ≤ applied ≤ commit ≤ log.tail.index`. Of these, only the tail can decrease.
+ */
 import { assert } from '../assert.ts';
 import type {
   Anomaly,
@@ -47,21 +52,27 @@ export class WorkerState {
   readonly log: VolatileLog;
   /** The last entry of the snapshot from which this worker started, or `ORIGIN`. */
   readonly start: EntryId;
+  /** The peers that have a link to this worker now. */
   readonly peers = new Map<PeerKey, Peer>();
   role: Role = 'learner';
-  /** The highest term that a scribe or a leader has reported. */
+  /** The highest term that a scribe or a leader has reported. While this worker leads, it is the term that it leads. */
   term: Term = 0;
+  /** The newest leader that this worker has heard of, which may be this worker. That leader may be dead. */
   leader: KnownLeader | null = null;
-  /** Last index accepted from the newest leader. Catching up never truncates entries up to this index. */
+  /** Up to this index, the log is known to equal the newest leader's. Catching up never truncates those entries. */
   accepted: Index = 0;
-  /** The last bulk batch that is committed. */
+  /** Index of the last committed bulk batch, or 0. */
   committedBulk: Index = 0;
+  /** The time of the current step. */
   now: number;
+  /** Becomes `WorkerEffects.changed` at the end of the step. */
   changed = false;
   /** Bytes to request per catch-up read. Halved when a scribe times out, so that catching up works over slow links. */
   readBytes: number;
+  /** Index of an entry that no scribe could read. It halts the worker until the log has grown past it. */
   #unreadable: Index | null = null;
   #missingEntry: MissingEntry | null = null;
+  /** Always the end of a batch. */
   #commit: Index;
   #applied: Index;
   /** The newest configuration known from outside this log: from the start options or from other servers (R28). */
@@ -71,7 +82,9 @@ export class WorkerState {
   /** Configurations in the log, ascending: the newest committed one and all later ones, which a truncation may drop. */
   #loggedConfigurations: LoggedConfiguration[] = [];
   #configuration: LoggedConfiguration;
+  /** The last number that `nextRequest` returned. */
   #requests = 0;
+  // The effects of the current step. `WorkerEffects` explains them.
   readonly #sends: Send[] = [];
   readonly #commits: Batch[] = [];
   #truncatedFrom: Index | null = null;
@@ -101,7 +114,7 @@ export class WorkerState {
     this.#applied = this.start.index;
     if (snapshot === null) return;
     this.#loggedConfigurations = [snapshot.configuration];
-    this.#configurationMoved();
+    this.#updateConfiguration();
   }
 
   /** Index of the next entry that this log needs, if no scribe can read it from disk. Otherwise null (R31). */
@@ -153,6 +166,7 @@ export class WorkerState {
     return this.log.unappliedBytes > this.options.maxUnappliedBytes;
   }
 
+  /** Returns a new number for a probe or a read, so that a late answer to an earlier request can be recognised. */
   nextRequest(): number {
     return ++this.#requests;
   }
@@ -161,6 +175,7 @@ export class WorkerState {
     return this.peers.has(key);
   }
 
+  /** Queues a message. It is dropped if there is no link to the peer. */
   send(to: PeerKey, message: Message): void {
     if (this.linked(to)) this.#sends.push({ to, message });
   }
@@ -170,9 +185,9 @@ export class WorkerState {
     const before = this.#configuration;
     if (compareIds(configuration.id, this.#heardConfiguration.id) > 0) this.#heardConfiguration = configuration;
     // A scribe that cannot read its configuration sends an empty one with index 0 (R29). Ignore that.
-    const isWord = configuration.id.index > 0;
-    if (isWord && compareIds(tail, this.#newestLog.tail) > 0) this.#newestLog = { tail, configuration };
-    this.#configurationMoved();
+    const isReadable = configuration.id.index > 0;
+    if (isReadable && compareIds(tail, this.#newestLog.tail) > 0) this.#newestLog = { tail, configuration };
+    this.#updateConfiguration();
     return this.#configuration !== before;
   }
 
@@ -180,7 +195,7 @@ export class WorkerState {
   trustLog(): void {
     this.#heardConfiguration = this.#loggedConfigurations.at(-1) ?? this.#heardConfiguration;
     this.#newestLog = { tail: this.log.tail, configuration: this.#heardConfiguration };
-    this.#configurationMoved();
+    this.#updateConfiguration();
   }
 
   /** If a scribe was removed from the cluster, tell it so, but only after the removal is committed (R27). */
@@ -200,6 +215,7 @@ export class WorkerState {
     this.changed = true;
   }
 
+  /** Notes who leads, unless a leader of a later term is known. */
   hearLeader(leader: KnownLeader): void {
     this.hearTerm(leader.term);
     const known = this.leader;
@@ -212,26 +228,31 @@ export class WorkerState {
   }
 
   append(batch: Batch): void {
+    assert(this.role !== 'leader' || batch.term === this.term, 'a leader appends only entries of its own term');
     this.log.append(batch);
     if (batch.configuration !== undefined) {
       const id = { index: batch.firstIndex, term: batch.term };
       this.#loggedConfigurations.push({ id, configuration: batch.configuration });
     }
-    this.#configurationMoved();
+    this.#updateConfiguration();
   }
 
+  /** Removes the entry at `from` and all later ones. `from` must be the first entry of a batch. */
   truncateFrom(from: Index): void {
+    assert(this.role !== 'leader', 'a leader never truncates its log');
     assert(from > this.#commit, 'committed entries are never truncated');
     if (from > this.log.tail.index) return;
     this.log.truncateFrom(from);
     this.#truncatedFrom = Math.min(from, this.#truncatedFrom ?? from);
     this.#loggedConfigurations = this.#loggedConfigurations.filter(({ id }) => id.index < from);
-    this.#configurationMoved();
+    this.#updateConfiguration();
   }
 
   /** Pass entries up to `index` on to the state machine. They must be committed and in this log (R17). */
   advanceCommit(index: Index): void {
+    assert(index <= this.log.tail.index, 'only entries in the log are committed');
     for (const batch of this.log.between(this.#commit, index)) {
+      assert(batch.firstIndex === this.#commit + 1, 'batches are committed in order and without a gap');
       this.#commits.push(batch);
       this.#commit = lastIndex(batch);
       if (batch.place !== undefined) this.committedBulk = this.#commit;
@@ -249,13 +270,14 @@ export class WorkerState {
     if (index > this.#commit) this.advanceCommit(index);
   }
 
-  /** `shared`: the last entry that all followers hold; 0 if this worker does not lead. */
+  /** Notes that the state machine has applied up to `index`. All followers hold the log up to `shared`, or it is 0. */
   markApplied(index: Index, shared: Index): void {
     assert(index <= this.#commit, 'only committed entries are applied');
     this.#applied = Math.max(this.#applied, index);
     this.log.applied(this.#applied, shared, this.options.windowBytes);
   }
 
+  /** Reports that a read may be served once the state machine has applied the entry at `index`. */
   readable(request: number, index: Index): void {
     this.#readable.push({ request, index });
   }
@@ -264,12 +286,12 @@ export class WorkerState {
     this.#refusedReads.push(request);
   }
 
-  /** A scribe's log starts after `start`, and no scribe has what this log needs before that. */
+  /** Reports that the worker needs a snapshot: a scribe's log starts after `start`, and no scribe has older entries. */
   outdated(start: EntryId): void {
     if (start.index > this.#commit && !this.log.terms.holds(start)) this.#outdatedBy = start.index;
   }
 
-  /** A scribe reports a term far above those of a quorum (P26). */
+  /** Reports an anomaly for a scribe whose term is far above the terms of a quorum (P26). */
   distrustTerm(from: PeerKey): void {
     const peer = this.peers.get(from);
     if (peer?.role !== 'scribe') return;
@@ -277,6 +299,7 @@ export class WorkerState {
     this.reportAnomaly({ kind: 'far-term', scribeId, storageUuid });
   }
 
+  /** Reports an anomaly, unless the same one was reported before. */
   reportAnomaly(anomaly: Anomaly): void {
     const name = JSON.stringify(anomaly);
     if (this.#reportedAnomalies.has(name)) return;
@@ -317,7 +340,8 @@ export class WorkerState {
     return id.index <= tail.index && compareIds(tail, id) >= 0 && terms.termAt(id.index) !== id.term;
   }
 
-  #configurationMoved(): void {
+  /** Chooses the active configuration again, after the log or the reports of other servers have changed. */
+  #updateConfiguration(): void {
     const logged = this.#loggedConfigurations.at(-1);
     // A configuration entry that is missing in a newer log was never committed, so use the newer log's configuration.
     const isPast = compareIds(this.#heardConfiguration.id, this.#newestLog.tail) <= 0;

@@ -5,6 +5,7 @@
  * If it is elected later, the old leader can commit nothing more, because its term is lower.
  */
 
+import { assert } from '../assert.ts';
 import { type PeerKey, workerKey } from '../messages.ts';
 import type { Incarnation } from '../types.ts';
 import type { Followers } from './followers.ts';
@@ -14,6 +15,7 @@ interface PendingTransfer {
   readonly request: number;
   readonly to: PeerKey;
   readonly deadline: number;
+  /** True once the other worker was told to start its election. */
   told: boolean;
 }
 
@@ -22,7 +24,7 @@ export class Transfer {
   readonly #followers: Followers;
   #pendingTransfer: PendingTransfer | null = null;
   #wasOffered = false;
-  /** Workers that were asked and did not take over. */
+  /** Workers that were asked to take over and did not. */
   readonly #unwilling = new Set<PeerKey>();
 
   constructor(state: WorkerState, followers: Followers) {
@@ -43,6 +45,7 @@ export class Transfer {
     return this.#pendingTransfer?.deadline ?? Number.POSITIVE_INFINITY;
   }
 
+  /** Starts a transfer to the worker `to`, or to the most up-to-date learner if `to` is null. */
   begin(request: number, to: Incarnation | null): void {
     const key = to === null ? this.#choose() : workerKey(to);
     if (this.#pendingTransfer !== null || key === null || !this.#followers.learners.has(key)) {
@@ -57,7 +60,7 @@ export class Transfer {
     this.advance();
   }
 
-  /** The most up-to-date worker. One that did not take over is asked again only after all others. */
+  /** Picks the most up-to-date learner. A learner that failed to take over is asked again only after all others. */
   #choose(): PeerKey | null {
     const willing = this.#followers.furthestLearner(this.#unwilling);
     if (willing !== null) return willing;
@@ -65,6 +68,7 @@ export class Transfer {
     return this.#followers.furthestLearner(this.#unwilling);
   }
 
+  /** Tells the other worker to start its election, as soon as it has the whole log. */
   advance(): void {
     const pendingTransfer = this.#pendingTransfer;
     const { log, term, identity, commit } = this.#state;
@@ -74,8 +78,9 @@ export class Transfer {
       this.#followers.acknowledgedBy(pendingTransfer.to).index < log.tail.index
     )
       return;
-    // The other worker has only their stubs, and would have to read them from a scribe.
+    // Wait until all bulk batches are committed. The other worker has only their stubs, and could not replicate them.
     if (log.between(commit, log.tail.index).some(({ stub }) => stub !== undefined)) return;
+    assert(this.#followers.learners.has(pendingTransfer.to), 'leadership is handed only to a connected learner');
     pendingTransfer.told = true;
     this.#wasOffered = true;
     this.#state.send(pendingTransfer.to, { kind: 'takeOver', term, incarnation: identity.incarnation, tail: log.tail });

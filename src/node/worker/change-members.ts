@@ -4,7 +4,7 @@
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
-import { isAside, keepsStore, type MembershipChange, planChange } from '../../core/membership.ts';
+import { isSingleEntryChange, keepsStore, type MembershipChange, planChange } from '../../core/membership.ts';
 import { membersOf } from '../../core/quorum.ts';
 import type { ArchiveSetting, ScribeMember } from '../../core/types.ts';
 import type { Links } from '../../net/links/links.ts';
@@ -31,7 +31,7 @@ export async function changeMembers(
     const { configuration } = driver.core.configuration;
     const leaving = configuration.scribes.find(({ scribeId }) => scribeId === change.scribeId);
     const plan = planChange(configuration, change);
-    if (leaving !== undefined && plan.kind === 'append' && !isAside(configuration, change)) {
+    if (leaving !== undefined && plan.kind === 'append' && !isSingleEntryChange(configuration, change)) {
       const { outgoing: _, ...goal } = plan.configuration;
       if (change.kind === 'remove')
         await awaitReplicated(access, leaving.address, storageOf(goal), configuration.coldThrough);

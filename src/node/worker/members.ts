@@ -4,7 +4,7 @@ import type { Clock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { ChangeAnswer, WorkerEffects, WorkerEvent } from '../../core/effects.ts';
-import { isAside, type MembershipChange, planChange } from '../../core/membership.ts';
+import { isSingleEntryChange, type MembershipChange, planChange } from '../../core/membership.ts';
 import { type PeerKey, scribeKey } from '../../core/messages.ts';
 import { isCommitQuorum, membersOf, quorumsOf, votersOf } from '../../core/quorum.ts';
 import type { Configuration, ScribeMember, StorageUuid } from '../../core/types.ts';
@@ -189,7 +189,7 @@ function whyNotNow(
   isReached: (storageUuid: StorageUuid) => boolean,
 ): string | null {
   const plan = planChange(configuration, change);
-  if (plan.kind !== 'append' || isAside(configuration, change)) return null;
+  if (plan.kind !== 'append' || isSingleEntryChange(configuration, change)) return null;
   const { outgoing, target, ...next } = plan.configuration;
   const goal = target ?? next;
   // A new scribe may be down now: it gets a vote only after it has caught up, which shows that it is reachable.

@@ -14,6 +14,7 @@ export const COMPILED = join(ROOT, 'dist', 'src');
 
 /** The modules that the simulator calls. The imports are never run: they only give the types. */
 const CALLED = {
+  'core/assert.js': () => import('../../../../src/core/assert.ts'),
   'node/client/client.js': () => import('../../../../src/node/client/client.ts'),
   'ops/operator/control/committed-commands.js': () =>
     import('../../../../src/ops/operator/control/committed-commands.ts'),

@@ -65,6 +65,8 @@ export class Process {
       simulatedRandom: () => this.random.next(),
       simulatedNow: () => world.wallMillis + (world.clockErrors.get(name) ?? 0),
     });
+    // A failed assertion ends the run even if the shipped code catches its error.
+    this.load('core/assert.js').onAssertionFailure((error) => world.spawn(() => Promise.reject(error)));
   }
 
   get isAlive(): boolean {
