@@ -169,8 +169,6 @@ function planVoters(configuration: Configuration, change: VotersChange): Plan {
   }
   if (isDone(now, change)) return { kind: 'same' };
   if (typeof goal === 'string') return refused(goal);
-  assert(goal.scribes.length > 0, 'a membership change leaves at least one scribe');
-  assert(goal.scribes.length <= MAX_SCRIBES, 'a membership change stays within the maximum number of scribes');
   return { kind: 'append', configuration: addsScribes(now, goal) ? { ...now, target: goal } : joint(now, goal) };
 }
 

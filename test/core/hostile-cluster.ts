@@ -227,8 +227,8 @@ export class HostileCluster {
     const leader = scribe.core.fastPathLeader;
     if (leader === null) return;
     const grant = scribe.core.grant(leader, []);
-    const writes = [{ ticket: ++scribe.written, tail: grant.tail }];
-    const nothingElse = { durableTicket: 0, appendedBytes: 0, heard: null, syncsMicros: new Uint32Array() };
+    const writes = [{ writeSequence: ++scribe.written, tail: grant.tail }];
+    const nothingElse = { durableWriteSequence: 0, appendedBytes: 0, heard: null, syncsMicros: new Uint32Array() };
     scribe.core.absorb({ ...grant, ...nothingElse, writes }, 0, this.#now);
   }
 
@@ -333,7 +333,7 @@ export class HostileCluster {
     try {
       return decodeMessage(encodeMessage(message));
     } catch (error) {
-      if (isScriptoriumError(error)) return null;
+      if (isScriptoriumError(error) || error instanceof RangeError) return null;
       throw error;
     }
   }

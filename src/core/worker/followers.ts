@@ -137,6 +137,7 @@ export class Followers {
   /** The connected workers that have asked to follow this leader. */
   readonly #learners = new Set<PeerKey>();
   /** Scribes whose disks have lost entries that they acknowledged. They get no entries and count for no quorum. */
+  readonly #fenced = new Set<PeerKey>();
   /** The scribes of the active configuration, voters and non-voters. */
   readonly #members = new Map<PeerKey, ScribeMember>();
   /** The key of each member, so that counting a quorum builds and hashes no strings. */
