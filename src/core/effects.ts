@@ -33,7 +33,7 @@ export type Persist =
   | { readonly kind: 'truncateSuffix'; readonly from: Index }
   /** Drops the entries up to and including `through`. A snapshot on the same disk covers them. */
   | { readonly kind: 'truncatePrefix'; readonly through: EntryId }
-  /** Notes that the log is committed up to `commit`. After a restart, the scribe still refuses to truncate that part. */
+  /** Notes that the log is committed up to `commit`. Even after a restart, that part is then never truncated. */
   | { readonly kind: 'commitHint'; readonly commit: EntryId };
 
 export type Peer =
@@ -55,7 +55,7 @@ export type ScribeEvent =
   | LinkEvents[keyof LinkEvents]
   /** An append that the journal has no room for (S27). It only tells the scribe that the leader is alive. */
   | { readonly kind: 'unstored'; readonly from: PeerKey; readonly message: Append }
-  /** All records up to number `write` are durable. The core's `Persist` records are numbered from 1 after each start. */
+  /** All records up to number `write` are durable. `Persist` records are numbered from 1 after each start. */
   | { readonly kind: 'durable'; readonly write: number; readonly fsyncMicros: number }
   /** The journal cannot read the entries from index `from` to index `to` from disk (R29). */
   | { readonly kind: 'damaged'; readonly from: Index; readonly to: Index }
@@ -280,7 +280,7 @@ export interface FastPathProgress extends Pick<FastPathGrant, 'acknowledged' | '
   readonly writes: readonly FastPathWrite[];
   readonly durableWriteSequence: number;
   readonly appendedBytes: number;
-  /** The fields of the last append, and how long ago it arrived. Null if no append has arrived since the last report. */
+  /** The fields of the last append, and how long ago it arrived. Null if none has arrived since the last report. */
   readonly heard: {
     readonly commit: number;
     readonly leaderTimeoutMillis: number;

@@ -305,7 +305,12 @@ export class HostileCluster {
     if (!random.chance(this.#forgedShare)) return;
     // An old message of any kind comes again, perhaps to another server.
     const old = random.pick([...this.#delivered.values()]);
-    this.#deliver({ ...old, to: random.chance(0.5) ? old.to : random.pick(this.#servers).key }, true);
+    const to = random.chance(0.5) ? old.to : random.pick(this.#servers).key;
+    this.#deliver({ ...old, to }, true);
+    // Some worker also sends that message as its own.
+    if (!('incarnation' in old.message)) return;
+    const { key, peer } = random.pick(this.#workers);
+    this.#deliver({ from: key, to, message: { ...old.message, incarnation: peer.identity.incarnation } }, true);
   }
 
   #deliver({ from, to, message: original }: Letter, isForged: boolean): void {

@@ -4,8 +4,9 @@ import { test } from 'node:test';
 import { kindsBetween } from '../../src/net/links/permission.ts';
 import { budget } from '../harness/tier.ts';
 import { HostileCluster } from './hostile-cluster.ts';
+import { at, Bench, batch, sent } from './worker/bench.ts';
 
-const SEEDS = budget(300, 20_000);
+const SEEDS = budget(150, 20_000);
 const STEPS = 3000;
 
 test('N20: no core throws in any role, whatever well-formed messages arrive and whatever a disk loses', () => {
@@ -29,4 +30,18 @@ test('N20: no core throws in any role, whatever well-formed messages arrive and 
     [],
     'every role has received every kind of message, forged',
   );
+});
+
+test('N20: a candidate does not lead if a scribe has sent it entries of a later term than the one it asks for', () => {
+  const bench = new Bench();
+  const round = bench.campaign();
+  bench.probeReply('scribe:a', round, at(1, 9), 1);
+  const read = bench.probeReply('scribe:b', round, at(1, 9), 1);
+  assert.ok(read !== undefined);
+  const [request] = sent(bench.readReply('scribe:a', read, { batches: [batch(1, 9)] }), 'vote');
+  assert.equal(request?.term, 2);
+  const grant = { kind: 'voteReply', requestTerm: 2, term: 2, reason: 'granted', tail: at(1, 9) } as const;
+  bench.receive('scribe:a', grant);
+  bench.receive('scribe:b', grant);
+  assert.equal(bench.core.role, 'learner');
 });

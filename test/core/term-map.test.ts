@@ -146,8 +146,8 @@ describe('TermMap', () => {
 
   test('refuses what would break it', () => {
     const map = new TermMap({ index: 4, term: 2 });
-    assert.throws(() => map.append(1, 1), /terms never fall/);
-    assert.throws(() => map.truncateFrom(4), /base is never truncated/);
-    assert.throws(() => map.idAt(5), /index within the log/);
+    assert.throws(() => map.append(1, 1), /terms never decrease/);
+    assert.throws(() => map.truncateFrom(4), /a truncation stays after the start/);
+    assert.throws(() => map.idAt(5), /index is within the log/);
   });
 });

@@ -1,7 +1,7 @@
 /**
  * The current leader, as a scribe sees it. A worker that is cut off from a healthy leader must not be able to depose
  * that leader. So the scribe votes for nobody else while the leader is live (R8) or holds a lease (R22). The scribe
- * also tells the workers when a leader appears and when its link closes, so a failover need not wait for a timeout (R9).
+ * also tells the workers when a leader appears and when its link closes, so that a failover starts at once (R9).
  */
 import { assert } from '../assert.ts';
 import type { Peer, ScribeOptions, Send } from '../effects.ts';

@@ -43,7 +43,7 @@ export class VolatileLog {
     return this.terms.base;
   }
 
-  /** All batches after this entry have their content, so they can be sent to a scribe. It is the last stub or `base`. */
+  /** The last stub, or `base`. All later batches have their content, so they can be sent to a scribe. */
   get wholeAfter(): EntryId {
     return this.#lastStub > this.base.index ? this.terms.idAt(this.#lastStub) : this.base;
   }

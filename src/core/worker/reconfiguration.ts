@@ -14,7 +14,7 @@ export class Reconfiguration {
   readonly #firstOfTerm: Index;
   /** Numbers of the requests that are answered when the change in progress is complete and committed. */
   #waiting: number[] = [];
-  /** Requests that take a single entry (see `isSingleEntryChange`). They are answered once the newest configuration is committed. */
+  /** Requests for changes that take a single entry. They are answered once the newest configuration is committed. */
   #waitingForCommit: number[] = [];
   /** Commit index at the last timer event. A new scribe that has this entry is up to date and may vote. */
   #keepsUpAt = Number.POSITIVE_INFINITY;

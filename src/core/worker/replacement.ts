@@ -72,7 +72,7 @@ export class Replacement {
     this.#calmMillis = Math.min(afterMillis, MAX_CALM_MILLIS);
   }
 
-  /** Call this about once a second while leading. Request a returned change at once, while it fits the configuration. */
+  /** Call this about once a second while leading. Request a returned change at once, before it is outdated. */
   observe(seen: Observation, now: number): Decision {
     if (seen.term !== this.#last.term || now - this.#last.at > MAX_GAP_MILLIS)
       for (const streaks of [this.#dead, this.#healthy, this.#ready, this.#stalled]) streaks.note([], now);

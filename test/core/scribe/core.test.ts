@@ -175,6 +175,20 @@ describe('a scribe', () => {
     assert.deepEqual(bench.core.tail, at(2, 3));
   });
 
+  test("N20: the fast path is not used while the log ends in a later term than the leader's", () => {
+    const bench = new Bench(1, [1]);
+    bench.receive('worker:v1', appendOf(2, at(1, 1), { batches: [batch(2, 2)], commit: 2 }));
+    bench.durable();
+    assert.notEqual(bench.core.fastPathLeader, null);
+    const [asked] = bench.receive('worker:v1', fetchOf(2, 'b', at(3, 9))).sends;
+    assert.ok(asked?.message.kind === 'read');
+    const { request } = asked.message;
+    const reply = { kind: 'readReply', request, commit: at(0, 0), hint: at(0, 0), outcome: 'entries' } as const;
+    bench.receive('scribe:b', { ...reply, batches: [batch(3, 9)] });
+    assert.deepEqual(bench.core.tail, at(3, 9));
+    assert.equal(bench.core.fastPathLeader, null);
+  });
+
   test('S27: what it has no room for it has not seen: it stores nothing, tells what it has, and goes on voting', () => {
     const bench = new Bench(2, [1, 2]);
     bench.append(2, at(2, 2), [batch(3, 2)]);
