@@ -1,4 +1,7 @@
-/** Starts and stops all that an incarnation does besides serving calls. */
+/**
+ * Starts and stops a worker's background work: snapshots, code deploys, state hashes, services, and the watches over
+ * poison entries, scribes and the leader's zone. Each incarnation (one start of the state machine) has its own jobs.
+ */
 
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { SnapshotBase } from '../../core/types.ts';
@@ -24,7 +27,7 @@ export class BackgroundJobs {
   /** Null if this worker has neither a zone nor spares. */
   readonly scribeWatch: ScribeWatch | null;
   readonly guard: ReplayGuard;
-  /** Null for an engine, whose host has `EngineStateHashes` instead. */
+  /** Null if the worker runs an engine. The engine's host writes state hashes with `EngineStateHashes` instead. */
   readonly stateHashWriter: StateHashWriter | null;
   readonly #jobs: { stop(): void }[];
   readonly #worker: RunningWorker;
@@ -73,13 +76,16 @@ export class BackgroundJobs {
     return this.deploys.holdsWrites || this.stateHashWriter?.holdsWrites === true;
   }
 
-  /** Null if no service has anything to flush. A state hash comes first, so that a copy of the log has one for its last commands. */
+  /**
+   * Lets the services finish their work before a planned stop. Returns null if no service has a `flush` hook. A state
+   * hash is logged first, so that the archive gets a state hash that covers the last commands.
+   */
   flush(): Promise<unknown> | null {
     if (!this.services.canFlush) return null;
     return this.stateHashWriter?.logStateHashNow().then(() => this.services.flush()) ?? this.services.flush();
   }
 
-  /** Resolves when no second copy of the state is left. */
+  /** Stops all jobs. Resolves when the services have stopped and no temporary copy of the state is left. */
   async stop(): Promise<void> {
     this.#ending.abort(new ScriptoriumError('CLOSED', 'the worker stopped or restarted', { outcome: 'unknown' }));
     for (const job of this.#jobs) job.stop();

@@ -1,6 +1,7 @@
 /**
- * A change of the configuration that a client asks for. No scribe or archive is given up while it has data blobs that are short
- * elsewhere, and nothing gets into the log that a server of the cluster could not read.
+ * Checks a requested change of the cluster's configuration, and then passes it to `Members`. The checks keep two rules.
+ * A scribe or an archive is not given up while it holds data blobs that have too few copies elsewhere. And the log
+ * never gets a configuration that one of the cluster's servers is too old to read.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -18,7 +19,10 @@ import type { ColdTier } from './built-in-service.ts';
 import type { WorkerDriver } from './driver.ts';
 import type { Members } from './members.ts';
 
-/** Rejects with CHANGE_REFUSED or NOT_LEADER. A scribe that replaces another fetches the data blobs that are not cold, before it votes. */
+/**
+ * Checks and makes the change. Rejects with CHANGE_REFUSED or NOT_LEADER. Only a removal waits for data blobs to be
+ * copied: a scribe that replaces another fetches all data blobs that are not cold before it votes.
+ */
 export async function changeMembers(
   driver: WorkerDriver,
   members: Members,
@@ -35,7 +39,7 @@ export async function changeMembers(
       const { outgoing: _, ...goal } = plan.configuration;
       if (change.kind === 'remove')
         await awaitReplicated(access, leaving.address, storageOf(goal), configuration.coldThrough);
-      // While a change is under way, a removal only takes back the scribe that joins.
+      // While another change is under way, a removal only cancels a scribe that is joining, which has no last copies.
       if (cold?.through && configuration.target === undefined)
         await verifyLastCopies(access, leaving, configuration.scribes, cold);
     }
@@ -47,23 +51,26 @@ export async function changeMembers(
     const current = () => driver.core.configuration.configuration;
     const leaves = (): boolean => !keepsStore(current(), change.archive);
     const { quorum } = storageOf(current());
-    // A release that was long on its way may have reached the scribes just before its data blobs ceased to be cold.
+    // A delayed permission to delete cold data blobs may have reached the scribes just before those stopped being cold.
     const absent =
       leaves() && current().archive?.tiering ? await dataBlobsOnNoScribe(access, members.voterAddresses, quorum) : [];
-    // More may have been evicted meanwhile, so nothing is awaited between this check and the change.
+    // More data blobs may have become cold meanwhile. Await nothing between this check and the change.
     if (leaves() && (absent.length > 0 || current().coldThrough !== undefined)) throw stillNeeded(current().archive);
   }
   await members.change(change);
 }
 
-/** A scribe that does not answer has no copy that could be kept, so it never holds up its own replacement. */
+/**
+ * Verifies the archive's copies of the cold data blobs that only the leaving scribe still has. Rejects with
+ * CHANGE_REFUSED if that fails. A scribe that does not answer lists no data blobs, so it can always be replaced.
+ */
 async function verifyLastCopies(
   access: Access,
   leaving: ScribeMember,
   all: readonly ScribeMember[],
   { url, through, verify }: ColdTier,
 ): Promise<void> {
-  const others = all.filter((one) => one !== leaving).map(({ address }) => address);
+  const others = all.filter((scribe) => scribe !== leaving).map(({ address }) => address);
   const ids = (await dataBlobsOnlyOn(access, leaving.address, others)).filter((id) => id <= through);
   if (ids.length === 0) return;
   const refusal = (why: string): ScriptoriumError =>
@@ -83,7 +90,7 @@ function stillNeeded(archive: ArchiveSetting | undefined): ScriptoriumError {
   );
 }
 
-/** The protocol that all servers must speak after this change; null if that stays the same. */
+/** Returns the protocol version that all servers must speak after `change`; null if the change does not raise it. */
 function protocolNewlyNeeded({ core }: WorkerDriver, change: MembershipChange): number | null {
   if (core.role !== 'leader') return null;
   const { configuration } = core.configuration;
@@ -111,7 +118,10 @@ async function checkAllSpeak(
   );
 }
 
-/** A scribe that is too old for the log would never catch up. One that does not answer may be added: it gets no vote till then. */
+/**
+ * Refuses to add a scribe whose protocol version is too old to read the log, because it would never catch up. A scribe
+ * that does not answer may be added: it gets no vote until it has caught up.
+ */
 async function checkNewEnough(
   { scribeId, address }: ScribeMember,
   { core }: WorkerDriver,

@@ -33,14 +33,14 @@ import type { OfferedCode } from '../machine/code.ts';
 import { OutOfLineReceiver } from './proposals/out-of-line-receiver.ts';
 import type { Proposal, Settlement } from './proposals/proposals.ts';
 
-/** Most unanswered queries of a link, and most other requests. Queries may wait for long, and must not keep those out. */
+/** Limit of unanswered requests on a link. Queries are counted apart, so that slow queries cannot block other requests. */
 const MAX_OUTSTANDING = 4096;
 /** If more bytes than this wait to be sent to a client, it gets no large answers: a full send queue closes the link. */
 const MAX_ANSWERS_BYTES = 4 * MAX_FRAME_BYTES;
 /** Results up to this size are sent even if more than MAX_ANSWERS_BYTES wait to be sent to the client. */
 const SMALL_RESULTS_BYTES = 64 * 1024;
 
-/** The requests of a `Client` that only the leader can serve. Every worker serves reads. */
+/** The requests that a worker relays for a client that cannot reach the leader. Reads need no relay. */
 const RELAYED: ReadonlySet<ClientRequest['kind']> = new Set([
   'propose',
   'proposeOutOfLine',
@@ -48,35 +48,36 @@ const RELAYED: ReadonlySet<ClientRequest['kind']> = new Set([
   'changeMembers',
 ]);
 
+/** The operations of the worker that a client connection calls to serve requests. */
 export interface ClientBackend {
   leaderAddress(): string | null;
-  /** An open connection to the worker at this address, if it leads and is not this one. */
+  /** Returns an open connection to the leader at this address; null if there is none, or if this worker leads. */
   relayTo?(leader: string): Connection | null;
   propose(proposal: Proposal): void;
   /** `closed` is aborted when the link has closed. */
   read(query: Uint8Array, timeoutMillis: number, closed: AbortSignal): Promise<Uint8Array>;
-  /** See `TokenReader.read`. */
+  /** Reads ranges of data blobs from the scribes, on behalf of a client. See `TokenReader.read`. */
   readWithToken(readToken: Uint8Array, isWanted: () => boolean): Promise<Uint8Array>;
   /** Resolves when the membership change is committed and complete. */
   changeMembers(change: MembershipChange): Promise<void>;
   /** Resolves when the order to skip a log entry is committed. */
   skip(index: Index): Promise<void>;
-  /** Resolves when all of the log is applied up to the order to replace the state machine, and this worker has replaced it. */
+  /** Carries out one step of a deploy. The step that orders the upgrade resolves when this worker runs the new code. */
   upgradeCode(to: OfferedCode, step: CodeUpgradeStep, condition?: Uint8Array): Promise<void>;
-  /** See `dryRunWithQuery`. */
+  /** Tests new code on a copy of the state, and asks that copy `query` before and after the upgrade. */
   dryRun(to: OfferedCode, query: Uint8Array): Promise<DryRunResult>;
-  /** Resolves when a new snapshot is verified. `queries`: see `TakeSnapshotRequest`. */
+  /** Resolves when a new snapshot is verified. A leader that delegates the work sends `queries` to verify it with. */
   takeSnapshot(queries?: readonly Uint8Array[]): Promise<Snapshot>;
   status(): object;
   usage(): Usage;
-  /** Those to the scribes. Never rejects. */
+  /** Measures this worker's network links to the scribes. Never rejects. */
   measureLinks(): Promise<object>;
-  /** See `SettingsLease.override`. */
+  /** Overrides settings of this worker for `leaseMillis`. See `SettingsLease.override`. */
   override(settings: Settings, leaseMillis: number): Settings;
-  /** See `SettingsLease.keep`. */
+  /** Overrides settings of this worker without a time limit. See `SettingsLease.keep`. */
   keepSettings(settings: Settings): Settings;
-  /** Calls `tell` with the addresses of other workers, now and when one connects. Returns a function to unsubscribe. */
-  watchWorkers(tell: (addresses: readonly string[]) => void): () => void;
+  /** Calls `listener` with the other workers' addresses, now and when a worker connects. Returns an unsubscriber. */
+  watchWorkers(listener: (addresses: readonly string[]) => void): () => void;
 }
 
 export function openClientConnection(link: Link, backend: ClientBackend, protocol = PROTOCOL_MAX): LinkHandlers {
@@ -86,7 +87,7 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
   const closing = new AbortController();
   const valueReceiver = new OutOfLineReceiver();
   let unwatch = (): void => {};
-  /** The leader that this client cannot reach. */
+  /** Address of the leader that the client says it cannot reach, so that its writes are relayed; null if there is none. */
   let unreached: string | null = null;
 
   const isCrowded = (): boolean => link.outboxBytes > MAX_ANSWERS_BYTES;
@@ -117,7 +118,10 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
   const fitted = (results: Uint8Array, count: number): Uint8Array =>
     fitResults(results, count, isCrowded() ? SMALL_RESULTS_BYTES : MAX_RESULTS_BYTES);
 
-  /** The leader sees this worker's certificate. `answerRequests` has checked the client's, by the leader's own table. */
+  /**
+   * Passes a request on to the leader, and the reply back. The leader sees only this worker's certificate. That is safe
+   * because `answerRequests` has already checked the client's permissions, by the same rules as the leader would.
+   */
   const relay = (leader: Connection, message: ClientRequest, outOfLineValue: OutOfLineValue | undefined): void => {
     const { request } = message;
     leader
@@ -184,7 +188,7 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
       backend
         .readWithToken(new Uint8Array(message.readToken), () => !closing.signal.aborted && !isCrowded())
         .then(
-          // The head of this reply takes the place of the scribe's.
+          // The header of this reply overwrites the header of the scribe's reply, so the bytes need no copy.
           (piece) => answer({ kind: 'blobPiece', request, piece, hasHeadroom: true }),
           (error: unknown) => refuse(request, error),
         );

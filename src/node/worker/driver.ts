@@ -1,7 +1,13 @@
 /**
- * Runs the protocol machine of one worker, which contains the Raft logic and does no I/O. Feeds it one event at a time,
- * and performs the actions that it requests. It takes commands and queries from their arrival to their answer; all else
- * watches it as a `DriverObserver`. When the state machine's thread dies, the worker starts a new driver.
+ * The driver connects a worker's core, which holds the Raft logic and does no I/O, to the outside. It feeds the core one
+ * event at a time (a step), and performs the effects that the core returns: it sends messages, passes committed batches
+ * to the applier, and releases reads.
+ *
+ * A command takes this path: `propose` queues it in `Proposals`, `#flush` appends it as part of a batch, `#committed`
+ * passes the batch to the `Applier`, and `#applied` returns the result. A query waits in `WaitingReads` for its read
+ * index, and then in the `Applier`. Everything else in a worker follows the driver as a `DriverObserver`.
+ *
+ * A stopped driver never runs again. When the state machine's thread dies, the worker starts a new driver.
  */
 
 import { announceChange } from '../../base/changes.ts';
@@ -11,9 +17,18 @@ import { EventQueue } from '../../base/event-queue.ts';
 import type { Logger } from '../../base/log.ts';
 import type { LoggedClock } from '../../base/logged-clock.ts';
 import { WakeTimer } from '../../base/wake-timer.ts';
+import { assert } from '../../core/assert.ts';
 import type { Anomaly, WorkerEffects, WorkerEvent, WorkerOptions } from '../../core/effects.ts';
 import { commitQuorumOf } from '../../core/quorum.ts';
-import type { Batch, EntryId, Index, LoggedConfiguration, SnapshotBase, WorkerIdentity } from '../../core/types.ts';
+import {
+  type Batch,
+  type EntryId,
+  type Index,
+  type LoggedConfiguration,
+  lastIndex,
+  type SnapshotBase,
+  type WorkerIdentity,
+} from '../../core/types.ts';
 import { WorkerCore } from '../../core/worker/core.ts';
 import type { Links } from '../../net/links/links.ts';
 import { encodeConfigurationBatch, encodeNoopBatch } from '../../wire/batch/batch.ts';
@@ -35,10 +50,10 @@ interface WorkerDriverOptions {
   readonly snapshot: SnapshotBase | null;
   readonly timing: WorkerOptions;
   readonly proposals: ProposalLimits;
-  /** Reuses the memory of batches. Only for a `host` that keeps no view of a batch once it has applied it. */
+  /** A pool for the memory of batches. Give one only if `host` keeps no reference to a batch after applying it. */
   readonly memory?: BatchMemory | undefined;
   readonly host: ApplyTarget;
-  /** Kept when the state machine restarts. */
+  /** The entries to skip or to stop before. The same object is kept when the state machine restarts. */
   readonly poison: PoisonEntries;
   readonly metrics: WorkerMetrics;
   readonly clock: Clock;
@@ -50,25 +65,28 @@ interface WorkerDriverOptions {
   readonly links: Pick<Links, 'sendAll' | 'awaitQuorum' | 'heldMillisOf'>;
   /** Called when the state machine's thread has died and this driver has stopped. */
   failed(error: unknown): void;
-  /** Called when this driver has stopped, because the scribes have dropped log entries that it needs. The worker must
-   *  start again from a snapshot that covers `index`. */
+  /**
+   * Called when this driver has stopped because the scribes have dropped log entries that it needs. The worker must
+   * start again from a snapshot that covers `index`.
+   */
   outdated(index: Index): void;
-  /** While this is true, proposals wait: the log does not say yet which code answers them. */
+  /** While this returns true, proposals wait. For example, the log may not say yet which code answers them. */
   isHeld?(): boolean;
-  /** Called in the middle of a step in which the role or the leader has changed, and after entries are applied while held. */
+  /** Called during a step that has changed the role or the leader. Also called after applying entries while `isHeld`. */
   changed?(): void;
 }
 
-/** Follows a driver. It is called in the middle of a step, so the events that it gives the driver wait for their turn. */
+/** Hooks that follow a driver. A hook may run during a step. An event that it passes to `step` then waits its turn. */
 export interface DriverObserver {
-  /** These batches are committed, and the state machine gets them next. */
+  /** Called with newly committed batches, before the state machine gets them. */
   committed?(batches: readonly Batch[]): void;
-  /** These batches are applied. If it stops the driver, nobody gets their results. */
+  /** Called with applied batches before their results are returned. If the hook stops the driver, none is returned. */
   verify?(batches: readonly Batch[]): void;
+  /** Called with applied batches after their results were returned. */
   applied?(batches: readonly Batch[]): void;
-  /** The effects of an event are performed. */
+  /** Called after the effects of an event have been performed. */
   stepped?(effects: WorkerEffects, event: WorkerEvent): void;
-  /** `gone` makes the error for a caller who still waits. */
+  /** Called when the driver has stopped. `gone` creates the error for callers that still wait. */
   stopped?(gone: () => ScriptoriumError): void;
 }
 
@@ -91,7 +109,7 @@ export class WorkerDriver {
     const { timestampMillis, role } = this.#core;
     if (timestampMillis > before && role !== 'leader') this.#options.loggedClock.heard(timestampMillis);
     this.#perform(effects, now);
-    // The scribes may have named the leader long before. It counts only from its own first word.
+    // Announce the first message from a leader after a silence. A leader that only the scribes have named does not count.
     if (this.#core.heard !== heard && !isRecent(heard, now)) announceChange();
     for (const observer of this.#observers) observer.stepped?.(effects, event);
     if (effects.outdatedBy !== null) this.#outdated(effects.outdatedBy);
@@ -100,7 +118,10 @@ export class WorkerDriver {
   readonly tally: CommitTally;
   /** The term of the last entry that this driver has applied. */
   appliedTerm = 0;
-  #transferring: ((isOver: boolean) => void) | null = null;
+  /** Index of the last committed entry that was passed to the applier. */
+  #committedIndex: Index;
+  /** Resolves the pending `transferLeadership` call; null if no transfer is under way. */
+  #transferring: ((isTransferred: boolean) => void) | null = null;
   /** True if proposals were made in this turn of the event loop, so that more may follow before it ends. */
   #proposing = false;
   #cancelWait: (() => void) | null = null;
@@ -128,6 +149,7 @@ export class WorkerDriver {
       applied: (batches, results) => this.#applied(batches, results),
       failed: (error) => this.#fail(error),
     });
+    this.#committedIndex = this.applier.applied;
     this.tally = new CommitTally(this.applier.applied);
     this.#proposals = new Proposals(options.proposals, options.metrics.proposals, options.memory);
     this.#reads = new WaitingReads(options.proposals.maxQueuedBytes, options.clock);
@@ -182,15 +204,16 @@ export class WorkerDriver {
     this.#observers.push(observer);
   }
 
+  /** Passes an event to the core, performs its effects, and then appends the proposals that can now be appended. */
   step(event: WorkerEvent): void {
     const isOffer = event.kind === 'message' && event.message.kind === 'takeOver';
-    if (isOffer && !this.isServing) return; // others may be able to serve
+    if (isOffer && !this.isServing) return; // decline the leadership: another worker may be able to serve
     if (this.#stopped || !this.#events.push(event)) return;
     this.#flush();
     if (!this.#stopped) this.#timer.want(this.#core.wakeAt);
   }
 
-  /** The proposal gets exactly one result. During an election, it waits if its `timeoutMillis` allows that. */
+  /** Queues a proposal, which gets exactly one result. During an election it waits, if its `timeoutMillis` allows. */
   propose(proposal: Proposal): void {
     const leads = this.#core.role === 'leader' && this.#core.missingEntry === null;
     if (!this.isServing || !(leads || this.#mayWait(proposal))) {
@@ -204,7 +227,7 @@ export class WorkerDriver {
       return;
     }
     this.#proposing = true;
-    // While other batches are on their way, first hear all clients that have sent something: they can share a batch.
+    // While other batches are in flight, first read the input of all clients, so that their proposals share one batch.
     if (this.#proposals.uncommitted === 0) this.#clock.afterThis(this.#endTurn);
     else this.#clock.soon(this.#endTurn);
   }
@@ -214,7 +237,7 @@ export class WorkerDriver {
     this.#flush();
   };
 
-  /** Appends the proposal at once and in `term`, or never. Returns false if this worker does not lead in it, or has no room. */
+  /** Appends the proposal at once, in `term`. Returns false if this worker does not lead in that term or has no room. */
   appendIn(term: number, proposal: Proposal): boolean {
     if (term !== this.#core.term || !this.#proposals.hasSpaceForCommand || !this.#mayAppend) return false;
     this.#proposals.add(proposal, this.#clock);
@@ -222,7 +245,10 @@ export class WorkerDriver {
     return true;
   }
 
-  /** Appends the plan of a data blob at once. Resolves with its entry when that is committed. */
+  /**
+   * Appends a plan at once: an entry that tells the scribes how to assemble a data blob from bytes that they have.
+   * Resolves with the id of the entry when it is committed and applied.
+   */
   appendPlan(dataBlob: number, plan: Uint8Array): Promise<EntryId> {
     return new Promise((resolve, reject) => {
       if (!this.isServing || !this.#core.canPropose) throw this.notLeader();
@@ -245,6 +271,7 @@ export class WorkerDriver {
     return this.#core.awaitsLeader && timeoutMillis >= this.#options.timing.electionTimeoutMinMillis;
   }
 
+  /** Gives the queued proposals one election timeout to see this worker elected, and refuses them otherwise. */
   #waitForLeader(): void {
     this.#cancelWait ??= this.#clock.setTimer(this.#options.timing.electionTimeoutMinMillis, () => {
       this.#cancelWait = null;
@@ -262,13 +289,14 @@ export class WorkerDriver {
     if (request !== null) this.step({ kind: 'read', request });
   }
 
-  /** Where and when the next batch of this leader begins. */
+  /** Returns the term, first index and timestamp for the next batch that this leader appends. */
   nextPlace(): Pick<Batch, 'term' | 'firstIndex' | 'timestampMillis'> {
+    assert(this.#core.role === 'leader', 'only a leader creates batches');
     const { term, tail, timestampMillis } = this.#core;
     return { term, firstIndex: tail.index + 1, timestampMillis: this.#options.loggedClock.stamp(timestampMillis) };
   }
 
-  /** Transfer leadership, by default to the most up-to-date worker. Resolves within an election timeout: true on success. */
+  /** Transfers leadership, by default to the most up-to-date worker. Resolves within an election timeout: true if done. */
   transferLeadership(to: WorkerIdentity['incarnation'] | null = null): Promise<boolean> {
     if (this.#stopped || this.#core.role !== 'leader' || this.#transferring !== null) return Promise.resolve(false);
     return new Promise((resolve) => {
@@ -277,6 +305,7 @@ export class WorkerDriver {
     });
   }
 
+  /** Stops the driver for good. Proposals that are in the log but unanswered fail with `code` and `message`. */
   stop(code: ErrorCode = 'LEADERSHIP_LOST', message = 'the worker stopped; the command may still take effect'): void {
     if (this.#stopped) return;
     this.#stopped = true;
@@ -287,6 +316,8 @@ export class WorkerDriver {
     this.#cancelWait?.();
     const gone = () => new ScriptoriumError(code, message);
     this.#proposals.abandon(gone);
+    assert(this.#proposals.waiting === 'none', 'a stopped driver has no queued proposals');
+    assert(this.#proposals.uncommitted === 0, 'a stopped driver waits for no commit');
     this.applier.stop(new ScriptoriumError('NO_LEADER', 'the worker stopped before it served the read'));
     this.#reads.refuseAll(() => this.notLeader());
     for (const observer of this.#observers) observer.stopped?.(gone);
@@ -295,7 +326,10 @@ export class WorkerDriver {
   }
 
   #perform(effects: WorkerEffects, now: number): void {
-    if (effects.truncatedFrom !== null) this.#proposals.truncated(effects.truncatedFrom);
+    if (effects.truncatedFrom !== null) {
+      assert(effects.truncatedFrom > this.#committedIndex, 'no entry that was passed to the applier is truncated');
+      this.#proposals.truncated(effects.truncatedFrom);
+    }
     if (effects.sends.length > 0) this.#options.links.sendAll(effects.sends);
     if (effects.commits.length > 0 || effects.changed) this.#awaitQuorum();
     if (effects.commits.length > 0) this.#committed(effects.commits, now);
@@ -304,9 +338,10 @@ export class WorkerDriver {
     if (effects.changed) this.#changed();
   }
 
+  /** Informs the links how many scribes' replies a commit needs, so that they can wake this thread less often. */
   #awaitQuorum(): void {
     const { role, configuration, commit } = this.#core;
-    // In a joint configuration it may take more scribes, but never fewer.
+    // A joint configuration may need more replies than this, but never fewer.
     this.#options.links.awaitQuorum(role === 'leader' ? commitQuorumOf(configuration.configuration) : 0, commit);
   }
 
@@ -319,8 +354,8 @@ export class WorkerDriver {
 
   #report(effects: WorkerEffects): void {
     for (const { outcome, reason } of effects.transfers) {
-      const isRoutine = !this.isServing; // it is offered again and again
-      this.#options.log[isRoutine ? 'debug' : 'info']({ outcome, reason }, 'leadership was to be handed over');
+      const isRoutine = !this.isServing; // a leader that cannot serve offers its leadership again and again
+      this.#options.log[isRoutine ? 'debug' : 'info']({ outcome, reason }, 'a transfer of leadership has ended');
       this.#transferred(outcome === 'done');
     }
     for (const anomaly of effects.anomalies) this.#options.log.error(anomaly, ANOMALIES[anomaly.kind]);
@@ -328,17 +363,22 @@ export class WorkerDriver {
 
   #committed(batches: readonly Batch[], now: number): void {
     for (const batch of batches) {
+      assert(batch.firstIndex === this.#committedIndex + 1, 'batches are committed in log order, without a gap');
+      this.#committedIndex = lastIndex(batch);
       this.tally.count(batch);
       const encodedAt = this.#proposals.committed(batch, now);
       if (encodedAt === null) continue;
       this.#options.metrics.committedEntries += batch.count;
       this.#options.metrics.stages.record('quorum', (now - encodedAt) * 1000);
     }
+    assert(this.#committedIndex === this.#core.commit, 'the driver gets every batch that the core has committed');
     for (const observer of this.#observers) observer.committed?.(batches);
     this.applier.push(batches);
   }
 
   #applied(batches: readonly Batch[], results: readonly (Uint8Array | null)[]): void {
+    assert(!this.#stopped, 'a stopped driver returns no results');
+    assert(this.applier.applied <= this.#committedIndex, 'only committed entries are applied');
     for (const observer of this.#observers) observer.verify?.(batches);
     if (this.#stopped) return;
     const now = this.#clock.now();
@@ -355,11 +395,12 @@ export class WorkerDriver {
     if (this.#options.isHeld?.() === true) this.#options.changed?.();
   }
 
-  #transferred(isOver: boolean): void {
-    this.#transferring?.(isOver);
+  #transferred(isTransferred: boolean): void {
+    this.#transferring?.(isTransferred);
     this.#transferring = null;
   }
 
+  /** Reacts to a change of role, term or leader. Decides which queued proposals may keep waiting. */
   #changed(): void {
     const { role, term, leader, tookOver } = this.#core;
     this.#options.log.debug(
@@ -378,7 +419,7 @@ export class WorkerDriver {
     announceChange();
   }
 
-  /** Append queued proposals to the log. A batch that is not full waits for more until the event loop turn ends. */
+  /** Appends queued proposals to the log. A batch that is not full waits for more until the event loop's turn ends. */
   #flush(): void {
     for (;;) {
       const { waiting } = this.#proposals;
@@ -397,6 +438,7 @@ export class WorkerDriver {
   }
 
   #appendOldest(): void {
+    assert(!this.#stopped && this.#core.canPropose, 'proposals are appended only while the core accepts them');
     const now = this.#clock.now();
     const { term, firstIndex, timestampMillis } = this.nextPlace();
     const { batch, queuedSince } = this.#proposals.seal(term, firstIndex, timestampMillis, now);
@@ -406,7 +448,7 @@ export class WorkerDriver {
     this.step({ kind: 'propose', batch });
   }
 
-  /** The error for a call that this worker cannot serve: it does not lead, or the log is halted (R31). */
+  /** Returns the error for a call that this worker cannot serve, because it does not lead or has halted (R31). */
   notLeader(): ScriptoriumError {
     const other = this.otherLeader?.identity;
     // If another worker leads, name that worker in the error: it can serve the call even if this one is halted.
@@ -433,14 +475,14 @@ export class WorkerDriver {
   }
 }
 
-/** What the log says for each anomaly of the protocol logic. */
+/** The log message for each anomaly that the core reports. */
 const ANOMALIES: Record<Anomaly['kind'], string> = {
   'disk-went-back':
-    'this scribe lacks what it acknowledged: its directory is an old copy, or its disk has lost synced data; it is not counted, replace it',
+    'this scribe lacks what it acknowledged: its directory is an old copy, or its disk has lost synced data; the scribe is not counted towards a quorum; replace it',
   'unknown-disk':
-    'this scribe came with another storage uuid than the configuration names; it is not counted; one with peers asks for its place by itself, and `members replace` lets any other in',
+    'this scribe came with another storage uuid than the configuration names, so it is not counted towards a quorum; a scribe that was started with peers asks to rejoin by itself; for any other, run `members replace`',
   'far-term':
     'this scribe reports a term far above those of the others, so it takes no part; if that does not change, replace it',
   'lacks-committed':
-    'an entry is committed, as this scribe or worker knows, and the scribes that elected this leader have lost it; nothing is served before somebody decides what to go on with: see docs/operating/rolled-back-scribes.md',
+    'an entry is committed, as this scribe or worker knows, and the scribes that elected this leader have lost it; nothing is served until an operator decides which log to continue with: see docs/operating/rolled-back-scribes.md',
 };

@@ -1,10 +1,14 @@
-/** The two kinds of `StateHost`. The rest of a worker need not know which one it has. */
+/**
+ * The two implementations of `StateHost`, the thing that holds a worker's state. `ThreadHost` runs a state machine in a
+ * thread. `EngineHost` adapts an engine, a separate server such as Redis. Most of a worker treats both alike.
+ */
 
 import type { Alarms } from '../../base/alarms/alarms.ts';
 import { systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { checkArgument, FUNCTION, rule } from '../../base/options.ts';
+import { assert } from '../../core/assert.ts';
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
 import type { CodeUpgrade, Index, MachineCode, SnapshotBase } from '../../core/types.ts';
 import { RateLimitedLog } from '../../net/links/rate-limited-log.ts';
@@ -34,14 +38,14 @@ import { EngineStateHashes } from './replay/engine-state-hashes.ts';
 import { NODE_MAJOR } from './replay/node-version.ts';
 import type { EngineGuard, RunningWorker, StateHost } from './running-worker.ts';
 
-/** How long a worker may take to apply what was committed, before it counts as behind. */
+/** Time that `EngineLog.catchUp` allows for applying the committed entries. */
 const CATCH_UP_MILLIS = 5000;
 const SERVER_METHODS = ['restore', 'begin', 'apply', 'changed', 'copy', 'stop'] as const;
 const STATE_HASH_METHODS = ['logStateHashes', 'verifyStateHash'] as const;
 const STRING = rule('a string', (value) => typeof value === 'string');
 const NO_RESULT = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);
 
-/** Resolves with a host whose state is empty. `fetch` gets code from the scribes. */
+/** Starts a host with an empty state. `fetch` downloads code from the scribes. */
 export function startHost(
   { machine, crashes, log, alarms }: WorkerIncarnationOptions,
   fetch: CodeLibrary['fetch'],
@@ -51,7 +55,7 @@ export function startHost(
     : ThreadHost.open({ ...machine, threw: logThrown(log) }, crashes, fetch);
 }
 
-/** The state machine that serves, with the watch over its memory. */
+/** Hosts the state machine that serves clients, and watches its memory. */
 class ThreadHost extends MachineHost implements StateHost {
   readonly whyNotReady = null;
   readonly commandRefusal = null;
@@ -86,14 +90,15 @@ class ThreadHost extends MachineHost implements StateHost {
     this.observer = services;
     const memory = new MemoryWatch({ peers, log, alarms, host: this, learners, transferLeadership });
     signal.addEventListener('abort', () => memory.stop());
-    // The status then tells of the restored state, also if no mark follows. If the thread dies first, its crash tells of that.
+    // Hash a restored state at once, so that the status shows its digest even if the log stays idle. A failure can be
+    // ignored here: it means that the thread has died, which is reported as a crash.
     if (start !== null) this.stateHash().catch(() => {});
   }
 
   changed(): void {}
 }
 
-/** Spares the server of an engine the formats of the log, and sees that the log is for this engine. */
+/** Decodes log batches for an engine's server, and checks that the log belongs to this engine. */
 class EngineHost implements StateHost {
   readonly machineName: string;
   readonly code: MachineCode;
@@ -110,13 +115,13 @@ class EngineHost implements StateHost {
   readonly #crash: AbortSignal;
   readonly #running: RunningCode;
   #base: SnapshotBase | null = null;
-  /** True once the server's end is accounted for, so that a rejection of its calls tells nothing new. */
+  /** True once the server was stopped or its death was recorded. Later rejections are then not blamed on an entry. */
   #hasEnded = false;
   #services: MachineHost['observer'] = null;
-  /** Both are null until `begin`. */
+  /** The driver and the state hashes are null until `begin` is called. */
   #driver: WorkerDriver | null = null;
   #stateHashes: EngineStateHashes | null = null;
-  /** Set while batches wait for a state hash to be verified. It resolves when the server may get later ones. */
+  /** Resolves when the server may get further batches; null unless a state hash is waiting to be verified. */
   #verifying: Promise<void> | null = null;
 
   private constructor(name: string, server: EngineServer, crashes: CrashHistory, crash: AbortSignal) {
@@ -176,9 +181,9 @@ class EngineHost implements StateHost {
   }
 
   onCrash(listener: (error: ScriptoriumError) => void): void {
-    const tell = (): void => listener(this.#crash.reason);
-    if (this.#crash.aborted) queueMicrotask(tell);
-    else this.#crash.addEventListener('abort', tell);
+    const notify = (): void => listener(this.#crash.reason);
+    if (this.#crash.aborted) queueMicrotask(notify);
+    else this.#crash.addEventListener('abort', notify);
   }
 
   begin(
@@ -187,6 +192,7 @@ class EngineHost implements StateHost {
     services: MachineHost['observer'],
     guard: EngineGuard,
   ): void {
+    assert(this.#driver === null, "an engine's server begins only once");
     this.#base = start;
     this.#services = services;
     this.#driver = worker.driver;
@@ -206,11 +212,13 @@ class EngineHost implements StateHost {
   }
 
   async apply(batches: readonly MachineBatch[]): Promise<readonly (Uint8Array | null)[]> {
+    assert(batches.length > 0, 'a call of apply has at least one batch');
     const given = batches.map((batch) => this.#decode(batch));
     try {
       await this.#applyInOrder(batches, given);
     } catch (error) {
-      // The worker stops before the last batch and applies the others again, so it finds the one that is at fault.
+      // Blame the last batch. The worker then stops before it and applies the earlier ones again, which narrows the
+      // search until the faulty batch is found.
       if (!this.#crash.aborted && this.#driver?.isStopped !== true)
         this.#blame(batches.findLast(({ section }) => section !== null)?.firstIndex ?? null);
       throw error;
@@ -228,7 +236,7 @@ class EngineHost implements StateHost {
     try {
       await this.#server.restore(blocks);
     } catch (error) {
-      // The errors of `blocks` are no fault of the server.
+      // A ScriptoriumError comes from reading `blocks`, so it is not blamed on the snapshot.
       if (!this.#crash.aborted && !isScriptoriumError(error)) this.#blame(null);
       throw error;
     }
@@ -241,7 +249,7 @@ class EngineHost implements StateHost {
     return this.#server.stop();
   }
 
-  /** Calls of `apply` may overlap. But a server must not get an entry behind a state hash before it has verified that state hash. */
+  /** Passes batches to the server. Calls may overlap, but entries after a state hash wait until it is verified. */
   #applyInOrder(batches: readonly MachineBatch[], given: readonly EngineBatch[]): Promise<void> {
     const hasStateHash = batches.some((batch) => this.#hashesToVerify(batch) !== undefined);
     if (!hasStateHash && this.#verifying === null) return this.#server.apply(given);
@@ -289,7 +297,7 @@ class EngineHost implements StateHost {
   }
 }
 
-/** An engine sees in `apply` what became of its entries. */
+/** An engine's proposals need no result: the engine learns in `apply` which of its entries were committed. */
 const settle = (): void => {};
 
 function engineLog(
@@ -327,7 +335,7 @@ function engineLog(
   };
 }
 
-/** Logs where the state machine throws: each place once a minute, also while a long log is applied again. */
+/** Returns a logger for errors that the state machine throws. It logs each source location at most once a minute. */
 function logThrown(log: Logger): (error: ThrownError) => void {
   const limit = new RateLimitedLog(systemClock);
   return ({ index, name, code, message, place }) => {

@@ -1,8 +1,13 @@
-/** One incarnation of a worker. When its state machine's thread dies, it ends, and `WorkerNode` starts the next one. */
+/**
+ * One incarnation of a worker: one start of its state machine, with its own random id, links and driver. An incarnation
+ * opens the port and probes the scribes, restores a snapshot (`StateRecovery`), and then starts the driver and the
+ * background jobs. It ends when its state is lost or must be rebuilt. `WorkerNode` then starts the next incarnation.
+ */
 
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { random, randomHex } from '../../base/random.ts';
+import { assert } from '../../core/assert.ts';
 import type { Peer } from '../../core/effects.ts';
 import type { Message, PeerKey, ProbeReply } from '../../core/messages.ts';
 import { membersOf } from '../../core/quorum.ts';
@@ -50,12 +55,12 @@ export class WorkerIncarnation {
   #driver: WorkerDriver | null = null;
   #members: Members | null = null;
   #contacts: readonly string[];
-  /** Addresses of the scribes as one of them has told, before the driver knows better. */
-  #heardMembers: readonly string[] = [];
+  /** The scribes' addresses from the latest probe reply. They are used to fetch code until the driver exists. */
+  #reportedMembers: readonly string[] = [];
   #measuredLinks: Promise<object> | null = null;
   #ended = false;
   readonly #ending = new AbortController();
-  readonly #search: StateRecovery;
+  readonly #recovery: StateRecovery;
   #jobs: BackgroundJobs | null = null;
 
   private constructor(options: WorkerIncarnationOptions, host: StateHost) {
@@ -85,7 +90,7 @@ export class WorkerIncarnation {
         client: (link, _client, protocol) => openClientConnection(link, this.#backend(), protocol),
       },
     });
-    this.#search = new StateRecovery({
+    this.#recovery = new StateRecovery({
       access: options.access,
       host,
       needs: options.needs,
@@ -118,9 +123,9 @@ export class WorkerIncarnation {
     return this.#members;
   }
 
-  /** Null unless the state machine is being restored from a snapshot; then the error for those who want it to serve. */
+  /** The error for clients while the state machine is being restored from a snapshot; null at other times. */
   get restoring(): ScriptoriumError | null {
-    return this.#search.underWay;
+    return this.#recovery.underWay;
   }
 
   setScribeAddresses(contacts: readonly string[]): void {
@@ -159,12 +164,12 @@ export class WorkerIncarnation {
     return answer ?? new Promise((resolve, reject) => driver.read(query, timeoutMillis, { resolve, reject }));
   }
 
-  /** Transfer leadership before a planned stop, so that the other workers need not detect a failure. */
+  /** Transfers leadership before a planned stop, so that the other workers need not detect a failure. */
   async transferLeadership(): Promise<void> {
     await (this.#jobs?.stateHashWriter?.retire() ?? this.#driver?.transferLeadership());
   }
 
-  /** See `TokenReader.read`. A client may have made the read token up, so only this cluster's scribes are dialled. */
+  /** Reads the ranges that a read token names. A token may be forged, so only this cluster's scribes are contacted. */
   async readWithToken(readToken: Uint8Array, isWanted: () => boolean): Promise<Uint8Array> {
     const { ranges, scribes } = READ_TOKEN.decode(readToken);
     const known = scribes.filter(({ address }) => this.#members?.voterAddresses.includes(address));
@@ -176,7 +181,7 @@ export class WorkerIncarnation {
   async stop(): Promise<void> {
     this.#ended = true;
     this.#ending.abort(new ScriptoriumError('CLOSED', 'the worker stopped or restarted'));
-    this.#search.stop();
+    this.#recovery.stop();
     this.#relay.close();
     this.#tokenReader.close();
     const jobsEnded = this.#jobs?.stop();
@@ -187,7 +192,7 @@ export class WorkerIncarnation {
   }
 
   get #bundlePlace(): BundlePlace {
-    const scribes = this.#members?.scribeAddresses ?? [...new Set([...this.#contacts, ...this.#heardMembers])];
+    const scribes = this.#members?.scribeAddresses ?? [...new Set([...this.#contacts, ...this.#reportedMembers])];
     return { access: this.#options.access, scribes, signal: this.#ending.signal };
   }
 
@@ -203,7 +208,7 @@ export class WorkerIncarnation {
     if (this.#peers.has(from)) this.#memory.linkEnded();
     this.#peers.set(from, peer);
     this.#options.metrics.history.linkUp(from, peer);
-    if (peer.role === 'worker') for (const tell of this.#watching) tell();
+    if (peer.role === 'worker') for (const notify of this.#watching) notify();
     if (this.#driver !== null) this.#driver.step({ kind: 'linkUp', from, peer });
     else if (peer.role === 'scribe') this.#links.send(from, { kind: 'probe', round: 0 });
   }
@@ -219,14 +224,15 @@ export class WorkerIncarnation {
   #receive(from: PeerKey, message: Message): void {
     if (message.kind === 'time') this.#clocks.heard(from, message.wallMillis);
     else if (this.#driver !== null) this.#driver.step({ kind: 'message', from, message });
-    else if (message.kind === 'probeReply') void this.#heardScribe(from, message);
+    else if (message.kind === 'probeReply') void this.#probeAnswered(from, message);
   }
 
-  async #heardScribe(from: PeerKey, reply: ProbeReply): Promise<void> {
-    if (this.#options.crashLoop.isBackingOff) return; // the scribes are asked again
-    this.#heardMembers = membersOf(reply.configuration.configuration).map(({ address }) => address);
+  /** Handles a scribe's probe reply before the driver exists: tries to load a first state, and then starts the driver. */
+  async #probeAnswered(from: PeerKey, reply: ProbeReply): Promise<void> {
+    if (this.#options.crashLoop.isBackingOff) return; // `StateRecovery` probes the scribes again later
+    this.#reportedMembers = membersOf(reply.configuration.configuration).map(({ address }) => address);
     try {
-      const first = await this.#search.heard(from, reply);
+      const first = await this.#recovery.heard(from, reply);
       if (first !== null) this.#begin(first);
     } catch (cause) {
       await this.#end(cause, 0);
@@ -238,9 +244,10 @@ export class WorkerIncarnation {
       if (role === 'scribe') this.#links.send(key, { kind: 'probe', round: 0 });
   }
 
-  /** Start Raft with the first cluster configuration that a scribe sends. Newer ones may follow later (R28). */
+  /** Starts the driver and the jobs. The configuration comes from one scribe, so the core may learn a newer one (R28). */
   #begin({ configuration, snapshot }: InitialState): void {
     if (this.#ended) return;
+    assert(this.#driver === null, 'an incarnation starts only one driver');
     const { poison, log } = this.#options;
     if (snapshot !== null) poison.passed(snapshot.id.index);
     const common = { poison, log, timing: workerTiming(this.#options), clock: systemClock };
@@ -298,7 +305,7 @@ export class WorkerIncarnation {
     this.#jobs.services.changed();
   }
 
-  /** Addresses of the other workers; none while this one does not lead. */
+  /** Addresses of the other workers; empty unless this worker leads. */
   get #learners(): readonly string[] {
     return this.#driver?.core.role === 'leader' ? this.#links.workers.map(({ address }) => address) : [];
   }
@@ -346,8 +353,8 @@ export class WorkerIncarnation {
       measureLinks: () => this.#measureLinks(),
       override: (settings, leaseMillis) => this.#options.settings.override(settings, leaseMillis),
       keepSettings: (settings) => this.#options.settings.keep(settings),
-      watchWorkers: (tell) => {
-        const watching = (): void => tell(this.#otherWorkers());
+      watchWorkers: (listener) => {
+        const watching = (): void => listener(this.#otherWorkers());
         this.#watching.add(watching);
         watching();
         return () => this.#watching.delete(watching);
@@ -355,7 +362,7 @@ export class WorkerIncarnation {
     };
   }
 
-  /** Those who ask meanwhile share the result: two measurements would measure each other. */
+  /** Measures the links to the scribes. Concurrent callers share one measurement, since two would disturb each other. */
   #measureLinks(): Promise<object> {
     const scribes = this.#driver?.core.configuration.configuration.scribes.map(({ address }) => address) ?? [];
     this.#measuredLinks ??= measureLinks(scribes, this.#options.access).finally(() => {

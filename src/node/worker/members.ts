@@ -1,4 +1,7 @@
-/** The scribes of a worker's cluster: where they are, to whom the worker keeps links, and changes of their set. */
+/**
+ * A worker's dealings with the set of scribes. This file tracks the address of each scribe, decides which links the
+ * worker keeps open, and passes membership changes to the core.
+ */
 
 import type { Clock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -19,7 +22,7 @@ interface MembersOptions {
   /** More scribe addresses to try, because the configured scribes may have been replaced (R28) or moved. */
   contacts(): readonly string[];
   readonly routes: Routes;
-  /** Keep links to these addresses. Close the links that this worker has dialled to other addresses. */
+  /** Keeps links open to these addresses, and closes the links that this worker has dialled to other addresses. */
   want(addresses: ReadonlySet<string>): void;
 }
 
@@ -32,7 +35,7 @@ export class Members implements DriverObserver {
   readonly #driver: WorkerDriver;
   readonly #options: MembersOptions;
   readonly #known: ScribeAddresses;
-  /** Who waits for a change, by the number of its request. */
+  /** The callers that wait for a membership change, by request number. */
   readonly #callers = new Map<number, Caller>();
   #requests = 0;
   #cancelLearning: (() => void) | null = null;
@@ -50,17 +53,17 @@ export class Members implements DriverObserver {
     return [...this.#known.addressesOf(this.#driver.core.scribes)];
   }
 
-  /** Addresses of the scribes in the newest configuration. The others may have left for ever. */
+  /** Addresses of the scribes in the newest configuration only. Scribes of older configurations may be gone for good. */
   get memberAddresses(): readonly string[] {
     return [...this.#known.addressesOf(membersOf(this.#driver.core.configuration.configuration))];
   }
 
-  /** Where objects are stored. Only voters count towards a quorum, and each of them once. */
+  /** Exactly one address for each voting scribe. Use these to store objects, so that no scribe counts twice in a quorum. */
   get voterAddresses(): readonly string[] {
     return this.#known.oneEach(votersOf(this.#driver.core.configuration.configuration));
   }
 
-  /** Change the set of scribes (P27). Resolves when complete. Rejects with CHANGE_REFUSED if it cannot complete now. */
+  /** Changes the set of scribes. Resolves when complete. Rejects with CHANGE_REFUSED if it cannot complete now. */
   change(change: MembershipChange): Promise<void> {
     const { core, isStopped } = this.#driver;
     if (isStopped || core.role !== 'leader') return Promise.reject(this.#driver.notLeader());
@@ -69,6 +72,7 @@ export class Members implements DriverObserver {
     return new Promise((resolve, reject) => this.#request(change, { resolve, reject }));
   }
 
+  /** Updates the addresses to stay connected to: the scribes, the leader, and the contacts while a server is missing. */
   wantLinks(): void {
     const { core, otherLeader } = this.#driver;
     const { scribes, leader, role } = core;
@@ -116,7 +120,7 @@ export class Members implements DriverObserver {
     const configured = membersOf(core.configuration.configuration);
     for (const member of this.#known.strays(configured)) {
       const { scribeId, storageUuid, address } = member;
-      const before = configured.find((one) => one.storageUuid === storageUuid)?.address ?? '';
+      const before = configured.find((scribe) => scribe.storageUuid === storageUuid)?.address ?? '';
       if (!core.counts(storageUuid) || !this.#known.hasMoved(member, before)) continue;
       const resolve = (): void => this.#options.log.info({ scribeId, from: before, to: address }, 'a scribe has moved');
       this.#request({ kind: 'replace', scribeId, member }, { resolve, reject: () => {} }); // a failed update is retried later
@@ -146,6 +150,7 @@ export class ScribeAddresses {
     this.#routes = routes;
   }
 
+  /** Returns the configured and the last known addresses of `scribes`. Forgets all other scribes. */
   addressesOf(scribes: readonly ScribeMember[]): Set<string> {
     const met = new Map<string, string>();
     for (const { storageUuid } of scribes) {
@@ -156,7 +161,7 @@ export class ScribeAddresses {
     return new Set([...scribes.map(({ address }) => address), ...met.values()]);
   }
 
-  /** One address for each scribe, so that none counts twice: the configured one, unless it answers only at another. */
+  /** Returns one address for each scribe: the configured address, unless the scribe answers only at another address. */
   oneEach(scribes: readonly ScribeMember[]): string[] {
     return scribes.map((member) => {
       const address = this.#routes.whereIs(scribeKey(member.storageUuid)) ?? member.address;
@@ -172,6 +177,7 @@ export class ScribeAddresses {
     });
   }
 
+  /** Whether the scribe answers at its new `address`, and no longer at the address `before`. */
   hasMoved({ storageUuid, address }: ScribeMember, before: string): boolean {
     const key = scribeKey(storageUuid);
     return this.#routes.leadsTo(address) === key && this.#routes.leadsTo(before) !== key;
@@ -179,9 +185,9 @@ export class ScribeAddresses {
 }
 
 /**
- * Checks whether a membership change could complete now. Once the change is in the log, every commit needs a quorum of
- * the new set of scribes (P27). If too few of them are reachable, the cluster stops, and the change cannot be undone.
- * The protocol allows such a change because it loses no data. This check refuses it.
+ * Returns why a membership change could not complete now; null if it could. Once the change is in the log, every commit
+ * needs a quorum of the new set of scribes. If too few of them are reachable, the cluster stops, and the change cannot
+ * be undone. The protocol allows such a change because it loses no data, so it has to be refused here.
  */
 function whyNotNow(
   configuration: Configuration,

@@ -1,4 +1,25 @@
-/** Supervises the incarnations of a worker, and takes the calls of the program that embeds it. */
+/**
+ * A worker runs the state machine and may lead the cluster. It stores nothing durably: the scribes hold the log and the
+ * snapshots, so a worker can always rebuild its state from them. This is the main file of the folder.
+ *
+ * A worker has three layers:
+ * - `WorkerNode` (this file) lives as long as the worker. It takes the calls of the embedding program, and forwards
+ *   proposals to the leader. When the state is lost, restart-policy.ts decides whether it starts again.
+ * - `WorkerIncarnation` (incarnation.ts) is one start of the state machine. It owns the port and the links, serves
+ *   clients (client-connection.ts), and runs the background jobs (background-jobs.ts) and services (services.ts).
+ * - `WorkerDriver` (driver.ts) runs the Raft core of one incarnation, and takes each command from proposal to result.
+ *
+ * All three run on one event loop. The state is in a separate thread, or in an engine's own server (hosts.ts).
+ *
+ * The subfolders:
+ * - proposals/ queues commands, applies backpressure, and forms batches on the leader.
+ * - apply/ passes committed batches and queries to the state machine, and deals with entries that kill it.
+ * - snapshots/ takes, verifies and restores snapshots.
+ * - code/ tests and deploys new code for the state machine.
+ * - replay/ checks with state hashes that all workers compute the same state.
+ * - placement/ keeps the leader in its preferred zone, and replaces dead scribes with spares.
+ * - health/ provides the status, the metrics and the readiness check.
+ */
 
 import { Alarms } from '../../base/alarms/alarms.ts';
 import { type Clock, systemClock } from '../../base/clock.ts';
@@ -7,7 +28,7 @@ import { type Logger, silentLogger } from '../../base/log.ts';
 import { LoggedClock } from '../../base/logged-clock.ts';
 import { checkArgument } from '../../base/options.ts';
 import { checkServerRuntime } from '../../base/runtime.ts';
-import { onAssertionFailure } from '../../core/assert.ts';
+import { assert, onAssertionFailure } from '../../core/assert.ts';
 import { workerTiming } from '../../core/timing.ts';
 import type { Index } from '../../core/types.ts';
 import { selectTransport } from '../../net/links/transport/select.ts';
@@ -62,10 +83,10 @@ import { CrashLoop, decideRestart } from './restart-policy.ts';
 
 const RESTART_PAUSE_MILLIS = 50;
 
-/** For tests: what a worker otherwise takes from its process. */
+/** For tests: replacements for things that a worker otherwise takes from its process. */
 export interface WorkerOverrides {
   /**
-   * The source of logged time, which all workers of the cluster should share. Timeouts keep to the system's clock.
+   * The source of the log's timestamps, which all workers of the cluster should share. Timeouts use the system's clock.
    * @defaultValue a majority of the scribes' clocks
    */
   readonly clock?: Clock;
@@ -81,7 +102,7 @@ export interface WorkerOverrides {
   readonly execArgv?: readonly string[];
 }
 
-/** What a worker is made of. */
+/** The arguments of the constructor of `WorkerNode`, as `launch` prepares them. */
 interface WorkerParts {
   readonly options: WorkerSettings & Pick<WorkerIncarnationOptions, 'serviceTable'>;
   readonly transport: Transport;
@@ -90,29 +111,33 @@ interface WorkerParts {
 }
 
 /**
- * A worker in the calling thread, as `startWorker` gives it. It runs the state machine, and may lead. If it does not lead, it
- * forwards proposals to the leader. When the state machine's thread dies, it rebuilds the state from the log in a new thread.
+ * A worker that runs in the calling thread; `startWorker` returns one. It runs the state machine, and may lead. If it
+ * does not lead, it forwards proposals to the leader. When the state machine's thread dies, the worker rebuilds the
+ * state from the log in a new thread.
  */
 export class WorkerNode implements LogService {
   /** `host:port` at which others reach this worker. */
   readonly address: string;
-  /** Resolves with the cause when the state machine cannot be kept alive or an internal check fails. Then exit. */
+  /**
+   * Resolves with the cause when the worker has failed for good: the state machine cannot be kept alive, or an internal
+   * check has failed. The program should then exit.
+   */
   readonly failed: Promise<unknown>;
   readonly #options: WorkerParts['options'];
   readonly #access: Required<Omit<Access, 'keepTo'>>;
   /**
-   * The certificate of this worker, for the further ports of this package.
+   * The TLS credentials of this worker, for the other ports that this package opens beside it.
    * @internal
    */
   readonly security: Security;
-  /** Takes what fails beside this worker, such as in a further port, so that `check` shows it. */
+  /** The alarms that `scriptorium check` shows. Code that runs beside this worker, such as a server, may add its own. */
   readonly alarms: Alarms;
   readonly #releaseSecurity: () => void;
   readonly #transport: Transport;
   readonly #log: Logger;
   /** All incarnations of this worker share this object, so a change takes effect at once. */
   readonly #proposals: ProposalLimits;
-  /** As the program has set them. An operator's override lies on top. */
+  /** The limits that the program has set. An operator's override, in `#settings`, takes precedence over them. */
   #batchLimits: BatchLimits;
   readonly #settings: SettingsLease;
   readonly #calls = new Calls();
@@ -128,12 +153,14 @@ export class WorkerNode implements LogService {
   #contacts: readonly string[];
   #fail: (cause: unknown) => void = () => {};
   #current: WorkerIncarnation | null = null;
+  /** The services that the state machine required before its last restart. */
   #lastRequired: readonly string[] = [];
   readonly #forwarding: ForwardingClients;
   readonly #readiness: Readiness;
   readonly #crashes = new CrashHistory();
   readonly #crashLoop: CrashLoop;
   readonly #poison = new PoisonEntries();
+  /** The snapshots that earlier incarnations could not restore. */
   readonly #unusable = new Set<ObjectId>();
   /** @internal */
   readonly metrics = new WorkerMetrics(systemClock);
@@ -144,9 +171,9 @@ export class WorkerNode implements LogService {
   #cancelRestart: () => void = () => {};
   #removeAssertionHandler: () => void = () => {};
   #stopping: Promise<void> | null = null;
-  /** Calls are served until the services have flushed, since they make some too. */
+  /** True once calls are refused. That is only after the services have flushed, because flushing makes calls too. */
   #isClosed = false;
-  /** The index that the next snapshot must cover from which the state machine starts. */
+  /** The next incarnation must start from a snapshot that covers this index; 0 if any start will do. */
   #needs: Index = 0;
 
   private constructor({ options, transport, opened: { security, release }, clock }: WorkerParts) {
@@ -189,8 +216,8 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Starts a worker with options that have been checked. The kernel knows no application, so the caller names the services that
-   * come with this package.
+   * Starts a worker. The options must already be checked. `builtIn` holds the services that come with this package: the
+   * caller passes them in, because this folder must not import applications.
    * @internal
    */
   static async launch(
@@ -198,7 +225,7 @@ export class WorkerNode implements LogService {
     options: WorkerSettings,
     { clock = systemClock, bundle, execArgv }: WorkerOverrides = {},
   ): Promise<WorkerNode> {
-    workerTiming(options); // Raft uses it only once a scribe has answered, which is too late to refuse it
+    workerTiming(options); // validate the timing now: the core first uses it when a scribe answers, which is too late
     checkServerRuntime();
     const given = options.machine;
     const tables = [options.services ?? {}, (isEngine(given) && given.services) || {}, builtIn];
@@ -219,7 +246,7 @@ export class WorkerNode implements LogService {
             library: await CodeLibrary.open({ ...given, bundle }),
           };
       const node = new WorkerNode({ options: { ...options, machine, serviceTable }, transport, opened, clock });
-      await node.#live();
+      await node.#startIncarnation();
       node.#removeAssertionHandler = onAssertionFailure((error) => node.#assertionFailed(error));
       node.#readiness.start();
       node.metrics.start();
@@ -230,7 +257,7 @@ export class WorkerNode implements LogService {
     }
   }
 
-  /** The names of the services that the state machine requires; while it is being rebuilt, those that it did. */
+  /** The names of the services that the state machine requires. During a rebuild, the names from before it. */
   get requiredServices(): readonly string[] {
     return this.#current?.host.requiredServices ?? this.#lastRequired;
   }
@@ -279,7 +306,8 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Several queries with one deadline, for a caller in another thread. A rejection concerns all that have no outcome yet.
+   * Runs several queries with one deadline, for a caller in another thread. Each outcome goes to `answered` or `failed`.
+   * If the returned promise rejects, its error applies to all queries that have no outcome yet.
    * @internal
    */
   readFor(
@@ -292,11 +320,11 @@ export class WorkerNode implements LogService {
       this.#checkRunning();
       let open = queries.length;
       const settle = <Outcome>(
-        tell: (position: number, outcome: Outcome) => void,
+        report: (position: number, outcome: Outcome) => void,
         position: number,
         outcome: Outcome,
       ): void => {
-        if (!call.settled) tell(position, outcome);
+        if (!call.settled) report(position, outcome);
         if (--open === 0) call.resolve(null);
       };
       const attempt = (position: number, timeoutMillis = call.remainingMillis): void => {
@@ -304,7 +332,7 @@ export class WorkerNode implements LogService {
         this.#readOnce(queries[position]!, timeoutMillis, signal).then(
           (answer) => settle(answered, position, answer),
           (error: unknown) =>
-            mayPass(error) ? this.#again(call, error, () => attempt(position)) : settle(failed, position, error),
+            mayPass(error) ? this.#retry(call, error, () => attempt(position)) : settle(failed, position, error),
         );
       };
       for (let position = 0; position < queries.length; position++) attempt(position, deadlineMillis);
@@ -328,8 +356,9 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Takes a snapshot with every write that was acknowledged before the call. Resolves when a quorum of scribes has it, and
-   * it is verified to restore the state. They drop the log before it later (see `retainLogBytes`), or with `compact` at once.
+   * Takes a snapshot that includes every write acknowledged before the call. Resolves when a quorum of scribes has the
+   * snapshot, and it is verified to restore the state. The scribes drop the log that it covers later (see
+   * `retainLogBytes`), or at once with `compact`.
    * @example const { id, bytes } = await worker.takeSnapshot();
    * @throws SNAPSHOT_REFUSED without `snapshot`, or if the verification fails; BAD_OPTION, NO_LEADER, CLOSED, or a scribe's error.
    */
@@ -399,8 +428,9 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Lets the services flush, and refuses calls with CLOSED from then on. Transfers leadership and stops. If no worker on the same
-   * version of Node.js takes over, it first takes a snapshot of your state machine, for up to 25 s. The port is free when this resolves.
+   * Stops the worker in an orderly way. The services flush first, and later calls are refused with CLOSED. A leader then
+   * transfers its leadership. If no worker on the same major version of Node.js takes over, the leader first takes a
+   * snapshot of your state machine, which may take up to 25 s. The port is free when this resolves.
    * @example await worker.stop();
    */
   stop(): Promise<void> {
@@ -456,7 +486,7 @@ export class WorkerNode implements LogService {
     if (call.settled) return;
     const current = this.#current;
     if (current?.takesProposals !== true) {
-      this.#passOn(proposal);
+      this.#forward(proposal);
       return;
     }
     call.sent = true;
@@ -473,11 +503,11 @@ export class WorkerNode implements LogService {
   };
 
   #proposalFailed(proposal: OwnProposal, error: unknown): void {
-    this.#again(proposal.call, error, () => this.#tryPropose(proposal));
+    this.#retry(proposal.call, error, () => this.#tryPropose(proposal));
   }
 
-  /** Forward a proposal to the leader. If the leader refuses, start over: this worker may have become the leader. */
-  #passOn(proposal: OwnProposal): void {
+  /** Forwards a proposal to the leader. If that fails, starts over, because this worker may have become the leader. */
+  #forward(proposal: OwnProposal): void {
     const again = (error: unknown): void => this.#proposalFailed(proposal, error);
     const address = this.#current?.driver?.core.leader?.identity.address;
     if (address === undefined || address === this.address) {
@@ -502,12 +532,12 @@ export class WorkerNode implements LogService {
     if (call.settled) return;
     this.#readOnce(query, call.remainingMillis, signal).then(
       (answer) => call.resolve(answer),
-      (error: unknown) => this.#again(call, error, () => this.#tryRead(call, query, signal)),
+      (error: unknown) => this.#retry(call, error, () => this.#tryRead(call, query, signal)),
     );
   }
 
-  /** Retry a failed call later. But if this worker knows that the log is halted (R31), only an operator can help. */
-  #again<T>(call: Call<T>, error: unknown, attempt: () => void): void {
+  /** Retries a failed call later. Rejects it instead if this worker has halted (R31), since only an operator can help. */
+  #retry<T>(call: Call<T>, error: unknown, attempt: () => void): void {
     const isHalted = this.#current?.driver?.clusterView.unavailableReason?.code === 'HALTED';
     if (isHalted && isScriptoriumError(error) && error.code === 'HALTED') call.reject(error);
     else call.retry(error, this.#backoff.next(), attempt);
@@ -536,12 +566,15 @@ export class WorkerNode implements LogService {
     };
   }
 
-  async #live(): Promise<void> {
+  /** Starts the next incarnation. */
+  async #startIncarnation(): Promise<void> {
+    assert(this.#current === null, 'a worker runs one incarnation at a time');
     const current = await WorkerIncarnation.start(this.#incarnationOptions());
     if (this.#stopping !== null) await current.stop();
     else this.#current = current;
   }
 
+  /** Restarts or gives up after an incarnation has ended. `dropped` is the index that a snapshot must cover, or 0. */
   #ended(cause: unknown, dropped: Index): void {
     const appliedIndex = this.#current?.driver?.applied ?? 0;
     this.#contacts = [...new Set([...this.#contacts, ...(this.#current?.members?.scribeAddresses ?? [])])];
@@ -566,7 +599,7 @@ export class WorkerNode implements LogService {
     }
     if (next.needs !== dropped) this.#log.error({ index: next.needs }, `${this.#poison.unavailableReason?.message}`);
     this.#cancelRestart = systemClock.setTimer(RESTART_PAUSE_MILLIS, () => {
-      this.#restart = this.#live().catch((failure: unknown) => this.#fail(failure));
+      this.#restart = this.#startIncarnation().catch((failure: unknown) => this.#fail(failure));
     });
   }
 }

@@ -1,4 +1,4 @@
-/** The options of a worker, and their check. */
+/** Declares the options of a worker, with their defaults and the rules that validate them. */
 
 import type { Alarms } from '../../base/alarms/alarms.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -40,7 +40,7 @@ import type { ProposalLimits } from './proposals/proposals.ts';
 import type { CrashLoop } from './restart-policy.ts';
 import type { ServiceFactory } from './service.ts';
 
-/** The options of a worker that belong to no service. */
+/** The options of a worker itself, without the options of its built-in services. */
 export interface BareWorkerOptions extends ServerOptions, BatchLimits {
   /** Name of the worker, for people: letters, digits, `.`, `_`, `-`. */
   readonly workerId: string;
@@ -53,25 +53,25 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
   /** The state machine, or an engine that holds the state in its place. */
   readonly machine: MachineOptions | Engine;
   /**
-   * Your own services by their names (a letter, then up to 63 letters, digits or `-`), the same on all workers. They all run, and
-   * are offered queries in this order. See `scriptorium/service`.
+   * Your own services, by name. A name is a letter followed by up to 63 letters, digits or `-`. Give all workers the
+   * same services. Each query is offered to them in this order. See `scriptorium/service`.
    */
   readonly services?: Readonly<Record<string, ServiceFactory>> | undefined;
   /**
-   * Bytes of log since the last snapshot at which the leader has the next one taken: 1 MiB or more, or 0 for never. It
-   * is taken earlier if disks run short. An out-of-line value that is in use counts as 64 KiB at most for each MiB that it has begun.
-   * Needs a state machine with `snapshot` and `restore`.
+   * The leader takes a snapshot when the log has grown by this many bytes since the last one: 1 MiB or more, or 0 for
+   * never. It takes one earlier if disks run short. An out-of-line value that is still in use counts as at most 64 KiB
+   * per MiB of its size, rounded up. Needs a state machine with `snapshot` and `restore`.
    * @defaultValue 256 MiB
    */
   readonly snapshotLogBytes?: number | undefined;
   /**
-   * Scribes keep the log before a snapshot, for readers that are behind, until this many bytes follow the snapshot or
-   * `retainLogMillis` have passed. For a reader that is reading, they wait for three times as many bytes.
+   * Scribes keep the log that a snapshot covers, for readers that lag, until this many bytes follow the snapshot or
+   * `retainLogMillis` have passed. While a reader is reading that part of the log, the limit is three times as high.
    * @defaultValue 1/4 of `snapshotLogBytes`: 64 MiB
    */
   readonly retainLogBytes?: number | undefined;
   /**
-   * Milliseconds after a snapshot at which scribes drop the log before it, however little has followed.
+   * Milliseconds after a snapshot at which scribes drop the log that it covers, even if little was written since.
    * @defaultValue 24 hours
    */
   readonly retainLogMillis?: number | undefined;
@@ -94,7 +94,7 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
   readonly leaseMillis?: number;
   /** Zone in which the leader should be. If this worker leads elsewhere, it transfers leadership to a ready worker there. */
   readonly leaderZone?: string | undefined;
-  /** Blank scribes, as `host:port`. While this worker leads, one of them replaces a dead scribe, if all others are well. */
+  /** Blank scribes, as `host:port`. As leader, this worker replaces a dead scribe with one if all others are healthy. */
   readonly spares?: readonly string[] | undefined;
   /**
    * Milliseconds for which a scribe must be dead before a spare replaces it: at least 5000.
@@ -103,7 +103,7 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
   readonly replaceAfterMillis?: number | undefined;
 }
 
-/** The options with what only this package gives: shared security, more about the thread, and built-in services. */
+/** A worker's options plus internal ones: shared TLS state, settings of the machine's thread, and built-in services. */
 export interface WorkerSettings extends Omit<SharingSecurity<BareWorkerOptions>, 'machine' | 'services'> {
   readonly machine: MachineHostOptions | Engine;
   readonly services?: Readonly<Record<string, BuiltInServiceFactory>> | undefined;
@@ -118,7 +118,7 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   readonly alarms: Alarms;
   /** The built-in services, and those of the option `services`. */
   readonly serviceTable: Readonly<Record<string, BuiltInServiceFactory | LazyService>>;
-  /** May change while the worker runs. */
+  /** The limits for batches. The fields of this object may change while the worker runs. */
   readonly proposals: ProposalLimits;
   readonly settings: SettingsLease;
   readonly readiness: Pick<Readiness, 'whyNot' | 'settledIndex'>;
@@ -129,13 +129,15 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   readonly crashes: CrashHistory;
   readonly crashLoop: Pick<CrashLoop, 'isBackingOff'>;
   readonly poison: PoisonEntries;
-  /** See `StateRecoveryOptions.unusable`. */
+  /** The snapshots that earlier incarnations could not restore. `StateRecovery` keeps this set up to date. */
   readonly unusable: Set<ObjectId>;
   readonly metrics: WorkerMetrics;
-  /** The worker as its own client. */
+  /** The worker's own client interface, with which services propose and read. */
   readonly service: LogService;
-  /** Called when the worker has stopped, because its state machine crashed or because scribes have dropped log entries
-   *  that it needs. The worker can then be started again, with these `needs`. */
+  /**
+   * Called when the incarnation has stopped, because its state machine crashed or must start again from a snapshot.
+   * The worker can then start a new incarnation with this value of `needs`.
+   */
   ended(cause: unknown, needs: Index): void;
 }
 
@@ -144,7 +146,7 @@ const MIN_SNAPSHOT_LOG_BYTES = 1024 * 1024;
 
 const DEFAULT_RETAIN_MILLIS = 24 * 60 * 60 * 1000;
 
-/** How long the scribes keep the log before a snapshot of this worker. */
+/** Returns how long the scribes keep the log that a snapshot covers, in bytes of later log and in milliseconds. */
 export const retentionOf = ({
   snapshotLogBytes,
   retainLogBytes = Math.ceil((snapshotLogBytes || DEFAULT_SNAPSHOT_LOG_BYTES) / 4),
@@ -198,7 +200,7 @@ function checkServices(services: unknown): void {
   }
 }
 
-/** An engine is an object of its maker's, so it may have any other fields. */
+/** Checks only the fields of `Engine`. An engine is the user's own object, so other fields are allowed. */
 function checkEngine({ name, start, status, services = {} }: Engine): void {
   checkArgument('machine.name', name, TEXT);
   checkArgument('machine.start', start, FUNCTION);
@@ -217,7 +219,7 @@ export const WORKER_RULES: Rules<BareWorkerOptions> = {
     ...nested((machine, path) =>
       isEngine(machine as object) ? checkEngine(machine as Engine) : checkMachine(machine, path),
     ),
-    // A URL is an object too, and `startNode` takes one here.
+    // Refuse a URL explicitly. It is an object too, and an easy mistake, because `startNode` accepts a URL as `machine`.
     accepts: (machine) => OBJECT.accepts(machine) && !(machine instanceof URL),
     expected: "an object such as { module: new URL('./machine.js', import.meta.url) }",
   }),

@@ -8,15 +8,15 @@ import type { Index } from '../../core/types.ts';
 import type { CrashHistory } from '../machine/crash-history.ts';
 import type { PoisonEntries } from './apply/poison-entries.ts';
 
-/** Errors that come again at every start. */
+/** Errors that would recur at every restart, so the worker gives up. */
 const FINAL: readonly ErrorCode[] = ['SNAPSHOT_REFUSED', 'CODE_MISSING'];
 
 /** The worker starts again from a snapshot that covers `needs`, or it gives up. */
 export type RestartDecision = { readonly needs: Index } | { readonly whyNot: string };
 
 /**
- * `needs`: scribes have dropped the log up to this index. If the state machine has died over one log entry again and again, the
- * worker stops before it from now on.
+ * Decides whether the worker restarts. `needs` is the index that its next snapshot must cover, or 0. If the state
+ * machine has died at the same log entry again and again, this also makes the worker stop before that entry.
  */
 export function decideRestart(
   cause: unknown,
@@ -30,19 +30,20 @@ export function decideRestart(
   if (index === null) return { whyNot: 'the state machine dies again and again without a command' };
   crashes.forgive();
   poison.stopBefore(index, cause instanceof Error ? cause.message : String(cause));
-  return { needs: index }; // a snapshot of another worker may have come past it
+  return { needs: index }; // another worker may have got past the entry and stored a snapshot
 }
 
-/** One crash raises no alarm: the engine of a deposed leader must end. A second one within this time does. */
+/** A second crash within this time raises an alarm. A single one does not, since a deposed leader's engine must restart. */
 const LOOP_MILLIS = 10 * 60_000;
-/** More crashes in quick succession than it takes to find an entry that is to blame. */
+/** Back off after this many crashes in quick succession. Finding a poison entry takes fewer. */
 const MAX_QUICK_CRASHES = 8;
 const QUICK_MILLIS = 2000;
 const BACKOFF_MILLIS = 3000;
 
 /**
- * Reports a state that is lost again and again. A worker has no port between two incarnations, so in a tight loop nobody could
- * ask it why. It then waits, with its port open, before it builds the next state.
+ * Raises an alarm when a worker loses its state again and again. The worker's port is closed during each restart, so in
+ * a tight crash loop nobody could ask for its status. The worker then backs off: it waits with its port open before it
+ * rebuilds the state.
  */
 export class CrashLoop {
   readonly #alarms: Alarms;
@@ -60,7 +61,7 @@ export class CrashLoop {
     return this.#clock.now() < this.#resumesAt;
   }
 
-  /** `mayBackOff`: false for a state machine, of whose crashes `CrashHistory` ends every loop. */
+  /** Records a crash. `mayBackOff` is true only for engines: for a state machine, `CrashHistory` already ends any loop. */
   crashed(cause: unknown, mayBackOff: boolean): void {
     const now = this.#clock.now();
     const ranMillis = now - this.#resumesAt;
@@ -68,7 +69,7 @@ export class CrashLoop {
     this.#quickCrashes = ranMillis < QUICK_MILLIS ? this.#quickCrashes + 1 : 1;
     this.#resumesAt = now + (mayBackOff && this.#quickCrashes >= MAX_QUICK_CRASHES ? BACKOFF_MILLIS : 0);
     if (this.#crashes > 1)
-      this.#alarms.raise(CRASH_LOOP, `it has lost its state ${this.#crashes} times in a row`, {
+      this.#alarms.raise(CRASH_LOOP, `the worker has lost its state ${this.#crashes} times in a row`, {
         cause,
         forMillis: RECURRING_MILLIS,
       });

@@ -1,4 +1,7 @@
-/** What the parts of an incarnation work with. They never call the incarnation or the node. */
+/**
+ * The interfaces through which background jobs and services reach the other parts of a running worker. They exist so
+ * that those jobs need not import `WorkerIncarnation` or `WorkerNode`, which create them.
+ */
 
 import type { Alarms } from '../../base/alarms/alarms.ts';
 import type { ScriptoriumError } from '../../base/errors.ts';
@@ -24,13 +27,13 @@ export interface RunningWorker {
   readonly peers: Peers;
   /** Aborted when the incarnation ends. */
   readonly signal: AbortSignal;
-  /** For those that end with the incarnation. */
+  /** For raising alarms that are cleared when the incarnation ends. */
   readonly alarms: Alarms;
-  /** Addresses of the other workers; none while this one does not lead. */
+  /** Returns the addresses of the other workers; empty unless this worker leads. */
   learners(): readonly string[];
-  /** See `StateHashWriter.transferLeadership`. */
+  /** Logs a state hash, and transfers leadership to the worker `to`. Resolves with true on success. */
   transferLeadership(to: Incarnation): Promise<boolean>;
-  /** As if a client had asked for it. */
+  /** Changes the cluster's configuration, with the same checks as for a client's request. */
   changeMembers(change: MembershipChange): Promise<void>;
   /** Ends the incarnation. The next one starts from a snapshot that covers `needs`. */
   restart(cause: unknown, needs: Index): void;
@@ -38,11 +41,11 @@ export interface RunningWorker {
 
 /** The part of `ReplayGuard` that the host of an engine needs. */
 export interface EngineGuard {
-  /** The engine has found that its state differs from the state hash in `entry`. `what` says in what, without users' data. */
+  /** Reports that the engine's state differs from the state hash in `entry`. `what` names the part, without users' data. */
   engineDiffers(entry: Index, what: string): void;
 }
 
-/** What holds the state of a worker: the thread of a state machine, or the server of an engine. */
+/** Holds the state of a worker. It is either the thread of a state machine or the server of an engine; see hosts.ts. */
 export interface StateHost
   extends Omit<ApplyTarget, 'upgradeCode'>,
     Readonly<Pick<MachineHost, 'machineName' | 'isNamed' | 'code' | 'loggedCode' | 'requiredServices'>>,
@@ -50,19 +53,19 @@ export interface StateHost
       MachineHost,
       'memory' | 'digests' | 'sessions' | 'canSnapshot' | 'requestReport' | 'upgradeCode' | 'restore' | 'stop'
     > {
-  /** The first order in a log, which says what the log is for. */
+  /** The entry that a leader appends before the first command, to record which state machine or engine the log is for. */
   readonly naming: CodeUpgrade;
   /** Why the state could not serve a client now; null if it could. */
   readonly whyNotReady: string | null;
-  /** The error for a command of the worker's clients; null if the state takes them. */
+  /** The error for commands sent to the worker; null if they are accepted. An engine takes commands on its own port. */
   readonly commandRefusal: ScriptoriumError | null;
-  /** True if it may use the bytes of a batch after it has applied it, so that their memory cannot be reused. */
+  /** True if the host may use the bytes of a batch after applying it, so that their memory cannot be reused. */
   readonly keepsBatches: boolean;
-  /** Copies the state for a snapshot. Null if the worker must build a second state machine for that. */
+  /** Copies an engine's state for a snapshot. Null for a state machine, whose copy the worker builds in a second thread. */
   readonly copy: (() => Promise<StateCopy>) | null;
-  /** For what only a state machine can do: second copies, and other code. An engine throws BAD_OPTION. */
+  /** Returns the state machine's host, for operations such as code upgrades. Throws BAD_OPTION for an engine. */
   asThread(): MachineHost;
-  /** What a thread would run for this code; null for an engine. Rejects with CODE_MISSING. */
+  /** Loads the program for `code`; resolves with null for an engine. Rejects with CODE_MISSING. */
   programOf(code: MachineCode): Promise<Program | null>;
   /** Called once, before the first batch. `start`: the snapshot from which the state was restored. */
   begin(worker: RunningWorker, start: SnapshotBase | null, services: MachineHost['observer'], guard: EngineGuard): void;

@@ -1,4 +1,8 @@
-/** The services of one incarnation: decides which of them run, and passes queries, proposals and reports through them. */
+/**
+ * Manages the services of one incarnation. This file decides which services run, and gives each its `BuiltInContext`.
+ * Clients' queries and proposals pass through here on their way to the driver: a service may answer a query itself, or
+ * hold a proposal back. supervised-service.ts guards each single service against its own faults.
+ */
 
 import { periodicJob } from '../../base/alarms/periodic-job.ts';
 import { systemClock } from '../../base/clock.ts';
@@ -57,13 +61,12 @@ export class Services {
       contextOf: (signal, name) => this.#contextOf(signal, name),
       requestReport: () => worker.host.requestReport(),
     };
-    this.#alarmChecks = periodicJob(worker.alarms, 'it cannot check its services', CHECK_ALARMS_MILLIS, async () =>
-      this.#checkAlarms(),
-    );
+    const failure = 'the worker cannot check its services';
+    this.#alarmChecks = periodicJob(worker.alarms, failure, CHECK_ALARMS_MILLIS, async () => this.#checkAlarms());
     this.#admission = new Admission({
       clock: systemClock,
       outcomes: options.metrics.proposals,
-      // A worker that does not lead holds nothing back, so that clients hear at once where the leader is.
+      // A worker that does not lead holds nothing back, so that clients are redirected to the leader at once.
       admit: (bytes, outOfLineBytes) =>
         driver.core.role !== 'leader' || worker.signal.aborted
           ? null
@@ -86,7 +89,7 @@ export class Services {
     });
   }
 
-  /** Call this at the start, and when the role, the configuration or the state machine's code may have changed. */
+  /** Starts and stops services as needed. Call it at the start, and when the role, configuration or code may change. */
   changed(): void {
     const { options, driver, host, signal } = this.#worker;
     if (signal.aborted) return;
@@ -95,7 +98,7 @@ export class Services {
     this.#running = Object.entries(options.serviceTable).flatMap(([name, source]) => {
       const isRequired = host.requiredServices.includes(name);
       if (!(isRequired || typeof source === 'function' || source.isWanted?.(configuration) === true)) return [];
-      const service = before.find((one) => one.name === name) ?? new SupervisedService(name, source, this.#supervision);
+      const service = before.find((old) => old.name === name) ?? new SupervisedService(name, source, this.#supervision);
       service.isRequired = isRequired;
       return service;
     });
@@ -108,6 +111,7 @@ export class Services {
     this.#admission.resume();
   }
 
+  /** Gives each service its part of the state machine's report. If `reports` is a string, it says why reporting failed. */
   applied(reports: Reports): void {
     for (const service of this.#running)
       if (typeof reports !== 'string') service.applied(reports?.[service.name]);
@@ -115,7 +119,7 @@ export class Services {
       else service.applied(undefined);
   }
 
-  /** Refuses a proposal, has it wait for a service, or passes it to the driver. Synthetic load never reaches the state. */
+  /** Refuses a proposal, holds it back, or passes it to the driver. Synthetic load is never held: no service sees it. */
   propose(proposal: Proposal): void {
     const { options, driver, host } = this.#worker;
     const { isSynthetic = false, evenIfFull, outOfLineValue } = proposal;
@@ -125,13 +129,13 @@ export class Services {
       (outOfLineValue === undefined ? null : this.#whyNoOutOfLineValue(proposal, outOfLineValue));
     if (refusal !== null) options.metrics.proposals.fail(proposal, refusal);
     else if ((evenIfFull && outOfLineValue === undefined) || isSynthetic) driver.propose(proposal);
-    // A command that waited for the end of an election would enter the log unasked if this worker wins.
+    // Do not let this command wait in the driver during an election. If this worker won, it would bypass admission.
     else if (driver.core.awaitsLeader && this.#whyNotAdmitted(proposal.bytes) !== null)
       options.metrics.proposals.fail(proposal, driver.notLeader());
     else this.#admission.propose(proposal);
   }
 
-  /** Null if the query is for the state machine. */
+  /** Offers the query to each service. Returns the answer of the first that takes it; null if none does. */
   read(query: Uint8Array, timeoutMillis: number, signal: AbortSignal | undefined): Promise<Uint8Array> | null {
     if (this.#running.length === 0) return null;
     const caller: Caller = { timeoutMillis, signal };
@@ -142,7 +146,7 @@ export class Services {
     return null;
   }
 
-  /** Also brings the alarms of the services up to date, so that a status agrees with the alarms beside it. */
+  /** Returns each service's status. Updates the services' alarms first, so that statuses and alarms agree. */
   statuses(): readonly (readonly [name: string, status: ServiceStatus])[] {
     this.#checkAlarms();
     return this.#running.flatMap((service) => {
@@ -156,8 +160,8 @@ export class Services {
   }
 
   /**
-   * The services that new code must go on requiring. Only the one that stores data blobs can tell which of them an entry needs, so
-   * without it an archive that lags would get the entries and not their data blobs.
+   * The services that new code must still require: those that store data blobs. Only such a service can say which data
+   * blobs an entry needs. Without it, an archive that lags would copy the entries but not their data blobs.
    */
   get indispensable(): readonly string[] {
     const { serviceTable } = this.#worker.options;
@@ -176,7 +180,7 @@ export class Services {
     this.#alarmChecks.stop();
     const stopping = this.#running.map((service) => service.stop());
     this.#outOfLineSpace.stop();
-    this.#admission.resume(); // the driver, which stops next, answers what was held
+    this.#admission.resume(); // pass held proposals to the driver, which stops next and then fails them
     await Promise.all(stopping);
   }
 
@@ -184,13 +188,14 @@ export class Services {
     for (const service of this.#running) service.checkAlarms(this.#admission.isHolding);
   }
 
+  /** Returns the error for a proposal whose out-of-line value cannot be accepted; null if it is accepted. */
   #whyNoOutOfLineValue(proposal: Proposal, { length, pieces }: OutOfLineValue): ScriptoriumError | null {
     const { driver } = this.#worker;
     if (driver.core.role !== 'leader') return driver.notLeader();
     const owner = this.#dataBlobOwners.find((service) => service.mayHave('outOfLineValues'));
     if (owner?.hooks === null) return owner.unavailable;
     const policy = owner?.hooks.outOfLineValues;
-    // A new leader may not have come to the entry yet that deploys such a state machine.
+    // A new leader may not yet have applied the code upgrade that brings the service for out-of-line values.
     if (policy === undefined && driver.appliedTerm < driver.core.term)
       return new ScriptoriumError('NO_LEADER', 'the leader is still applying the log; retry');
     try {
@@ -218,7 +223,7 @@ export class Services {
     const { driver, host } = this.#worker;
     const { memory } = host;
     const refusal = isFull(memory) ? memoryFull(memory) : isSynthetic ? syntheticRefusal(this.#snapshots.status) : null;
-    // A command must not wait here for the end of an election: if this worker wins it, it has no room.
+    // During an election, answer "not leader". The command must not wait here, since this worker would refuse it anyway.
     return refusal === null || driver.core.role === 'leader' ? refusal : driver.notLeader();
   }
 
@@ -233,15 +238,18 @@ export class Services {
   #committed(batch: Batch): void {
     for (const service of this.#running)
       if (service.hooks?.batchCommitted !== undefined)
-        service.tell('batchCommitted', (hooks) => hooks.batchCommitted?.(batch));
+        service.notify('batchCommitted', (hooks) => hooks.batchCommitted?.(batch));
   }
 
-  /** Data blobs stay cold while the service of the archive is down, so a reader must not take them for lost then. */
+  /**
+   * Returns the archive as a source of cold data blobs; null if there is no archive. While the archive's service is down,
+   * reads fail with UNREACHABLE, so that a reader does not conclude that the data blobs are lost.
+   */
   coldTier(): ColdTier | null {
     let tier: ColdTier | null | undefined;
     this.#running
       .findLast((service) => service.mayHave('coldTier'))
-      ?.tell('coldTier', (hooks) => (tier = hooks.coldTier?.()));
+      ?.notify('coldTier', (hooks) => (tier = hooks.coldTier?.()));
     if (tier !== undefined) return tier;
     const { archive, coldThrough = 0 } = this.#worker.driver.core.configuration.configuration;
     if (archive === undefined) return null;
@@ -264,7 +272,10 @@ export class Services {
     return this.#running.filter((service) => service.mayHave('liveDataBlobs'));
   }
 
-  /** Ids of data blobs are not kept apart by service, so two would overwrite and delete each other's. Then neither may. */
+  /**
+   * Throws unless `name` is the only service that stores data blobs. All services share one range of ids, so two such
+   * services would overwrite and delete each other's data blobs.
+   */
   #checkOwnsDataBlobs(name: string): void {
     const owners = this.#dataBlobOwners;
     const other = owners.find((owner) => owner.name !== name);
@@ -389,10 +400,10 @@ export class Services {
   }
 }
 
-/** Fewer failures in a row may be due to a server that has restarted. */
+/** Synthetic load is refused after this many failed snapshots in a row. Fewer may just mean that a server restarted. */
 const MAX_FAILURES = 3;
 
-/** Synthetic load leaves the disks only when a snapshot covers it. So a leader that gets no snapshots takes none unasked. */
+/** Returns an error if no snapshot can be expected, because only a snapshot removes synthetic load from the disks. */
 function syntheticRefusal({ logBytes, failures, lastError }: SnapshotsStatus): ScriptoriumError | null {
   if (logBytes !== null && failures < MAX_FAILURES) return null;
   const why =
@@ -405,7 +416,7 @@ function syntheticRefusal({ logBytes, failures, lastError }: SnapshotsStatus): S
   );
 }
 
-/** What a catalog deletes is gone for good, so one that cannot be right is refused. */
+/** Throws BAD_OPTION for an implausible catalog. The scribes permanently delete data blobs that a catalog leaves out. */
 function checkCatalog(catalog: DataBlobCatalog, open: readonly number[]): void {
   const refusal = (why: string) => new ScriptoriumError('BAD_OPTION', `the catalog deletes nothing: ${why}`);
   if (

@@ -1,4 +1,7 @@
-/** Reads the log, snapshots, code and data blobs from the scribes for a service. Links that are used every second stay open. */
+/**
+ * Implements `StoredHistory`, with which the archive reads the log, snapshots, code and data blobs from the scribes.
+ * built-in-service.ts documents the methods. The links for frequent requests stay open between calls.
+ */
 
 import { ScriptoriumError } from '../../base/errors.ts';
 import { randomHex } from '../../base/random.ts';
@@ -26,21 +29,21 @@ import type { DataBlobHolder, StoredHistory } from './built-in-service.ts';
 import { whyDistrusted } from './code/bundles.ts';
 import type { Proposal } from './proposals/proposals.ts';
 
-/** What a worker knows of its scribes, or an operator's command has found out. */
+/** What the caller knows about the scribes. The caller is a worker, or a command that an operator runs. */
 export interface KnownScribes {
   readonly access: Access;
   readonly members: { readonly memberAddresses: readonly string[]; readonly voterAddresses: readonly string[] };
   configuration(): Configuration;
   /** The last committed entry with an out-of-line value; null if none is known. */
   lastOutOfLineEntry(): EntryId | null;
-  /** Only a worker can. */
+  /** Proposes an entry. Absent if the caller is not a worker. */
   propose?(proposal: Proposal): void;
 }
 
 export class HistoryOnScribes implements StoredHistory {
   readonly #known: KnownScribes;
   readonly #peers: Peers;
-  /** Those that have not answered the last report yet. */
+  /** The scribes that have not answered the last `markArchived` yet. They get no further one until they do. */
   readonly #busy = new Set<Peer>();
 
   /** Aborting `signal` closes the links. */
@@ -100,7 +103,7 @@ export class HistoryOnScribes implements StoredHistory {
     const { answers } = await listObjects(this.#voters);
     const verified = answers.flatMap(({ objects }) => objects.flatMap((object) => object.verified?.snapshot ?? []));
     return [...new Map(verified.map((snapshot) => [snapshot.id.index, snapshot])).values()].sort(
-      (one, other) => one.id.index - other.id.index,
+      (left, right) => left.id.index - right.id.index,
     );
   }
 
@@ -141,10 +144,10 @@ export class HistoryOnScribes implements StoredHistory {
     const configuration = this.#known.configuration();
     const statuses = await this.#peers.scribes(this.#known.members.memberAddresses);
     const links = this.#at(statuses.map(({ address }) => address));
-    // A quorum will not do: a scribe that is always the last would never be relieved of a data blob.
+    // Wait for all scribes, not just a quorum. Otherwise the slowest scribe would never be allowed to delete cold blobs.
     const answers = await listDataBlobsOfAll(links);
     return statuses.flatMap(({ address, status }) => {
-      const link = links.find((one) => one.address === address);
+      const link = links.find((peer) => peer.address === address);
       const list = answers.find(({ holder }) => holder === link);
       const isMember = membersOf(configuration).some((member) => member.storageUuid === status.storageUuid);
       if (link === undefined || list === undefined || !isMember) return [];
@@ -159,7 +162,10 @@ export class HistoryOnScribes implements StoredHistory {
     });
   }
 
-  /** `enough` scribes include one of each quorum. So one of them has the end of each data blob, once a quorum has seen all out-of-line values. */
+  /**
+   * Lists the data blobs on `enough` scribes, a number that overlaps every quorum. A quorum is first made to keep all
+   * out-of-line values, so at least one of the listed scribes has the end of each data blob.
+   */
   async #listDataBlobs(): Promise<{ readonly answers: readonly DataBlobList[]; readonly enough: number }> {
     const holders = this.#voters;
     const { quorum } = storageOf(this.#known.configuration());

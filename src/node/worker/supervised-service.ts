@@ -1,6 +1,7 @@
 /**
- * Runs one service. Whatever its hooks do, the worker goes on, every query gets an answer or a true error, and the fault shows
- * in the status. A service that may have missed a change of the state must never answer again.
+ * Runs one service, and shields the worker from it. If a hook throws, hangs or returns nonsense, the worker continues,
+ * every query still gets an answer or an error, and an alarm is raised. A service that may have missed a change of the
+ * state must not answer again, so its instance is stopped, and the factory creates a new one a second later.
  */
 
 import { types } from 'node:util';
@@ -20,26 +21,26 @@ import type { Caller } from './service.ts';
 
 const RESTART_MILLIS = 1000;
 const RETRY_MILLIS = 250;
-/** The logged clock follows the scribes' clocks, which may be set forward during a sleep. */
+/** Longest sleep before a `wakeAt` time is checked again. The scribes' clocks, which set the log's time, may jump. */
 const MAX_SLEEP_MILLIS = 10_000;
-/** `wake` and `liveDataBlobs` count as hanging after so long, and `read` so long after its caller's deadline. */
+/** `wake` and `liveDataBlobs` count as hanging after this time. `read` does so this long after its caller's deadline. */
 const HANG_MILLIS = 30_000;
-/** A service that has admitted no command for so long shows in `check`. */
+/** An alarm is raised when a service has admitted no command for this long. */
 const HELD_MILLIS = 10_000;
 const STOP_MILLIS = 5000;
 const MAX_STATUS_BYTES = 64 * 1024;
-/** The other errors of a call tell of the cluster, such as a lost quorum, and have alarms of their own. */
+/** Errors that show that the service made a bad call. Others, such as a lost quorum, are the cluster's problem. */
 const CALLERS_FAULTS: readonly ErrorCode[] = ['BAD_OPTION', 'BAD_FRAME', 'COMMAND_FAILED', 'TOO_LARGE'];
-/** With these, stored data could not be read. */
+/** Errors that mean that stored data could not be read. */
 const READ_FAULTS: readonly ErrorCode[] = ['CORRUPT', 'IO_ERROR', 'STORE_FAILED'];
 
 export interface Supervision {
   readonly clock: Clock;
-  /** For `wakeAt`. Its timers may fire early. */
+  /** The clock for `wakeAt`. Its timers may fire early. */
   readonly wakeClock: Clock;
   readonly alarms: Alarms;
   contextOf(signal: AbortSignal, name: string): Omit<BuiltInContext, 'wakeAt'>;
-  /** Has `applied` or `missedReport` called soon. */
+  /** Asks the state machine for a report, which soon leads to a call of `applied` or `missedReport`. */
   requestReport(): void;
 }
 
@@ -57,28 +58,29 @@ interface OpenRead {
 
 const loaded = new WeakMap<LazyService, BuiltInServiceFactory>();
 
-/** After this, the service starts without a pause in which queries would be refused. */
+/** Loads a lazy service's code in advance. Otherwise queries would be refused while the code loads. */
 export async function preload(service: BuiltInServiceFactory | LazyService): Promise<void> {
   if (typeof service !== 'function') loaded.set(service, await service.load());
 }
 
 export class SupervisedService {
   readonly name: string;
-  /** Whether the state machine names it. */
+  /** Whether the state machine lists this service among those that it requires. */
   isRequired = false;
   readonly #source: BuiltInServiceFactory | LazyService;
   readonly #parts: Supervision;
   readonly #reads = new Set<OpenRead>();
   readonly #readTimer: WakeTimer;
-  /** Null while it is being loaded, and in the pause after a failure. */
+  /** The running instance; null while the service is loading, is stopped, or waits to restart after a failure. */
   #instance: Instance | null = null;
-  /** Those of the last instance that was made. */
+  /** The hooks of the most recent instance, even if it has ended; null if there never was one. */
   #lastHooks: BuiltInService | null = null;
-  /** Null while no report tells of the present state. */
+  /** The state machine's latest report for this service; null if there is none, or it is out of date. */
   #report: { readonly value: unknown } | null = null;
   #awaitsReport = false;
+  /** Why and since when `admit` has been refusing commands; null if its last call admitted them. */
   #refusal: { readonly why: string; readonly since: number } | null = null;
-  /** Why it is down; null unless a hook has failed. */
+  /** The failure because of which the service is down; null if no hook has failed. */
   #fault: string | null = null;
   #cancelRestart: (() => void) | null = null;
   #isStopped = false;
@@ -95,20 +97,20 @@ export class SupervisedService {
     return this.#instance?.hooks ?? null;
   }
 
-  /** The error for those who need the service while it is down. Clients retry after it. */
+  /** The error for calls that need the service while it is down. Its code makes clients retry. */
   get unavailable(): ScriptoriumError {
     const why = this.#fault === null ? 'starts or stops' : `has failed (${this.#fault})`;
     return new ScriptoriumError('NO_LEADER', `the service ${this.name} of this worker ${why}; retry`);
   }
 
-  /** Whether it has this hook when it is up. Of one that was never made nobody knows: then, whether the state needs it. */
+  /** Whether the service has this hook when it runs. If it has never run, a required service is assumed to have it. */
   mayHave(hook: keyof BuiltInService): boolean {
     return this.#lastHooks === null ? this.isRequired : this.#lastHooks[hook] !== undefined;
   }
 
   start(): void {
     if (this.#isStopped || this.#instance !== null) return;
-    // Without a report it would answer as if the state were empty.
+    // A required service waits for the state machine's first report. Otherwise it would answer as if the state were empty.
     this.#awaitsReport = this.isRequired && this.#report === null;
     if (this.#awaitsReport) {
       this.#parts.requestReport();
@@ -127,10 +129,10 @@ export class SupervisedService {
   applied(report: unknown): void {
     this.#report = { value: report };
     if (this.#awaitsReport) this.start();
-    else this.tell('applied', (hooks) => hooks.applied?.(report));
+    else this.notify('applied', (hooks) => hooks.applied?.(report));
   }
 
-  /** The last report is outdated now, so the next instance must not get it. */
+  /** Restarts the service because the state machine failed to report. The old report is dropped as out of date. */
   missedReport(why: string): void {
     this.#report = null;
     this.#awaitsReport = false;
@@ -138,13 +140,13 @@ export class SupervisedService {
   }
 
   changed(): void {
-    this.tell('changed', (hooks) => hooks.changed?.());
+    this.notify('changed', (hooks) => hooks.changed?.());
     this.#instance?.waker.arm();
     if (this.#instance?.worker.isLeader() === false) this.#parts.alarms.clear(FAILING_JOB, this.name);
   }
 
-  /** Calls a hook that the service must not miss, so it is made again if the hook fails. */
-  tell(hook: string, call: (hooks: BuiltInService) => unknown): void {
+  /** Calls a hook whose event the service must not miss. If the hook throws or rejects, the service is restarted. */
+  notify(hook: string, call: (hooks: BuiltInService) => unknown): void {
     const instance = this.#instance;
     if (instance === null) return;
     try {
@@ -158,7 +160,7 @@ export class SupervisedService {
   admit(bytes: number): string | null {
     try {
       const why = atOnce(this.hooks?.admit?.(bytes)) ?? null;
-      if (why !== null && typeof why !== 'string') throw new TypeError('it must return a string or null');
+      if (why !== null && typeof why !== 'string') throw new TypeError('the hook must return a string or null');
       this.#refusal = why === null ? null : { why, since: this.#refusal?.since ?? this.#parts.clock.now() };
       return why;
     } catch (error) {
@@ -167,7 +169,10 @@ export class SupervisedService {
     }
   }
 
-  /** Null if the query is not for this service. While it is down nobody can tell, and the state machine might answer wrongly. */
+  /**
+   * Offers a query to the service. Returns null if the query is not for this service. While the service is down, all
+   * queries are rejected: any of them might be for the service, and the state machine could answer it wrongly.
+   */
   read(query: Uint8Array, caller: Caller): Promise<Uint8Array> | null {
     const { hooks } = this;
     if (hooks === null) return this.mayHave('read') ? Promise.reject(this.unavailable) : null;
@@ -186,7 +191,7 @@ export class SupervisedService {
     });
   }
 
-  /** Raises and clears the alarms that no event announces: its own, and those about it. `isHolding`: whether commands wait now. */
+  /** Updates the service's own alarms, and the alarms about it. `isHolding` says whether commands are being held back. */
   checkAlarms(isHolding: boolean): void {
     if (this.#isStopped) return;
     const { alarms, clock } = this.#parts;
@@ -247,9 +252,10 @@ export class SupervisedService {
     const waker = new Waker(this.#parts.wakeClock, context, () => this.#wake());
     const instance: Instance = { worker: { ...context, wakeAt: (at) => waker.set(at) }, ending, waker, hooks: {} };
     this.#instance = instance;
-    this.tell('its factory', () => {
+    this.notify('its factory', () => {
       const hooks = atOnce(factory(instance.worker));
-      if (typeof hooks !== 'object' || hooks === null) throw new TypeError('it must return an object of hooks');
+      if (typeof hooks !== 'object' || hooks === null)
+        throw new TypeError('the factory must return an object of hooks');
       this.#lastHooks = hooks;
       instance.hooks = hooks;
     });
@@ -281,7 +287,7 @@ export class SupervisedService {
   }
 
   async #windDown(hook: 'flush' | 'stop', hooks: BuiltInService | null): Promise<void> {
-    const earlier = this.#fault; // it would be the cause of a further one
+    const earlier = this.#fault; // if the service has already failed, keep that first fault in the alarm
     await this.#within(STOP_MILLIS, () => hooks?.[hook]?.()).catch(
       (error: unknown) => earlier ?? this.#noteFault(hook, error),
     );
@@ -295,7 +301,7 @@ export class SupervisedService {
     }).finally(() => cancel());
   }
 
-  /** Resolves with whether it has succeeded. */
+  /** Calls the `wake` hook. Resolves with true if it succeeded. */
   async #wake(): Promise<boolean> {
     const { hooks } = this;
     try {
@@ -311,6 +317,7 @@ export class SupervisedService {
     }
   }
 
+  /** Passes on the service's answer to a query, but rejects if the answer is invalid, too large or long overdue. */
   #watched(answer: Promise<unknown>, { timeoutMillis }: Caller): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       const open = { hangsAt: this.#parts.clock.now() + timeoutMillis + HANG_MILLIS, reject };
@@ -328,7 +335,7 @@ export class SupervisedService {
     });
   }
 
-  /** A connection takes a bounded number of open queries, so those that hang would block it in the end. */
+  /** Rejects overdue reads. A connection allows only so many open queries, so hanging reads would eventually block it. */
   #endHangingReads(): void {
     const now = this.#parts.clock.now();
     for (const open of this.#reads)
@@ -345,7 +352,7 @@ export class SupervisedService {
     return new ScriptoriumError('COMMAND_FAILED', message, { outcome: 'not-executed' });
   }
 
-  /** A checked copy, so that nothing in it can throw or break a frame later. */
+  /** Calls the hook, and returns a validated JSON copy of its result, which cannot throw or overflow a frame later. */
   #dataOf<Data>(hook: 'status' | 'metrics', shape: Rule): Data | undefined {
     try {
       const json: string | undefined = JSON.stringify(atOnce(this.hooks?.[hook]?.()));
@@ -362,13 +369,14 @@ export class SupervisedService {
   }
 }
 
-/** Rings once at a time of the log's clock, on the leader, and again after a pause until `ring` succeeds. */
+/** The timer behind `wakeAt`. On the leader, it calls `ring` at a time of the log's clock, and retries until that succeeds. */
 class Waker {
   readonly #clock: Clock;
   readonly #worker: Pick<BuiltInContext, 'isLeader' | 'loggedMillis'>;
   readonly #ring: () => Promise<boolean>;
   readonly #timer: WakeTimer;
   #at: number | null = null;
+  /** True if `set` was called while `ring` was running. The new time must then not be cleared. */
   #isSetAnew = false;
   #retryAt = 0;
   #ringingSince: number | null = null;
@@ -418,7 +426,7 @@ class Waker {
   }
 }
 
-/** Throws for the result of a hook that was declared `async` by mistake. Its rejection would otherwise end the process. */
+/** Returns `result`, but throws if it is a promise: a hook that is `async` by mistake could crash the process. */
 function atOnce<Result>(result: Result): Result {
   if (!(result instanceof Promise)) return result;
   result.catch(() => {});

@@ -1,10 +1,14 @@
 /**
- * Admin commands are log entries that all workers obey: to replace the state machine (M07), or to skip an entry that ends it (R33).
- * This file gives them as leader, and keeps a worker useful that has stopped before such a poison entry.
+ * An admin command, or order, is a log entry that every worker obeys. There are two kinds. A code upgrade replaces the
+ * code of the state machine. A skip order leaves out a poison entry, a command that kills the state machine (R33).
+ *
+ * On the leader, this file appends such orders and reports their outcome. On every worker, it carries out committed
+ * skip orders. A leader that has stopped before a poison entry keeps offering its leadership to the other workers.
  */
 import type { Clock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
+import { assert } from '../../../core/assert.ts';
 import type { WorkerEffects, WorkerOptions } from '../../../core/effects.ts';
 import { type Batch, type CodeUpgrade, type Index, lastIndex } from '../../../core/types.ts';
 import { encodeCodeUpgradeBatch, encodeSkipBatch } from '../../../wire/batch/batch.ts';
@@ -12,9 +16,9 @@ import type { DriverObserver, WorkerDriver } from '../driver.ts';
 import { stillUnknown } from '../health/cluster-view.ts';
 import type { PoisonEntries } from './poison-entries.ts';
 
-/** Time for the answer to an order to skip an entry to leave, before the links are closed for a restart. */
+/** Delay before the restart that follows a skip order. The reply to the operator must leave before the links close. */
 const ANSWER_MILLIS = 100;
-/** A leader that has stopped before a poison entry asks another worker to lead every so many election timeouts. */
+/** A leader that has stopped before a poison entry offers its leadership at this interval, in election timeouts. */
 const TIMEOUTS_BETWEEN_OFFERS = 2;
 
 interface AdminCommandsOptions {
@@ -29,7 +33,7 @@ interface AdminCommandsOptions {
 export class AdminCommands implements DriverObserver {
   readonly #driver: WorkerDriver;
   readonly #options: AdminCommandsOptions;
-  /** Who waits for an order of this leader to take effect, by its place in the log. */
+  /** The callers that wait for an order of this leader to take effect, by the log index of the order. */
   readonly #callers = new Map<Index, { resolve(): void; reject(error: ScriptoriumError): void }>();
   #cancelOffer: (() => void) | null = null;
 
@@ -48,23 +52,25 @@ export class AdminCommands implements DriverObserver {
     if (driver.isStopped || !driver.core.canPropose) return Promise.reject(driver.notLeader());
     if (this.#options.poison.skipped.has(index)) return Promise.resolve(); // the answer to the first request was lost
     const refusal = this.#options.poison.whyNotSkip(index);
-    return refusal === null ? this.#give(encodeSkipBatch(driver.nextPlace(), index)) : Promise.reject(refusal);
+    return refusal === null ? this.#append(encodeSkipBatch(driver.nextPlace(), index)) : Promise.reject(refusal);
   }
 
-  /** Orders all workers to replace the state machine. Resolves when this one has. Rejects with NOT_LEADER. */
+  /** Orders all workers to upgrade their code. Resolves when this worker has upgraded. Rejects with NOT_LEADER. */
   upgradeCode(codeUpgrade: CodeUpgrade): Promise<void> {
     const driver = this.#driver;
     if (!driver.isServing || !driver.core.canPropose) return Promise.reject(driver.notLeader());
-    return this.#give(encodeCodeUpgradeBatch(driver.nextPlace(), codeUpgrade));
+    return this.#append(encodeCodeUpgradeBatch(driver.nextPlace(), codeUpgrade));
   }
 
   committed(batches: readonly Batch[]): void {
+    assert(batches.length > 0, 'observers are only called with at least one committed batch');
     for (const { skipped, firstIndex } of batches) {
       if (skipped === undefined) continue;
       this.#obeySkip(skipped, firstIndex);
       this.#done(firstIndex);
     }
-    // Nothing after a poison entry is applied here. It need not be kept either: the state is rebuilt from the log.
+    // This worker applies nothing from a poison entry on. Report those entries as applied anyway, so that the core
+    // frees their memory. After a skip order, the state is rebuilt from the scribes' log.
     const last = lastIndex(batches[batches.length - 1] as Batch);
     const { stuckAt } = this.#options.poison;
     if (stuckAt !== null && stuckAt <= last) this.#driver.step({ kind: 'applied', index: last });
@@ -82,8 +88,8 @@ export class AdminCommands implements DriverObserver {
   stepped({ changed }: WorkerEffects): void {
     if (!changed) return;
     const { role, missingEntry } = this.#driver.core;
-    if (role === 'leader') this.#letOthersTry();
-    else this.#fail(unsettled);
+    if (role === 'leader') this.#offerLeadership();
+    else this.#fail(outcomeUnknown);
     if (missingEntry !== null) this.#fail(stillUnknown);
   }
 
@@ -92,10 +98,13 @@ export class AdminCommands implements DriverObserver {
     this.#cancelOffer?.();
   }
 
-  #give(batch: Batch): Promise<void> {
-    const given = new Promise<void>((resolve, reject) => this.#callers.set(batch.firstIndex, { resolve, reject }));
+  /** Appends the order in `batch`. Resolves when the order has taken effect. */
+  #append(batch: Batch): Promise<void> {
+    assert(batch.count === 1, 'an order is a batch of exactly one entry');
+    assert(!this.#callers.has(batch.firstIndex), 'no two pending orders have the same log index');
+    const done = new Promise<void>((resolve, reject) => this.#callers.set(batch.firstIndex, { resolve, reject }));
     this.#driver.step({ kind: 'propose', batch });
-    return given;
+    return done;
   }
 
   #done(index: Index): void {
@@ -108,11 +117,14 @@ export class AdminCommands implements DriverObserver {
     this.#callers.clear();
   }
 
-  /** If the state machine has applied the entry, or has stopped before it, it must start again without it. */
+  /**
+   * Records that the entry `order` skips the entry `index`. If the state machine has already received the skipped
+   * entry, or has stopped before it, the worker restarts to rebuild its state without that entry.
+   */
   #obeySkip(index: Index, order: Index): void {
     const { poison, clock, restart } = this.#options;
-    const hasMet = (poison.stuckAt ?? 0) >= index || this.#driver.applier.handed >= index;
-    if (!poison.skip(index, order) || !hasMet) return;
+    const hasReachedEntry = (poison.stuckAt ?? 0) >= index || this.#driver.applier.handed >= index;
+    if (!poison.skip(index, order) || !hasReachedEntry) return;
     this.#driver.applier.discard();
     clock.setTimer(ANSWER_MILLIS, () => {
       if (this.#driver.isStopped) return;
@@ -121,21 +133,21 @@ export class AdminCommands implements DriverObserver {
     });
   }
 
-  /** While this worker leads and has stopped before a poison entry, another one may be able to apply it. */
-  #letOthersTry(): void {
+  /** Keeps offering the leadership while this leader is stuck before a poison entry. Another worker may get past it. */
+  #offerLeadership(): void {
     const { poison, clock, timing } = this.#options;
     if (this.#driver.isStopped || this.#driver.core.role !== 'leader' || poison.stuckAt === null) return;
     this.#cancelOffer?.();
     this.#cancelOffer = clock.setTimer(TIMEOUTS_BETWEEN_OFFERS * timing.electionTimeoutMinMillis, () => {
       void this.#driver.transferLeadership();
-      this.#letOthersTry();
+      this.#offerLeadership();
     });
   }
 }
 
 /** The outcome of an order that was in the log, but not committed, when this worker stopped leading. */
-const unsettled = (): ScriptoriumError =>
+const outcomeUnknown = (): ScriptoriumError =>
   new ScriptoriumError(
     'LEADERSHIP_LOST',
-    'another worker may lead now; the order may still take effect, which `status` shows',
+    'another worker may lead now; the code upgrade or skip may still take effect, which `status` shows',
   );

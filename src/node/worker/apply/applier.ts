@@ -1,7 +1,17 @@
-/** Applies committed batches to the state machine. Runs each query once the index that it needs is applied (R19). */
+/**
+ * Feeds committed batches and queries to the state machine, which runs in another thread. The worker's driver
+ * (driver.ts) pushes the batches in log order. The applier groups them into runs: a run is one call to that thread.
+ *
+ * The applier guarantees that:
+ * - each entry reaches the state machine once, in log order;
+ * - a code upgrade happens after all earlier entries are applied, and before any later entry;
+ * - a query runs only after the log index that it must see is applied (R19);
+ * - no entry is applied while `whilePaused` holds the state still, for example to hash or copy it.
+ */
 
 import type { Clock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { assert } from '../../../core/assert.ts';
 import { type Batch, type CodeUpgrade, type Index, lastIndex, type SnapshotBase } from '../../../core/types.ts';
 import { type MachineBatch, machineBatch } from '../../machine/tasks.ts';
 import type { PoisonEntries } from './poison-entries.ts';
@@ -15,10 +25,12 @@ const MAX_WANTED = 2;
 const MAX_RUNS = 2;
 /** Maximum number of queries in one call to the state machine. */
 const MAX_QUERIES = 1024;
+/** Interval at which waiting queries are checked for a passed deadline. */
 const SWEEP_MILLIS = 100;
+/** Number of answered queries that are remembered. They serve to test snapshots and new code. */
 const RECENT_QUERIES = 16;
 
-/** A query that the state machine never sees. Its answer only says that all is applied that it would have seen. */
+/** A query that never reaches the state machine. It is answered as soon as the log index that it needs is applied. */
 export const BARRIER = new Uint8Array(0);
 
 /** The thread that runs the state machine; see `MachineHost`. The simulator uses one that runs in virtual time. */
@@ -29,23 +41,26 @@ export interface ApplyTarget {
   read(queries: readonly Uint8Array[]): PromiseLike<readonly (Uint8Array | ScriptoriumError)[]>;
 }
 
-/** The state that serves, as those see it who copy it. */
+/** Access to the live state, the one that serves clients, for code that copies or hashes it. */
 export interface LiveState {
   readonly recentQueries: readonly Uint8Array[];
-  /** See `Applier.whilePaused` and `Applier.base`. */
+  /** Runs `work` while no entry is applied. `base` is the log position of the state; null before the first entry. */
   whilePaused<T>(work: (base: SnapshotBase | null) => Promise<T>): Promise<T>;
 }
 
+/** Receives the answer to one query. */
 export interface Reader {
-  /** True if an equal state may answer otherwise. */
+  /** True if the answer may depend on more than the state. Such a query is not used to verify snapshots. */
   readonly isHint?: boolean;
   resolve(answer: Uint8Array): void;
   reject(error: unknown): void;
 }
 
 interface Query {
+  /** The log index that must be applied before the query runs. */
   readonly index: Index;
   readonly query: Uint8Array;
+  /** The deadline, in milliseconds on the monotonic clock. */
   readonly until: number;
   readonly reader: Reader;
 }
@@ -64,23 +79,27 @@ export class Applier {
   readonly #clock: Clock;
   readonly #handlers: ApplierHandlers;
   #cancelSweep: (() => void) | null = null;
+  /** Committed batches that the state machine has not received yet, in log order. */
   #queue: Batch[] = [];
+  /** Number of unfinished `apply` and `upgradeCode` calls. */
   #runs = 0;
   #applied: Index;
   #handed: Index;
   readonly #poison: PoisonEntries;
-  /** The last entry that ordered to replace the state machine, after this was done. */
+  /** Index of the last code upgrade that the state machine has carried out; 0 if there was none. */
   #upgradedAt: Index = 0;
   #queries: Query[] = [];
   /** Number of unfinished calls that run queries. They have a separate limit, so that log entries need not wait. */
   #queryRuns = 0;
   readonly #recentQueries: Uint8Array[] = [];
   #answered = 0;
-  /** The last batch that was applied, and the last one with a configuration. */
+  /** The last applied batch; null if there was none. */
   #last: Batch | null = null;
+  /** The last applied batch that holds a cluster configuration; null if there was none. */
   #configured: Batch | null = null;
-  /** Number of callers that hold the state still, and those of them that wait for it to come to rest. */
+  /** Number of unfinished calls of `whilePaused`. */
   #pauses = 0;
+  /** The calls of `whilePaused` that still wait for the unfinished runs to end. */
   #pausing: { resolve(): void; reject(error: unknown): void }[] = [];
   #stopped: { readonly error: unknown } | null = null;
   #whyDiscarded: ScriptoriumError | null = null;
@@ -108,7 +127,7 @@ export class Applier {
     return this.#handed;
   }
 
-  /** Why nothing more is applied; null if the state machine goes on. */
+  /** Why this worker applies no more entries; null while it still applies them. */
   get unavailableReason(): ScriptoriumError | null {
     return this.#whyDiscarded ?? this.#poison.unavailableReason;
   }
@@ -122,7 +141,10 @@ export class Applier {
     return this.#recentQueries;
   }
 
-  /** What the state stands for. `start`: what it stood for before this applier. Null before the first entry. */
+  /**
+   * Returns the log position of the state, as a snapshot would record it; null before the first entry. `start` is the
+   * position of the snapshot from which the state machine was restored, if any.
+   */
   base(start: SnapshotBase | null): SnapshotBase | null {
     const configured = this.#configured === null ? start : baseAfter(this.#configured, null);
     return this.#last === null ? start : baseAfter(this.#last, configured);
@@ -137,21 +159,29 @@ export class Applier {
         this.#pausing.push({ resolve, reject });
         this.#pump();
       });
-      return await work();
+      assert(this.#runs === 0, 'a pause begins only when no run is unfinished');
+      const pausedAt = this.#applied;
+      assert(this.#handed === pausedAt, 'a paused state machine has applied every entry that it was given');
+      const result = await work();
+      assert(this.#handed === pausedAt, 'the state machine gets no entry during a pause');
+      return result;
     } finally {
       this.#pauses--;
       this.#pump();
     }
   }
 
-  /** Leaves out a poison entry and all that follow. */
+  /** Queues committed batches to be applied. Leaves out the batch with a poison entry, and all later batches. */
   push(batches: readonly Batch[]): void {
     const stuckAt = this.#poison.stuckAt ?? Number.POSITIVE_INFINITY;
     for (const batch of batches) if (lastIndex(batch) < stuckAt) this.#queue.push(batch);
     this.#pump();
   }
 
-  /** Rejects with DEADLINE_EXCEEDED after `until`: a halted worker must not collect queries that nobody waits for. */
+  /**
+   * Runs `query` once the entry `index` is applied. The reader gets DEADLINE_EXCEEDED if the query still waits at the
+   * time `until`. Otherwise a halted worker would pile up queries whose callers have left.
+   */
   query(index: Index, query: Uint8Array, until: number, reader: Reader): void {
     if (this.#stopped !== null) {
       reader.reject(this.#stopped.error);
@@ -162,7 +192,7 @@ export class Applier {
     if (this.#queries.length === 1) this.#clock.afterThis(() => this.#serve()); // send concurrent queries together
   }
 
-  /** The state has met an entry that is skipped now. No further query or command gets its answer from it (R33). */
+  /** Stops answering from this state, because it has met an entry that an operator has since had skipped (R33). */
   discard(): void {
     this.#whyDiscarded = new ScriptoriumError('NO_LEADER', 'the state is being rebuilt without a skipped entry; retry');
     this.stop(this.#whyDiscarded);
@@ -188,8 +218,9 @@ export class Applier {
     });
   }
 
+  /** Starts as many runs as are allowed, or begins a requested pause. */
   #pump(): void {
-    // After a code upgrade, the state stands for nothing until the entry that has ordered it is applied.
+    // A pause must not fall between a code upgrade and the applying of its entry: the state would match no log index.
     if (this.#pauses > 0 && this.#queue[0]?.firstIndex !== this.#upgradedAt) {
       if (this.#runs === 0) for (const { resolve } of this.#pausing.splice(0)) resolve();
       return;
@@ -212,24 +243,29 @@ export class Applier {
     }
   }
 
-  /** If the next entry orders to replace the state machine, does so after all earlier entries, and before any later one. */
+  /**
+   * Returns true if the next entry is a code upgrade that is not finished, so that no run may start. Begins the upgrade
+   * once all earlier entries are applied.
+   */
   #mustUpgradeCode(): boolean {
     const { firstIndex: index, codeUpgrade } = this.#queue[0] as Batch;
     if (codeUpgrade === undefined || this.#upgradedAt === index || this.#poison.skippedIn(index, index) !== undefined)
       return false;
     if (this.#runs > 0) return true;
+    assert(index > this.#handed, 'a code upgrade is carried out once, and before any later entry');
     this.#runs++;
     this.#handed = index;
     this.#host.upgradeCode(codeUpgrade, index).then(
       () => {
+        assert(this.#runs === 1, 'no run overlaps with a code upgrade');
         this.#runs--;
         this.#upgradedAt = index;
         this.#pump();
       },
       (error: unknown) => {
         if (this.#stopped !== null) return;
-        // Other workers may have obeyed the order and answered after it, so missing code is no reason to skip it. But it
-        // may have been skipped for another reason by a later entry, so this worker goes on to read the log.
+        // Missing code is no reason to skip the upgrade: other workers may have upgraded and answered clients. But a
+        // later entry may skip the upgrade for another reason, so this worker stops before it and keeps reading the log.
         if (isScriptoriumError(error) && error.code === 'CODE_MISSING') {
           this.#poison.stopBefore(index, error.message, false);
           this.#handlers.failed(new ScriptoriumError('STATE_MACHINE_FAILED', error.message, { cause: error }));
@@ -240,10 +276,20 @@ export class Applier {
   }
 
   #run(batches: readonly Batch[], runnable: readonly MachineBatch[]): void {
+    assert(this.#stopped === null, 'a stopped applier starts no run');
+    assert(this.#runs < MAX_RUNS, 'the number of unfinished runs is bounded');
+    assert(batches.length > 0 && batches.length === runnable.length, 'a run has batches, and passes on all of them');
+    const { firstIndex } = batches[0] as Batch;
+    // A code upgrade counts its own entry as handed over, before the run that applies this entry.
+    assert(
+      firstIndex > this.#handed || (firstIndex === this.#handed && firstIndex === this.#upgradedAt),
+      'the state machine gets each entry once, in log order',
+    );
     this.#runs++;
     this.#handed = lastIndex(batches[batches.length - 1] as Batch);
     this.#host.apply(runnable).then(
       (results) => {
+        assert(this.#runs > 0, 'only a run that was started can end');
         this.#runs--;
         if (this.#stopped !== null) return;
         this.#last = batches[batches.length - 1] as Batch;
@@ -259,6 +305,7 @@ export class Applier {
     );
   }
 
+  /** Sends the state machine the waiting queries whose log index is applied. */
   #serve(): void {
     if (this.#queries.length === 0 || this.#queryRuns >= MAX_RUNS) return;
     const ready: Query[] = [];
@@ -272,15 +319,18 @@ export class Applier {
     this.#queryRuns++;
     this.#host.read(ready.map(({ query }) => query)).then(
       (answers) => {
+        assert(this.#queryRuns > 0, 'only a call with queries that was started can end');
+        assert(answers.length <= ready.length, 'the host returns at most one answer for each query');
         this.#queryRuns--;
         for (const [position, answer] of answers.entries()) {
           const { reader } = ready[position] as Query;
           if (answer instanceof Uint8Array) reader.resolve(answer);
           else reader.reject(answer);
         }
-        // A copy, since the caller may now use its buffer for something else.
+        // Remember a copy of the query, because the caller may now reuse its buffer.
         if (answers[0] instanceof Uint8Array && (ready[0] as Query).reader.isHint !== true)
           this.#recentQueries[this.#answered++ % RECENT_QUERIES] = new Uint8Array((ready[0] as Query).query);
+        // If the answers are large, the host returns only the first ones. The other queries run again.
         const rest = ready.slice(answers.length);
         if (this.#stopped === null) this.#queries = [...rest, ...this.#queries];
         else for (const { reader } of rest) reader.reject(this.#stopped.error);

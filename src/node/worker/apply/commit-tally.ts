@@ -1,30 +1,37 @@
-/** Counts what was committed since a driver started. Synthetic load makes the log longer, but tells nothing about the state. */
+/**
+ * Keeps statistics on the batches that were committed since the worker's driver started. They tell when a snapshot is
+ * due, and which data blobs may still grow. Synthetic load counts as bytes of log, but not as a change of the state.
+ */
+import { assert } from '../../../core/assert.ts';
 import { type Batch, type EntryId, type Index, lastIndex } from '../../../core/types.ts';
 
-/** A catalog is not that many data blobs behind the log. */
+/** Number of recent data blobs that are tracked. A catalog, the list of live data blobs, never lags by this many. */
 const REMEMBERED_DATA_BLOBS = 64;
 
 export class CommitTally {
+  /** Size of all committed batches. */
   bytes = 0;
+  /** Size of the committed batches of commands. */
   commandBytes = 0;
-  /** What rebuilding the state would read, which excludes out-of-line values and plans. */
+  /** Bytes that a rebuild of the state would read: all batches except out-of-line values and plans of data blobs. */
   replayBytes = 0;
-  /** No later entry has changed the state. */
+  /** Index of the last entry that may have changed the state. */
   lastChange: Index;
   /** The last entry with a part of an out-of-line value; null if there was none. */
   lastOutOfLineEntry: EntryId | null = null;
-  /** Sees each batch in the middle of the driver's step. It must copy the bytes that it keeps. */
+  /** Called with each batch, in the middle of the driver's step. The callback must copy any bytes that it keeps. */
   watch: (batch: Batch) => void = () => {};
-  /** For the newest data blobs of out-of-line values, the last entry with one. */
+  /** Maps the id of each recent data blob to the index of the last entry that added an out-of-line value to it. */
   readonly #dataBlobEnds = new Map<number, Index>();
+  /** Id of the data blob that takes new out-of-line values; 0 if none is open. */
   #openDataBlob = 0;
 
-  /** `start`: the last entry that the state had at the start. */
+  /** `start` is the index of the last entry that the state already contains. */
   constructor(start: Index) {
     this.lastChange = start;
   }
 
-  /** The data blobs that have got an out-of-line value after this entry, or may still get one. */
+  /** Returns the ids of the data blobs that received an out-of-line value after the entry `index`, or are still open. */
   dataBlobsOpenAfter(index: Index): number[] {
     return [...this.#dataBlobEnds].flatMap(([dataBlob, last]) =>
       last > index || dataBlob === this.#openDataBlob ? dataBlob : [],
@@ -32,11 +39,12 @@ export class CommitTally {
   }
 
   count(batch: Batch): void {
+    assert(batch.firstIndex > this.lastChange, 'committed batches are counted in log order');
     const { kind, bytes } = batch;
     this.bytes += bytes.length;
     if (batch.place === undefined) this.replayBytes += bytes.length;
     if (kind === 'command') this.commandBytes += bytes.length;
-    // A no-op closes the open data blob, if there is one.
+    // A no-op counts as a change, because it closes the open data blob.
     if ((kind !== 'synthetic' && kind !== 'configuration') || batch.note?.kind === 'mark')
       this.lastChange = lastIndex(batch);
     if (kind === 'outOfLineValue' || kind === 'noop') this.#openDataBlob = batch.place?.dataBlob ?? 0;

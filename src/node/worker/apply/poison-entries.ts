@@ -1,7 +1,8 @@
 /**
- * Log entries that end the state machine. If one does so again and again, the worker stops before it, but goes on to lead
- * and to store the log. An operator can have all workers skip the entry (R33). The same goes for a state hash that this worker's
- * state does not match.
+ * Tracks poison entries: log entries that kill the state machine. If an entry does so again and again, the worker stops
+ * applying before that entry. The worker can still lead and commit, so an operator can order all workers to skip the
+ * entry (R33). A worker stops in the same way before a state hash that its own state does not match, and before a code
+ * upgrade whose code it lacks. One object is kept across all restarts of a worker's state machine.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -14,9 +15,9 @@ export class PoisonEntries {
   #cause = '';
   #maySkip = true;
   #isDiverged = false;
-  /** The snapshot from which the state was built that has differed from a state hash; 0 for none. */
+  /** Index of the snapshot from which the diverged state was built; 0 if it was built from the log alone. */
   #divergedFrom: Index = 0;
-  /** For each skipped entry, the one that has ordered it. */
+  /** Maps the index of each skipped entry to the index of the entry that ordered the skip. */
   readonly #skippedBy = new Map<Index, Index>();
   /** When a worker with an engine may next ask for a snapshot that repairs its state, on the monotonic clock. */
   nextRepairAt = Number.NEGATIVE_INFINITY;
@@ -31,8 +32,9 @@ export class PoisonEntries {
   }
 
   /**
-   * Does nothing if the entry is skipped: the state machine may have died over it while the order to skip it came. Without
-   * `maySkip`, the fault is this worker's own, and no order to skip the entry is accepted.
+   * Stops this worker before the entry `index`. Does nothing if the entry is already skipped: the skip order may have
+   * arrived while the state machine was dying. Pass `maySkip` as false if the fault lies with this worker and not with
+   * the entry. This worker then refuses requests to skip the entry.
    */
   stopBefore(index: Index, cause: string, maySkip = true): void {
     if (this.#skipped.has(index)) return;
@@ -42,35 +44,41 @@ export class PoisonEntries {
     this.#isDiverged = false;
   }
 
-  /** Stops before the state hash in the entry `index`. The state that differs was built from the snapshot up to `start`. */
+  /** Stops this worker before the state hash in the entry `index`. `start` is the index of the snapshot it began with. */
   diverged(index: Index, cause: string, start: Index): void {
     this.#divergedFrom = start;
     this.stopBefore(index, cause);
     this.#isDiverged = true;
   }
 
-  /** How the state differs from the state hash before which this worker has stopped; null if it has stopped before none. */
+  /** Describes how the state differs from a logged state hash; null unless this worker has stopped for that reason. */
   get divergence(): string | null {
     return this.#stuckAt !== null && this.#isDiverged ? this.#cause : null;
   }
 
-  /** The state hashes from a skipped entry up to its order tell of a state that was given up. */
+  /**
+   * Returns true if the state hash in the entry `index` must be ignored. A state hash between a skipped entry and its
+   * skip order describes a state that still included the skipped entry.
+   */
   voidsStateHash(index: Index): boolean {
     for (const [skipped, order] of this.#skippedBy) if (skipped <= index && index < order) return true;
     return false;
   }
 
-  /** Whether a snapshot up to `index` may get this worker going. What a state hash finds wrong may lie anywhere before it. */
+  /**
+   * Returns true if restoring the snapshot at `index` may let this stopped worker continue. A snapshot that covers the
+   * entry always does. After a divergence any newer snapshot may help, because the cause may be any earlier entry.
+   */
   isHelpedBy(index: Index): boolean {
     return this.#stuckAt !== null && (this.#stuckAt <= index || (this.#isDiverged && this.#divergedFrom < index));
   }
 
-  /** The state machine was restored from a snapshot up to this entry. */
+  /** Records that the state machine was restored from the snapshot at `index`, which may end the stop. */
   passed(index: Index): void {
     if (this.isHelpedBy(index)) this.#stuckAt = null;
   }
 
-  /** `order`: the entry that orders it. Returns false if the entry was to be skipped already. */
+  /** Records that the entry `order` skips the entry `index`. Returns false if that entry was already skipped. */
   skip(index: Index, order = index + 1): boolean {
     if (this.#skipped.has(index)) return false;
     this.#skipped.add(index);
@@ -79,7 +87,7 @@ export class PoisonEntries {
     return true;
   }
 
-  /** Why this worker may not have the entry skipped; null if it may, as it has stopped before that very entry. */
+  /** Returns the error for a request to skip the entry `index`; null if this worker is stuck there and may skip it. */
   whyNotSkip(index: Index): ScriptoriumError | null {
     const at = this.#stuckAt;
     if (at === index)
@@ -87,18 +95,20 @@ export class PoisonEntries {
         ? null
         : new ScriptoriumError('CHANGE_REFUSED', `nothing is wrong with the entry: ${this.#cause}`);
     const reason =
-      at === null ? 'this worker has not stopped, so there is nothing to skip' : `it has stopped before entry ${at}`;
+      at === null
+        ? 'this worker has not stopped, so there is nothing to skip'
+        : `this worker has stopped before entry ${at}`;
     return new ScriptoriumError('CHANGE_REFUSED', reason);
   }
 
-  /** The entries to skip among these; undefined if there are none. */
+  /** Returns the skipped entries from `from` to `to`, inclusive; undefined if there are none. */
   skippedIn(from: Index, to: Index): readonly Index[] | undefined {
     if (this.#skipped.size === 0) return undefined;
     const found = [...this.#skipped].filter((index) => from <= index && index <= to);
     return found.length > 0 ? found : undefined;
   }
 
-  /** Why this worker serves nothing; null if it does. */
+  /** The error for clients while this worker has stopped before an entry; null if it has not stopped. */
   get unavailableReason(): ScriptoriumError | null {
     const at = this.#stuckAt;
     if (at === null) return null;
@@ -107,7 +117,7 @@ export class PoisonEntries {
       const remedy = `have a worker that gives the logged answers take a snapshot, or accept other answers with \`scriptorium skip --index ${at}\``;
       return new ScriptoriumError('HALTED', `${this.#cause}; ${remedy}`);
     }
-    const remedy = `have it skipped with \`scriptorium skip --index ${at}\`, or correct what is named here`;
+    const remedy = `have it skipped with \`scriptorium skip --index ${at}\`, or fix the cause given here`;
     const message = `the state machine does not get past the entry at index ${at} (${this.#cause}); ${remedy}`;
     return new ScriptoriumError('HALTED', message);
   }

@@ -1,4 +1,8 @@
-/** The two ways past a poison entry: an operator has it skipped, or another worker's snapshot covers it. */
+/**
+ * Gets a worker past a poison entry, a command that kills its state machine. There are two ways. An operator can have
+ * the entry skipped, which this file allows only if no snapshot includes the entry. Or another worker has survived the
+ * entry and stored a snapshot: this file polls the scribes for such a snapshot, and restarts the worker from it.
+ */
 
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -9,12 +13,12 @@ import type { ScribeStatus } from '../../../net/status/status.ts';
 import type { RunningWorker } from '../running-worker.ts';
 
 const POLL_MILLIS = 10_000;
-/** A worker that differs from a state hash may be the last one, and the leader that has stopped has just left a snapshot. */
+/** A worker whose state differs from a state hash polls faster, because it may be the only worker that is left. */
 const DIVERGED_POLL_MILLIS = 500;
 
 const covers = (status: ScribeStatus | null, index: Index): boolean => (status?.snapshot?.index ?? 0) >= index;
 
-/** A damaged snapshot is not shown as a scribe's snapshot, but it may be repaired, or be read from several scribes. */
+/** Whether the scribe has a damaged snapshot that includes `index`. A damaged snapshot may still be repaired and used. */
 const mayCover = (status: ScribeStatus | null, index: Index): boolean =>
   status?.objects.damaged.some((object) => (object.index ?? 0) >= index) === true;
 
@@ -25,18 +29,22 @@ export class PoisonWatch {
   constructor(worker: RunningWorker) {
     this.#worker = worker;
     const millis = worker.options.poison.divergence === null ? POLL_MILLIS : DIVERGED_POLL_MILLIS;
-    this.#polls = periodicJob(worker.alarms, 'it cannot tell whether an entry is skipped', millis, () => this.#poll());
+    const failure = 'the worker cannot tell whether a snapshot gets it past a poison entry';
+    this.#polls = periodicJob(worker.alarms, failure, millis, () => this.#poll());
   }
 
   stop(): void {
     this.#polls.stop();
   }
 
-  /** Refuses if workers could start from a snapshot with the entry: their state would differ from that of others. */
+  /**
+   * Orders all workers to skip the entry `index`. Rejects with CHANGE_REFUSED if a snapshot may include the entry:
+   * workers that start from that snapshot would have a different state than workers that skip the entry.
+   */
   async skip(index: Index): Promise<void> {
     const { members, adminCommands, options } = this.#worker;
     const addresses = members.memberAddresses;
-    // Every scribe is asked anew and waited for: an earlier answer may be out of date.
+    // Ask every scribe again and wait for all answers, because a cached status may be out of date.
     const statuses = await Promise.all(addresses.map((address) => scribeStatus(address, options.access)));
     if (statuses.some((status) => covers(status, index) || mayCover(status, index))) {
       const message = `a snapshot covers entry ${index}; workers that stopped before it go on from there by themselves`;
@@ -56,7 +64,7 @@ export class PoisonWatch {
     if (stuckAt === null) return;
     const scribes = await peers.scribes(members.memberAddresses);
     const newest = Math.max(0, ...scribes.map(({ status }) => status.snapshot?.index ?? 0));
-    // While the entry can still be skipped, a snapshot that cannot be restored must not keep this worker restarting.
+    // Try a snapshot from before the entry only once. If it cannot be restored, the worker would restart for ever.
     const hasTried = newest < stuckAt && newest === options.needs;
     if (hasTried || !options.poison.isHelpedBy(newest)) return;
     const message = `a snapshot may get this worker past entry ${stuckAt}, before which it has stopped`;

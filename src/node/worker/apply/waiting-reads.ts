@@ -1,6 +1,7 @@
 /** Reads that wait for their read index, the log index that must be applied before they are answered (R19). */
 import type { Clock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { assert } from '../../../core/assert.ts';
 import type { Reader } from './applier.ts';
 
 interface Waiting {
@@ -22,7 +23,10 @@ export class WaitingReads {
     this.#clock = clock;
   }
 
-  /** Returns the number of the request for a read index. Returns null if there are too many; the reader then knows. */
+  /**
+   * Registers a read, and returns the request number under which to ask for its read index. If too many bytes of
+   * queries wait already, rejects `reader` with OVERLOADED and returns null.
+   */
   add(query: Uint8Array, timeoutMillis: number, reader: Reader): number | null {
     if (this.#queryBytes + query.length > this.#maxBytes) {
       const waiting = `${this.#queryBytes} bytes of queries wait, the bound is ${this.#maxBytes}; slow down and retry`;
@@ -30,9 +34,12 @@ export class WaitingReads {
       return null;
     }
     this.#queryBytes += query.length;
-    const answered = (tell: () => void): void => {
+    let isAnswered = false;
+    const answered = (notifyReader: () => void): void => {
+      assert(!isAnswered, 'a read gets exactly one answer');
+      isAnswered = true;
       this.#queryBytes -= query.length;
-      tell();
+      notifyReader();
     };
     const counted: Reader = {
       resolve: (answer) => answered(() => reader.resolve(answer)),

@@ -1,4 +1,7 @@
-/** Keeps bundles on the scribes. With TLS, it must never hand out one that no worker has signed. */
+/**
+ * Stores bundles (the code of a state machine, as one text) on the scribes, and fetches them. With TLS, a bundle is
+ * signed by the worker that stores it, and a bundle without a valid signature is never returned to be run.
+ */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Configuration, MachineCode } from '../../../core/types.ts';
@@ -21,14 +24,14 @@ export interface BundlePlace {
   readonly signal: AbortSignal;
 }
 
-/** Null if this worker may run the bundle. */
+/** Returns why this worker must not run the stored bundle; null if the bundle is trusted. */
 export function whyDistrusted({ security }: Access, stored: StoredBundle): string | null {
   const credentials = security?.credentials ?? null;
   if (credentials === null || credentials.isOptional) return null;
   return whyNotSigned(credentials, stored.bytes, signatureOf(stored));
 }
 
-/** Rejects with CODE_MISSING if the scribes have no such bundle that can be trusted, and with their errors if they do not tell. */
+/** Fetches the bundle of `code`. Rejects with CODE_MISSING if no scribe has a trusted copy, or with a scribe's error. */
 export async function fetchBundle(place: BundlePlace, code: MachineCode): Promise<Bundle> {
   let why = 'no scribe has its bundle';
   for await (const stored of candidates(place, code.hash)) {
@@ -41,13 +44,13 @@ export async function fetchBundle(place: BundlePlace, code: MachineCode): Promis
 }
 
 /**
- * Resolves when a quorum has the bundle, with a signature under this worker's authority. Rejects with TOO_LARGE or the
- * scribes' errors, such as NO_SPACE or UNREACHABLE.
+ * Stores the bundle, and resolves when a quorum of scribes has it. With TLS, the bundle is signed under this worker's
+ * certificate authority. Rejects with TOO_LARGE, or with a scribe's error such as NO_SPACE or UNREACHABLE.
  */
 export async function storeBundle(place: BundlePlace, configuration: Configuration, bundle: Bundle): Promise<void> {
   const { access, scribes, signal } = place;
   const credentials = access.security?.credentials ?? null;
-  // Signatures differ each time, so a good one is used again: otherwise every leader would add an object.
+  // Reuse a copy that is validly signed. Each new signature differs, so every leader would otherwise store another copy.
   const { meta, bytes } =
     (await signedBefore(place, bundle).catch(() => null)) ??
     encodeBundle(bundle, (content) => (credentials === null ? '' : signCode(credentials, content)));

@@ -1,6 +1,11 @@
 /**
- * While this worker leads, sees that the log names the code before the first command, and deploys the code that all workers
- * were started with. It must never order code that has not taken over a copy of the state, unless an operator does.
+ * Decides which code the cluster's state machine runs. The log is the authority: a code upgrade entry, also called an
+ * order, makes all workers change their code at the same index. While this worker leads, this file:
+ * - names the code in the log before the first command, so that the log always says which code answered;
+ * - deploys new code automatically once all workers have been restarted with it;
+ * - carries out the steps of an operator's `scriptorium upgrade-code`;
+ * - keeps the bundle of the running code stored on the scribes.
+ * An automatic deploy never orders code that has not passed a dry run on a copy of the state (dry-run.ts).
  */
 
 import { FAILING_JOB } from '../../../base/alarms/kinds.ts';
@@ -9,6 +14,7 @@ import { announceChange } from '../../../base/changes.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
+import { assert } from '../../../core/assert.ts';
 import type { CodeUpgrade, MachineCode } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { CodeUpgradeStep, DryRunResult } from '../../../wire/client-protocol.ts';
@@ -30,13 +36,13 @@ import {
 } from './dry-run.ts';
 
 const POLL_MILLIS = 500;
-/** A new leader has not heard of all workers yet, so they must agree in this many polls in a row. */
+/** All workers must want the same code in this many polls in a row. A new leader may not know all workers at first. */
 const AGREEING_POLLS = 3;
-/** A dry run costs a copy of the state, so the pause after a refusal doubles. */
+/** Bounds of the pause after a failed deploy. The pause doubles each time, because a dry run copies the whole state. */
 const MIN_RETRY_MILLIS = 2000;
 const MAX_RETRY_MILLIS = 600_000;
 
-/** The outcome of such an error is that of a snapshot, not of the order. */
+/** Rethrows an error from before the order was appended, as `not-executed`. Its own outcome was about a snapshot. */
 function notOrdered(cause: unknown): never {
   throw isScriptoriumError(cause)
     ? new ScriptoriumError(cause.code, cause.message, { outcome: 'not-executed' })
@@ -49,14 +55,16 @@ export class Deploys {
   readonly #services: Pick<Services, 'indispensable'>;
   readonly #polls: PeriodicTask;
   #isNaming = false;
+  /** Number of polls in a row in which all workers wanted the same new code. */
   #agreeing = 0;
-  /** For which term, members and code the bundle is known to be on the scribes. */
+  /** The `#keyOf` the code that was last stored on the scribes; null if the code must be stored again. */
   #stored: string | null = null;
+  /** The earliest time for the next attempt to store the running code, on the monotonic clock. */
   #storeAt = 0;
-  /** For which of these a dry run has shown that the running code passes on its whole state. */
+  /** The `#keyOf` the running code when a snapshot last showed that it saves its whole state; null if none has. */
   #verified: string | null = null;
   readonly #unwatch: (() => void) | undefined;
-  /** A count, since one order must not end the hold of another. */
+  /** Number of deploys that hold writes back. It is a count, so that one deploy cannot end the hold of another. */
   #holds = 0;
   #refusal: { readonly message: string; readonly pauseMillis: number; readonly at: number } | null = null;
 
@@ -64,9 +72,8 @@ export class Deploys {
     this.#services = services;
     this.#worker = worker;
     this.#snapshots = snapshots;
-    this.#polls = periodicJob(worker.alarms, 'it cannot tell whether code is to be deployed', POLL_MILLIS, () =>
-      this.#poll(),
-    );
+    const failure = 'the worker cannot tell whether code is to be deployed';
+    this.#polls = periodicJob(worker.alarms, failure, POLL_MILLIS, () => this.#poll());
     this.#unwatch = worker.options.access.security?.credentials?.onChange(() => {
       this.#stored = null;
     });
@@ -77,7 +84,7 @@ export class Deploys {
     this.#unwatch?.();
   }
 
-  /** True while other code is tried on the last entries. */
+  /** True while new commands must wait, because new code is being tested on the state at the very end of the log. */
   get holdsWrites(): boolean {
     return this.#holds > 0;
   }
@@ -96,27 +103,30 @@ export class Deploys {
     return await dryRunWithQuery(this.#worker, this.#snapshots, to, this.#services.indispensable, query);
   }
 
-  /** The role has changed, or entries are applied while proposals wait for the name. */
+  /** Names the code in the log, if that is due. Call this when the role changes, or entries are applied during a hold. */
   changed(): void {
     void this.#nameMachine();
   }
 
-  /** An operator's order. It stays in force although workers are started with the code that they name now. */
+  /**
+   * Carries out one step of an operator's deploy. The order lists the code that the workers were started with as
+   * `overrides`. Otherwise the automatic deploy would at once bring that older code back.
+   */
   async upgradeCode(
     { file, hash, settings }: OfferedCode,
     step: CodeUpgradeStep,
     condition?: Uint8Array,
   ): Promise<void> {
     const { code, library } = this.#thread;
-    // The library keeps what it has found, so the steps below need only the hash.
+    // The code library caches the program, so the steps below need only its hash.
     await library.programOf({ file, hash, settings });
     if (step === 'try') return await this.#try({ file, hash });
-    const started = (await this.#startedCodes()).map((one) => ({ file: library.own.file, hash: one }));
+    const started = (await this.#startedCodes()).map((startedHash) => ({ file: library.own.file, hash: startedHash }));
     const named = [library.own, ...started, ...(code.overrides ?? []), { file: code.file, hash: code.hash }];
-    const overrides = named.filter((one, position) => named.findIndex((it) => isSameCode(it, one)) === position);
+    const overrides = named.filter((entry, at) => named.findIndex((other) => isSameCode(other, entry)) === at);
     const to = { file, hash, overrides: overrides.slice(0, MAX_OVERRIDES) };
     if (step === 'replay') return await this.#replay(to);
-    // The dry run may have met this worker before it was in charge, and then nobody has looked at the old code.
+    // Only a leader verifies the running code in a dry run, and this worker may have become the leader since then.
     if (this.#verified !== this.#keyOf(code)) await this.#verify(to).catch(notOrdered);
     await this.#store(to);
     await this.#order(to, condition);
@@ -128,14 +138,18 @@ export class Deploys {
     throw new ScriptoriumError('CHANGE_REFUSED', `the ${thread.machineName} of this program cannot be replaced`);
   }
 
-  /** This worker's own code if the log does not name it. Once command lines have caught up with a code upgrade, it overrides nothing. */
+  /**
+   * The code that this worker was started with, if it should be deployed; otherwise null. It is not deployed if an
+   * operator's upgrade overrides it. If the log names this very code but still lists overrides, the code is deployed
+   * again to clear them.
+   */
   get #wanted(): MachineCode | null {
     const logged = this.#worker.host.loggedCode;
     if (logged === null || versionOf(logged) !== null) return null;
     const { library } = this.#thread;
     const { own } = library;
     if (isSameCode(own, logged)) return logged.overrides === undefined ? null : own;
-    const isOverridden = logged.overrides?.some((one) => library.isOwnSource(one)) === true;
+    const isOverridden = logged.overrides?.some((code) => library.isOwnSource(code)) === true;
     return isOverridden && !library.isOwnSource(logged) ? null : own;
   }
 
@@ -156,16 +170,17 @@ export class Deploys {
     await this.#keepStored();
   }
 
-  /** Signs the running code anew if its signer or authority is going, and stores it again if the scribes have lost it. */
+  /** Stores the running code on the scribes again after the term, the members or the TLS credentials have changed. */
   async #keepStored(): Promise<void> {
     const { host, alarms } = this.#worker;
-    const failure = 'it cannot store the running code on the scribes';
+    const failure = 'the worker cannot store the running code on the scribes';
     if (this.#keyOf(host.code) === this.#stored || !this.#isInCharge) return alarms.clear(FAILING_JOB, failure);
     if (systemClock.now() < this.#storeAt) return;
     this.#storeAt = systemClock.now() + MIN_RETRY_MILLIS;
     await alarms.attempt(FAILING_JOB, failure, () => this.#store(host.code)).catch(() => {});
   }
 
+  /** Returns a cache key that changes with the term, the cluster's configuration and the code. */
   #keyOf({ hash }: MachineCode): string {
     const { term, configuration } = this.#worker.driver.core;
     return `${term} ${configuration.id.index} ${hash}`;
@@ -184,7 +199,7 @@ export class Deploys {
     this.#stored = key;
   }
 
-  /** Rejects with the reason unless `to` takes over a copy of the state. */
+  /** Dry-runs `to` on a copy of the state, and rejects if it fails. A leader also verifies the old code and stores `to`. */
   async #try(to: MachineCode): Promise<void> {
     const isLeader = this.#isInCharge;
     await this.#thread.library.programOf(to);
@@ -200,7 +215,10 @@ export class Deploys {
     this.#verified = key;
   }
 
-  /** Orders `to` right after the last entry that it has answered like the running code. All workers then restart. */
+  /**
+   * Deploys `to` without a snapshot of the running code. `to` replays the log on a copy, and is ordered only if it gives
+   * the same answers up to the last entry. All workers then rebuild their state with `to`.
+   */
   async #replay(to: MachineCode): Promise<void> {
     const { driver, host } = this.#worker;
     if (!this.#isInCharge) throw driver.notLeader();
@@ -211,22 +229,24 @@ export class Deploys {
     });
   }
 
-  /** Appends `codeUpgrade` if `check` resolves. From its call of `holdWrites` on, no command comes in between. */
+  /** Runs `check`, and then appends `codeUpgrade`. If `check` calls `holdWrites`, no command is appended in between. */
   async #orderAfter(check: (holdWrites: HoldWrites) => Promise<void>, codeUpgrade: CodeUpgrade): Promise<void> {
     const { driver, adminCommands } = this.#worker;
     let heldTerm: number | undefined;
     try {
       await check(async (follow) => {
+        assert(heldTerm === undefined, 'a deploy holds writes at most once');
         this.#holds++;
         heldTerm = driver.core.term;
-        // Batches were on their way when the hold began.
+        // Batches may have been in flight when the hold began. Follow the log until the copy has reached its end.
         for (let reached = 0; reached !== driver.core.tail.index; reached = await follow())
           if (!this.#isInCharge) throw driver.notLeader();
       });
-      // The hold does not bind another worker that has led meanwhile.
+      // If the term has changed, another leader may have appended commands despite the hold.
       if (heldTerm !== undefined && heldTerm !== driver.core.term) throw driver.notLeader();
       await adminCommands.upgradeCode(codeUpgrade);
     } finally {
+      assert(heldTerm === undefined || this.#holds > 0, 'writes stay held until the code upgrade has ended');
       if (heldTerm !== undefined && --this.#holds === 0) driver.step({ kind: 'tick' });
     }
   }
@@ -242,6 +262,7 @@ export class Deploys {
     this.#isNaming = false;
   }
 
+  /** Runs an automatic deploy of `to`, the code that all workers were started with. */
   async #deploy(to: MachineCode): Promise<void> {
     const { host } = this.#worker;
     if (isSameCode(host.code, to)) return await this.#order(to);
@@ -249,11 +270,14 @@ export class Deploys {
     // During the dry run, an operator may have upgraded to other code.
     if (!(await this.#allWant(to)) || this.#wanted === null) return;
     await this.#order(to);
-    // Workers that start from this snapshot do not need the old code. If it fails, `status` says so.
+    // Take a snapshot, so that starting workers no longer need the old code. A failure shows in `status`.
     this.#snapshots.order(0).catch(() => {});
   }
 
-  /** `condition`: an operator's query, in place of that by which the code tells whether it fits the state. */
+  /**
+   * Appends the upgrade to `to`, after a last test on the newest state. That test asks the new code the operator's query
+   * `condition`, or else the code's own query for whether it fits the state. Without a query, there is no test.
+   */
   async #order(to: MachineCode, condition?: Uint8Array): Promise<void> {
     const { host } = this.#worker;
     const from = { file: host.code.file, hash: host.code.hash };
@@ -265,10 +289,11 @@ export class Deploys {
     };
     await this.#orderAfter(check, { from, to });
     if (isSameCode(host.code, to)) return;
-    const message = `another order came first; the code is ${host.code.file} now`;
+    const message = `another code upgrade came first; the code is ${host.code.file} now`;
     throw new ScriptoriumError('CHANGE_REFUSED', message);
   }
 
+  /** Runs an automatic deploy step. A failure is logged, shown in the status, and delays the next attempt. */
   async #attempt(work: () => Promise<void>): Promise<void> {
     try {
       await work();
@@ -291,7 +316,7 @@ export class Deploys {
     return this.#isInCharge && (await this.#startedCodes()).every((started) => started === hash) && this.#isInCharge;
   }
 
-  /** Of the other workers. A silent one has no say: it runs whatever the log names when it comes back. */
+  /** Returns the hashes of the code that the other workers were started with. Workers that do not answer are left out. */
   async #startedCodes(): Promise<readonly string[]> {
     const { peers, learners } = this.#worker;
     const hashes = (await peers.workers(learners())).map(({ status }) => status.startedCode);

@@ -1,9 +1,11 @@
 /**
- * Validation before a deploy: what new code must show before it is ordered. It works only on copies of the state, so a
- * refusal changes nothing.
+ * Tests new code before a code upgrade enters the log. An upgrade moves the state from the old code to the new code as
+ * a snapshot, on all workers at once, so faulty code could take the whole cluster down. The tests here work only on
+ * temporary copies of the state (`Shadow`), so a refusal changes nothing. deploys.ts calls them.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { assert } from '../../../core/assert.ts';
 import type { CodeUpgrade, Index, MachineCode } from '../../../core/types.ts';
 import { type DryRunResult, MAX_DRY_RUN_ANSWER_BYTES } from '../../../wire/client-protocol.ts';
 import { type MachineRuntime, runtimeOf } from '../../machine/code.ts';
@@ -18,21 +20,25 @@ import type { Shadow } from '../snapshots/shadow.ts';
 import type { Snapshots } from '../snapshots/snapshots.ts';
 import { RecentCommands } from './recent-commands.ts';
 
-/** New code is refused if its snapshot is this many times as large as that of the old code: it may never end. */
+/** New code is refused if its snapshot is this many times as large as the old code's. Such a snapshot may never end. */
 const MAX_GROWTH = 10;
+/** This many blocks are allowed on top of that growth, so that a small state may grow by more. */
 const SMALL_SNAPSHOT_BLOCKS = 1000;
 /** The limit where the old code has no snapshot to compare with: 64 GiB. */
 const MAX_BLOCKS = 256 * 1024;
 
-/** The state passes over as a snapshot of the old code, so whatever that forgets would be lost. */
+/** Takes and verifies a snapshot with the running code. An upgrade would lose any state that this snapshot leaves out. */
 export async function verifyOldCode(snapshots: Snapshots, to: MachineCode): Promise<void> {
   await snapshots.urgently(() => snapshots.take()).catch(blameOldCode(to));
 }
 
 /**
- * Rejects unless `to` takes a copy of the state, requires `services`, restores its own snapshot of it, and survives the last
- * commands. Where a runtime can tell a bug from a refusal, no recent call that has succeeded may throw either. `inspect` is
- * shown the copy of such a state machine before and after it passes over.
+ * Dry-runs the code `to`. Rejects unless that code restores a copy of the state, still requires `services`, restores
+ * its own snapshot, and survives the most recent commands.
+ *
+ * A runtime, such as that of typed machines, can tell a bug from a deliberate refusal. If the old and the new code
+ * share a runtime, then recent calls that succeeded must not throw under the new code. Only in that case is `inspect`
+ * called, with the copy before and after its upgrade.
  */
 export async function tryCode(
   worker: RunningWorker,
@@ -43,6 +49,7 @@ export async function tryCode(
 ): Promise<void> {
   const runtime = await commonRuntime(worker.host.asThread(), to);
   const recent = runtime === null ? null : await RecentCommands.read(worker);
+  // Resolves with false if one of the test queries has killed the copy.
   const attempt = (queries: readonly Uint8Array[], prober: MachineRuntime | null): Promise<boolean> =>
     snapshots.withCopy(async (copy) => {
       const { host } = copy;
@@ -64,16 +71,17 @@ export async function tryCode(
         return true;
       });
     });
-  // No client may ever ask the empty query, or what a probe asks, so it is no fault to die of it.
+  // Clients may never send the empty query or the runtime's probes, so code that dies of them is not at fault. In that
+  // case, try again without the queries, and then without the probes too.
   const queries = [...worker.driver.live.recentQueries, EMPTY_QUERY];
   const isTried = (await attempt(queries, runtime).catch(blameOldCode(to))) || (await attempt([], runtime));
   if (!isTried) await attempt([], null);
-  // It depends on the log alone, so one worker is enough.
+  // This last test depends only on the log, so only the leader runs it.
   if (runtime !== null && worker.driver.core.role === 'leader')
     await blameNewCode(to, async () => refuseFailure(await recent?.findFailure(snapshots, runtime, to)));
 }
 
-/** Like `tryCode`, but resolves with the verdict, and with what the copy answers to `query` with either code. */
+/** Like `tryCode`, but resolves with the refusal, if any, and with the old and the new code's answers to `query`. */
 export async function dryRunWithQuery(
   worker: RunningWorker,
   snapshots: Snapshots,
@@ -109,12 +117,15 @@ async function answerOf(host: MachineHost, query: Uint8Array): Promise<Uint8Arra
   throw failed(answer?.message ?? 'a query has no answer');
 }
 
-/** Resolves when `follow` has reached the end of the log, which then stays there. */
+/**
+ * Holds new commands back, and calls `follow` until the copy has reached the end of the log. `follow` brings the copy
+ * up to date, and resolves with the index that it has reached.
+ */
 export type HoldWrites = (follow: () => Promise<Index>) => Promise<void>;
 
 /**
- * Rejects unless `to` takes over the state after the last entry of the log, and answers `query`. `holdWrites` is called as
- * late as can be.
+ * Rejects unless `to` can take over the state after the last entry of the log, and then answers `query`. The copy
+ * catches up once before `holdWrites` is called, so that writes are held as briefly as possible.
  */
 export function tryOnLastState(
   worker: RunningWorker,
@@ -134,16 +145,17 @@ export function tryOnLastState(
   });
 }
 
-/** Brings the copy to all that is acknowledged, and resolves with the state hash of the state that serves. */
+/** Applies all acknowledged entries to `copy`. Resolves with the state hash of the live state at the same index. */
 async function followLive(worker: RunningWorker, copy: Shadow): Promise<StateHash> {
   const unsure = await catchUp(worker);
   if (unsure !== null) throw unsure;
   const live = await worker.driver.live.whilePaused(() => worker.host.asThread().stateHash());
+  assert(live.index <= worker.driver.applied, 'a copy follows only entries that the live state has applied');
   await copy.catchUp(live.index);
   return live;
 }
 
-/** The query by which this code tells whether it fits a state, if it has one. */
+/** Returns the query with which `code` checks that it fits a state; undefined if its runtime has no such query. */
 export async function dryRunQueryOf({ library }: MachineHost, code: MachineCode): Promise<Uint8Array | undefined> {
   return (await runtimeOf(await library.programOf(code)))?.dryRunQuery;
 }
@@ -152,7 +164,7 @@ function checkRequires({ host }: Shadow, services: readonly string[]): void {
   const dropped = services.find((name) => !host.requiredServices.includes(name));
   if (dropped !== undefined)
     throw failed(
-      `it does not require the service ${dropped}, whose data blobs would then be neither archived nor deleted`,
+      `the new code does not require the service ${dropped}, whose data blobs would then be neither archived nor deleted`,
     );
 }
 
@@ -162,8 +174,9 @@ async function checkFit(host: MachineHost, to: MachineCode): Promise<void> {
 }
 
 /**
- * Calls `use` if `to`, in place of `from`, comes to the same answers and digest from the last snapshot on. `compare` applies
- * what has followed, rejects if that differs, and resolves with its last entry.
+ * Replays the log since the last snapshot with the code `to` in place of `from`. Calls `use` if that gives the same
+ * results and digest as the live state, and rejects otherwise. `use` gets a function `compare`, which replays the
+ * entries that have followed since, rejects on a difference, and resolves with the last index that it has compared.
  */
 export async function withReplay(
   worker: RunningWorker,
@@ -194,7 +207,7 @@ export async function withReplay(
     });
 }
 
-/** Resolves with false if a query has ended the copy. */
+/** Checks that `to` behaves the same after restoring its own snapshot. Resolves with false if a query killed the copy. */
 async function restoreOwnSnapshot(
   copy: Shadow,
   to: MachineCode,
@@ -212,13 +225,14 @@ async function restoreOwnSnapshot(
   return true;
 }
 
-/** Its refusal has another code than the failures of the old code, so that `blameOldCode` lets it pass. */
+/** Runs `work`, and turns a failure of the state machine into CHANGE_REFUSED, which `blameOldCode` leaves unchanged. */
 function blameNewCode<T>(to: MachineCode, work: () => Promise<T>): Promise<T> {
   return work().catch((error: unknown) => {
     throw isScriptoriumError(error) && error.code === 'STATE_MACHINE_FAILED' ? refused(to, error) : error;
   });
 }
 
+/** Returns an error handler that reports a failed snapshot or state machine as a fault of the running code. */
 const blameOldCode =
   ({ file }: MachineCode) =>
   (cause: unknown): never => {
@@ -229,7 +243,7 @@ const blameOldCode =
   };
 
 function refused({ file }: MachineCode, cause: Error): ScriptoriumError {
-  // Code that throws as it takes over ends only the thread of the copy, which should alarm nobody.
+  // Leave out that a thread died. It was only the thread of the copy, and the words would alarm an operator.
   const why = cause.message.replace(/^the state machine thread died in codeUpgrade: (?=the new code)/, '');
   const message = `${file} has failed on a copy of the state: ${why}; nothing has changed`;
   return new ScriptoriumError('CHANGE_REFUSED', message, { outcome: 'not-executed', cause });

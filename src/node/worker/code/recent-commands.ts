@@ -1,9 +1,11 @@
 /**
- * The end of the log as a test of new code. On the last state, a command that has succeeded is often refused before it comes to
- * its work: the seat is taken, by itself. So the commands are given to the new code on the state that they have met.
+ * Uses the most recent commands of the log to test new code. Running them again on the newest state would test little:
+ * a command that booked a seat is now refused early, because the seat is taken. So this file rebuilds the state from
+ * before those commands, and lets the new code apply them to that state.
  */
 
 import { isScriptoriumError } from '../../../base/errors.ts';
+import { assert } from '../../../core/assert.ts';
 import { type Batch, type Index, lastIndex, type MachineCode } from '../../../core/types.ts';
 import { readBatchAt, readClusterLog } from '../../../net/rpc/log-reader.ts';
 import { listSnapshots } from '../../../net/rpc/snapshots.ts';
@@ -17,13 +19,13 @@ import type { Shadow } from '../snapshots/shadow.ts';
 import type { Snapshots } from '../snapshots/snapshots.ts';
 
 const MAX_ENTRIES = 1000;
-/** The last batch counts whatever its size. */
+/** Limit for the size of the commands that are kept. The last batch is kept even if it is larger. */
 const MAX_BYTES = 256 * 1024;
 
 export class RecentCommands {
   readonly #worker: RunningWorker;
   readonly #batches: readonly Batch[];
-  /** The newest first. */
+  /** The snapshots from which an earlier state can be rebuilt, newest first. */
   readonly #starts: readonly Snapshot[];
 
   private constructor(worker: RunningWorker, batches: readonly Batch[], starts: readonly Snapshot[]) {
@@ -32,10 +34,11 @@ export class RecentCommands {
     this.#starts = starts;
   }
 
-  /** Reads them from the scribes, also from before the last snapshot if they are still there. */
+  /** Reads the recent commands from the scribes, including commands before the last snapshot that are still stored. */
   static async read(worker: RunningWorker): Promise<RecentCommands> {
     const { options, members, driver, signal } = worker;
-    const starts = (await listSnapshots(options.access, members.scribeAddresses, signal)).map((one) => one.snapshot);
+    const listed = await listSnapshots(options.access, members.scribeAddresses, signal);
+    const starts = listed.map(({ snapshot }) => snapshot);
     const until = driver.applied;
     const first = Math.max(1, until - MAX_ENTRIES);
     for (const from of [first, ...starts.map(({ id }) => id.index + 1).reverse()]) {
@@ -45,12 +48,12 @@ export class RecentCommands {
     return new RecentCommands(worker, [], starts);
   }
 
-  /** The oldest first, without those that an operator has had skipped. */
+  /** The recent commands, oldest first. Batches with a skipped entry are left out. */
   get commands(): Uint8Array[] {
     return this.#batches.filter((batch) => this.#skippedIn(batch) === undefined).flatMap(commandsOf);
   }
 
-  /** The error of a call that has succeeded, and throws under `to`; null if there is none. */
+  /** Returns the error of a recent call that succeeded with the running code but throws with `to`; null if none does. */
   async findFailure(snapshots: Snapshots, runtime: MachineRuntime, to: MachineCode): Promise<string | null> {
     const deploy = this.#batches.findLastIndex(
       ({ codeUpgrade }) => codeUpgrade !== undefined && !isSameCode(codeUpgrade.from, codeUpgrade.to),
@@ -73,13 +76,17 @@ export class RecentCommands {
     return null;
   }
 
-  /** False if the state before `batches` is gone, or `code` does not take it: only the last state has to suit it. */
+  /**
+   * Brings `copy` to the state just before `batches`, and upgrades it to `code` if that is given. Returns false if the
+   * state cannot be rebuilt or `code` rejects it. That is no fault: new code only has to accept the newest state.
+   */
   async #prepare(
     copy: Shadow,
     start: Snapshot | undefined,
     batches: readonly Batch[],
     code: MachineCode | null,
   ): Promise<boolean> {
+    assert(batches.length > 0, 'a copy is prepared only for at least one batch');
     try {
       if (start !== undefined) await copy.restore(start);
       await copy.catchUp((batches[0] as Batch).firstIndex - 1);
@@ -109,13 +116,16 @@ export class RecentCommands {
   }
 }
 
-/** New code may answer otherwise. Its callers would then have sent other calls, so those that follow are not conclusive. */
+/**
+ * Returns the failure of the first call whose outcome differs under the new code; null if that call did not fail. Later
+ * calls say nothing: after a different answer, the clients would have sent different calls.
+ */
 function firstNewFailure(old: readonly DryRunOutcome[], found: readonly DryRunOutcome[]): string | null {
   const position = old.findIndex(({ checksum }, at) => checksum !== found[at]?.checksum);
   return found[position]?.failure ?? null;
 }
 
-/** Null if the scribes have dropped or lost some of these entries. */
+/** Reads the newest MAX_BYTES of the entries `from` to `until`. Returns null if the scribes no longer have them all. */
 async function lastBatches(
   { options, members, signal }: RunningWorker,
   from: Index,
@@ -139,7 +149,7 @@ async function lastBatches(
   return batches;
 }
 
-/** One for each entry of a batch of commands. */
+/** Returns the command of each entry in `batch`. Returns an empty list for a batch that holds no commands. */
 function commandsOf(batch: Batch): Uint8Array[] {
   const { section } = machineBatch(batch, false);
   const commands: Uint8Array[] = [];

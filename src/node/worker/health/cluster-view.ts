@@ -1,4 +1,7 @@
-/** One worker's view of the cluster. A leader that has been silent for too long is left out. */
+/**
+ * Summarises what one worker knows of the cluster: the reachable scribes, the leader, and why calls cannot be served.
+ * The status, the readiness check and errors for clients use this view. A leader that has long been silent is left out.
+ */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { MissingEntry } from '../../../core/effects.ts';
@@ -35,6 +38,7 @@ export const unavailableView = (unavailableReason: ScriptoriumError): ClusterVie
 /** After this many election timeouts without a leader, a worker reports the problem. Most elections end sooner. */
 const SILENCES = 4;
 
+/** Whether the last message from a leader is recent enough to believe that the cluster still has a leader. */
 export const isRecent = ({ at, leaderTimeoutMillis }: WorkerCore['heard'], now: number): boolean =>
   now - at < SILENCES * leaderTimeoutMillis;
 
@@ -59,7 +63,7 @@ export function clusterViewOf(core: WorkerCore, now: number): ClusterView {
 const whatIsMissing = ({ index, term, knownBy }: MissingEntry): string =>
   `${knownBy} knows that entry ${index} of term ${term} is committed, and the scribes that elected this leader lack it`;
 
-/** The error if no worker can serve: committed entries are lost or unreadable (R31), or quorum or leader is missing. */
+/** Returns the error for a cluster that cannot serve: it has lost committed entries (R31), its quorum or its leader. */
 export function whyNobodyServes(core: WorkerCore): ScriptoriumError {
   const { configuration, halted, missingEntry } = core;
   if (missingEntry !== null) return new ScriptoriumError('HALTED', whatIsMissing(missingEntry));
@@ -75,6 +79,7 @@ export function whyNobodyServes(core: WorkerCore): ScriptoriumError {
   return new ScriptoriumError('NO_QUORUM', `no quorum: ${counted}, not ${names}; start them on their directories`);
 }
 
+/** Returns the error for an uncommitted proposal when the log halts. An operator's recovery may still commit it. */
 export const stillUnknown = (): ScriptoriumError => {
   const message = 'acknowledged entries are missing, so nothing more is committed; this command may still take effect';
   return new ScriptoriumError('HALTED', message, { outcome: 'unknown' });

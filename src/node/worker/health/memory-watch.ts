@@ -1,6 +1,6 @@
 /**
- * Reacts to memory pressure in a worker's state machine. Measures again once commands were applied, since they may
- * have removed data, and lets another worker lead if that one has more room.
+ * Reacts when a worker's state machine reports that its memory is full. Later commands may have deleted data, so this
+ * file collects garbage and measures again. While the memory stays full, it transfers leadership to a worker with room.
  */
 
 import type { Alarms } from '../../../base/alarms/alarms.ts';
@@ -15,11 +15,11 @@ import { isFull, memoryFull } from '../../../net/status/memory-full.ts';
 import type { MachineHost } from '../../machine/host.ts';
 
 const POLL_MILLIS = 1000;
-/** A measurement stops the state machine. After it, this many times as long must pass before the next one. */
+/** A measurement blocks the state machine. The next one waits this many times as long as the last one took. */
 const PAUSES_BETWEEN = 10;
-/** Without commands, memory comes free only when a second copy ends or the container grows, so the pause is longer. */
+/** The same factor if no entry was applied since. Memory then seldom comes free, so measuring is less worthwhile. */
 const IDLE_PAUSES_BETWEEN = 100;
-/** Another worker has room if its state needed less than this at its last measurement, which may be a while ago. */
+/** Another worker has room if its state used less than this share of its memory when it was last measured. */
 const HEADROOM = 1 / 2;
 
 export interface MemoryWatchOptions {
@@ -27,7 +27,7 @@ export interface MemoryWatchOptions {
   readonly log: Logger;
   readonly alarms: Alarms;
   readonly host: Pick<MachineHost, 'memory' | 'appliedIndex' | 'collectGarbage'>;
-  /** Addresses of the other workers; none while this one does not lead. */
+  /** Returns the addresses of the other workers; empty unless this worker leads. */
   learners(): readonly string[];
   transferLeadership(to: Incarnation): Promise<boolean>;
 }
@@ -35,13 +35,14 @@ export interface MemoryWatchOptions {
 export class MemoryWatch {
   readonly #options: MemoryWatchOptions;
   readonly #debounce = new Debounce(false);
-  /** What was applied at the last measurement, when that ended, and how long it took. */
+  /** The last measurement: the applied index at its start, the time at which it ended, and its duration. */
   #measured = { index: 0, end: 0, millis: 0 };
   readonly #polls: PeriodicTask;
 
   constructor(options: MemoryWatchOptions) {
     this.#options = options;
-    this.#polls = periodicJob(options.alarms, 'it cannot watch its memory', POLL_MILLIS, () => this.#poll());
+    const failure = "the worker cannot watch its state machine's memory";
+    this.#polls = periodicJob(options.alarms, failure, POLL_MILLIS, () => this.#poll());
   }
 
   stop(): void {
@@ -71,7 +72,9 @@ export class MemoryWatch {
   async #letOtherLead(): Promise<void> {
     const { peers, learners, transferLeadership } = this.#options;
     const statuses = (await peers.workers(learners())).map(({ status }) => status);
-    const fit = statuses.filter((one) => one.notReady === null && one.memory !== null && one.memory.share < HEADROOM);
+    const fit = statuses.filter(
+      ({ notReady, memory }) => notReady === null && memory !== null && memory.share < HEADROOM,
+    );
     for (const { incarnation } of fit) if (await transferLeadership(incarnation)) return;
   }
 }

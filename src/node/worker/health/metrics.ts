@@ -1,6 +1,6 @@
 /**
- * What a worker counts and remembers, for `/metrics`, `status` and the dashboard. Counting is an addition in code that runs
- * anyway. A crash of the state machine does not end the record.
+ * A worker's counters, latency histograms and event history, for `/metrics`, `status` and the dashboard. Recording is
+ * cheap enough to be always on. The values survive a restart of the state machine.
  */
 
 import type { Clock } from '../../../base/clock.ts';
@@ -56,21 +56,21 @@ export class WorkerMetrics {
     );
   }
 
-  /** A batch that waited since `queuedSince` was encoded from `encodedAt` to `now`, and goes to the scribes. Times in ms. */
+  /** Records a batch that was queued at `queuedSince`, encoded from `encodedAt` to `now`, and then sent. Times in ms. */
   sent(batch: Batch, queuedSince: number, encodedAt: number, now: number): void {
     this.stages.record('queue', (encodedAt - queuedSince) * 1000);
     this.stages.record('encode', (now - encodedAt) * 1000);
     this.delays.sent(lastIndex(batch), now);
   }
 
-  /** A follower has answered. Only scribes write to a disk. */
+  /** Records a follower's reply to an append. Replies without an fsync time, such as a learner's, are ignored. */
   heard(from: PeerKey, { fsyncMicros, durable }: AppendReply, now: number): void {
     if (fsyncMicros === 0) return;
     this.stages.record('fsync', fsyncMicros);
     this.delays.heard(from, durable.index, now);
   }
 
-  /** What a leader has learned of each scribe. */
+  /** Returns what this leader knows of each scribe's progress and delay, for the status. */
   followingScribes(core: Pick<WorkerCore, 'configuration' | 'durableOn' | 'isFenced'>): FollowingScribe[] {
     return membersOf(core.configuration.configuration).map(({ scribeId, storageUuid }) => ({
       scribeId,
@@ -96,8 +96,9 @@ export class WorkerMetrics {
   }
 }
 
-/** Of a scribe that is further behind, the delay is at least that of the oldest batch here. */
+/** Number of batches whose send time is kept. For a scribe that lags further, the oldest of them gives a lower bound. */
 const KEPT_BATCHES = 256;
+/** Number of sampling intervals whose median delay is kept. */
 const KEPT_SAMPLES = 120;
 
 interface Scribe {
@@ -106,9 +107,9 @@ interface Scribe {
   medians: number[];
 }
 
-/** Measures how long each scribe takes to report a leader's batch as durable: its disk, its processor and the network. */
+/** Measures the time from sending a batch until each scribe reports it durable. That includes disk, CPU and network. */
 export class ScribeDelays {
-  /** Rings with the last index and the time of this leader's newest batches. `#count` batches were put into them. */
+  /** Two ring buffers with the last index and the send time of each recent batch. `#count` counts all batches added. */
   readonly #lasts = new Float64Array(KEPT_BATCHES);
   readonly #times = new Float64Array(KEPT_BATCHES);
   #count = 0;
@@ -128,18 +129,18 @@ export class ScribeDelays {
     const oldest = Math.max(0, this.#count - KEPT_BATCHES);
     let at = this.#count - 1;
     while (at > oldest && this.#lasts[at % KEPT_BATCHES]! > durable) at -= 1;
-    // State hashes, data blobs and the like are not timed, and the batch before one may be of any age.
+    // Only batches of proposals are timed. If the reply covers no new timed batch, an older one would give a false delay.
     if (at < 0 || this.#lasts[at % KEPT_BATCHES]! < firstNew) return;
     scribe.delays.record((now - this.#times[at % KEPT_BATCHES]!) * 1000);
   }
 
-  /** The worker leads no more, or anew: its batches may get other places in the log. */
+  /** Forgets the timed batches after a change of role or term, because their indexes may be given to other entries. */
   forget(): void {
     this.#count = 0;
     for (const scribe of this.#scribes.values()) scribe.durable = 0;
   }
 
-  /** Ends an interval. */
+  /** Ends a sampling interval: stores each scribe's median delay, and forgets scribes that have long been silent. */
   sample(): void {
     for (const [key, scribe] of this.#scribes) {
       scribe.medians = [...scribe.medians, scribe.delays.percentile(50)].slice(-KEPT_SAMPLES);
@@ -148,7 +149,7 @@ export class ScribeDelays {
     }
   }
 
-  /** The median delay of each interval in microseconds, the oldest first; 0 without any. */
+  /** Returns a scribe's median delay in each interval, in microseconds, oldest first; 0 for an interval without data. */
   mediansOf(key: PeerKey): readonly number[] {
     return this.#scribes.get(key)?.medians ?? [];
   }

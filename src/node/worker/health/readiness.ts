@@ -1,4 +1,7 @@
-/** Checks a worker every half second, logs outages, and tells why the worker is not ready. */
+/**
+ * Decides whether a worker is ready for clients, for readiness probes and the status. A worker is ready if the cluster
+ * is available, commits make progress, and the worker keeps up with them. Polls twice a second, and also logs outages.
+ */
 
 import { type Clock, systemClock } from '../../../base/clock.ts';
 import { Debounce } from '../../../base/debounce.ts';
@@ -8,13 +11,13 @@ import type { ClusterView } from './cluster-view.ts';
 const POLL_MILLIS = 500;
 /** A worker is not ready if a log entry stays uncommitted or unapplied for this many checks, one every half second. */
 const POLLS_ALLOWED = 4;
-/** Servers start one after the other, and then hold an election. For so many checks, that is no outage. */
+/** During this many first checks, a missing scribe or leader is not logged as an outage: the cluster may be starting. */
 const STARTING_POLLS = 60;
 const WHILE_STARTING: readonly unknown[] = ['UNREACHABLE', 'NO_QUORUM', 'NO_LEADER'];
 
 export type ReadinessInput = ClusterView & {
   readonly applied: number;
-  /** Why the worker's engine could not take a client. */
+  /** Why the worker's engine cannot accept clients; null or absent if it can, or if there is no engine. */
   readonly engineFault?: string | null | undefined;
 };
 
@@ -40,11 +43,12 @@ export class Readiness {
     this.#cancel();
   }
 
-  /** The oldest commit index that is remembered; null after an outage, or at the start. */
+  /** The commit index of up to two seconds ago, which healthy servers should have reached; null if it is not known. */
   get settledIndex(): number | null {
     return this.#seen[0]?.commit ?? null;
   }
 
+  /** Returns why the worker is not ready; null if it is ready. */
   whyNot(): string | null {
     const { unavailableReason, commit, tail, applied, engineFault } = this.#readInput();
     if (unavailableReason !== null) return `${unavailableReason.code}: ${unavailableReason.message}`;
@@ -54,7 +58,9 @@ export class Readiness {
       return applied < commit ? behind(applied, commit) : null;
     if (applied < before.commit) return behind(applied, commit);
     const isStuck = before.tail > commit && before.commit === commit && tail > commit;
-    return isStuck ? `nothing is committed after entry ${commit}: too few scribes store, see their disks` : null;
+    return isStuck
+      ? `nothing is committed after entry ${commit}: too few scribes store new entries; check their disks`
+      : null;
   }
 
   #schedulePoll(): () => void {
@@ -99,7 +105,7 @@ class OutageLog {
   }
 
   #checkScribes({ scribes }: ClusterView, now: number, isEarly: boolean): void {
-    // Neither is it an outage that a scribe was removed, nor that it has not started yet.
+    // Do not report a scribe that was removed from the cluster, or one that may not have started yet.
     const expected = scribes.filter(
       ({ storageUuid, isReached }) => isReached || !isEarly || this.#scribes.has(storageUuid),
     );

@@ -1,4 +1,8 @@
-/** Sets the log's clock by what the scribes tell of theirs, and reports when the two are apart. */
+/**
+ * Keeps the timestamps of log entries close to the real time, even if this worker's clock is wrong. The scribes report
+ * their clocks, and this file derives bounds from them for the `LoggedClock`, which stamps the entries. On the leader,
+ * it raises an alarm if the log's time is far from those clocks.
+ */
 
 import type { Alarms } from '../../../base/alarms/alarms.ts';
 import { WRONG_LOG_TIME } from '../../../base/alarms/kinds.ts';
@@ -14,7 +18,7 @@ export class ScribeClocks implements DriverObserver {
   readonly #clock: Clock;
   readonly #logged: LoggedClock;
   readonly #alarms: Alarms;
-  /** For each linked scribe, its time of day less `Clock.now`. */
+  /** For each connected scribe, its wall clock minus this worker's monotonic clock, in milliseconds. */
   readonly #offsets = new Map<PeerKey, number>();
   #core: WorkerDriver['core'] | null = null;
 
@@ -24,7 +28,7 @@ export class ScribeClocks implements DriverObserver {
     this.#alarms = alarms;
   }
 
-  /** Until now it was not known which scribes vote. */
+  /** Starts setting the bounds. That needs the driver, because only the driver knows which scribes vote. */
   follow(driver: WorkerDriver): void {
     if (this.#logged.isOverridden) return;
     this.#core = driver.core;
@@ -32,12 +36,13 @@ export class ScribeClocks implements DriverObserver {
     this.#decide();
   }
 
+  /** Records the wall clock time that a scribe has reported. */
   heard(from: PeerKey, wallMillis: number): void {
     this.#offsets.set(from, wallMillis - this.#clock.now());
     this.#decide();
   }
 
-  /** The scribe may have been stopped to have its clock set. */
+  /** Forgets a scribe's clock when its link ends, because the clock may be set before the scribe returns. */
   linkDown(from: PeerKey): void {
     this.#offsets.delete(from);
   }

@@ -17,19 +17,19 @@ const forEachStage = <T>(create: (stage: Stage) => T): Readonly<Record<Stage, T>
 
 type Histograms = WorkerStatus['stages'];
 
-/** Sums up the batches between two statuses of one worker. */
+/** Summarises the durations that were recorded between two readings of one worker's histograms. */
 export const stagesBetween = (before: Histograms, after: Histograms): Readonly<Record<Stage, StageSummary>> =>
   forEachStage((stage) => {
-    // Keys that are whole numbers come in rising order.
+    // The keys are integers, so `Object.entries` returns them in ascending order.
     const added = Object.entries(after[stage] ?? {})
       .map(([micros, count]) => ({ micros: Number(micros), count: count - (before[stage]?.[Number(micros)] ?? 0) }))
       .filter(({ count }) => count > 0);
-    const count = added.reduce((sum, it) => sum + it.count, 0);
+    const count = added.reduce((sum, bucket) => sum + bucket.count, 0);
     const percentile = (share: number): number => {
       let left = count * share;
-      for (const it of added) {
-        left -= it.count;
-        if (left <= 0) return it.micros;
+      for (const bucket of added) {
+        left -= bucket.count;
+        if (left <= 0) return bucket.micros;
       }
       return 0;
     };

@@ -1,4 +1,4 @@
-/** Puts together what `status` shows of a worker. Changes nothing. */
+/** Builds the status that `scriptorium status` shows for a worker, from the worker's parts. */
 import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { workerTiming } from '../../../core/timing.ts';
 import type { WorkerIdentity } from '../../../core/types.ts';
@@ -19,7 +19,7 @@ interface Incarnation extends Pick<RunningWorker, 'host'> {
   readonly links: Pick<Links, 'workers' | 'status'>;
 }
 
-/** `current` is null between two incarnations. */
+/** Returns the worker's full status. `current` is null while the worker restarts its state machine. */
 export function statusOf(options: WorkerIncarnationOptions, current: Incarnation | null): WorkerStatus {
   const { machine, readiness, proposals, metrics, access } = options;
   const driver = current?.driver ?? null;
@@ -42,7 +42,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     ...services,
     alarms: allAlarms(options),
     memory: current?.host.memory ?? null,
-    // Until the log names its code, each worker has the initial state of the code that it was started with.
+    // Report no digests until the log names the code. Until then, workers may run different code with different states.
     digests: current?.host.isNamed === true ? current.host.digests : [],
     sessions: current?.host.sessions ?? 0,
     snapshots: current?.jobs?.snapshots.status ?? { lastError: null, failures: 0, logBytes: null },
@@ -83,19 +83,19 @@ const allAlarms = ({ alarms, access }: AlarmSources): readonly Alarm[] => [
   ...(access.security?.credentials?.alarms ?? []),
 ];
 
-/** The part of the status that is cheap enough to be read at every change. */
+/** Returns the part of the status that is cheap enough to be read after every change. */
 export function summaryOf(sources: AlarmSources, current: Incarnation | null) {
   const driver = current?.driver?.isStopped === false ? current.driver : null;
   return {
     clusterView: driver?.clusterView,
-    /** Whether it has applied all that earlier leaders have committed. */
+    /** Whether this worker has applied all entries that earlier leaders committed. */
     isCurrent: driver !== null && driver.appliedTerm === driver.core.term,
     configuration: driver?.core.configuration.configuration,
     alarms: allAlarms(sources),
   };
 }
 
-/** Between two incarnations there is no host, and only the options tell. */
+/** Describes the state machine or engine. During a restart there is no `host`, so only the options are used. */
 function describeMachine(
   machine: WorkerIncarnationOptions['machine'],
   host: StateHost | undefined,

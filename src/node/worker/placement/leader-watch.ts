@@ -1,4 +1,7 @@
-/** Tells `LeaderZone` how the other workers are, and transfers leadership when it says so. */
+/**
+ * Moves the leadership into the preferred zone (the option `leaderZone`). Runs on workers outside that zone. While such
+ * a worker leads, it polls the other workers, and `LeaderZone` in the core decides when to transfer and to whom.
+ */
 
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { systemClock } from '../../../base/clock.ts';
@@ -17,15 +20,15 @@ export function watchLeaderZone(worker: RunningWorker): PeriodicTask {
   const { options, driver, peers, learners, alarms } = worker;
   const { log, leaderZone } = options;
   const preference = new LeaderZone(options);
-  const successor = (it: WorkerStatus): Successor => ({
-    incarnation: it.incarnation,
-    zone: it.zone,
-    leaderZone: it.leaderZone,
+  const successor = (status: WorkerStatus): Successor => ({
+    incarnation: status.incarnation,
+    zone: status.zone,
+    leaderZone: status.leaderZone,
     isFit:
-      it.notReady === null &&
-      computesAlike(worker.host, it) &&
-      !isFull(it.memory) &&
-      isVoteQuorum(driver.core.configuration.configuration, (storageUuid) => reaches(it, storageUuid)),
+      status.notReady === null &&
+      computesAlike(worker.host, status) &&
+      !isFull(status.memory) &&
+      isVoteQuorum(driver.core.configuration.configuration, (storageUuid) => reaches(status, storageUuid)),
   });
   const poll = async (): Promise<void> => {
     const statuses = (await peers.workers(learners())).map(({ status }) => status);
@@ -35,5 +38,5 @@ export function watchLeaderZone(worker: RunningWorker): PeriodicTask {
     log.info({ to, leaderZone }, 'transferring leadership into the preferred zone');
     await worker.transferLeadership(chosen);
   };
-  return periodicJob(alarms, 'it cannot move the lead into the preferred zone', POLL_MILLIS, poll);
+  return periodicJob(alarms, 'the worker cannot move the leadership into the preferred zone', POLL_MILLIS, poll);
 }

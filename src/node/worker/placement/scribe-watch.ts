@@ -1,6 +1,7 @@
 /**
- * Remembers the zone of each scribe, since a dead one no longer tells it. While this worker leads, it also tells
- * `Replacement` how scribes and spares are, and requests the changes that it decides on.
+ * Replaces a dead scribe with a spare. While this worker leads, it polls the scribes and spares, lets `Replacement` in
+ * the core decide, and requests the resulting membership change. On every worker, it also remembers the zone of each
+ * scribe, because a dead scribe can no longer be asked for its zone.
  */
 
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';
@@ -18,7 +19,7 @@ import { reaches, type SpareState, type SparesStatus, zoneOf } from '../../../ne
 import type { RunningWorker } from '../running-worker.ts';
 
 const POLL_MILLIS = 1000;
-/** Zones change only with a restart. A worker that needs no more than them asks at every so many polls. */
+/** A worker that only tracks zones asks the scribes once in this many polls, because zones change only with a restart. */
 const POLLS_FOR_ZONES = 10;
 
 type Answers = readonly PeerAnswer<ScribeStatus>[];
@@ -37,7 +38,9 @@ export class ScribeWatch {
   #zones = new Map<StorageUuid, string | null>();
   #polls = 0;
   #spares: SparesStatus['spares'] = [];
+  /** Why a dead scribe is not being replaced yet; null if no replacement is waiting. */
   #waiting: string | null = null;
+  /** The description and time of the last change that this worker requested; null if there was none. */
   #last: { readonly what: string; readonly at: number } | null = null;
 
   constructor(worker: RunningWorker) {
@@ -46,7 +49,8 @@ export class ScribeWatch {
     this.#addresses = [...new Set(spares)];
     this.#afterMillis = replaceAfterMillis;
     this.#replacement = new Replacement(replaceAfterMillis);
-    this.#task = periodicJob(worker.alarms, 'it cannot watch the scribes and spares', POLL_MILLIS, () => this.#poll());
+    const failure = 'the worker cannot watch the scribes and spares';
+    this.#task = periodicJob(worker.alarms, failure, POLL_MILLIS, () => this.#poll());
   }
 
   get status(): Pick<WorkerStatus, 'scribeZones' | 'spares'> {
@@ -63,6 +67,7 @@ export class ScribeWatch {
     this.#task.stop();
   }
 
+  /** Whether this worker decides on replacements now: it leads, and it has spares. */
   get #decides(): boolean {
     const { driver, signal } = this.#worker;
     return this.#addresses.length > 0 && driver.core.role === 'leader' && !signal.aborted;
@@ -84,7 +89,7 @@ export class ScribeWatch {
     this.#learnZones(scribes);
     if (!decides || !this.#decides) return;
     this.#spares = this.#addresses.map((address) => this.#describe(address, scribes));
-    const hasAllWorkerAnswers = askedWorkers.every((address) => workers.some((it) => it.address === address));
+    const hasAllWorkerAnswers = askedWorkers.every((address) => workers.some((answer) => answer.address === address));
     const seen = { ...this.#observe(scribes, workers), hasAllWorkerAnswers };
     const decision = this.#replacement.observe(seen, systemClock.now());
     const waiting = decision.kind === 'wait' ? decision.why : null;
@@ -100,7 +105,7 @@ export class ScribeWatch {
   }
 
   #describe(address: string, scribes: Answers): SparesStatus['spares'][number] {
-    const status = scribes.find((it) => it.address === address)?.status;
+    const status = scribes.find((answer) => answer.address === address)?.status;
     if (status === undefined) return { address, scribeId: null, zone: null, state: 'unreachable' };
     return { address, scribeId: status.scribeId, zone: zoneOf(status), state: this.#stateOf(status) };
   }
@@ -128,7 +133,9 @@ export class ScribeWatch {
       term: core.term,
       configuration: core.configuration.configuration,
       alive: new Set(members.filter(isAlive)),
-      healthy: new Set(statuses.filter((it) => isIntact(it) && keepsUp(it)).map(({ storageUuid }) => storageUuid)),
+      healthy: new Set(
+        statuses.filter((status) => isIntact(status) && keepsUp(status)).map(({ storageUuid }) => storageUuid),
+      ),
       spareAddresses: this.#addresses,
       spares: scribes
         .filter(({ address, status }) => this.#addresses.includes(address) && this.#stateOf(status) === 'ready')
@@ -137,7 +144,7 @@ export class ScribeWatch {
     };
   }
 
-  /** Does not wait for the change: a spare that fails meanwhile must be noticed. */
+  /** Requests the change without waiting for it. Polling must continue, to notice a spare that fails meanwhile. */
   #request(change: MembershipChange, what: string): void {
     const { members, options } = this.#worker;
     options.log.warn({ change }, what);

@@ -1,26 +1,27 @@
 /**
- * Backpressure: holds proposals back while a service asks for it, in the order in which they came. They are not in the log
- * yet, so one that waits too long is certainly not executed.
+ * Backpressure on the leader. While a service or a lack of disk space blocks new commands, this file holds proposals
+ * back in arrival order. A held proposal is not in the log, so if it times out, it was certainly not executed.
  */
 import type { Clock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { assert } from '../../../core/assert.ts';
 import { EntryWriter } from '../../../wire/batch/entries.ts';
 import type { Outcomes, Proposal } from './proposals.ts';
 
 const MAX_HELD_BYTES = 16 * 1024 * 1024;
-/** What the copy, the timer and the closures of a held proposal take, as measured on Node.js 20. */
+/** Memory that each held proposal needs beyond its bytes, for its copy, timer and closures. Measured on Node.js 20. */
 const OVERHEAD_BYTES = 1500;
-/** A caller may ask for any time, and stays in memory for it even if its link has ended. */
+/** Longest hold. A client may set any deadline, and its proposal stays in memory even after its link has closed. */
 const MAX_HOLD_MILLIS = 60_000;
-/** `Proposal.timeoutMillis` is half of the caller's time. A refusal after this multiple of it still arrives in time. */
+/** A proposal is held for this multiple of `timeoutMillis`: 80% of its caller's time, so the refusal arrives in time. */
 const TIMEOUT_FACTOR = 1.6;
 
 export interface AdmissionParts {
   readonly clock: Clock;
   readonly outcomes: Outcomes;
-  /** Null if commands of so many bytes may pass now, with an out-of-line value of that length or none; else why not. */
+  /** Returns why a proposal of this size must wait; null if it may pass. `outOfLineBytes` is 0 without such a value. */
   admit(bytes: number, outOfLineBytes: number): string | null;
-  /** Such an out-of-line value is not held: all commands would wait behind it, also those that fit. */
+  /** Whether the disks lack room for this out-of-line value. It is then refused, since holding it would block all others. */
   isFullFor(outOfLineBytes: number): boolean;
   propose(proposal: Proposal): void;
 }
@@ -35,7 +36,7 @@ export class Admission {
   readonly #parts: AdmissionParts;
   readonly #held = new Set<Held>();
   #heldBytes = 0;
-  /** Why the first of them waits. */
+  /** Why the oldest held proposal has to wait. */
   #why: string | null = null;
   #isResumeDue = false;
 
@@ -47,6 +48,7 @@ export class Admission {
     return this.#held.size > 0;
   }
 
+  /** Passes the proposal on, holds it back, or refuses it with OVERLOADED. */
   propose(proposal: Proposal): void {
     if (this.#held.size === 0 && this.#admits(proposal)) this.#parts.propose(proposal);
     else if (this.#cannotFit(proposal)) this.#refuse(proposal);
@@ -58,7 +60,7 @@ export class Admission {
     else this.#hold(proposal);
   }
 
-  /** For a service, which may be in the middle of `admit`, or of a step of the driver. */
+  /** Calls `resume` later. A service may ask for this from within `admit` or a driver's step, where resuming is unsafe. */
   resumeSoon(): void {
     if (this.#held.size === 0 || this.#isResumeDue) return;
     this.#isResumeDue = true;
@@ -68,6 +70,7 @@ export class Admission {
     });
   }
 
+  /** Passes held proposals on in arrival order, until one of them still has to wait. */
   resume(): void {
     for (const held of this.#held) {
       const isAdmitted = this.#admits(held.copy);
@@ -91,7 +94,7 @@ export class Admission {
   #hold(original: Proposal): void {
     const millis = Math.min(TIMEOUT_FACTOR * original.timeoutMillis, MAX_HOLD_MILLIS);
     const cancelTimeout = this.#parts.clock.setTimer(millis, () => {
-      this.resume(); // so that the refusal has the present reason
+      this.resume(); // try once more, which also brings the reason for a refusal up to date
       if (!this.#held.has(held)) return;
       this.#remove(held);
       this.#refuse(original);
@@ -103,9 +106,11 @@ export class Admission {
   }
 
   #remove(held: Held): void {
+    assert(this.#held.has(held), 'a held proposal is released only once');
     held.cancelTimeout();
     this.#held.delete(held);
     this.#heldBytes -= bytesOf(held.copy);
+    assert(this.#held.size > 0 || this.#heldBytes === 0, 'no bytes are counted when no proposal is held');
   }
 
   #refuse(proposal: Proposal, why = this.#why): void {
@@ -115,7 +120,7 @@ export class Admission {
 
 const bytesOf = ({ bytes, outOfLineValue }: Proposal): number => bytes + (outOfLineValue?.length ?? 0);
 
-/** The memory of a proposal's entries is only lent. */
+/** Copies a proposal with its bytes, because the caller may reuse their memory once `propose` has returned. */
 function copyOf(proposal: Proposal): Proposal {
   const writer = new EntryWriter(proposal.bytes);
   proposal.write(writer);

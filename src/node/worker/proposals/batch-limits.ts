@@ -1,4 +1,4 @@
-/** Limits of the batches into which a leader puts proposals. `scriptorium tune` measures other values than the defaults. */
+/** Defaults and bounds for the size and number of a leader's batches. */
 import { availableParallelism } from 'node:os';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { ProposalLimits } from './proposals.ts';
@@ -7,14 +7,15 @@ import type { ProposalLimits } from './proposals.ts';
 export interface BatchLimits {
   /**
    * Size in bytes up to which a leader puts waiting commands into one batch of the log: 4 KiB to 1 MiB. Commands that
-   * were proposed together stay together, also beyond this size.
-   * @defaultValue 1/3 of the bytes without an answer (1/2 with fewer than three processors), but at least 128 KiB
+   * were proposed together stay in one batch, even beyond this size.
+   * @defaultValue 1/3 of the size of all unanswered commands (1/2 with fewer than three processors), at least 128 KiB
    */
   readonly maxBatchBytes?: number | undefined;
   /**
-   * Number of batches that a leader has on their way to the scribes at a time: 1 to 64. Beyond 8, only batches of
-   * `maxBatchBytes`, or by default of 128 KiB and more, leave. So a slow disk gets many, and a fast one gets no
-   * needlessly small ones. Once batches have grown to 1 MiB, only full ones leave while others are on their way.
+   * Maximum number of batches that a leader has sent and that are not yet committed: 1 to 64. With 8 or more in flight,
+   * a further batch is sent only if it has reached `maxBatchBytes`, or 128 KiB by default. This keeps a slow disk busy
+   * without sending a fast disk needlessly small batches. If the load has grown batches to 1 MiB, a batch that is not
+   * full waits until no other is in flight.
    * @defaultValue 32 batches
    */
   readonly maxBatchesInFlight?: number | undefined;
@@ -24,10 +25,10 @@ export const BATCH_BYTES = { min: 4 * 1024, max: 1024 * 1024, default: 128 * 102
 export const BATCHES_IN_FLIGHT = { min: 1, max: 64, default: 32 };
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
 
-/** The leader, the scribes and the state machine can each work on a batch, if there is a processor for each. */
+/** How many batches are worked on at once: one each by leader, scribes and state machine, given enough processors. */
 const stagesOn = (processors: number): number => (processors >= 3 ? 3 : 2);
 
-/** Throws BAD_OPTION if a limit is out of bounds. */
+/** Fills in the defaults of the given limits. Throws BAD_OPTION if a limit is out of bounds. */
 export const proposalLimits = (
   { maxBatchBytes, maxBatchesInFlight }: BatchLimits,
   processors = availableParallelism(),

@@ -1,30 +1,32 @@
 /**
- * Reuses the memory of a leader's batches. Three things read a batch: the state machine's host until it is applied, the
- * core until it leaves the log's window, and a link until the kernel has taken it. A buffer is reused only after all
- * three. In every other case it is left to the garbage collector.
+ * Pools the buffers of a leader's batches, to save an allocation for each batch. A buffer may be reused only when all
+ * three of its readers are done: the state machine has applied the batch, the core has dropped it from its window of
+ * recent log entries, and every link has passed it to the operating system. In any doubt, the buffer is left to the
+ * garbage collector instead.
  */
 import { BufferPool } from '../../../base/buffer-pool.ts';
+import { assert } from '../../../core/assert.ts';
 import type { Index } from '../../../core/types.ts';
 
-/** The size of the log's window, which fills and empties again whenever a follower stalls. */
+/** Limit of the pool. It equals the core's window of the log, which fills and empties whenever a follower stalls. */
 const MAX_IDLE_BYTES = 32 * 1024 * 1024;
-/** A buffer may be twice as large as its batch. More than the window's buffers pile up only if a link is never idle. */
+/** Limit for buffers that await reuse. It covers a full window, because a buffer may be twice as large as its batch. */
 const MAX_WAITING_BYTES = 2 * MAX_IDLE_BYTES;
 /** Smaller buffers are not pooled. */
 const MIN_WAITING_BYTES = 4096;
 
 /** The buffer of one batch. */
 export interface BatchBuffer {
-  /** Replaces the buffer. The old one may be read until anything else is allocated. */
+  /** Returns a new buffer for the batch. The previous buffer stays readable only until the next allocation. */
   allocate(bytes: number): Buffer;
-  /** The batch, which ends at `last`, is applied. */
+  /** Records that the batch, whose last index is `last`, is applied. */
   applied(last: Index): void;
 }
 
 export class BatchMemory {
   readonly #pool = new BufferPool(MAX_IDLE_BYTES);
   readonly #isAllSent: () => boolean;
-  /** Buffers of applied batches, oldest first. Replaced when none that exists may be reused. */
+  /** Buffers of applied batches that await reuse, oldest first. `linkEnded` replaces the array to disown all buffers. */
   #waiting: { readonly last: Index; readonly buffer: Buffer }[] = [];
   #waitingBytes = 0;
 
@@ -36,14 +38,18 @@ export class BatchMemory {
   forBatch(): BatchBuffer {
     const waiting = this.#waiting;
     let buffer: Buffer | null = null;
+    let isApplied = false;
     return {
       allocate: (bytes) => {
+        assert(!isApplied, 'an applied batch does not grow');
         const old = buffer;
         buffer = this.#pool.take(bytes);
         if (old !== null) this.#pool.give(old);
         return buffer;
       },
       applied: (last) => {
+        assert(!isApplied, "a batch's buffer is returned only once");
+        isApplied = true;
         if (buffer === null || buffer.length < MIN_WAITING_BYTES || waiting !== this.#waiting) return;
         waiting.push({ last, buffer });
         this.#waitingBytes += buffer.length;
@@ -52,14 +58,14 @@ export class BatchMemory {
     };
   }
 
-  /** The core's log holds nothing up to `base` any more. */
+  /** Returns to the pool the buffers of batches up to the index `base`, which the core has dropped from its log. */
   reclaim(base: Index): void {
     const waiting = this.#waiting;
     if (waiting.length === 0 || waiting[0]!.last > base || !this.#isAllSent()) return;
     while (waiting.length > 0 && waiting[0]!.last <= base) this.#pool.give(this.#takeOldest());
   }
 
-  /** A link has ended or was replaced. It may still send what it has queued, so no batch until now is reused. */
+  /** Gives up the buffers of all existing batches. A link that has ended or was replaced may still be sending them. */
   linkEnded(): void {
     this.#waiting = [];
     this.#waitingBytes = 0;
@@ -68,6 +74,7 @@ export class BatchMemory {
   #takeOldest(): Buffer {
     const { buffer } = this.#waiting.shift()!;
     this.#waitingBytes -= buffer.length;
+    assert(this.#waitingBytes >= 0, 'every waiting buffer is counted');
     return buffer;
   }
 }

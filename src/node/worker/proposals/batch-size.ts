@@ -1,15 +1,15 @@
 /** Chooses how large a leader's next batches may become. Under a heavy load, larger batches cost less for each command. */
 import { MAX_BATCH_RESULTS_BYTES } from '../../../core/limits.ts';
 
-/** A batch grows only while its results are expected to stay below this size. Beyond four times as much, they are dropped. */
+/** A batch grows only while its expected results stay below this size. The margin matters: excess results are dropped. */
 const RESULTS_BYTES = MAX_BATCH_RESULTS_BYTES / 4;
 
 export interface BatchSizes {
   /** Size in bytes up to which a batch may always grow. A batch of this size is worth its own write to the disk. */
   readonly baseBatchBytes: number;
-  /** Size in bytes up to which it may grow under a heavy load. A larger proposal gets a batch of its own. */
+  /** Size in bytes up to which a batch may grow under a heavy load. A larger proposal gets a batch of its own. */
   readonly maxBatchBytes: number;
-  /** Number of batches that can be worked on at the same time. The load is spread over at least so many. */
+  /** Number of batches that can be worked on at the same time. The load is split into at least this many batches. */
   readonly stages: number;
 }
 
@@ -19,7 +19,7 @@ export class BatchSize {
   /** Bytes of results for each byte of commands, in the last batch that was applied. */
   #resultsRatio = Number.POSITIVE_INFINITY;
 
-  /** `sizes` may change at any time. */
+  /** The fields of `sizes` may change at any time, so they are read at each use. */
   constructor(sizes: BatchSizes) {
     this.#sizes = sizes;
   }
@@ -36,7 +36,7 @@ export class BatchSize {
     return maxBatchBytes > baseBatchBytes && this.limitBytes === maxBatchBytes;
   }
 
-  /** `bytes`: size of all proposals that have no answer yet. */
+  /** Records the current load: `bytes` is the size of all proposals that have no answer yet. */
   loaded(bytes: number): void {
     this.#loadBytes = bytes;
   }

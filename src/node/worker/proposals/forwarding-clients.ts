@@ -1,6 +1,6 @@
 /**
- * Connections over which a worker forwards proposals to the leader. A connection to a former leader stays open until
- * its calls are answered. Retrying a call at the new leader might execute its command twice.
+ * Connections over which a worker forwards its own program's proposals to the leader. A connection to a former leader
+ * stays open until its calls are answered, because retrying a call at the new leader might execute its command twice.
  */
 
 import type { Access } from '../../../net/security.ts';

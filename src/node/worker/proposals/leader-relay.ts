@@ -1,6 +1,6 @@
 /**
- * The connection over which a worker passes requests on for clients that cannot reach the leader. It repeats nothing: a
- * client's session travels inside its entries, so the client itself may send them again by any way (decision 0070).
+ * The connection over which a worker relays requests for clients that cannot reach the leader. The relay never retries.
+ * Each entry carries its client's session, so the client itself can safely resend it by any route (decision 0070).
  */
 import { setStallAwareTimeout, systemClock } from '../../../base/clock.ts';
 import { callerKey } from '../../../net/links/client-limits.ts';
@@ -18,7 +18,7 @@ export class LeaderRelay {
     this.#access = access;
   }
 
-  /** Null while the connection is being opened: no request waits for a leader that may be gone. */
+  /** Returns the open connection to `address`. Otherwise starts to dial and returns null, so that no request waits. */
   to(address: string): Connection | null {
     if (this.#connection?.address === address && this.#connection.isOpen) return this.#connection;
     if (!this.#closed && this.#dialling?.address !== address) void this.#dial(address);
@@ -30,7 +30,7 @@ export class LeaderRelay {
     this.#leave();
   }
 
-  /** A former leader may still answer what it was sent. */
+  /** Gives up the current connection. It closes only when idle, because a former leader may still answer its requests. */
   #leave(): void {
     this.#dialling?.controller.abort();
     this.#dialling = null;

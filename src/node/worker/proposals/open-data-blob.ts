@@ -1,33 +1,42 @@
 /**
- * Gives out-of-line values their places. They follow each other in one data blob, until that is large or old enough, or the leadership ends. The
- * out-of-line values of one batch of commands lie in one data blob, so no command names a data blob that the log has closed before it.
+ * Assigns each out-of-line value its place in a data blob, on the leader. Values are laid one after another into the
+ * open data blob, until it is large or old enough, or the leadership ends. All values of one batch of commands go into
+ * the same data blob. So a command never refers to a data blob that an earlier log entry has closed.
  */
+import { assert } from '../../../core/assert.ts';
 import type { DataBlobRange, Index } from '../../../core/types.ts';
 import { MAX_DATA_BLOB_BYTES } from '../../../wire/data-blob.ts';
 
-/** When a data blob of out-of-line values is closed. Until then it is neither deleted nor archived. */
+/** Limits at which a data blob of out-of-line values is closed. An open data blob is neither deleted nor archived. */
 export interface DataBlobLimits {
-  /** At so many bytes, and at 32 MiB at the latest. */
+  /** Close the data blob when it has this many bytes. Values above 32 MiB count as 32 MiB. */
   readonly dataBlobBytes: number;
-  /** So many milliseconds after its first out-of-line value. */
+  /** Close the data blob this many milliseconds after its first out-of-line value. */
   readonly dataBlobMillis: number;
 }
 
 export class OpenDataBlob {
-  /** By the leader's monotonic clock; infinite if no data blob is open. */
+  /** When the open data blob is due to be closed, on the leader's monotonic clock; infinite if none is open. */
   closesAt = Number.POSITIVE_INFINITY;
+  /** Id of the open data blob, which is the log index of its first value; 0 if none is open. */
   #id = 0;
   #bytes = 0;
 
-  /** Call this before the first out-of-line value of a batch of commands, which begins at the entry `index`. */
+  /**
+   * Opens a new data blob, unless the open one is within its limits. Call this before the first out-of-line value of
+   * each batch of commands. `index` is the log index that this value gets.
+   */
   begin(index: Index, now: number, { dataBlobBytes, dataBlobMillis }: DataBlobLimits): void {
+    assert(index > 0, 'the id of a data blob is never 0, which stands for no data blob');
     if (this.#id !== 0 && this.#bytes < Math.min(dataBlobBytes, MAX_DATA_BLOB_BYTES / 2) && now < this.closesAt) return;
     this.#id = index;
     this.#bytes = 0;
     this.closesAt = now + dataBlobMillis;
   }
 
+  /** Reserves the next `length` bytes of the open data blob. */
   take(length: number): DataBlobRange {
+    assert(this.#id !== 0, 'out-of-line values are placed only in an open data blob');
     this.#bytes += length;
     return { dataBlob: this.#id, offset: this.#bytes - length, length };
   }

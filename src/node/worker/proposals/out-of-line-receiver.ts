@@ -1,22 +1,27 @@
-/** Collects and checks the pieces of the out-of-line values that come over one link. A value of one piece is not copied. */
+/**
+ * Collects and checks the pieces in which a client sends an out-of-line value; there is one receiver for each link. The
+ * memory for unfinished values is bounded across all links. At the bound, one unfinished value is dropped, and its
+ * proposal fails with OVERLOADED. A value that consists of a single piece is not copied.
+ */
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { assert } from '../../../core/assert.ts';
 import { MAX_OUT_OF_LINE_BYTES } from '../../../core/limits.ts';
 import { OUT_OF_LINE_PIECE_BYTES, type OutOfLineValue } from '../../../wire/batch/bulk.ts';
 import { blocksIn, checked, pieceIn } from '../../../wire/blob.ts';
 import { badFrame } from '../../../wire/byte-reader.ts';
 
-/** Pieces of unfinished out-of-line values, on all links of a process. */
+/** Maximum number of pieces of unfinished values, over all links of this thread. */
 const MAX_HELD_PIECES = 128;
-/** At that bound, an out-of-line value that has taken so long makes way. */
+/** At that maximum, the oldest unfinished value is dropped if it is older than this. Otherwise the newest is dropped. */
 const SLOW_MILLIS = 5000;
 
 let heldPieces = 0;
-/** When each has begun, the oldest first. */
+/** The receivers with an unfinished value, each with the time of its first piece, oldest first. */
 const receiving = new Map<OutOfLineReceiver, number>();
 
 export class OutOfLineReceiver {
-  /** Fewer than `#count` if the out-of-line value has had to make way. */
+  /** The pieces of the unfinished value. Empty if the value was dropped, while `#count` keeps counting its pieces. */
   #pieces: Uint8Array[] = [];
   #count = 0;
 
@@ -34,7 +39,7 @@ export class OutOfLineReceiver {
     (now - since > SLOW_MILLIS ? oldest : [...receiving.keys()].at(-1)!).release();
   }
 
-  /** Returns the out-of-line value, or OVERLOADED if it has had to make way. Throws BAD_FRAME. */
+  /** Takes the last piece. Returns the whole value, or an OVERLOADED error if it was dropped. Throws BAD_FRAME. */
   finish(length: number, last: Uint8Array): OutOfLineValue | ScriptoriumError {
     const pieces = [...this.#pieces, last];
     const count = this.#count;
@@ -49,6 +54,7 @@ export class OutOfLineReceiver {
   release(): void {
     receiving.delete(this);
     heldPieces -= this.#pieces.length;
+    assert(heldPieces >= 0, 'every held piece of an out-of-line value is counted');
     this.#pieces = [];
   }
 }

@@ -1,23 +1,27 @@
 /**
- * Credit-based flow control for out-of-line values. No snapshot frees their space. If they filled the disks, the log could not even take the
- * command that deletes some. So a leader admits only as many bytes as a quorum of scribes has said that it has room for.
+ * Keeps out-of-line values from filling the scribes' disks. A snapshot does not free the space of these values. On full
+ * disks, the log could not even take the command that deletes some of them. So the leader uses credit-based flow
+ * control: it asks each scribe for its free space, and admits only as many bytes as a quorum has room for.
  */
 import { systemClock } from '../../../base/clock.ts';
 import type { BlobHolder } from '../../../net/rpc/blobs.ts';
 import { ask } from '../../../net/rpc/peers.ts';
 
-/** While out-of-line values come, each scribe is asked after this time, and when half of its credit is used. Others may fill its disk too. */
+/** While values arrive, a scribe is asked again after this time, or sooner if half of its credit is used. */
 const ASK_MILLIS = 250;
-/** An out-of-line value takes this much more than its length at most: it is filled up, and so are the journal's blocks. */
+/** Most disk space that a value takes beyond its length, because the value and the journal's blocks are padded. */
 const OVERHEAD_BYTES = 12 * 1024;
 
+/** How many bytes one scribe has room for. */
 interface Credit {
-  /** In terms of `#admittedBytes`. */
+  /** The scribe has room until `#admittedBytes` reaches this value. */
   limit: number;
+  /** The scribe is asked again when `#admittedBytes` exceeds this value. */
   renewAt: number;
+  /** When the scribe was last asked, on the monotonic clock. */
   askedAt: number;
   isAsking: boolean;
-  /** The last answer. */
+  /** The free space in the scribe's last answer; absent before its first answer. */
   spaceBytes?: number;
 }
 
@@ -25,9 +29,9 @@ export interface OutOfLineSpaceParts {
   voters(): { readonly scribes: readonly BlobHolder[]; readonly quorum: number };
   /** Bytes that were admitted, and may not be on the disks yet. */
   pendingBytes(): number;
-  /** There may be room for an out-of-line value that was refused. */
+  /** Called when there may be room now for a value that `admit` has refused. */
   changed(): void;
-  /** A scribe has too little room. A snapshot may make some. */
+  /** Called when a scribe has too little room. A snapshot may free some, by letting the scribe drop its log. */
   short(): void;
 }
 
@@ -41,7 +45,7 @@ export class OutOfLineSpace {
     this.#parts = parts;
   }
 
-  /** Null if an out-of-line value of this length may enter the log now; else why not. */
+  /** Takes credit for a value of this length and returns null. If there is too little credit, returns the reason. */
   admit(length: number): string | null {
     const bytes = length + OVERHEAD_BYTES;
     const { scribes, quorum } = this.#parts.voters();
@@ -57,7 +61,7 @@ export class OutOfLineSpace {
     return `too few scribes have said that they have room for ${length} more bytes (delete data, or enlarge their disks)`;
   }
 
-  /** Whether the scribes have said that this does not fit. Otherwise an out-of-line value only waits for their answers. */
+  /** Whether the scribes have reported too little room for this value. If not, a refused value only awaits new credit. */
   isFullFor(length: number): boolean {
     const { scribes, quorum } = this.#parts.voters();
     const mayFit = (scribe: BlobHolder) =>
@@ -65,7 +69,7 @@ export class OutOfLineSpace {
     return scribes.filter(mayFit).length < quorum;
   }
 
-  /** So that the first out-of-line value need not wait. */
+  /** Asks the scribes for credit in advance, so that the first out-of-line value need not wait. */
   prepare(): void {
     for (const scribe of this.#parts.voters().scribes) this.#renewed(scribe, 0);
   }
@@ -75,6 +79,7 @@ export class OutOfLineSpace {
     this.#cancelRetry = () => {};
   }
 
+  /** Returns the scribe's current credit, and asks for new credit in the background if that is due. */
   #renewed(scribe: BlobHolder, bytes: number): Credit {
     const credit: Credit = this.#credits.get(scribe) ?? { limit: 0, renewAt: 0, askedAt: -Infinity, isAsking: false };
     const now = systemClock.now();

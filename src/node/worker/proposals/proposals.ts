@@ -1,9 +1,19 @@
 /**
- * Tracks a leader's proposals from arrival to result. Every proposal gets exactly one result. A proposal is reported as
- * *not executed* only if it was never appended, or if another entry was committed in its place.
+ * Forms a leader's proposals into batches, and tracks each proposal until it has its result. The driver (../driver.ts)
+ * makes all calls. A batch goes through these stages:
+ * 1. Forming: it collects proposals, and has no log index yet.
+ * 2. Uncommitted: it was sealed, which means encoded with its index and term, and appended to the log.
+ * 3. Committed: it waits for the state machine's results.
+ * An uncommitted batch that is truncated from this worker's log is displaced. A later leader may still commit it.
+ *
+ * Out-of-line values are logged first, in pieces, as bulk batches: batches whose content only the scribes need.
+ *
+ * Every proposal gets exactly one result. A proposal is reported as *not executed* only if it was never appended, or if
+ * another entry was committed in its place.
  */
 import type { Clock } from '../../../base/clock.ts';
 import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
+import { assert } from '../../../core/assert.ts';
 import { type Batch, type BulkKind, type DataBlobRange, type Index, lastIndex } from '../../../core/types.ts';
 import {
   BATCH_HEADROOM_BYTES,
@@ -20,13 +30,13 @@ import type { BatchBuffer, BatchMemory } from './batch-memory.ts';
 import { BatchSize, type BatchSizes } from './batch-size.ts';
 import { type DataBlobLimits, OpenDataBlob } from './open-data-blob.ts';
 
-/** With so many batches on their way, the next one leaves only when it has the usual size, or when one of them is committed. */
+/** With this many batches in flight, the next one waits until it has `baseBatchBytes` or one of them is committed. */
 const MAX_SMALL_BATCHES = 8;
 
 /** Synthetic load may take this part of the queue. The rest is kept for commands. */
 const SYNTHETIC_SHARE = 1 / 2;
 
-/** Commands share a batch until their out-of-line values have so many bytes. The first command waits for the values of all. */
+/** A batch takes no more commands once their out-of-line values have this size. Each command waits for all the values. */
 const ENOUGH_OUT_OF_LINE_BYTES = 1024 * 1024;
 
 export type Settlement =
@@ -34,7 +44,9 @@ export type Settlement =
   | { readonly kind: 'applied'; readonly firstIndex: Index; readonly results: Uint8Array }
   | { readonly kind: 'failed'; readonly error: ScriptoriumError };
 
+/** One or more commands of one caller. They enter the log together, as consecutive entries. */
 export interface Proposal {
+  /** Number of entries. */
   readonly count: number;
   /** Size of the encoded entries, in bytes. */
   readonly bytes: number;
@@ -42,7 +54,7 @@ export interface Proposal {
   readonly evenIfFull: boolean;
   /** True if no state machine is to see the entries. */
   readonly isSynthetic?: boolean;
-  /** The out-of-line value of its one entry. Its memory is lent like that of the entry. */
+  /** The out-of-line value of the proposal's only entry. Its memory is valid only while `propose` runs. */
   readonly outOfLineValue?: OutOfLineValue | undefined;
   /** True once its caller has given up. */
   readonly isWithdrawn?: boolean;
@@ -79,23 +91,26 @@ export class Outcomes {
 interface Bulk {
   readonly content: Uint8Array;
   readonly buffer: BatchBuffer | undefined;
-  /** Set for the first piece of an out-of-line value: is told where that begins. */
+  /** Called with the place of this piece in its data blob. Only the first piece of an out-of-line value has it. */
   placed?(place: DataBlobRange): void;
 }
 
+/** A batch that is still collecting proposals, or waiting to be appended. */
 interface Forming {
-  /** The pieces of out-of-line values that are still to be logged, before the commands. */
+  /** The pieces of out-of-line values that must still be logged before this batch. */
   readonly pieces: Bulk[];
   outOfLineBytes: number;
-  /** True once its first piece is in the log. */
+  /** True once the first piece is in the log. The batch then takes no more proposals. */
   isBegun: boolean;
   readonly isSynthetic: boolean;
   readonly writer: EntryWriter;
   readonly buffer: BatchBuffer | undefined;
   readonly proposals: Proposal[];
+  /** When the first proposal arrived, on the monotonic clock. */
   readonly since: number;
 }
 
+/** A sealed batch whose proposals have no result yet. Times are on the monotonic clock. */
 interface InFlight {
   readonly batch: Batch;
   readonly buffer: BatchBuffer | undefined;
@@ -105,14 +120,14 @@ interface InFlight {
 }
 
 export class Proposals {
-  /** Those of the service that takes the out-of-line values. */
+  /** When to close a data blob. The service that accepts out-of-line values sets these limits. */
   dataBlobLimits: DataBlobLimits = { dataBlobBytes: 0, dataBlobMillis: 0 };
   readonly #dataBlob = new OpenDataBlob();
   readonly #limits: ProposalLimits;
   readonly #outcomes: Outcomes;
   readonly #size: BatchSize;
   readonly #memory: BatchMemory | undefined;
-  /** Commands come before all synthetic load, so that a benchmark holds them up as little as it can. */
+  /** Forming batches, in the order of appending. Commands go before synthetic load, so a benchmark hardly delays them. */
   #forming: Forming[] = [];
   #queuedBytes = 0;
   /** Size of the newest proposal. */
@@ -123,6 +138,7 @@ export class Proposals {
   #uncommitted: InFlight[] = [];
   /** Batches that were truncated from this worker's log. Another leader may still commit them. */
   #displaced: InFlight[] = [];
+  /** Batches of this worker that are committed but not yet applied, in log order. */
   #committed: InFlight[] = [];
 
   constructor(limits: ProposalLimits, outcomes = new Outcomes(), memory?: BatchMemory) {
@@ -136,17 +152,17 @@ export class Proposals {
     return this.#uncommitted.length;
   }
 
-  /** Size of all that waits, or is not committed yet. */
+  /** Size of all proposals that are queued or uncommitted. */
   get pendingBytes(): number {
     return this.#queuedBytes + bytesOf(this.#uncommitted);
   }
 
-  /** When the open data blob is due to be closed; infinite while it cannot be. */
+  /** When the open data blob is due to be closed. Infinite if none is open, or a batch's values are partly logged. */
   get dataBlobClosesAt(): number {
     return this.#forming[0]?.isBegun === true ? Number.POSITIVE_INFINITY : this.#dataBlob.closesAt;
   }
 
-  /** True if a command could leave at once, were it not for synthetic load. */
+  /** True if a new command could be appended at once. Synthetic load does not count against the limit of batches. */
   get hasSpaceForCommand(): boolean {
     if (this.#forming[0]?.isSynthetic === false) return false;
     const { maxBatchesInFlight: max } = this.#limits;
@@ -173,8 +189,11 @@ export class Proposals {
     return this.uncommitted >= MAX_SMALL_BATCHES && this.#queuedBytes < this.#limits.baseBatchBytes;
   }
 
+  /** Copies the proposal into a forming batch. Fails it with OVERLOADED if the queue is full. */
   add(proposal: Proposal, clock: Pick<Clock, 'now'>): void {
     const { outOfLineValue, isSynthetic = false } = proposal;
+    assert(outOfLineValue === undefined || proposal.count === 1, 'an out-of-line value belongs to exactly one entry');
+    assert(outOfLineValue === undefined || !isSynthetic, 'synthetic load has no out-of-line value');
     const bytes = proposal.bytes + (outOfLineValue === undefined ? 0 : PLACE_BYTES);
     const bound = this.#limits.maxQueuedBytes * (isSynthetic ? SYNTHETIC_SHARE : 1);
     if (this.#queuedBytes + bytes + (outOfLineValue?.length ?? 0) > bound) {
@@ -201,7 +220,10 @@ export class Proposals {
       this.#forming.splice(end, 0, forming);
     }
     const offset = forming.writer.byteLength;
+    const countBefore = forming.writer.count;
     proposal.write(forming.writer);
+    // Results and indexes are later divided among the proposals by their counts.
+    assert(forming.writer.count === countBefore + proposal.count, 'a proposal writes as many entries as it declares');
     if (outOfLineValue !== undefined) this.#addOutOfLineValue(forming, outOfLineValue, forming.writer.addPlace(offset));
     forming.proposals.push(proposal);
     this.#queuedBytes += bytes;
@@ -228,8 +250,9 @@ export class Proposals {
     return { content, buffer };
   }
 
-  /** The batch that closes the open data blob. The caller must append it, as it must that of `sealPlan`. */
+  /** Returns an empty bulk batch that closes the open data blob. The caller must append it. */
   sealDataBlob(at: BatchPlace, now: number): Batch {
+    assert(this.#forming[0]?.isBegun !== true, 'a data blob stays open until the commands that refer to it are logged');
     this.#dataBlob.close();
     return this.#sealBulk(
       'outOfLineValue',
@@ -240,12 +263,15 @@ export class Proposals {
     );
   }
 
+  /** Returns a bulk batch with a plan, from which the scribes assemble a data blob. The caller must append it. */
   sealPlan(dataBlob: number, plan: Uint8Array, settle: Proposal['settle'], at: BatchPlace, now: number): Batch {
     const proposal = { count: 1, bytes: 0, evenIfFull: true, timeoutMillis: 0, write() {}, settle };
     return this.#sealBulk('plan', at, { dataBlob, offset: 0, length: plan.length }, this.#copy(plan), now, [proposal]);
   }
 
+  /** Returns a bulk batch with the next piece of an out-of-line value, and gives that piece its place in the data blob. */
   #sealPiece(forming: Forming, at: BatchPlace, now: number): Batch {
+    assert(!forming.isSynthetic, 'only a batch of commands has pieces of out-of-line values');
     if (!forming.isBegun) this.#dataBlob.begin(at.firstIndex, now, this.dataBlobLimits);
     forming.isBegun = true;
     const bulk = forming.pieces.shift()!;
@@ -270,17 +296,25 @@ export class Proposals {
     return batch;
   }
 
-  /** This worker has ceased to lead. The next leader's first entry closes the data blob, so no later command may name it. */
+  /**
+   * Handles the loss of leadership. The next leader's first entry closes the open data blob, and no later command may
+   * refer to it. So if a forming batch has already logged values there, the queued proposals are refused.
+   */
   resign(error: () => ScriptoriumError): void {
     this.#dataBlob.close();
     if (this.#forming[0]?.isBegun === true) this.refuseForming(error);
   }
 
-  /** Complete the oldest batch of queued proposals and give it its log index. The caller must then append the batch. */
+  /**
+   * Returns the next batch to append, with the given log position; the caller must append it. That is the oldest forming
+   * batch, or the next piece of its out-of-line values if any are left.
+   */
   seal(term: number, firstIndex: Index, timestampMillis: number, now: number): { batch: Batch; queuedSince: number } {
-    const first = this.#forming[0] as Forming;
+    const first = this.#forming[0];
+    assert(first !== undefined, 'a batch is sealed only if proposals are queued');
     if (first.pieces.length > 0)
       return { batch: this.#sealPiece(first, { term, firstIndex, timestampMillis }, now), queuedSince: first.since };
+    assert(first.outOfLineBytes === 0 || first.isBegun, 'out-of-line values are logged before their commands');
     const { isSynthetic, writer, buffer, proposals, since } = this.#forming.shift() as Forming;
     this.#typicalBytes = Math.min(writer.byteLength, this.#size.limitBytes);
     this.#queuedBytes -= writer.byteLength;
@@ -295,7 +329,7 @@ export class Proposals {
     return { batch, queuedSince: since };
   }
 
-  /** A later leader may still commit the truncated batches, so their proposals wait until the outcome is known. */
+  /** Marks the batches from the index `from` on as displaced. Their proposals wait, since a leader may still commit them. */
   truncated(from: Index): void {
     this.#displaced.push(...this.#uncommitted.filter(({ batch }) => batch.firstIndex >= from));
     this.#uncommitted = this.#uncommitted.filter(({ batch }) => batch.firstIndex < from);
@@ -321,6 +355,11 @@ export class Proposals {
     if (this.#displaced.length > 0) this.#displaced = this.#displaced.filter(decide);
     if (found === null) return null;
     const own: InFlight = found;
+    const previous = this.#committed.at(-1);
+    assert(
+      previous === undefined || previous.batch.firstIndex < batch.firstIndex,
+      'batches are committed in log order',
+    );
     own.committedAt = now;
     this.#committed.push(own);
     return own.encodedAt;
@@ -334,7 +373,10 @@ export class Proposals {
     return false;
   }
 
-  /** Hands out the results. Returns the time at which the batch was committed, or null if another worker created it. */
+  /**
+   * Gives the proposals of an applied batch their results. Returns the time at which the batch was committed, or null
+   * if another worker created the batch.
+   */
   applied(batch: Batch, answered: Uint8Array | null): number | null {
     const entry = this.#committed[0];
     if (entry === undefined || !isSame(entry.batch, batch)) return null;
@@ -346,6 +388,7 @@ export class Proposals {
     if (batch.place === undefined) this.#size.applied(batch.bytes.length, results.length);
     let firstIndex = batch.firstIndex;
     const parts = entry.proposals.length === 1 ? [results] : splitResults(results, entry.proposals);
+    assert(parts.length === entry.proposals.length, 'each proposal of a batch gets its own results');
     this.#outcomes.applied += parts.length;
     for (let position = 0; position < parts.length; position += 1) {
       const proposal = entry.proposals[position] as Proposal;
@@ -355,7 +398,7 @@ export class Proposals {
     return entry.committedAt;
   }
 
-  /** Refuse all proposals that are not in the log yet. They are reported as not executed. */
+  /** Refuses all proposals that are not in the log yet. They are reported as not executed. */
   refuseForming(error: () => ScriptoriumError): void {
     const forming = this.#forming;
     this.#forming = []; // clear the list first: a refused caller may propose again at once
@@ -363,9 +406,13 @@ export class Proposals {
     for (const { proposals } of forming) this.#outcomes.failAll(proposals, error());
   }
 
-  /** Keeps what was given up during an election out of the log. Its bytes lie among those of others, who propose again. */
+  /**
+   * Keeps proposals out of the log if their callers gave up during an election. A single proposal cannot be cut out of
+   * its batch, so all queued proposals are refused, and the remaining callers propose again.
+   */
   dropWithdrawn(error: () => ScriptoriumError): void {
-    if (this.#forming.some(({ proposals }) => proposals.some((one) => one.isWithdrawn))) this.refuseForming(error);
+    const hasWithdrawn = this.#forming.some(({ proposals }) => proposals.some(({ isWithdrawn }) => isWithdrawn));
+    if (hasWithdrawn) this.refuseForming(error);
   }
 
   /** Fails all proposals, because this worker can commit nothing more. Those in the log may still take effect. */

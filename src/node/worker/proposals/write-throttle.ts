@@ -1,16 +1,20 @@
-/** Slows down a leader's writes. While it has a snapshot taken, the log must not grow faster than it can be shortened. */
+/**
+ * Limits the rate at which a leader appends. The snapshot scheduler sets a limit when the log grows faster than a
+ * snapshot can be taken, because the scribes' disks would otherwise fill up.
+ */
 import type { Clock } from '../../../base/clock.ts';
+import { assert } from '../../../core/assert.ts';
 
 /** Unused time that a leader may catch up on, so that a late timer does not slow down writes further. */
 const CATCH_UP_MILLIS = 50;
 
 export class WriteThrottle {
-  /** For how long writes were held back in all. */
+  /** Total time for which writes were held back. */
   heldMillis = 0;
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
   readonly #resume: () => void;
   #bytesPerMilli = Number.POSITIVE_INFINITY;
-  /** When all bytes that were appended are paid for with time. */
+  /** The time at which the limit allows the next append, on the monotonic clock; 0 if nothing was counted yet. */
   #paidAt = 0;
   #cancel: (() => void) | null = null;
 
@@ -20,8 +24,9 @@ export class WriteThrottle {
     this.#resume = resume;
   }
 
-  /** Infinity: no limit. */
+  /** Sets the limit. Infinity removes it. */
   limit(bytesPerSecond: number): void {
+    assert(bytesPerSecond > 0, 'writes are slowed down, but never stopped');
     this.#bytesPerMilli = bytesPerSecond / 1000;
     if (bytesPerSecond !== Number.POSITIVE_INFINITY) return;
     this.#paidAt = 0;

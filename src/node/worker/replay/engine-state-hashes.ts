@@ -1,10 +1,12 @@
 /**
- * Writes and reads the state hashes of an engine. `ReplayGuard` acts on a difference, as it does for a state machine.
+ * Writes and verifies the state hashes of an engine. `ReplayGuard` acts on a difference, as for a state machine.
  *
- * A state machine hashes its whole state at a mark in the log. An engine cannot do that: the leader's server is ahead of the log, and
- * its state may be too large to hash at once. So the server hashes one part after another, and puts each state hash at the place among
- * its effects where that holds. One such series over the whole state is a pass. This file decides when a pass is due: after a change of
- * the state, and for a worker that has joined or caught up. Nothing else leads to a pass, so an idle log comes to rest.
+ * A state machine hashes its whole state at one index of the log. An engine cannot do that: the leader's server is
+ * ahead of the log, and its state may be too large to hash at once. So the server hashes one part after another, and
+ * appends each hash right after the effects that it includes. One such series over the whole state is a pass.
+ *
+ * This file decides when a pass is due: after a change of the state, and when a worker has joined or caught up.
+ * Nothing else starts a pass, so the log of an idle cluster stops growing.
  */
 
 import { ACCEPTED_DIFFERENCE, FAILING_JOB, NOTABLE_MILLIS } from '../../../base/alarms/kinds.ts';
@@ -22,7 +24,7 @@ import type { EngineGuard, RunningWorker } from '../running-worker.ts';
 
 /** The pause before each pass. */
 const PAUSE_MILLIS = 1000;
-/** A leader that has stopped before a state hash tries so often to pass the lead on. The others may need a moment to link to it. */
+/** A diverged leader tries this many times to transfer its leadership. Other workers may need a moment to connect. */
 const TRANSFER_ATTEMPTS = 3;
 const TRANSFER_PAUSE_MILLIS = 1000;
 
@@ -32,11 +34,11 @@ export class EngineStateHashes implements DriverObserver {
   readonly #server: EngineServer;
   /** Whether the state has changed, or a worker has joined, since the last pass began. */
   #isDue = true;
-  /** Whether some learner was behind when the last pass began. State hashes may expire, so it gets another pass when it has caught up. */
+  /** Whether a learner lagged when the last pass began. Hashes may expire, so it gets a new pass once it has caught up. */
   #awaitsLearner = false;
   /** The term in which a pass is about to begin or under way; null if none is. */
   #passTerm: Term | null = null;
-  /** The term in which this server last appended a state hash. It need not verify its own. */
+  /** The term in which this server last appended a state hash; null if it never has. It skips verifying its own hashes. */
   #appendedTerm: Term | null = null;
   #cancelPause: () => void = () => {};
   readonly #transfers: PeriodicTask | null;
@@ -49,19 +51,19 @@ export class EngineStateHashes implements DriverObserver {
     this.#transfers =
       worker.options.poison.divergence === null
         ? null
-        : periodicJob(worker.alarms, 'it cannot find a worker to lead', TRANSFER_PAUSE_MILLIS, () =>
+        : periodicJob(worker.alarms, 'the worker cannot find another worker to lead', TRANSFER_PAUSE_MILLIS, () =>
             this.#passLeadOn(),
           );
     worker.driver.observe(this);
   }
 
-  /** See `EngineLog.requestStateHashes`. */
+  /** Makes a pass due, and schedules it if this worker leads. */
   request(): void {
     this.#isDue = true;
     this.#schedule();
   }
 
-  /** See `EngineLog.appendStateHash`. */
+  /** Appends `hashes` to the log at once. Returns false if this worker does not lead in `term`, or has no room now. */
   append(term: Term, hashes: Uint8Array): boolean {
     const { driver } = this.#worker;
     if (hashes.length > MAX_STATE_HASH_BYTES) {
@@ -79,7 +81,7 @@ export class EngineStateHashes implements DriverObserver {
     return term !== this.#appendedTerm && this.#server.verifyStateHash !== undefined;
   }
 
-  /** The server must have applied the log up to `entry`, and no further. If its state differs, the worker's driver stops. */
+  /** Has the server verify `hashes`, and stops the worker if they differ. The server must be exactly at `entry`. */
   async compare(entry: Index, hashes: Uint8Array): Promise<void> {
     const difference = (await this.#server.verifyStateHash?.(hashes)) ?? null;
     if (difference !== null && !this.#worker.driver.isStopped) this.#guard.engineDiffers(entry, difference);
@@ -115,7 +117,7 @@ export class EngineStateHashes implements DriverObserver {
     this.#cancelPause();
     this.#cancelPause = systemClock.setTimer(PAUSE_MILLIS, async () => {
       await this.#worker.alarms
-        .attempt(FAILING_JOB, 'it cannot log a state hash', () => this.#pass(term, applied))
+        .attempt(FAILING_JOB, 'the worker cannot log a state hash', () => this.#pass(term, applied))
         .catch(() => {
           this.#isDue = true;
         });
@@ -124,7 +126,7 @@ export class EngineStateHashes implements DriverObserver {
     });
   }
 
-  /** `applied`: what this worker had applied before the pause. A learner that has not come so far counts as behind. */
+  /** Runs a pass if it is still due. A learner lags if it is before `applied`, this worker's index before the pause. */
   async #pass(term: Term, applied: Index): Promise<void> {
     const { peers, learners } = this.#worker;
     const addresses = learners();
@@ -136,9 +138,10 @@ export class EngineStateHashes implements DriverObserver {
   }
 
   /**
-   * This worker has stopped before a state hash. If it leads, no other can give it a snapshot, so it passes the lead to one that has not
-   * stopped. If there is none, the state of the old leader is lost. The log still has every committed effect, so the cluster goes on with
-   * what these give, rather than with nothing.
+   * Gets a diverged leader out of its halt. A diverged worker is repaired from the leader's snapshot, so a diverged
+   * leader first transfers its leadership to a worker that has not halted. If there is none, the state that was hashed
+   * is lost. The log still has every committed effect, so the leader skips the state hash, and the cluster continues
+   * with the state that the log gives.
    */
   async #passLeadOn(): Promise<void> {
     const { driver, peers, learners, adminCommands, options } = this.#worker;
@@ -152,7 +155,7 @@ export class EngineStateHashes implements DriverObserver {
     if (fit !== undefined && (await driver.transferLeadership(fit.status.incarnation))) return;
     if (++this.#failedTransfers < TRANSFER_ATTEMPTS) return;
     await adminCommands.skip(stuckAt);
-    const what = `${divergence}, and no other worker can lead; the state that the log gives counts now`;
+    const what = `${divergence}, and no other worker can lead; the cluster continues with the state that the log gives`;
     options.alarms.raise(ACCEPTED_DIFFERENCE, what, { forMillis: NOTABLE_MILLIS });
   }
 }

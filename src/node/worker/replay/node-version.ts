@@ -1,4 +1,8 @@
-/** Each major version of Node.js has another V8, which may compute other numbers from the same code. */
+/**
+ * Helpers for a cluster whose workers run different major versions of Node.js. Each version has another V8, which may
+ * compute different numbers from the same code. So a worker avoids replaying commands that another version has
+ * answered, and starts from a snapshot by that version instead.
+ */
 import { systemClock } from '../../../base/clock.ts';
 import { Peers } from '../../../net/rpc/peers.ts';
 import { requestSnapshot } from '../../../net/rpc/snapshots.ts';
@@ -14,16 +18,16 @@ export const NODE_MAJOR = Number.parseInt(process.versions.node, 10);
 
 export const nodeMajorOf = ({ host }: WorkerStatus): number => Number.parseInt(host.node, 10);
 
-/** An engine does not run on V8, and the state machines of this package use nothing that the language leaves open. */
+/** Whether the host runs a user's state machine. Engines and this package's own machines do not depend on V8's version. */
 export const runsUserCode = ({ copy, code }: StateHost): boolean => copy === null && versionOf(code) === null;
 
-/** Whether the other worker is sure to come to the state of this one, from the same log and code. */
+/** Whether the `other` worker is sure to compute the same state as this worker from the same log and code. */
 export const computesAlike = (host: StateHost, other: WorkerStatus): boolean =>
   !runsUserCode(host) || nodeMajorOf(other) === NODE_MAJOR;
 
 /**
- * Has the worker at `address` take a snapshot. With `queries`, even none, that worker takes it of its own state, and does not pass the
- * request on. Rejects if that fails, takes too long, or `signal` is aborted.
+ * Asks the worker at `address` for a snapshot. If `queries` is given, even as an empty list, that worker snapshots its
+ * own state and does not delegate the request. Rejects if the snapshot fails, takes too long, or `signal` is aborted.
  */
 export async function askForSnapshot(
   address: string,
@@ -43,8 +47,9 @@ export async function askForSnapshot(
 }
 
 /**
- * If the leader at `address` runs another version, has it take a snapshot, so that this worker need not replay what it has
- * answered. Never rejects: the leader's status tells of a failed snapshot, and the state hashes guard the replay in its place.
+ * If the leader at `address` runs another version of Node.js, asks it for a snapshot, so that this worker need not
+ * replay the leader's commands. Never rejects: the leader's status shows a failed snapshot, and this worker then
+ * replays the log, checked by the state hashes.
  */
 export async function askOtherVersionForSnapshot(
   address: string,
@@ -56,13 +61,13 @@ export async function askOtherVersionForSnapshot(
   try {
     const [leader] = await peers.workers([address]);
     if (leader === undefined || nodeMajorOf(leader.status) === NODE_MAJOR) return;
-    // It has answered nothing yet, and may be looking for a worker of this version.
+    // The leader has answered no command yet: the last answers came from this worker's version, so replaying is safe.
     if (leader.status.answeringNodeMajor === NODE_MAJOR) return;
     if (leader.status.snapshots.logBytes === null) return;
     onAsking?.();
     await askForSnapshot(address, access, signal);
   } catch {
-    // See above.
+    // Without the snapshot, this worker replays the log.
   } finally {
     peers.close();
   }

@@ -1,11 +1,15 @@
 /**
- * All workers must come to the same state from the same log, and a bug, a damaged memory or another version of Node.js can break
- * that. So the leader logs state hashes, and every worker that applies the log compares its own state
- * with them. This is the only check for diverging state, for every kind of state machine and for engines.
+ * Detects that a worker's state has diverged. All workers must compute the same state from the same log, but a bug,
+ * faulty memory or another version of Node.js can break that. So the leader logs a mark, an entry at which every worker
+ * hashes its state, and then logs its own hash. Every worker compares the two. This is the only check for diverging
+ * state, for all kinds of state machines and for engines.
  *
- * `StateHashWriter` and `EngineStateHashes` write the state hashes. This file acts on them: it stops the worker before a state hash that
- * differs (R33), raises the alarm, and keeps the state from becoming a snapshot. The worker goes on from a newer snapshot, or when the
- * state hash is skipped.
+ * `StateHashWriter` and `EngineStateHashes` write the state hashes, and this file acts on them. On a difference, it
+ * stops the worker before the state hash, raises an alarm, and keeps the state from becoming a snapshot. The worker
+ * continues from a newer snapshot, or when an operator has the state hash skipped.
+ *
+ * A state hash has a checksum of the results, and a digest of the whole state if the state machine provides `digest`.
+ * A mark also names the leader's version of Node.js. That version is said to have answered the commands that follow.
  */
 
 import { DIVERGED_REPLAY, NOTABLE_MILLIS, REBUILT_ENGINE } from '../../../base/alarms/kinds.ts';
@@ -18,9 +22,9 @@ import type { DriverObserver } from '../driver.ts';
 import type { EngineGuard, RunningWorker } from '../running-worker.ts';
 import { askForSnapshot, askOtherVersionForSnapshot, NODE_MAJOR, runsUserCode } from './node-version.ts';
 
-/** Under load, a worker may differ again at once. The pause keeps it from having the leader take one snapshot after another. */
+/** Bounds of the doubling pause between a diverged worker's requests for a snapshot, which are costly for the leader. */
 const ASK_MILLIS = { min: 5000, max: 300_000 };
-/** A worker whose engine differs asks for a snapshot this soon. */
+/** The shortest delay before a worker with a diverged engine asks the leader for a snapshot. */
 const REPAIR_MILLIS = 500;
 /** If an engine differs again and again, the leader spends at most this part of its time on snapshots that repair it. */
 const REPAIR_SHARE = 1 / 10;
@@ -31,18 +35,22 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   readonly dependsOnNodeVersion: boolean;
   /** The version of Node.js that has answered the last applied entries; 0 if the log does not say. */
   answeredBy: number;
-  /** The last entry in which the state machine has computed something; 0 if there was none since its start. */
+  /** Index of the last applied command or code upgrade; 0 if there was none since the state machine started. */
   changedAt: Index = 0;
-  /** The same, of the entries that another version has answered. */
+  /** Like `changedAt`, but only for entries that another version of Node.js has answered. */
   #foreignAt: Index = 0;
-  /** The first of these whose effect no digest has confirmed. Null if there is none, or this version has taken over since. */
+  /**
+   * The first entry answered by another version whose effect on this state no digest has confirmed. Null if there is
+   * none, or if this worker's version has since become the one that answers.
+   */
   #unconfirmedFrom: Index | null = null;
+  /** Index of the snapshot from which this state was restored; 0 if there was none. */
   readonly #start: Index;
-  /** Up to here, the state is from a snapshot or has matched a state hash. */
+  /** Up to this index, the state comes from a snapshot or has matched a state hash. */
   verifiedThrough: Index;
-  /** Of this state, at the last mark. */
+  /** This worker's own state hash at the last mark; null before the first mark. */
   marked: StateHash | null = null;
-  /** Those that the state machine has made, of entries that `verify` has not seen yet. */
+  /** State hashes that the state machine has computed at marks that `verify` has not seen yet. */
   #made: StateHash[] = [];
   #cancelAsking: (() => void) | null = null;
 
@@ -71,12 +79,12 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     return this.#foreignAt > this.verifiedThrough ? `entries ${this.verifiedThrough + 1} to ${this.#foreignAt}` : null;
   }
 
-  /** Whether the state may differ from the one that has answered. Without a digest, equal results do not rule that out. */
+  /** Whether this state may differ from the state on the version that answered. Only a digest can rule that out. */
   get isUnconfirmed(): boolean {
     return this.#unconfirmedFrom !== null;
   }
 
-  /** Throws SNAPSHOT_REFUSED if the state may be wrong: a snapshot would make it that of all workers. */
+  /** Throws SNAPSHOT_REFUSED if this state may be wrong, because a snapshot would spread it to all workers. */
   checkMaySnapshot(): void {
     const { divergence } = this.#worker.options.poison;
     if (divergence !== null) throw new ScriptoriumError('SNAPSHOT_REFUSED', `${divergence}; ask another worker`);
@@ -107,7 +115,7 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     const { options } = this.#worker;
     if (options.poison.voidsStateHash(entry)) return;
     const why = `the engine differs from the state hash in entry ${entry} in ${what}`;
-    // The halt of an engine ends by itself within seconds. This alarm outlasts it, so that an operator learns of it.
+    // An engine's halt ends by itself within seconds. This alarm lasts longer, so that an operator notices the event.
     options.alarms.raise(REBUILT_ENGINE, why, { forMillis: NOTABLE_MILLIS });
     this.#stopBefore(entry, why);
   }
@@ -133,8 +141,9 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   }
 
   /**
-   * An engine need not be deterministic, and versions of Node.js may differ, so in these cases the leader's snapshot is the remedy.
-   * Any other difference is a fault that an operator must see to. Never rejects: the leader's status tells of a failed snapshot.
+   * Asks the leader for a snapshot if that is the remedy: for an engine, which need not be deterministic, and for a
+   * leader on another version of Node.js. Any other divergence is a fault that needs an operator. Never rejects: the
+   * leader's status shows a failed snapshot.
    */
   async #askLeaderForSnapshot(leader: string): Promise<void> {
     const { host, options, signal } = this.#worker;
@@ -145,6 +154,7 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     options.poison.nextRepairAt = began + (systemClock.now() - began) / REPAIR_SHARE;
   }
 
+  /** Records that `batch` may have changed the state, and whether another version of Node.js has answered it. */
   #changed(batch: Batch): void {
     const { role, term } = this.#worker.driver.core;
     this.changedAt = lastIndex(batch);
@@ -153,11 +163,13 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     this.#unconfirmedFrom ??= batch.firstIndex;
   }
 
+  /** Compares the leader's state hash, logged in `entry`, with this worker's own. Stops the worker if they differ. */
   #compare(logged: StateHash, entry: Index): void {
     const { options, host } = this.#worker;
-    // The mark may lie in the snapshot from which this worker has started.
+    // This worker has no hash of its own if the mark lies within the snapshot from which it started.
     if (this.marked?.index !== logged.index || options.poison.voidsStateHash(entry)) return;
-    // Code that stands in has shown the same results, but the same digest only where it was ordered.
+    // After `upgrade-code --replay`, new code stands in for the old code on earlier entries. It must give the same
+    // results there, but its digest only has to match from the upgrade on.
     const isStandIn = host.asThread().library.standIns.some(({ index }) => logged.index < index);
     const difference = differenceOf(logged, isStandIn ? { ...this.marked, digest: logged.digest } : this.marked);
     if (difference === null) {
@@ -173,6 +185,7 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     this.#stopBefore(entry, why);
   }
 
+  /** Restarts from the snapshot at `index` if it covers unconfirmed entries, since its state is the authoritative one. */
   #preferSnapshot(index: Index): void {
     const { options, restart } = this.#worker;
     const hasTried = options.needs >= index || options.poison.stuckAt !== null;

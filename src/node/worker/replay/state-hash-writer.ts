@@ -1,12 +1,16 @@
 /**
- * Writes the state hashes of a state machine, with which `ReplayGuard` compares every worker's state. While this worker leads, it logs a
- * mark, at which every worker hashes its state, and then its own hashes. So no write waits for a hash. Only a change of the state, or a
- * worker that joins, leads to a state hash, so an idle log comes to rest.
+ * Writes the state hashes of a state machine, against which `ReplayGuard` checks every worker's state. The leader first
+ * logs a mark, an entry at which every worker hashes its state. When it has applied the mark, it logs its own hash. So
+ * no write has to wait for a hash. A state hash follows only a change of the state or a worker that joins, so the log
+ * of an idle cluster stops growing.
  *
- * It also passes the lead on in such a way that no other version of Node.js has to compute this worker's answers unchecked.
+ * This file also handles leadership changes between major versions of Node.js, which may compute different results.
+ * Before it transfers leadership, a leader logs a state hash. If its successor may run another version, it also takes
+ * a snapshot. A new leader on another version first looks for a worker or a snapshot with the old version's state.
  */
 import { FAILING_JOB, NOTABLE_MILLIS, UNVERIFIED_REPLAY } from '../../../base/alarms/kinds.ts';
 import { pause, systemClock } from '../../../base/clock.ts';
+import { assert } from '../../../core/assert.ts';
 import type { WorkerEffects, WorkerEvent } from '../../../core/effects.ts';
 import type { Incarnation, Index, ReplayNote } from '../../../core/types.ts';
 import { listSnapshots } from '../../../net/rpc/snapshots.ts';
@@ -17,19 +21,20 @@ import type { RunningWorker } from '../running-worker.ts';
 import { NODE_MAJOR, nodeMajorOf } from './node-version.ts';
 import type { ReplayGuard } from './replay-guard.ts';
 
+/** Delay between a change of the state and the state hash that covers it. */
 const STATE_HASH_MILLIS = 1000;
 /** Time for the other workers to find a new leader. */
 const FOLLOWERS_MILLIS = 500;
-/** For so long, the lead is offered again to a worker that may still be reading the log. */
+/** For this long, leadership is offered again and again to a worker that may still be catching up with the log. */
 const OFFER_MILLIS = 5000;
-/** Writes wait at most so long for the state hash before a transfer. */
+/** Longest time for which writes wait for the state hash before a transfer of leadership. */
 const TRANSFER_MILLIS = 1000;
-/** The same for the snapshot before a stop. */
+/** Longest wait for the snapshot before a stopping leader tries to transfer its leadership. */
 const STOP_MILLIS = 8000;
-/** If nobody takes over then, the snapshot gets so much more. Supervisors commonly kill after 30 seconds. */
+/** Extra time for that snapshot if no worker takes over. Process supervisors commonly kill after 30 seconds in all. */
 const LAST_WORKER_MILLIS = 17_000;
 
-/** Resolves when `work` has ended, however it does, or after `millis`. */
+/** Resolves when `work` has resolved or rejected, or after `millis` at the latest. */
 const atMost = (millis: number, work: Promise<unknown>): Promise<void> =>
   new Promise((resolve) => {
     const cancel = systemClock.setTimer(millis, resolve);
@@ -37,9 +42,9 @@ const atMost = (millis: number, work: Promise<unknown>): Promise<void> =>
   });
 
 interface StateHashWriterOptions {
-  /** True while the log is to stay as it is. */
+  /** Returns true while nothing may be appended, because a deploy is testing the end of the log. */
   isHeld(): boolean;
-  /** Null if this worker takes no snapshots by itself. */
+  /** Takes a snapshot of the applied state. Returns null if automatic snapshots are off. */
   takeSnapshot(): Promise<Snapshot> | null;
 }
 
@@ -49,12 +54,15 @@ export class StateHashWriter implements DriverObserver {
   readonly #options: StateHashWriterOptions;
   /** Set from when a state hash is due until it is logged. */
   #cancelTimer: (() => void) | null = null;
+  /** Resolves when the last call of `#logStateHash` has ended. */
   #turn: Promise<unknown> = Promise.resolve();
+  /** Callbacks of `#until` that wait for the driver's next step. */
   #waiting: (() => void)[] = [];
+  /** Number of operations that are holding new commands back. */
   #holds = 0;
-  /** Whether a worker has linked to this one since this one, as leader, last looked whether that calls for a state hash. */
+  /** Whether another worker has connected since `#considerNewcomers` last ran. */
   #hasNewcomer = false;
-  /** Whether a state hash is due for such a worker, although the state has not changed. */
+  /** Whether a state hash is due for a newly connected worker, although the state has not changed. */
   #owesStateHash = false;
   #lastSnapshot: Promise<Snapshot> | null = null;
 
@@ -65,7 +73,7 @@ export class StateHashWriter implements DriverObserver {
     worker.driver.observe(this);
   }
 
-  /** A leader answers no command before the log names its version. */
+  /** True while new commands must wait. A leader also holds them until the log names its own version of Node.js. */
   get holdsWrites(): boolean {
     return this.#holds > 0 || (this.#guard.followsOtherVersion && this.#leads);
   }
@@ -74,7 +82,7 @@ export class StateHashWriter implements DriverObserver {
     if (this.#cancelTimer !== null || !this.#isInCharge || !(this.#isDue || this.#hasNewcomer)) return;
     this.#cancelTimer = systemClock.setTimer(this.#guard.followsOtherVersion ? 0 : STATE_HASH_MILLIS, async () => {
       await this.#worker.alarms
-        .attempt(FAILING_JOB, 'it cannot log a state hash', async () => {
+        .attempt(FAILING_JOB, 'the worker cannot log a state hash', async () => {
           await this.#considerNewcomers();
           await this.#logStateHash();
         })
@@ -101,27 +109,30 @@ export class StateHashWriter implements DriverObserver {
     return atMost(TRANSFER_MILLIS, this.#logStateHash());
   }
 
-  /** Waits a while for this leader to make its state that of the cluster, or to pass the lead on. Never rejects. */
+  /** Waits a limited time until this leader has logged its version of Node.js, or has given up leading. Never rejects. */
   awaitTakeOver(): Promise<void> {
     return atMost(2 * OFFER_MILLIS, this.#logStateHash());
   }
 
   /**
-   * Like `WorkerDriver.transferLeadership`, after a state hash of all that this worker has answered. It refuses a worker of another
-   * version: that one needs a snapshot, and only a stop is worth holding writes for so long.
+   * Logs a state hash of everything that this worker has answered, and then transfers leadership to `to`. Resolves with
+   * false if `to` runs another version of Node.js. Such a worker needs a snapshot first, and writes would wait too long.
    */
   async transferLeadership(to: Incarnation): Promise<boolean> {
     const isAlike = !this.#guard.dependsOnNodeVersion || (await this.#learnersOn(NODE_MAJOR)).includes(to);
     return isAlike && (await this.#transferToAlike(to));
   }
 
-  /** Before a planned stop. Unless a worker of this version takes over, the next one may be of another, and needs a snapshot. */
+  /**
+   * Gives up leadership before a planned stop. Prefers a successor on the same version of Node.js. If there is none,
+   * leaves a snapshot, because the next leader may run another version.
+   */
   async retire(): Promise<void> {
     if (!this.#leads) return void (await this.#worker.driver.transferLeadership());
     if (!this.#guard.dependsOnNodeVersion) return void (await this.#transferToAlike(null));
     const [alike] = await this.#learnersOn(NODE_MAJOR);
     if (alike !== undefined && (await this.#transferToAlike(alike))) return;
-    this.#holds++; // for good: the snapshot is to have all that this worker has answered
+    this.#holds++; // never released, because the snapshot must include every command that this worker has answered
     const isTransferred = await this.#transferAfter(STOP_MILLIS, () => this.#leaveSnapshot(), null);
     if (!isTransferred && this.#lastSnapshot !== null) await atMost(LAST_WORKER_MILLIS, this.#lastSnapshot);
   }
@@ -147,8 +158,9 @@ export class StateHashWriter implements DriverObserver {
   }
 
   /**
-   * A worker that starts from a snapshot behind the last mark meets no state hash in an idle log, so it gets one of its own. Without a
-   * `digest` that would tell nothing, since the checksum of results comes from the snapshot.
+   * Decides whether a newly connected worker needs a state hash. If the newest snapshot covers the last mark, that
+   * worker finds no state hash to check in an idle log. A new one is useful only if the state machine has a `digest`:
+   * the checksum of results is restored from the snapshot, so it would always match.
    */
   async #considerNewcomers(): Promise<void> {
     const { driver, host } = this.#worker;
@@ -159,7 +171,7 @@ export class StateHashWriter implements DriverObserver {
       const { digest } = await driver.live.whilePaused(() => host.asThread().stateHash());
       this.#owesStateHash = digest !== null && (await this.#newestSnapshot()) >= (this.#guard.marked?.index ?? 1);
     } catch {
-      this.#owesStateHash = true; // the scribes do not tell, and a needless state hash does no harm
+      this.#owesStateHash = true; // the scribes may not have answered, and an unneeded state hash does no harm
     }
   }
 
@@ -167,15 +179,18 @@ export class StateHashWriter implements DriverObserver {
     return this.#transferAfter(TRANSFER_MILLIS, () => this.#logStateHash(), to);
   }
 
+  /** Holds writes, gives `work` up to `millis` on the fully applied log, and then transfers leadership to `to`. */
   async #transferAfter(millis: number, work: () => Promise<void>, to: Incarnation | null): Promise<boolean> {
     const { driver, alarms } = this.#worker;
     this.#holds++;
     const { index } = driver.core.tail;
-    const working = alarms.attempt(FAILING_JOB, 'it cannot leave its state to the next leader', async () => {
+    const failure = 'the worker cannot log a state hash or take a snapshot before it transfers leadership';
+    const working = alarms.attempt(FAILING_JOB, failure, async () => {
       if (await this.#until(() => driver.applied >= index)) await work();
     });
     await atMost(millis, working);
     const isTransferred = await driver.transferLeadership(to);
+    assert(this.#holds > 0, 'writes stay held until the transfer of leadership has ended');
     this.#holds--;
     driver.step({ kind: 'tick' });
     return isTransferred;
@@ -191,13 +206,13 @@ export class StateHashWriter implements DriverObserver {
     if (snapshot !== null && learners().length > 0) await this.#log({ kind: 'snapshot', index: snapshot.id.index });
   }
 
-  /** Its index; 0 if there is none. */
+  /** Returns the index of the newest snapshot on the scribes; 0 if there is none. */
   async #newestSnapshot(): Promise<Index> {
     const { options, members, signal } = this.#worker;
     return (await listSnapshots(options.access, members.scribeAddresses, signal))[0]?.snapshot.id.index ?? 0;
   }
 
-  /** One at a time, since workers remember only their last mark. */
+  /** Logs a mark and its state hash, if one is due. Calls run one at a time, since workers remember only one mark. */
   #logStateHash(): Promise<void> {
     const turn = this.#turn.then(async () => {
       const guard = this.#guard;
@@ -212,8 +227,9 @@ export class StateHashWriter implements DriverObserver {
   }
 
   /**
-   * Before this version answers in place of another, it looks for a truer state than a replay gives: that of a worker of the other
-   * version, or else the newest snapshot. Resolves with false if this worker no longer leads.
+   * Prepares this leader to answer in place of another version of Node.js. Its replayed state may differ from the state
+   * that answered the clients. So it first offers leadership to a worker on the other version, and otherwise points all
+   * workers to the newest snapshot. Resolves with false if this worker no longer leads.
    */
   async #takeOver(): Promise<boolean> {
     const { driver, alarms } = this.#worker;
@@ -235,24 +251,26 @@ export class StateHashWriter implements DriverObserver {
     return true;
   }
 
-  /** Those that have not halted; first the one that has come furthest. */
+  /** Returns the learners on this version of Node.js that have not halted, the most up-to-date first. */
   async #learnersOn(nodeMajor: number): Promise<readonly Incarnation[]> {
     const { peers, learners } = this.#worker;
     try {
       const fit = (await peers.workers(learners()))
         .map(({ status }) => status)
         .filter((status) => nodeMajorOf(status) === nodeMajor && status.notReady?.startsWith('HALTED') !== true);
-      return fit.toSorted((one, other) => other.appliedIndex - one.appliedIndex).map(({ incarnation }) => incarnation);
+      return fit
+        .toSorted((left, right) => right.appliedIndex - left.appliedIndex)
+        .map(({ incarnation }) => incarnation);
     } catch {
       return []; // a status is malformed
     }
   }
 
-  /** Resolves with true when the note is applied, and with false if the lead is lost before. */
+  /** Appends `note` to the log. Resolves with true when it is applied, or with false if leadership is lost first. */
   async #log(note: ReplayNote): Promise<boolean> {
     const { driver } = this.#worker;
     const mayAppend = (): boolean => driver.core.canPropose && !this.#options.isHeld();
-    this.#holds++; // or commands would take all room in a busy log
+    this.#holds++; // otherwise, on a busy leader, commands would take all room in the log before the note
     while (!mayAppend() && (await this.#until(mayAppend)));
     this.#holds--;
     const batch = this.#isInCharge && mayAppend() ? encodeNoteBatch(driver.nextPlace(), note) : null;
@@ -260,7 +278,7 @@ export class StateHashWriter implements DriverObserver {
     return batch !== null && (await this.#until(() => driver.applied >= batch.firstIndex));
   }
 
-  /** Resolves with false if this term's lead ends first. */
+  /** Waits until `holds` returns true. Resolves with false if this worker's leadership of the term ends first. */
   async #until(holds: () => boolean): Promise<boolean> {
     const { core } = this.#worker.driver;
     for (const { term } = core; this.#leads && core.term === term; ) {

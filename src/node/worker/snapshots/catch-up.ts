@@ -4,13 +4,13 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { BARRIER } from '../apply/applier.ts';
 import type { RunningWorker } from '../running-worker.ts';
 
-/** A worker that applies nothing for so long gives up. */
+/** `catchUp` gives up if the worker applies nothing for this long. */
 const STALLED_MILLIS = 5000;
 const RETRY_MILLIS = 100;
 
 /**
- * Resolves with null then, or with the reason why no leader tells what was acknowledged. Rejects if the worker does not
- * even apply what it knows to be committed.
+ * Resolves with null once the worker has applied all acknowledged writes. Resolves with an error if no leader confirms
+ * which writes those are. Rejects if the worker fails to apply even the entries that it knows to be committed.
  */
 export async function catchUp(worker: RunningWorker): Promise<Error | null> {
   const { driver, options, signal } = worker;
@@ -29,7 +29,8 @@ export async function catchUp(worker: RunningWorker): Promise<Error | null> {
 
 function barrier({ driver }: RunningWorker): Promise<Error | null> {
   return new Promise((resolve) => {
-    const late = (): void => resolve(new ScriptoriumError('NO_LEADER', 'no leader tells what is committed'));
+    const late = (): void =>
+      resolve(new ScriptoriumError('NO_LEADER', 'no leader confirms which entries are committed'));
     const cancel = systemClock.setTimer(STALLED_MILLIS, late);
     const end = (reason: Error | null): void => {
       cancel();

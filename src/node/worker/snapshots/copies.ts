@@ -1,8 +1,13 @@
-/** Makes throw-away copies of a worker's state machine, and checks them against the state that serves. */
+/**
+ * Makes temporary copies of a worker's state machine, for snapshots and dry runs. The live state machine is the one that
+ * serves clients. A copy is normally rebuilt from the scribes' snapshot and log, so that the live one need not pause. If
+ * that fails, it can be cloned from the live one. Either way, its state hash must match the live state's.
+ */
 
 import { NOTABLE_MILLIS, UNREPEATABLE_STATE } from '../../../base/alarms/kinds.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { assert } from '../../../core/assert.ts';
 import type { Index } from '../../../core/types.ts';
 import { listSnapshots } from '../../../net/rpc/snapshots.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
@@ -13,17 +18,17 @@ import type { RunningWorker } from '../running-worker.ts';
 import { DutyCycle } from './duty-cycle.ts';
 import { describe, Shadow } from './shadow.ts';
 
-/** The state that the scribes hold is not the one that this worker has. */
+/** The state that was rebuilt from the scribes differs from this worker's live state. */
 export class CopyDiffers extends Error {}
 
-/** A copy could not be brought to the state that serves; `cause` says why. */
+/** A copy could not be brought to the live state; `cause` says why. */
 export class NoCopy extends Error {}
 
 export interface Rebuilt {
   readonly copy: Shadow;
-  /** Of the copy and of the state that serves. */
+  /** The state hash that both the copy and the live state had at the copy's index. */
   readonly stateHash: StateHash;
-  /** The snapshot from which the copy started, if some scribe has it without damage. */
+  /** The snapshot from which the copy started. Null if there was none, or if no scribe has it without damage. */
   readonly start: Snapshot | null;
 }
 
@@ -32,8 +37,12 @@ export class Copies {
   readonly live: MachineHost;
   readonly #duty: DutyCycle;
   readonly #isAwaited: () => boolean;
+  #hasCopy = false;
 
-  /** Unless it is awaited, the work has a low priority, and is spread over time until the log has grown by `urgentBytes`. */
+  /**
+   * Copies run at a low priority and rest between steps, unless `isAwaited` returns true. They also stop resting once
+   * the log has grown by `urgentBytes`.
+   */
   constructor(worker: RunningWorker, urgentBytes: number, isAwaited: () => boolean) {
     const { driver, options, host } = worker;
     this.worker = worker;
@@ -50,13 +59,15 @@ export class Copies {
     return this.worker.driver.live.whilePaused(() => this.live.stateHash());
   }
 
-  /** Calls `use` with a state machine that has no state yet. */
+  /** Calls `use` with a new, empty state machine, and stops it afterwards. `standIn` is other code to replay the log with. */
   async withEmpty<T>(use: (copy: Shadow) => Promise<T>, standIn?: StandIn): Promise<T> {
+    assert(!this.#hasCopy, 'there is at most one copy of the state besides the live state');
     const { options, members, signal } = this.worker;
     const { access, poison } = options;
     const source = { access, scribes: members.scribeAddresses, signal };
     const machine = { ...this.live.optionsOfCopy, standIn, isBackground: !this.#isAwaited() };
     const copy = await Shadow.start(machine, { source, poison, duty: this.#duty });
+    this.#hasCopy = true;
     const end = (): void => void copy.stop();
     signal.addEventListener('abort', end);
     try {
@@ -64,17 +75,18 @@ export class Copies {
       return await use(copy);
     } finally {
       signal.removeEventListener('abort', end);
+      this.#hasCopy = false;
       await copy.stop();
     }
   }
 
-  /** Calls `use` with a copy that was built from what the scribes hold. Rejects with `NoCopy` if there can be none. */
+  /** Calls `use` with a copy that was rebuilt from the scribes. Rejects with `NoCopy` if that fails or the copy differs. */
   withRebuilt<T>(use: (rebuilt: Rebuilt) => Promise<T>, standIn?: StandIn): Promise<T> {
     return this.withEmpty(async (copy) => {
       const rebuilt = await this.#rebuild(copy).catch((cause: Error) => {
         this.worker.signal.throwIfAborted();
         if (cause instanceof CopyDiffers && standIn === undefined)
-          this.worker.alarms.raise(UNREPEATABLE_STATE, 'its log, applied again, does not give its state', {
+          this.worker.alarms.raise(UNREPEATABLE_STATE, "the log, applied again, does not give the worker's state", {
             cause,
             forMillis: NOTABLE_MILLIS,
           });
@@ -84,12 +96,13 @@ export class Copies {
     }, standIn);
   }
 
-  /** Calls `use` with a copy that was restored from the state that serves, which applies no entry meanwhile. */
+  /** Calls `use` with a copy that was cloned from the live state. The live state applies no entry during the cloning. */
   withCloned<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
     return this.withEmpty(async (copy) => {
       const stateHash = await this.worker.driver.live.whilePaused(async (base) => {
         if (base === null) throw emptyLog();
         const expected = await this.live.stateHash();
+        assert(expected.index === base.id.index, 'a paused state is at the last index that the applier has applied');
         await copy.load(describe(this.live, base), this.live.snapshot());
         return expected;
       });

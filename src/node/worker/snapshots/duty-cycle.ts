@@ -1,6 +1,6 @@
 /**
- * Duty cycle: spreads the work on a second state machine over time. Where processors are few, or limited as in a
- * container, steady work makes every process wait for up to a tenth of a second, at whatever priority it runs.
+ * Slows down the work on a copy of the state machine by inserting rests. A low priority is not enough: with few
+ * processors, or a container's CPU quota, steady work can make every other process wait for up to 100 ms.
  */
 import type { Clock } from '../../../base/clock.ts';
 
@@ -8,9 +8,9 @@ import type { Clock } from '../../../base/clock.ts';
 const REST_SHARE = 4;
 /** Shorter work goes on without a rest, since timers are no finer than this. */
 const MIN_WORK_MILLIS = 2;
-/** Work that took longer has mostly waited, for a disk or another server. */
+/** Longest rest. A step that would earn a longer rest has mostly waited for a disk or a server, not used the CPU. */
 const LONGEST_REST_MILLIS = 200;
-/** A worker that has served nothing for so long is idle: rests would make room for nobody. */
+/** A worker that has served nothing for this long is idle. Rests would then help no client, so there are none. */
 const IDLE_MILLIS = 500;
 
 export interface Demand {
@@ -34,7 +34,7 @@ export class DutyCycle {
     this.#servedAt = clock.now();
   }
 
-  /** True while the work is spread, because the worker serves others and nothing is urgent. */
+  /** True while the work should rest between steps: the worker is serving clients, and the work is not urgent. */
   get yields(): boolean {
     return !this.#demand.isUrgent() && !this.#isIdle();
   }

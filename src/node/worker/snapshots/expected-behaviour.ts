@@ -1,7 +1,10 @@
 /**
- * The reference for verifying a snapshot: what a state machine did with its state at the index of a snapshot. One that is
- * restored from the snapshot must do the same. Queries and rehearsed commands matter where there is no `digest`, and few
- * commands follow.
+ * Verifies a snapshot by behaviour. The worker records what the original state machine does from the snapshot's index
+ * on: its state hash, its answers to some queries, and its state hash after further commands. A state machine that is
+ * restored from the snapshot must do the same.
+ *
+ * If the state machine has no `digest`, a state hash covers only the results of commands. If few commands follow, it
+ * then shows little. The queries and a rehearsal, which applies the last commands a second time, make up for that.
  */
 import { crc32 } from 'node:zlib';
 import { pause } from '../../../base/clock.ts';
@@ -10,10 +13,10 @@ import type { MachineHost } from '../../machine/host.ts';
 import { differenceOf, type StateHash } from '../../machine/state-hash.ts';
 import type { Shadow } from './shadow.ts';
 
-/** Between two answers to a query, so that an answer with the time of day shows itself. */
+/** Pause before each query is asked a second time, so that an answer that depends on the clock changes. */
 const BETWEEN_ANSWERS_MILLIS = 2;
 
-/** About so much of the log after a snapshot is applied to verify it, if so much comes meanwhile. */
+/** Verification applies about this many bytes of commands after the snapshot, if that many arrive in time. */
 export const FOLLOWING_BYTES = 4 * 1024 * 1024;
 
 export interface Answered {
@@ -27,12 +30,12 @@ interface Rehearsal {
 }
 
 export interface ExpectedBehaviour {
-  /** Of the state that serves, at the index of the snapshot. */
+  /** The state hash of the live state, the one that serves clients, at the index of the snapshot. */
   readonly stateHash: StateHash;
   readonly answers: readonly Answered[];
-  /** Resolves with a later state hash of the state that serves; always with the same one. */
+  /** Resolves with a state hash of the live state at a later index. Every call gives the same state hash. */
   later(): Promise<StateHash>;
-  /** Commands that were applied a second time after `later`. The state that serves cannot do that. */
+  /** Commands that a copy has applied again after `later`, and its state hash then. Null if no copy could do that. */
   readonly rehearsal: Rehearsal | null;
 }
 
@@ -43,7 +46,10 @@ async function checksumOf(host: MachineHost, query: Uint8Array): Promise<number>
   throw answer;
 }
 
-/** Leaves out the queries that are answered in two ways: they tell of more than the state. Asks none once `isLate`. */
+/**
+ * Returns the checksum of the answer to each query. Asks each query twice, and leaves it out if the answers differ,
+ * because it then depends on more than the state. Stops asking once `isLate` returns true.
+ */
 export async function answersOf(
   host: MachineHost,
   queries: readonly Uint8Array[],
@@ -58,21 +64,24 @@ export async function answersOf(
   return steady;
 }
 
-/** Says which query is answered differently now; null if none. */
+/** Repeats the queries, and describes the first answer that differs from its checksum; null if none does. */
 export async function findOtherAnswer(host: MachineHost, answers: readonly Answered[]): Promise<string | null> {
   for (const { query, checksum } of answers)
     if ((await checksumOf(host, query)) !== checksum) return `answers a query of ${query.length} bytes differently`;
   return null;
 }
 
-/** For calls that the log never made: a state machine may die of them without any fault of its snapshot. */
+/**
+ * Resolves with null if `calls` kill the state machine. Use it for test calls that no client has made: dying of those
+ * does not show that a snapshot is faulty.
+ */
 export const unlessItDies = <T>(calls: Promise<T>): Promise<T | null> =>
   calls.catch((error: unknown) => {
     if (isScriptoriumError(error) && error.code === 'STATE_MACHINE_FAILED') return null;
     throw error;
   });
 
-/** Says what a copy does differently that was just restored; null if nothing. The copy is of no use afterwards. */
+/** Describes how a freshly restored copy deviates from `expected`; null if it does not. This uses the copy up. */
 export async function findFault(restored: Shadow, expected: ExpectedBehaviour): Promise<string | null> {
   const { stateHash, answers, rehearsal } = expected;
   const { host } = restored;

@@ -12,20 +12,23 @@ export interface SnapshotSource {
   readonly signal?: AbortSignal;
 }
 
-/** Rejects with CODE_MISSING if the snapshot's code cannot run here, STATE_MACHINE_FAILED, or the error of `blocks`. */
+/**
+ * Switches `host` to the code that the snapshot names, and restores its state from `blocks`. Rejects with CODE_MISSING
+ * if that code cannot run here, with STATE_MACHINE_FAILED, or with an error from reading `blocks`.
+ */
 export async function restoreBlocks(
   host: Pick<StateHost, 'upgradeCode' | 'restore'>,
   { id, code, machine }: Described,
   blocks: AsyncIterable<Uint8Array>,
 ): Promise<void> {
-  // Without a name, any state machine that can read the state may go on.
+  // If the snapshot names neither code nor a state machine, the host keeps the code that it has.
   if (code !== null || machine !== '') await host.upgradeCode(namingCommand(machine, code ?? undefined), 0, id.index);
   await host.restore(id.index, blocks);
 }
 
 /**
- * The blocks pass `through` on their way, which may count or delay them. Rejects with CODE_MISSING, STATE_MACHINE_FAILED,
- * or the error of reading them.
+ * Like `restoreBlocks`, but reads the blocks from the scribes. They pass through the function `through`, which may count
+ * or delay them.
  */
 export function restoreFrom(
   { access, scribes, signal }: SnapshotSource,

@@ -1,12 +1,14 @@
 /**
- * Keeps the log on the scribes short while this worker leads: has a snapshot taken when the log has grown enough, when
- * disks run out of space, or when no scribe has the newest one whole.
+ * Decides when the leader takes a snapshot, which lets the scribes drop their log. A snapshot is due when the log has
+ * grown enough, when disks run short of space, or when no scribe has an undamaged copy of the newest snapshot. If the
+ * log grows too fast while the snapshot is being taken, this file also slows down writes.
  */
 
 import { SLOWED_WRITES } from '../../../base/alarms/kinds.ts';
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { systemClock } from '../../../base/clock.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
+import { assert } from '../../../core/assert.ts';
 import type { Index } from '../../../core/types.ts';
 import { storageOf } from '../../../net/rpc/objects.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
@@ -17,25 +19,25 @@ import { SMALL_STATE_BYTES } from './small-state.ts';
 import type { Snapshots } from './snapshots.ts';
 
 const POLL_MILLIS = 1000;
-/** The scribes are asked every so many polls. */
+/** The scribes are asked for the size of their log at least once in this many polls. */
 const POLLS_BETWEEN = 10;
-/** They are asked at once when this part of the allowed log has been committed since the last time. */
-const PART = 1 / 8;
-/** The scribes get this long to repair a snapshot from each other. */
+/** They are asked sooner if this fraction of `snapshotLogBytes` has been committed since they were last asked. */
+const ASK_FRACTION = 1 / 8;
+/** Time for the scribes to repair a damaged snapshot from each other, before a new one is taken. */
 const REPAIR_MILLIS = 5000;
 /** The pause after a failure. It doubles with each further one. */
 const RETRY_MILLIS = { min: 1000, max: 300_000 };
-/** While a snapshot is taken, the log may grow freely by this many times the size at which one is taken. */
+/** Writes are slowed once the log has grown, during a snapshot, by this multiple of the size that makes one due. */
 const FREE_GROWTH = 2;
-/** Out-of-line values count little towards that: a snapshot frees only dead ones, and they cannot fill the disks. */
+/** Weight of out-of-line values in that growth. It is low because they have their own flow control for disk space. */
 const OUT_OF_LINE_WEIGHT = 1 / 16;
 const THROTTLE_MILLIS = 100;
-/** Writes never get slower than this part of their free rate: clients must not take a slow leader for a dead one. */
+/** Writes keep at least this fraction of their unthrottled rate, so that clients do not think the leader is dead. */
 const SLOWEST = 1 / 32;
 
 const coveredBy = ({ snapshot }: ScribeStatus): Index => snapshot?.index ?? 0;
 
-/** The newest snapshot that a scribe has or should have. */
+/** Returns the index of the newest snapshot that a scribe has, or should have but has lost. */
 const knownTo = (status: ScribeStatus): Index =>
   Math.max(coveredBy(status), status.logStart.index, ...status.objects.damaged.map(({ index }) => index ?? 0));
 
@@ -43,15 +45,16 @@ export class SnapshotScheduler {
   readonly #worker: RunningWorker;
   readonly #snapshots: Snapshots;
   readonly #repeated: PeriodicTask;
-  /** Committed bytes when the scribes were last asked; null if they are to be asked at once. */
-  #askedAt: number | null = null;
+  /** The driver's `committedBytes` when the scribes were last asked; null if they are to be asked at the next poll. */
+  #bytesWhenAsked: number | null = null;
   #polls = 0;
-  /** Committed bytes at the last poll. */
-  #polledAt = 0;
+  /** The driver's `committedBytes` at the last poll. */
+  #bytesAtLastPoll = 0;
+  /** The last index of the log at the previous poll. */
   #tailBefore: Index = 0;
-  /** The newest snapshot that is known. A scribe without it tells of a longer log than there needs to be. */
+  /** Index of the newest known snapshot. Scribes that lack it are ignored when the log after it is measured. */
   #covered: Index = 0;
-  /** Since when no scribe has that snapshot whole; null if one has. */
+  /** Since when no scribe has had an undamaged copy of that snapshot; null while some scribe has one. */
   #lostSince: number | null = null;
   #retry = { at: 0, millis: RETRY_MILLIS.min };
   #isRebuilding = false;
@@ -59,12 +62,11 @@ export class SnapshotScheduler {
   constructor(worker: RunningWorker, snapshots: Snapshots) {
     this.#worker = worker;
     this.#snapshots = snapshots;
-    this.#repeated = periodicJob(worker.alarms, 'it cannot tell whether a snapshot is due', POLL_MILLIS, () =>
-      this.#poll(),
-    );
+    const failure = 'the worker cannot tell whether a snapshot is due';
+    this.#repeated = periodicJob(worker.alarms, failure, POLL_MILLIS, () => this.#poll());
   }
 
-  /** True while some worker rebuilds the state for a snapshot that is due. Beside a heavy load, that takes long. */
+  /** True while some worker rebuilds the state from the log for a due snapshot. Under a heavy load, that takes long. */
   get isRebuilding(): boolean {
     return this.#isRebuilding;
   }
@@ -73,12 +75,12 @@ export class SnapshotScheduler {
     this.#repeated.stop();
   }
 
-  /** Call this when the disks may be short of space. */
+  /** Makes the next poll ask the scribes. Call this when their disks may be short of space. */
   askSoon(): void {
-    this.#askedAt = null;
+    this.#bytesWhenAsked = null;
   }
 
-  /** For an operator: see `Snapshots.order`. */
+  /** Takes a snapshot now, whether or not one is due. A leader delegates the work to another worker if it can. */
   async takeNow(): Promise<Snapshot> {
     const { snapshotBytes, logBytes } = await this.#pollScribes();
     return await this.#snapshots.order(snapshotBytes + logBytes);
@@ -86,20 +88,20 @@ export class SnapshotScheduler {
 
   async #poll(): Promise<void> {
     const { core, committedBytes, tally } = this.#worker.driver;
-    const isBusy = committedBytes - this.#polledAt >= FOLLOWING_BYTES;
-    this.#polledAt = committedBytes;
+    const isBusy = committedBytes - this.#bytesAtLastPoll >= FOLLOWING_BYTES;
+    this.#bytesAtLastPoll = committedBytes;
     const { failures, logBytes: bound } = this.#snapshots.status;
     const leads = core.role === 'leader' && core.missingEntry === null && bound !== null;
-    if (!leads) this.#askedAt = null;
-    if (failures === 0 && !(leads && (this.#isTime(bound) || this.#lostSince !== null))) return;
+    if (!leads) this.#bytesWhenAsked = null;
+    if (failures === 0 && !(leads && (this.#shouldAskScribes(bound) || this.#lostSince !== null))) return;
     const { snapshotBytes, logBytes, isShortOfSpace } = await this.#pollScribes();
     if (!leads) return;
     // Writing a snapshot that is larger than the log would cost more than it saves.
     const enough = Math.max(bound, snapshotBytes);
     const isLost = this.#lostSince !== null && systemClock.now() - this.#lostSince >= REPAIR_MILLIS;
     const isRebuilt = this.#worker.host.copy === null;
-    // Under a heavy load, the first one comes while it is still cheap to rebuild the state, and tells how large that is.
-    const isFirstDue = isBusy && this.#covered === 0 && isRebuilt && tally.replayBytes >= PART * bound;
+    // Under a heavy load, take the first snapshot early. Rebuilding is still cheap then, and it reveals the state's size.
+    const isFirstDue = isBusy && this.#covered === 0 && isRebuilt && tally.replayBytes >= ASK_FRACTION * bound;
     const isDue =
       logBytes >= enough || isFirstDue || isLost || (isShortOfSpace && this.#worker.driver.applied > this.#covered);
     const isSmall = isRebuilt && snapshotBytes > 0 && snapshotBytes <= SMALL_STATE_BYTES;
@@ -107,13 +109,14 @@ export class SnapshotScheduler {
       await this.#take(snapshotBytes + logBytes, enough, isBusy && isSmall);
   }
 
-  #isTime(bound: number): boolean {
+  /** Returns whether this poll should ask the scribes. `bound` is the size of log at which a snapshot is due. */
+  #shouldAskScribes(bound: number): boolean {
     const { committedBytes, core } = this.#worker.driver;
     const isStalled = core.commit < this.#tailBefore; // the disks may be full
     this.#tailBefore = core.tail.index;
-    const hasGrown = this.#askedAt === null || committedBytes - this.#askedAt > PART * bound;
+    const hasGrown = this.#bytesWhenAsked === null || committedBytes - this.#bytesWhenAsked > ASK_FRACTION * bound;
     if (++this.#polls < POLLS_BETWEEN && !hasGrown && !isStalled) return false;
-    this.#askedAt = committedBytes;
+    this.#bytesWhenAsked = committedBytes;
     this.#polls = 0;
     return true;
   }
@@ -135,7 +138,12 @@ export class SnapshotScheduler {
     };
   }
 
+  /**
+   * Takes a due snapshot. `bytes` is about how much a rebuild has to read, and `enough` is the size of log that makes a
+   * snapshot due. With `triesSmall`, it first tries to copy the live state directly.
+   */
   async #take(bytes: number, enough: number, triesSmall: boolean): Promise<void> {
+    assert(!this.#isRebuilding, 'the scheduler takes one snapshot at a time');
     const { options, signal } = this.#worker;
     const endThrottle = this.#throttleWrites(enough);
     try {
@@ -160,8 +168,8 @@ export class SnapshotScheduler {
   }
 
   /**
-   * Slows down writes, more and more, when the log grows by more than `FREE_GROWTH * logBytes` before the snapshot is stored.
-   * On a busy machine, the snapshot would otherwise take longer than the disks have room. Returns a function that ends it.
+   * Slows down writes progressively once the log has grown by more than `FREE_GROWTH * logBytes` during a snapshot. On a
+   * busy host, the disks could otherwise fill before the snapshot is done. Returns a function that ends the throttling.
    */
   #throttleWrites(logBytes: number): () => void {
     const { driver, alarms } = this.#worker;

@@ -1,8 +1,9 @@
 /**
- * A throw-away copy of the state machine, in a thread of its own. It reads snapshots and the log from the scribes, so the
- * copy that serves clients never waits for it.
+ * A shadow is a temporary copy of the state machine in a thread of its own, used for snapshots and dry runs. It reads
+ * snapshots and the log from the scribes, so the state machine that serves clients never waits for it.
  */
 
+import { assert } from '../../../core/assert.ts';
 import { type CodeUpgrade, type Index, lastIndex, type SnapshotBase } from '../../../core/types.ts';
 import { readClusterLog } from '../../../net/rpc/log-reader.ts';
 import type { Described } from '../../../net/rpc/snapshots.ts';
@@ -23,11 +24,11 @@ import type { DutyCycle } from './duty-cycle.ts';
 import { restoreBlocks, restoreFrom, type SnapshotSource } from './restore.ts';
 
 /**
- * Maximum size in bytes of the log entries in one `apply` call. A larger batch gets a call of its own. On a busy machine, the
- * thread waits long for its turn, so it then needs much to do.
+ * Maximum size in bytes of the log entries in one `apply` call. A larger batch gets a call of its own. Calls are large
+ * because, on a busy host, this low-priority thread waits long for each turn on a processor.
  */
 const RUN_BYTES = 256 * 1024;
-/** So many of the last batches are remembered, as far as they fit into one run. The last one always is. */
+/** Number of recent batches that are kept for `lastCommands`, within RUN_BYTES in all. The newest is always kept. */
 const LAST_BATCHES = 1000;
 
 interface ShadowOptions {
@@ -36,7 +37,7 @@ interface ShadowOptions {
   readonly duty: DutyCycle;
 }
 
-/** The manifest for a snapshot of `host`, whose state stands for `base`. */
+/** Returns the manifest for a snapshot of a host whose state is at the log position `base`. */
 export const describe = ({ machineName, loggedCode }: MachineHost, base: SnapshotBase): Described => ({
   id: base.id,
   timestampMillis: base.timestampMillis,
@@ -49,12 +50,15 @@ export class Shadow {
   readonly host: MachineHost;
   readonly #options: ShadowOptions;
   #base: SnapshotBase | null = null;
+  /** Batches that were read from the log and not yet passed to the thread. */
   #waiting: MachineBatch[] = [];
   #waitingBytes = 0;
   #applying: Promise<unknown> = Promise.resolve();
   /** The commands of the last batches that the present code has applied. */
   #sections: Uint8Array[] = [];
   #sectionsBytes = 0;
+  /** True once `rehearse` was called. The state then no longer corresponds to any index of the log. */
+  #hasRehearsed = false;
 
   private constructor(host: MachineHost, options: ShadowOptions) {
     this.host = host;
@@ -66,25 +70,28 @@ export class Shadow {
     return new Shadow(await MachineHost.start({ ...machine, isCopy: true }), options);
   }
 
-  /** What the state stands for; null before the first log entry. */
+  /** The log position of the state; null before the first log entry. */
   get base(): SnapshotBase | null {
     return this.#base;
   }
 
   async restore(snapshot: Snapshot): Promise<void> {
+    assert(this.#base === null, 'only an empty copy is restored');
     const { source, duty } = this.#options;
     await restoreFrom(source, snapshot, this.host, (blocks) => duty.spread(blocks));
     this.#base = snapshot;
   }
 
-  /** Restores the state from blocks that no scribe has. */
+  /** Restores the state from the given blocks, rather than from a snapshot on the scribes. */
   async load(described: Described, blocks: AsyncIterable<Uint8Array>): Promise<void> {
+    assert(this.#base === null, 'only an empty copy is loaded');
     await restoreBlocks(this.host, described, blocks);
     this.#base = described;
   }
 
-  /** Applies the log up to the entry `until`, which ends a batch. */
+  /** Reads the log from the scribes and applies it up to the entry `until`, which must be the last of its batch. */
   async catchUp(until: Index): Promise<void> {
+    assert(!this.#hasRehearsed, 'a copy does not follow the log after a rehearsal');
     const { source, duty, poison } = this.#options;
     const { access, scribes, signal } = source;
     const reading = { ...access, isThrottled: () => duty.yields };
@@ -122,6 +129,8 @@ export class Shadow {
 
   /** Applies commands as if they came next in the log. The copy cannot follow the log afterwards. */
   async rehearse(commands: readonly Uint8Array[]): Promise<StateHash> {
+    assert(this.#waiting.length === 0, 'a rehearsal begins after all batches that were read are applied');
+    this.#hasRehearsed = true;
     const writer = new EntryWriter();
     for (const command of commands) writer.append(command);
     if (this.#base !== null && commands.length > 0) {
@@ -142,6 +151,8 @@ export class Shadow {
 
   /** Yields the state in blocks. */
   blocks(): AsyncGenerator<Uint8Array, void> {
+    assert(!this.#hasRehearsed, 'a state with rehearsed commands never becomes a snapshot');
+    assert(this.#waiting.length === 0, 'a snapshot of a copy includes all batches that the copy has read');
     return this.#options.duty.spread(this.host.snapshot());
   }
 
@@ -156,7 +167,7 @@ export class Shadow {
       this.#sectionsBytes -= (this.#sections.shift() as Uint8Array).length;
   }
 
-  /** Hands over the collected batches. Resolves when the call before this one has ended. */
+  /** Passes the collected batches to the thread. Waits only for the previous call, so that reading and applying overlap. */
   async #apply(): Promise<void> {
     if (this.#waiting.length === 0) return;
     const before = this.#applying;

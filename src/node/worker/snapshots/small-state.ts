@@ -1,9 +1,11 @@
 /**
- * Copies a small state straight from the state machine that serves. Rebuilding it from the log would read and apply every
- * command a second time, which under a heavy load costs as much as the load itself (decision 0052).
+ * A shortcut for snapshots of a small state: copies it straight from the live state machine, the one that serves
+ * clients, during a short pause. The usual way rebuilds the state from the log, which applies every command a second
+ * time. Under a heavy load, that costs as much as the load itself (decision 0052).
  */
 
 import { pause, systemClock } from '../../../base/clock.ts';
+import { assert } from '../../../core/assert.ts';
 import type { Index, MachineCode } from '../../../core/types.ts';
 import { type Described, listSnapshots, readSnapshot } from '../../../net/rpc/snapshots.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
@@ -15,7 +17,7 @@ import { answersOf, type ExpectedBehaviour, FOLLOWING_BYTES } from './expected-b
 import { describe } from './shadow.ts';
 
 export const SMALL_STATE_BYTES = 1024 * 1024;
-/** The state machine applies nothing meanwhile. It is asked for no further block or answer after this time. */
+/** The live state machine applies no entries while it is copied. The copy is abandoned if it takes longer than this. */
 const MAX_PAUSE_MILLIS = 50;
 /** How long to wait for the commands that verify the snapshot, and how often to look. */
 const FOLLOWING_MILLIS = { max: 2000, step: 20 };
@@ -23,11 +25,14 @@ const FOLLOWING_MILLIS = { max: 2000, step: 20 };
 export interface Captured extends Pick<ExpectedBehaviour, 'stateHash' | 'answers'> {
   readonly described: Described;
   readonly blocks: readonly Uint8Array[];
-  /** Of the state that serves, at least FOLLOWING_BYTES later, unless the blocks were verified before. */
+  /** A state hash of the live state, FOLLOWING_BYTES of commands later. Equals `stateHash` if the blocks are reused. */
   readonly later: StateHash;
 }
 
-/** The blocks of the newest snapshot, if no command has come since. Under synthetic load, they only need a later index. */
+/**
+ * Returns the blocks of the newest verified snapshot if the state has not changed since; otherwise null. Under purely
+ * synthetic load, the same blocks can be stored again for the later `index`.
+ */
 async function verifiedBlocks({ worker }: Copies, code: MachineCode, index: Index): Promise<Uint8Array[] | null> {
   const { options, driver, members, signal } = worker;
   const snapshot = await newestBy(worker, code);
@@ -46,12 +51,12 @@ async function newestBy({ options, members, signal }: Copies['worker'], code: Ma
 }
 
 export class SmallState {
-  /** The code that was last tested, and whether it has survived what the log never asks of it. */
+  /** The code that `#survives` last tested, and whether it survived the empty query; null before the first test. */
   #tried: { readonly code: MachineCode; readonly survives: boolean } | null = null;
 
   /**
-   * Resolves with null if the state is too large or too slow, if asking for it might end the state machine, or if too few
-   * commands follow: the state that serves cannot rehearse any in their place.
+   * Copies the live state, and collects what is needed to verify the copy. Resolves with null if the state is too large
+   * or too slow to copy, if a test query might kill the live state machine, or if too few commands follow to verify it.
    */
   async capture(copies: Copies): Promise<Captured | null> {
     const { driver, signal } = copies.worker;
@@ -59,7 +64,7 @@ export class SmallState {
     const copied = (await this.#survives(copies, code)) ? await this.#copy(copies, code) : null;
     if (copied === null) return null;
     const { index } = copied.stateHash;
-    // Under a load of commands, the scribes need not be asked.
+    // Look for reusable blocks only if the last entries changed nothing. That saves asking the scribes under real load.
     const verified = driver.tally.lastChange < index ? await verifiedBlocks(copies, code, index) : null;
     if (verified !== null) return { ...copied, blocks: verified, later: copied.stateHash };
     const enough = driver.tally.commandBytes + FOLLOWING_BYTES;
@@ -76,6 +81,7 @@ export class SmallState {
       const until = systemClock.now() + MAX_PAUSE_MILLIS;
       const isLate = (): boolean => systemClock.now() > until;
       const stateHash = await live.stateHash();
+      assert(stateHash.index === base.id.index, 'a paused state is at the last index that the applier has applied');
       const blocks: Uint8Array[] = [];
       let bytes = 0;
       for await (const block of live.snapshot()) {
@@ -88,7 +94,10 @@ export class SmallState {
     });
   }
 
-  /** Tries the empty query on a copy, once for each code. That code must have made a verified snapshot before. */
+  /**
+   * Returns whether `code` survives the empty query, which the live state machine is asked during the copy. Tests that
+   * once for each code, on a copy restored from a snapshot. Returns false if the code has made no snapshot yet.
+   */
   async #survives(copies: Copies, code: MachineCode): Promise<boolean> {
     if (this.#tried !== null && isSameCode(this.#tried.code, code)) return this.#tried.survives;
     const snapshot = await newestBy(copies.worker, code);

@@ -1,7 +1,18 @@
-/** Takes the snapshots of one incarnation, keeps count of those that fail, and lends out second copies of its state. */
+/**
+ * The entry point for taking snapshots. The scribes drop their log for a snapshot, so a faulty snapshot would lose data
+ * for good. Each snapshot of a state machine is therefore verified first, in these steps:
+ * 1. Rebuild a temporary copy of the state from the last snapshot and the log (copies.ts, shadow.ts).
+ * 2. Store that copy's snapshot on a quorum of scribes (take-snapshot.ts, storage.ts).
+ * 3. Restore it into a new copy, and check that this behaves like the original (expected-behaviour.ts).
+ * 4. Mark the snapshot as verified on the scribes.
+ *
+ * scheduler.ts decides when a snapshot is due, and state-recovery.ts restores one when a worker starts. This file runs
+ * the attempts one at a time, counts failures, delegates the work to a learner if it can, and lends copies to dry runs.
+ */
 
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { assert } from '../../../core/assert.ts';
 import type { Index } from '../../../core/types.ts';
 import { listSnapshots, readSnapshot, requestSnapshot } from '../../../net/rpc/snapshots.ts';
 import { connectTo, type PeerAnswer } from '../../../net/rpc/status-queries.ts';
@@ -21,7 +32,7 @@ import { SmallState } from './small-state.ts';
 import { SnapshotStorage } from './storage.ts';
 import { SnapshotAttempt } from './take-snapshot.ts';
 
-/** A snapshot hurries once the log has grown by this part of its bound meanwhile, to keep it within twice the bound. */
+/** A snapshot stops resting once the log has grown by this fraction of `snapshotLogBytes` while it is being taken. */
 const URGENT_GROWTH = 1 / 4;
 
 export class Snapshots {
@@ -30,11 +41,13 @@ export class Snapshots {
   readonly #stateHashWriter: StateHashWriter | null;
   readonly #delegation: Delegation;
   readonly #small = new SmallState();
+  /** Resolves when all work that `#inTurn` has queued so far has ended. */
   #turn: Promise<unknown> = Promise.resolve();
+  /** Number of unfinished calls of `urgently`. */
   #urgent = 0;
-  /** The attempt that waits for its turn. It serves all who ask until then; one that has begun may be too old. */
+  /** The attempt that has not begun yet, if any. New callers share it. A running attempt might miss their writes. */
   #next: Promise<Snapshot> | null = null;
-  /** The failures in a row, and the entry that the last attempt was to cover. */
+  /** The last error, the number of failures in a row, and the index that the attempt was to cover; null after a success. */
   #failed: { readonly error: string; readonly count: number; readonly index: Index } | null = null;
 
   constructor(worker: RunningWorker, guard: ReplayGuard, stateHashWriter: StateHashWriter | null) {
@@ -51,14 +64,14 @@ export class Snapshots {
     return { lastError: this.#failed?.error ?? null, failures: this.#failed?.count ?? 0, logBytes };
   }
 
-  /** Some worker has verified a snapshot up to this entry. That ends the failures of attempts that it covers. */
+  /** Records that some worker has stored a verified snapshot at `index`. That clears earlier failures up to that index. */
   verified(index: Index): void {
     if (this.#failed !== null && index >= this.#failed.index) this.#failed = null;
   }
 
   /**
-   * Takes a snapshot here, with every write that was acknowledged before the call. Resolves when it is verified, and a
-   * quorum has it. `queries` help to verify it.
+   * Takes a snapshot on this worker, with every write that was acknowledged before the call. Resolves when the snapshot
+   * is verified and a quorum has it. `queries` are additional queries to verify it with.
    */
   async take(queries: readonly Uint8Array[] = []): Promise<Snapshot> {
     this.#check();
@@ -66,7 +79,8 @@ export class Snapshots {
     if (this.#guard.isUnconfirmed) await this.#stateHashWriter?.awaitTakeOver();
     const snapshot = await this.#takeNext(queries);
     if (!isUnsure) return snapshot;
-    // Full disks commit nothing until a snapshot has freed them.
+    // No leader confirmed the acknowledged writes, perhaps because the disks were full. The snapshot may have freed
+    // them, so try again.
     const reason = await catchUp(this.#worker);
     if (reason === null) return await this.#takeNext(queries);
     const message = `a snapshot up to entry ${snapshot.id.index} was stored, but later writes may have been acknowledged (${reason.message}); take another one when the cluster serves`;
@@ -74,8 +88,8 @@ export class Snapshots {
   }
 
   /**
-   * Resolves with a new, verified snapshot. A leader leaves the work to another worker if it can. `bytes`: about so much is
-   * to be read.
+   * Resolves with a new, verified snapshot. A leader delegates the work to another worker if it can, and otherwise calls
+   * `takeHere`. `bytes` is about how much a rebuild has to read, which determines how long the other worker may take.
    */
   async order(bytes: number, takeHere = (): Promise<Snapshot> => this.take()): Promise<Snapshot> {
     this.#check();
@@ -84,27 +98,27 @@ export class Snapshots {
     return snapshot;
   }
 
-  /** Takes and verifies a snapshot of whatever this worker has applied. */
+  /** Takes and verifies a snapshot of the entries that this worker has applied, without catching up first. */
   takeApplied(): Promise<Snapshot> {
     return this.#takeNext([]);
   }
 
   /**
-   * For a leader under a heavy load: takes a snapshot of what is applied, without rebuilding the state. Null if
-   * `SmallState` declines.
+   * Takes a snapshot by copying the live state, without rebuilding it from the log. For a leader under a heavy load.
+   * Resolves with null if `SmallState` cannot copy the state; the caller then takes the snapshot in the usual way.
    */
   takeSmall(): Promise<Snapshot | null> {
     return this.#inTurn(async () => {
       this.#check();
       const copies = this.#copies();
-      // The usual way meets the same error, and reports it.
+      // Ignore an error here. If it persists, the usual way of taking the snapshot reports it.
       const captured = await this.#small.capture(copies).catch(() => null);
       if (captured === null || this.#worker.driver.core.role !== 'leader') return null;
       return await this.#counted((storage) => new SnapshotAttempt(copies, storage, []).run(captured));
     });
   }
 
-  /** Calls `use` with a second copy of the state that serves, which is thrown away afterwards. */
+  /** Calls `use` with a temporary copy of the live state, the one that serves clients. */
   withCopy<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
     return this.#forDryRun(async (copies) => {
       this.#check();
@@ -114,7 +128,7 @@ export class Snapshots {
         if (!(error instanceof NoCopy)) throw error;
         this.#worker.options.log.warn(
           { error: error.message },
-          'the state cannot be rebuilt; copying the one that serves',
+          'the state cannot be rebuilt from the log; copying the live state instead',
         );
         return await copies.withCloned(use);
       }
@@ -122,8 +136,8 @@ export class Snapshots {
   }
 
   /**
-   * Calls `use` with a throw-away copy of the state that other code has built from the scribes. Rejects with `NoCopy` if
-   * it differs.
+   * Calls `use` with a temporary copy that the code in `standIn` has rebuilt from the scribes' snapshot and log. Rejects
+   * with `NoCopy` if that copy differs from the live state.
    */
   withReplayed<T>(standIn: StandIn, use: (copy: Shadow) => Promise<T>): Promise<T> {
     return this.#forDryRun((copies) => copies.withRebuilt(({ copy }) => use(copy), standIn));
@@ -135,14 +149,15 @@ export class Snapshots {
   }
 
   /**
-   * Copies run at a low priority and rest between their steps, so a busy host puts them off tenfold. They do not while `work`
-   * runs: a deploy or a stop waits for it, perhaps with writes held. A copy that is ahead of it stops resting too.
+   * Runs `work` with copies at full speed. Copies normally have a low priority and rest between steps, which can make
+   * them ten times slower. Use this when a deploy or a stop is waiting. A copy that is already running stops resting too.
    */
   async urgently<T>(work: () => Promise<T>): Promise<T> {
     this.#urgent++;
     try {
       return await work();
     } finally {
+      assert(this.#urgent > 0, 'every urgent piece of work is counted until it ends');
       this.#urgent--;
     }
   }
@@ -154,7 +169,7 @@ export class Snapshots {
 
   #check(): void {
     const { host, driver } = this.#worker;
-    // Which of the logs is right is for an operator to decide. A snapshot would decide it.
+    // Committed entries are missing. An operator must decide which log is right, and a snapshot would preempt that.
     if (driver.core.missingEntry !== null) throw driver.notLeader();
     if (host.canSnapshot) return;
     const message = `${host.machineName} has no \`snapshot\` and \`restore\`, so its state can only be built from the whole log`;
@@ -164,6 +179,7 @@ export class Snapshots {
   #takeNext(queries: readonly Uint8Array[]): Promise<Snapshot> {
     const worker = this.#worker;
     this.#next ??= this.#inTurn(() => {
+      assert(this.#next !== null, 'a shared attempt stays available until it begins');
       this.#next = null;
       return this.#counted((storage) =>
         worker.host.copy === null
@@ -177,12 +193,12 @@ export class Snapshots {
   /** Makes one attempt, and counts it if it fails. */
   async #counted(attempt: (storage: SnapshotStorage) => Promise<Snapshot>): Promise<Snapshot> {
     const index = this.#worker.driver.applied;
-    this.#guard.checkMaySnapshot(); // not counted: nothing is wrong with the snapshots
+    this.#guard.checkMaySnapshot(); // outside the `try`: this refusal does not count as a failed snapshot
     try {
       this.#check();
       const snapshot = await SnapshotStorage.marking(this.#worker, async (storage) => {
         const verified = await attempt(storage);
-        this.#guard.checkMaySnapshot(); // it may have later entries than were applied at first
+        this.#guard.checkMaySnapshot(); // check again: the snapshot may include entries applied since the first check
         return verified;
       });
       this.#failed = null;
@@ -203,7 +219,7 @@ export class Snapshots {
     return this.urgently(() => this.#inTurn(() => work(this.#copies())));
   }
 
-  /** There is one second copy of the state machine at a time, since it needs the memory of the state again. */
+  /** Runs `work` after all earlier work. Only one copy may exist at a time, since each needs the state's memory again. */
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     const turn = this.#turn.then(() => {
       this.#worker.signal.throwIfAborted();
@@ -214,7 +230,7 @@ export class Snapshots {
   }
 }
 
-/** Stores a snapshot of an engine, and reads it back. The engine checks that it can load what it gives out. */
+/** Stores a snapshot of an engine, and reads it back. Only the engine itself can check that the snapshot loads. */
 async function takeEngineSnapshot(
   worker: RunningWorker,
   makeCopy: () => Promise<StateCopy>,
@@ -239,7 +255,7 @@ async function takeEngineSnapshot(
   }
 }
 
-/** A leader's copy waits for a commit, which may never come. */
+/** Calls `makeCopy`, but rejects when `signal` aborts. On a leader, the copy waits for a commit that may never come. */
 function copyUnlessAborted(makeCopy: () => Promise<StateCopy>, signal: AbortSignal): Promise<StateCopy> {
   return new Promise((resolve, reject) => {
     const abort = (): void => reject(signal.reason);
@@ -250,29 +266,32 @@ function copyUnlessAborted(makeCopy: () => Promise<StateCopy>, signal: AbortSign
   });
 }
 
-/** A worker has this long, and a second more for so many bytes. Then the leader begins too, and the first one counts. */
+/** A delegate gets ALLOWED_MILLIS, plus the time to read at BYTES_PER_SECOND. Then the leader races it with its own try. */
 const ALLOWED_MILLIS = 10_000;
 const BYTES_PER_SECOND = 4 * 1024 * 1024;
-/** A worker that was too slow is not asked for so long. */
+/** A worker that lost that race is not asked again for this long. */
 const SHUNNED_MILLIS = 600_000;
 const MAX_QUERY_BYTES = 4096;
 
-/** Has another worker take a snapshot, since that costs memory and time. No other worker can keep a leader from getting one. */
+/**
+ * Lets a learner take the snapshot, to spare the leader the memory and time. If the learners fail or are slow, the leader
+ * takes the snapshot itself.
+ */
 class Delegation {
   readonly #worker: RunningWorker;
-  /** Until when each worker is not asked, by address. */
+  /** Maps the address of each slow worker to the time until which it is not asked. */
   readonly #shunned = new Map<string, number>();
 
   constructor(worker: RunningWorker) {
     this.#worker = worker;
   }
 
-  /** `bytes`: size of the last snapshot and the log after it. Rejects with the error of `takeHere`. */
+  /** Resolves with the first snapshot that is done. `bytes` is the size of the last snapshot and the log after it. */
   async take(bytes: number, takeHere: () => Promise<Snapshot>): Promise<Snapshot> {
     const { signal } = this.#worker;
     const addresses = await this.#eligibleLearners();
     const ending = new AbortController();
-    const theirs = this.#askInTurn(addresses, ending.signal);
+    const delegated = this.#askInTurn(addresses, ending.signal);
     let cancel = (): void => {};
     const late = new Promise<null>((resolve) => {
       cancel = systemClock.setTimer(ALLOWED_MILLIS + (1000 * bytes) / BYTES_PER_SECOND, () => resolve(null));
@@ -280,10 +299,10 @@ class Delegation {
     const end = (): void => ending.abort();
     signal.addEventListener('abort', end);
     try {
-      const inTime = await Promise.race([theirs, late]);
+      const inTime = await Promise.race([delegated, late]);
       if (inTime !== null) return inTime;
       const own = takeHere();
-      return await Promise.race([own, theirs.then((snapshot) => snapshot ?? own)]);
+      return await Promise.race([own, delegated.then((snapshot) => snapshot ?? own)]);
     } finally {
       signal.removeEventListener('abort', end);
       cancel();
@@ -291,7 +310,7 @@ class Delegation {
     }
   }
 
-  /** The learners that serve, which one that has differed from a state hash does not; those with the fewest failures first. */
+  /** Returns the addresses of the ready learners that compute the same state, those with the fewest failures first. */
   async #eligibleLearners(): Promise<string[]> {
     const { peers, learners, host } = this.#worker;
     for (const [address, until] of this.#shunned) if (until <= systemClock.now()) this.#shunned.delete(address);
@@ -306,11 +325,11 @@ class Delegation {
     };
     return answers
       .filter(isFit)
-      .toSorted((one, other) => one.status.snapshots.failures - other.status.snapshots.failures)
+      .toSorted((left, right) => left.status.snapshots.failures - right.status.snapshots.failures)
       .map(({ address }) => address);
   }
 
-  /** Resolves with null if none of them can take one. */
+  /** Asks the workers for a snapshot, one after another. Resolves with null if none of them delivers one. */
   async #askInTurn(addresses: readonly string[], ending: AbortSignal): Promise<Snapshot | null> {
     const { options, driver, signal } = this.#worker;
     const queries = driver.live.recentQueries.filter(({ length }) => length <= MAX_QUERY_BYTES);

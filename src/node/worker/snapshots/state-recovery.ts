@@ -1,13 +1,15 @@
 /**
- * Finds the state with which a worker starts: the newest verified snapshot. If that cannot be restored, the next
- * incarnation tries the one before it, and at last the log from its first entry on, if a scribe still has it. The first scribe to
- * answer may be far behind, so a worker never gives up on its word alone.
+ * Loads the state with which a worker starts, normally from the newest verified snapshot on the scribes. If a snapshot
+ * cannot be restored, the worker restarts and tries the one before it. The last resort is the log from its first entry,
+ * if a scribe still has it. The first scribe to answer may be far behind, so the worker gives up only after enough
+ * scribes have confirmed that no newer snapshot exists.
  */
 
 import { pause, systemClock } from '../../../base/clock.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { formatBytes } from '../../../base/format.ts';
 import type { Logger } from '../../../base/log.ts';
+import { assert } from '../../../core/assert.ts';
 import { type PeerKey, type ProbeReply, scribeKey } from '../../../core/messages.ts';
 import { membersOf, votersOf } from '../../../core/quorum.ts';
 import { compareIds, type Index, type LoggedConfiguration } from '../../../core/types.ts';
@@ -21,9 +23,9 @@ import { askOtherVersionForSnapshot, runsUserCode } from '../replay/node-version
 import type { StateHost } from '../running-worker.ts';
 import { restoreFrom } from './restore.ts';
 
-/** After this time, all scribes are asked again, and any of them will do. */
+/** Interval at which all scribes are probed again. After the first interval, a snapshot need no longer cover `needs`. */
 const AGAIN_MILLIS = 1000;
-/** Errors that no other copy of the snapshot can cure. */
+/** Errors that lie with this worker or its state machine, so that reading from another scribe would not help. */
 const OWN_ERRORS: readonly ErrorCode[] = ['STATE_MACHINE_FAILED', 'SNAPSHOT_REFUSED', 'CODE_MISSING', 'CLOSED'];
 
 export interface InitialState {
@@ -35,9 +37,9 @@ export interface InitialState {
 export interface StateRecoveryOptions {
   readonly access: Access;
   readonly host: StateHost;
-  /** Index that the snapshot must cover: scribes have dropped the log up to there. 0: any state will do. */
+  /** The index that the snapshot should cover, usually because the scribes have dropped the log up to it; 0 for any. */
   readonly needs: Index;
-  /** The snapshots that earlier incarnations could not restore. Kept up to date here. */
+  /** The snapshots that earlier incarnations could not restore. `StateRecovery` updates this set. */
   readonly unusable: Set<ObjectId>;
   readonly log: Logger;
   /** Returns the address at which a scribe is reached. */
@@ -54,15 +56,16 @@ interface Restoring {
 
 export class StateRecovery {
   readonly #options: StateRecoveryOptions;
+  /** The scribes that offered nothing to start from. They are ignored until the next round of probes. */
   readonly #useless = new Set<PeerKey>();
   #needs: Index;
   #isBusy = false;
   #hasAskedLeader = false;
-  /** The leader whose snapshot is awaited. */
+  /** Address of the leader that is taking a snapshot for this worker; null if no such snapshot is awaited. */
   #asked: string | null = null;
   #restoring: Restoring | null = null;
   #whyWaiting: string | null = null;
-  /** The newest configuration that a scribe has told. */
+  /** The newest configuration that any scribe has reported; null before the first reply. */
   #newest: LoggedConfiguration | null = null;
   #cancel: () => void = () => {};
   readonly #ending = new AbortController();
@@ -73,7 +76,7 @@ export class StateRecovery {
     this.#askLater();
   }
 
-  /** Says how far the restoring of a snapshot has come, which takes long for a large state. Null if none is under way. */
+  /** An error for clients that says what the recovery is waiting for or how far it has come; null if it is idle. */
   get underWay(): ScriptoriumError | null {
     if (this.#whyWaiting !== null) return new ScriptoriumError('NO_QUORUM', this.#whyWaiting);
     if (this.#asked !== null)
@@ -95,8 +98,9 @@ export class StateRecovery {
   }
 
   /**
-   * Resolves with null if this scribe does not help. Rejects with STATE_MACHINE_FAILED if the state machine cannot be
-   * restored, with SNAPSHOT_REFUSED if it has no `restore`, and with CODE_MISSING if the log names another module.
+   * Handles a scribe's reply to a probe, and tries to load the first state. Resolves with null if this reply does not
+   * lead to a state. Rejects with STATE_MACHINE_FAILED if the state machine cannot be restored, with SNAPSHOT_REFUSED
+   * if it has no `restore`, and with CODE_MISSING if the snapshot's code cannot run here.
    */
   async heard(
     from: PeerKey,
@@ -120,7 +124,10 @@ export class StateRecovery {
     return { configuration, snapshot };
   }
 
-  /** A worker that restarts for a certain snapshot asks for no other. */
+  /**
+   * Asks a leader on another version of Node.js for a fresh snapshot, so that this worker need not replay its commands.
+   * Asks at most once, and not at all if this worker has restarted to load a particular snapshot.
+   */
   async #askLeader(address: string): Promise<void> {
     const { access, host, needs } = this.#options;
     if (this.#hasAskedLeader || needs > 0 || !host.canSnapshot || !runsUserCode(host)) return;
@@ -131,7 +138,7 @@ export class StateRecovery {
     this.#asked = null;
   }
 
-  /** Returns null for the log from its first entry on, and undefined if there is nothing to start from now. */
+  /** Picks the snapshot to restore. Returns null to replay the whole log, and undefined if neither is possible now. */
   async #choose(scribes: readonly string[], logStart: Index): Promise<Snapshot | null | undefined> {
     const { access, host, log, unusable } = this.#options;
     const whole = logStart === 0 && this.#needs === 0 ? null : undefined;
@@ -165,6 +172,7 @@ export class StateRecovery {
   }
 
   async #restore(snapshot: Snapshot, address: string, scribes: readonly string[]): Promise<void> {
+    assert(this.#isBusy && this.#restoring === null, 'only one snapshot is restored at a time');
     const { access, host, log, unusable } = this.#options;
     const { signal } = this.#ending;
     log.info(
@@ -187,20 +195,24 @@ export class StateRecovery {
         );
       }
       log.warn({ index: snapshot.id.index, error: error.message }, 'a scribe does not deliver its snapshot');
-      await pause(AGAIN_MILLIS); // the state machine has a part of it, so only a new one can try again
+      await pause(AGAIN_MILLIS); // then restart: the state machine is partly restored, so only a new one can try again
       throw error;
     } finally {
       this.#restoring = null;
     }
   }
 
-  /** Whether a newer snapshot is left to try. Waits until one is found, or the silent scribes are too few to have stored one. */
+  /**
+   * Returns whether a scribe has an untried snapshot that is newer than `failed`. Keeps asking until one is found, or
+   * until the scribes that do not answer are fewer than a quorum, and so cannot hide one.
+   */
   async #isSuperseded(failed: Snapshot, { message }: ScriptoriumError): Promise<boolean> {
     const { access, log, unusable, whereIs } = this.#options;
     const { signal } = this.#ending;
     const isBetter = (other: Snapshot) => other.id.index > failed.id.index && !unusable.has(idOfSnapshot(other));
     for (; !signal.aborted; await pause(AGAIN_MILLIS)) {
-      const { configuration } = this.#newest as LoggedConfiguration;
+      assert(this.#newest !== null, 'a snapshot is restored only after a scribe has reported a configuration');
+      const { configuration } = this.#newest;
       const { quorum } = storageOf(configuration);
       const voters = votersOf(configuration).map(
         ({ storageUuid, address }) => whereIs(scribeKey(storageUuid)) ?? address,

@@ -1,5 +1,9 @@
-/** Snapshot storage: the requests to the scribes during one attempt at a snapshot. What was stored and not verified is discarded. */
+/**
+ * Stores the snapshot of one attempt on the scribes. A stored snapshot has no effect until it is marked as verified. If
+ * the attempt fails, the snapshot is discarded.
+ */
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { assert } from '../../../core/assert.ts';
 import { keepOutOfLineValues } from '../../../net/rpc/data-blobs.ts';
 import { storageOf } from '../../../net/rpc/objects.ts';
 import { withPeers } from '../../../net/rpc/peers.ts';
@@ -17,7 +21,10 @@ export class SnapshotStorage {
     this.#worker = worker;
   }
 
-  /** Marks the snapshot with which `verify` resolves. From then on, the scribes may drop what it replaces. */
+  /**
+   * Calls `verify`, which stores and verifies a snapshot, and then marks that snapshot as verified on the scribes. From
+   * then on, the scribes may drop the log that it covers.
+   */
   static async marking(
     worker: RunningWorker,
     verify: (storage: SnapshotStorage) => Promise<Snapshot>,
@@ -26,10 +33,15 @@ export class SnapshotStorage {
     const storage = new SnapshotStorage(worker);
     try {
       const snapshot = await verify(storage);
+      assert(
+        storage.#stored === null || storage.#stored === snapshot,
+        'the snapshot that was stored is the one marked',
+      );
       if (driver.applier.isDiscarded)
         throw new ScriptoriumError('SNAPSHOT_REFUSED', 'an entry is skipped from now on; take the snapshot again');
       const { scribes, quorum } = storage.#members;
-      // The snapshot may name out-of-line values that are only in the log. Those from before this worker's start were kept for an earlier one.
+      // The snapshot may refer to out-of-line values that exist only in the log, so the scribes must keep those first.
+      // Values from before this worker's start were already kept for the snapshot from which it started.
       const { lastOutOfLineEntry } = driver.tally;
       if (lastOutOfLineEntry !== null)
         await withPeers(options.access, scribes, signal, (links) =>
@@ -38,14 +50,15 @@ export class SnapshotStorage {
       await markVerified(options.access, scribes, quorum, snapshot, retentionOf(options), signal);
       return snapshot;
     } catch (error) {
-      signal.throwIfAborted(); // the scribes discard it by themselves, though later
+      signal.throwIfAborted(); // the worker is stopping; the scribes discard an unverified snapshot later by themselves
       if (storage.#stored !== null) await discardSnapshot(options.access, storage.#members.scribes, storage.#stored);
       throw error;
     }
   }
 
-  /** Resolves when a quorum has the snapshot. */
+  /** Stores a snapshot, not yet marked as verified. Resolves when a quorum has it. */
   async store(described: Described, blocks: Blocks): Promise<Snapshot> {
+    assert(this.#stored === null, 'an attempt stores at most one snapshot');
     const { options, signal } = this.#worker;
     const { scribes, quorum } = this.#members;
     this.#stored = await storeSnapshot(options.access, scribes, quorum, described, blocks, undefined, signal);

@@ -1,10 +1,13 @@
 /**
- * Stores a snapshot of a state machine, verifies it, and only then lets the scribes drop anything for it. There is never
- * more than one copy of the state besides the one that serves.
+ * One attempt at a snapshot of a state machine. It stores the snapshot, records how the original state behaves, and
+ * verifies that a copy restored from the snapshot behaves the same. The snapshot normally comes from a copy that was
+ * rebuilt from the log, and otherwise from the live state, the one that serves clients. At most one copy exists at a
+ * time. The caller (snapshots.ts) lets the scribes drop their log only if the attempt succeeds.
  */
 
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { assert } from '../../../core/assert.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { StateHash } from '../../machine/state-hash.ts';
 import { EMPTY_QUERY } from '../../machine/tasks.ts';
@@ -18,7 +21,7 @@ const POLL_MILLIS = 50;
 
 interface Stored {
   readonly snapshot: Snapshot;
-  /** Null if the snapshot was verified before. */
+  /** The behaviour to verify the snapshot against; null if an already verified snapshot is reused. */
   readonly expected: ExpectedBehaviour | null;
 }
 
@@ -28,14 +31,17 @@ export class SnapshotAttempt {
   readonly #queries: readonly Uint8Array[];
   #cancelPoll: () => void = () => {};
 
-  /** `queries`: some that clients have asked another worker. */
+  /** `queries` are extra queries for the verification, which clients have sent to the worker that asked for the snapshot. */
   constructor(copies: Copies, storage: SnapshotStorage, queries: readonly Uint8Array[]) {
     this.#copies = copies;
     this.#storage = storage;
     this.#queries = queries;
   }
 
-  /** Resolves with a snapshot that has all that this worker has applied now. Rejects with SNAPSHOT_REFUSED if it is wrong. */
+  /**
+   * Resolves with a verified snapshot of all that this worker has applied, or of `captured` if that is given. Rejects
+   * with SNAPSHOT_REFUSED if the verification fails.
+   */
   async run(captured?: Captured): Promise<Snapshot> {
     try {
       const { snapshot, expected } = await (captured === undefined ? this.#store() : this.#storeCaptured(captured));
@@ -52,7 +58,7 @@ export class SnapshotAttempt {
       return await this.#copies.withRebuilt((rebuilt) => this.#storeCopy(rebuilt));
     } catch (error) {
       if (!(error instanceof NoCopy)) throw error;
-      // It is the leader whose answers clients have, so the state of another worker must not become that of all.
+      // The clients have seen the leader's answers. A learner whose state differs from the log's must not spread it.
       if (error.cause instanceof CopyDiffers && driver.core.role !== 'leader')
         throw new ScriptoriumError(
           'SNAPSHOT_REFUSED',
@@ -60,7 +66,7 @@ export class SnapshotAttempt {
         );
       options.log.warn(
         { error: error.message },
-        'the state cannot be rebuilt; taking a snapshot of the one that serves',
+        'the state cannot be rebuilt from the log; taking a snapshot of the live state instead',
       );
       return await this.#storeLive();
     }
@@ -80,12 +86,13 @@ export class SnapshotAttempt {
     return { snapshot, expected: { stateHash, later, answers, rehearsal: after && { commands, after } } };
   }
 
-  /** The worker applies no entry meanwhile. Its state is asked only what it has answered before. */
+  /** Stores the live state, which applies no entry meanwhile. It gets only queries that it has survived before. */
   async #storeLive(): Promise<Stored> {
     const { live, worker } = this.#copies;
     const { snapshot, ...seen } = await worker.driver.live.whilePaused(async (base) => {
       if (base === null) throw emptyLog();
       const stateHash = await live.stateHash();
+      assert(stateHash.index === base.id.index, 'a paused state is at the last index that the applier has applied');
       const answers = await answersOf(live, [...worker.driver.live.recentQueries]);
       return { stateHash, answers, snapshot: await this.#storage.store(describe(live, base), live.snapshot()) };
     });
@@ -93,6 +100,8 @@ export class SnapshotAttempt {
   }
 
   async #storeCaptured({ described, blocks, later, ...seen }: Captured): Promise<Stored> {
+    assert(described.id.index === seen.stateHash.index, 'a captured state and its state hash are of the same index');
+    assert(later.index >= seen.stateHash.index, 'the later state hash does not precede the snapshot');
     const snapshot = await this.#storage.store(described, blocks);
     return { snapshot, expected: { ...seen, later: async () => later, rehearsal: null } };
   }
@@ -110,7 +119,10 @@ export class SnapshotAttempt {
     if (fault !== null) throw notRestored(fault);
   }
 
-  /** Returns `ExpectedBehaviour.later`. The state hash is made when it is first asked for, or when enough has followed. */
+  /**
+   * Returns the function for `ExpectedBehaviour.later`. The live state is hashed at the first call of that function, or
+   * earlier, as soon as FOLLOWING_BYTES of commands are committed.
+   */
   #later(): () => Promise<StateHash> {
     const { driver } = this.#copies.worker;
     const enough = driver.tally.commandBytes + FOLLOWING_BYTES;
@@ -121,7 +133,7 @@ export class SnapshotAttempt {
     };
     const poll = (): void => {
       if (driver.tally.commandBytes < enough) this.#cancelPoll = systemClock.setTimer(POLL_MILLIS, poll);
-      else later().catch(() => {}); // reported when it is asked for
+      else later().catch(() => {}); // the next caller of `later` gets the same error
     };
     poll();
     return later;
