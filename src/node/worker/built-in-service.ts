@@ -141,7 +141,10 @@ export interface LiveDataBlobs extends DataBlobCatalog {
 export interface StoredHistory {
   /** The committed batches after an entry, up to `until` or about `maxBytes`. */
   log(after: EntryId, until: Index, maxBytes: number, signal: AbortSignal): Promise<readonly Batch[]>;
-  /** The batch with this entry, once that is committed; null if the scribes have dropped it, or none of them can read it. */
+  /**
+   * The batch with this entry, once that is committed; null if the scribes have dropped it, or none of them can read
+   * it.
+   */
   batchAt(index: Index, signal: AbortSignal): Promise<Batch | null>;
   /**
    * Makes the leader append a random entry that no state machine sees, so that this log differs from every earlier copy
@@ -180,7 +183,9 @@ export interface StoredHistory {
   markArchived(url: string, index: Index): void;
 }
 
-/** A scribe as a place for data blobs. Its functions reject with the scribe's error, such as NO_SPACE or UNREACHABLE. */
+/**
+ * A scribe as a place for data blobs. Its functions reject with the scribe's error, such as NO_SPACE or UNREACHABLE.
+ */
 export interface DataBlobHolder {
   /** What the scribe has reported of itself. */
   readonly status: ScribeStatus;
@@ -198,11 +203,18 @@ export interface DataBlobHolder {
 export interface ColdTier {
   /** The location of the archive, for use in messages. */
   readonly url: string;
-  /** The data blobs up to this id that are still needed are in the archive, and perhaps nowhere else. 0 if there are none. */
+  /**
+   * The data blobs up to this id that are still needed are in the archive, and perhaps nowhere else. 0 if there are
+   * none.
+   */
   readonly through: number;
-  /** Reads a range of a data blob, and verifies its checksums. Resolves with null if the archive lacks the data blob. */
+  /**
+   * Reads a range of a data blob, and verifies its checksums. Resolves with null if the archive lacks the data blob.
+   */
   read(id: number, offset: number, length: number): Promise<Uint8Array | null>;
-  /** Reads these data blobs back from the archive and checks them. Defined only on a leader that writes to the archive. */
+  /**
+   * Reads these data blobs back from the archive and checks them. Defined only on a leader that writes to the archive.
+   */
   readonly verify?: ((ids: readonly number[]) => Promise<void>) | undefined;
 }
 

@@ -33,7 +33,9 @@ import type { OfferedCode } from '../machine/code.ts';
 import { OutOfLineReceiver } from './proposals/out-of-line-receiver.ts';
 import type { Proposal, Settlement } from './proposals/proposals.ts';
 
-/** Limit of unanswered requests on a link. Queries are counted apart, so that slow queries cannot block other requests. */
+/**
+ * Limit of unanswered requests on a link. Queries are counted apart, so that slow queries cannot block other requests.
+ */
 const MAX_OUTSTANDING = 4096;
 /** If more bytes than this wait to be sent to a client, it gets no large answers: a full send queue closes the link. */
 const MAX_ANSWERS_BYTES = 4 * MAX_FRAME_BYTES;
@@ -87,7 +89,9 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
   const closing = new AbortController();
   const valueReceiver = new OutOfLineReceiver();
   let unwatch = (): void => {};
-  /** Address of the leader that the client says it cannot reach, so that its writes are relayed; null if there is none. */
+  /**
+   * Address of the leader that the client says it cannot reach, so that its writes are relayed; null if there is none.
+   */
   let unreached: string | null = null;
 
   const isCrowded = (): boolean => link.outboxBytes > MAX_ANSWERS_BYTES;

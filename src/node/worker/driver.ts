@@ -1,7 +1,7 @@
 /**
- * The driver connects a worker's core, which holds the Raft logic and does no I/O, to the outside. It feeds the core one
- * event at a time (a step), and performs the effects that the core returns: it sends messages, passes committed batches
- * to the applier, and releases reads.
+ * The driver connects a worker's core, which holds the Raft logic and does no I/O, to the outside. It feeds the core
+ * one event at a time (a step), and performs the effects that the core returns: it sends messages, passes committed
+ * batches to the applier, and releases reads.
  *
  * A command takes this path: `propose` queues it in `Proposals`, `#flush` appends it as part of a batch, `#committed`
  * passes the batch to the `Applier`, and `#applied` returns the result. A query waits in `WaitingReads` for its read
@@ -72,7 +72,9 @@ interface WorkerDriverOptions {
   outdated(index: Index): void;
   /** While this returns true, proposals wait. For example, the log may not say yet which code answers them. */
   isHeld?(): boolean;
-  /** Called during a step that has changed the role or the leader. Also called after applying entries while `isHeld`. */
+  /**
+   * Called during a step that has changed the role or the leader. Also called after applying entries while `isHeld`.
+   */
   changed?(): void;
 }
 
@@ -109,7 +111,8 @@ export class WorkerDriver {
     const { timestampMillis, role } = this.#core;
     if (timestampMillis > before && role !== 'leader') this.#options.loggedClock.heard(timestampMillis);
     this.#perform(effects, now);
-    // Announce the first message from a leader after a silence. A leader that only the scribes have named does not count.
+    // Announce the first message from a leader after a silence. A leader that only the scribes have named does not
+    // count.
     if (this.#core.heard !== heard && !isRecent(heard, now)) announceChange();
     for (const observer of this.#observers) observer.stepped?.(effects, event);
     if (effects.outdatedBy !== null) this.#outdated(effects.outdatedBy);
@@ -237,7 +240,9 @@ export class WorkerDriver {
     this.#flush();
   };
 
-  /** Appends the proposal at once, in `term`. Returns false if this worker does not lead in that term or has no room. */
+  /**
+   * Appends the proposal at once, in `term`. Returns false if this worker does not lead in that term or has no room.
+   */
   appendIn(term: number, proposal: Proposal): boolean {
     if (term !== this.#core.term || !this.#proposals.hasSpaceForCommand || !this.#mayAppend) return false;
     this.#proposals.add(proposal, this.#clock);
@@ -296,7 +301,9 @@ export class WorkerDriver {
     return { term, firstIndex: tail.index + 1, timestampMillis: this.#options.loggedClock.stamp(timestampMillis) };
   }
 
-  /** Transfers leadership, by default to the most up-to-date worker. Resolves within an election timeout: true if done. */
+  /**
+   * Transfers leadership, by default to the most up-to-date worker. Resolves within an election timeout: true if done.
+   */
   transferLeadership(to: WorkerIdentity['incarnation'] | null = null): Promise<boolean> {
     if (this.#stopped || this.#core.role !== 'leader' || this.#transferring !== null) return Promise.resolve(false);
     return new Promise((resolve) => {

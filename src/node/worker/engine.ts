@@ -5,10 +5,10 @@ import type { Index, SnapshotBase, Term } from '../../core/types.ts';
 import type { ServiceFactory } from './service.ts';
 
 /**
- * Replicates a server that is not deterministic. The leader's server executes its clients' commands first, appends their
- * effects to the log, and answers once they are committed. All other servers apply the effects. Clients connect to the
- * engine's own port, and the worker refuses commands and queries with BAD_OPTION. Give an engine to a worker as the
- * option `machine`. See docs/guides/engines.md.
+ * Replicates a server that is not deterministic. The leader's server executes its clients' commands first, appends
+ * their effects to the log, and answers once they are committed. All other servers apply the effects. Clients connect
+ * to the engine's own port, and the worker refuses commands and queries with BAD_OPTION. Give an engine to a worker as
+ * the option `machine`. See docs/guides/engines.md.
  * @example await startWorker('data/cluster.json', { port: 7120, machine: engine });
  */
 export interface Engine {
@@ -34,10 +34,14 @@ export interface EngineContext {
   died(cause: unknown): void;
   /**
    * Blames the server's death on the entry `index`, or on the snapshot if `index` is null. After three deaths without
-   * progress, the worker stops before that entry until an operator skips it. If the snapshot is blamed, the worker fails.
+   * progress, the worker stops before that entry until an operator skips it. If the snapshot is blamed, the worker
+   * fails.
    */
   blame(index: Index | null): void;
-  /** Reports that the entry `index` is applied, while the call of `apply` still runs. This counts as progress for `blame`. */
+  /**
+   * Reports that the entry `index` is applied, while the call of `apply` still runs. This counts as progress for
+   * `blame`.
+   */
   passed(index: Index): void;
 }
 
@@ -46,11 +50,18 @@ export interface EngineContext {
  * snapshot or the entries of that call, unless the server has called `died` or `blame`.
  */
 export interface EngineServer {
-  /** Any text that identifies the server's build. The status shows its hash as `code`, which reveals differing builds. */
+  /**
+   * Any text that identifies the server's build. The status shows its hash as `code`, which reveals differing builds.
+   */
   readonly version: string;
-  /** Why the server cannot accept clients now; null if it can. While this is set, the worker reports that it is not ready. */
+  /**
+   * Why the server cannot accept clients now; null if it can. While this is set, the worker reports that it is not
+   * ready.
+   */
   readonly whyNotReady: string | null;
-  /** Loads the bytes from `StateCopy.blocks`, perhaps split differently. Called first, and only if there is a snapshot. */
+  /**
+   * Loads the bytes from `StateCopy.blocks`, perhaps split differently. Called first, and only if there is a snapshot.
+   */
   restore(blocks: AsyncIterable<Uint8Array>): Promise<void>;
   /** Called once, after `restore` and before `apply`. */
   begin(log: EngineLog): void;
@@ -62,14 +73,14 @@ export interface EngineServer {
   /** Called when `leadingTerm` or `otherLeader` of the log may have changed. */
   changed(): void;
   /**
-   * Copies the state for a snapshot. The copy must contain all applied entries and nothing uncommitted. The scribes will
-   * drop the log that it covers, and the worker cannot verify it, so check that the copy can be loaded. Reject with
-   * SNAPSHOT_REFUSED if the server cannot be copied now.
+   * Copies the state for a snapshot. The copy must contain all applied entries and nothing uncommitted. The scribes
+   * will drop the log that it covers, and the worker cannot verify it, so check that the copy can be loaded. Reject
+   * with SNAPSHOT_REFUSED if the server cannot be copied now.
    */
   copy(): Promise<StateCopy>;
   /**
-   * Hashes the whole state, at once or part by part, and passes the hashes to `EngineLog.appendStateHash`. This lets the
-   * workers notice if their states differ. A server has both this method and `verifyStateHash`, or neither.
+   * Hashes the whole state, at once or part by part, and passes the hashes to `EngineLog.appendStateHash`. This lets
+   * the workers notice if their states differ. A server has both this method and `verifyStateHash`, or neither.
    *
    * The leader calls it about a second after a change, if there are other workers. Calls do not overlap within a term.
    * The promise resolves when all hashes are appended, and need not settle if leadership is lost. A rejection raises
@@ -77,11 +88,11 @@ export interface EngineServer {
    */
   logStateHashes?(): Promise<void>;
   /**
-   * Compares the state with hashes that another server has passed to `EngineLog.appendStateHash`. Called when `apply` has
-   * finished all entries up to that state hash, and before any later entry. Resolves with null if the hashes match, or if
-   * the server cannot tell. Otherwise resolves with what differs, such as `'a key in database 0'`. The status shows that
-   * text, so it must not quote users' data. The worker then stops serving, and builds a new server from a snapshot of
-   * the leader. If this rejects, the server counts as dead.
+   * Compares the state with hashes that another server has passed to `EngineLog.appendStateHash`. Called when `apply`
+   * has finished all entries up to that state hash, and before any later entry. Resolves with null if the hashes match,
+   * or if the server cannot tell. Otherwise resolves with what differs, such as `'a key in database 0'`. The status
+   * shows that text, so it must not quote users' data. The worker then stops serving, and builds a new server from a
+   * snapshot of the leader. If this rejects, the server counts as dead.
    */
   verifyStateHash?(hashes: Uint8Array): Promise<string | null>;
   /** Stops the server. This is the last call, and is also made after the server has died. It must not reject. */
@@ -98,7 +109,10 @@ export interface EngineBatch {
   readonly entries: Iterable<Uint8Array>;
   /** True if the batch must not be applied: it kills servers, and an operator has ordered all workers to skip it. */
   readonly isSkipped: boolean;
-  /** True if this batch is a state hash, which has no `entries`. A leader learns from it that its state hash is committed. */
+  /**
+   * True if this batch is a state hash, which has no `entries`. A leader learns from it that its state hash is
+   * committed.
+   */
   readonly isStateHash: boolean;
   /** The log position to give as `StateCopy.base` for the state after this batch. `base.id.index` is its last entry. */
   readonly base: SnapshotBase;
@@ -124,7 +138,9 @@ export interface EngineLog {
   leadingTerm(): Term | null;
   /** The other worker that is known to lead; null if there is none. */
   otherLeader(): { readonly address: string; readonly term: Term } | null;
-  /** False if no leader has sent a message for several election timeouts. `otherLeader` may still name the last leader. */
+  /**
+   * False if no leader has sent a message for several election timeouts. `otherLeader` may still name the last leader.
+   */
   hearsLeader(): boolean;
   /**
    * Appends an entry at once, in `term`. Returns false, and appends nothing, if this worker does not lead in that term
@@ -134,10 +150,13 @@ export interface EngineLog {
   append(term: Term, entry: Uint8Array): boolean;
   /**
    * Like `append`, but for hashes of the state after exactly the entries that were appended so far. The engine chooses
-   * their format. The other servers get them in `verifyStateHash`. Throws TOO_LARGE above MAX_ENTRY_BYTES minus 16 bytes.
+   * their format. The other servers get them in `verifyStateHash`. Throws TOO_LARGE above MAX_ENTRY_BYTES minus 16
+   * bytes.
    */
   appendStateHash(term: Term, hashes: Uint8Array): boolean;
-  /** Requests a call of `logStateHashes` soon. Use it if the leader's state may have changed without an appended entry. */
+  /**
+   * Requests a call of `logStateHashes` soon. Use it if the leader's state may have changed without an appended entry.
+   */
   requestStateHashes(): void;
   /** Resolves when all entries that were committed before the call are applied. Rejects without a leader or quorum. */
   catchUp(): Promise<void>;

@@ -227,7 +227,9 @@ export class WorkerIncarnation {
     else if (message.kind === 'probeReply') void this.#probeAnswered(from, message);
   }
 
-  /** Handles a scribe's probe reply before the driver exists: tries to load a first state, and then starts the driver. */
+  /**
+   * Handles a scribe's probe reply before the driver exists: tries to load a first state, and then starts the driver.
+   */
   async #probeAnswered(from: PeerKey, reply: ProbeReply): Promise<void> {
     if (this.#options.crashLoop.isBackingOff) return; // `StateRecovery` probes the scribes again later
     this.#reportedMembers = membersOf(reply.configuration.configuration).map(({ address }) => address);
@@ -244,7 +246,9 @@ export class WorkerIncarnation {
       if (role === 'scribe') this.#links.send(key, { kind: 'probe', round: 0 });
   }
 
-  /** Starts the driver and the jobs. The configuration comes from one scribe, so the core may learn a newer one (R28). */
+  /**
+   * Starts the driver and the jobs. The configuration comes from one scribe, so the core may learn a newer one (R28).
+   */
   #begin({ configuration, snapshot }: InitialState): void {
     if (this.#ended) return;
     assert(this.#driver === null, 'an incarnation starts only one driver');
@@ -362,7 +366,9 @@ export class WorkerIncarnation {
     };
   }
 
-  /** Measures the links to the scribes. Concurrent callers share one measurement, since two would disturb each other. */
+  /**
+   * Measures the links to the scribes. Concurrent callers share one measurement, since two would disturb each other.
+   */
   #measureLinks(): Promise<object> {
     const scribes = this.#driver?.core.configuration.configuration.scribes.map(({ address }) => address) ?? [];
     this.#measuredLinks ??= measureLinks(scribes, this.#options.access).finally(() => {

@@ -53,12 +53,16 @@ export class Members implements DriverObserver {
     return [...this.#known.addressesOf(this.#driver.core.scribes)];
   }
 
-  /** Addresses of the scribes in the newest configuration only. Scribes of older configurations may be gone for good. */
+  /**
+   * Addresses of the scribes in the newest configuration only. Scribes of older configurations may be gone for good.
+   */
   get memberAddresses(): readonly string[] {
     return [...this.#known.addressesOf(membersOf(this.#driver.core.configuration.configuration))];
   }
 
-  /** Exactly one address for each voting scribe. Use these to store objects, so that no scribe counts twice in a quorum. */
+  /**
+   * Exactly one address for each voting scribe. Use these to store objects, so that no scribe counts twice in a quorum.
+   */
   get voterAddresses(): readonly string[] {
     return this.#known.oneEach(votersOf(this.#driver.core.configuration.configuration));
   }
@@ -72,7 +76,9 @@ export class Members implements DriverObserver {
     return new Promise((resolve, reject) => this.#request(change, { resolve, reject }));
   }
 
-  /** Updates the addresses to stay connected to: the scribes, the leader, and the contacts while a server is missing. */
+  /**
+   * Updates the addresses to stay connected to: the scribes, the leader, and the contacts while a server is missing.
+   */
   wantLinks(): void {
     const { core, otherLeader } = this.#driver;
     const { scribes, leader, role } = core;
@@ -123,7 +129,8 @@ export class Members implements DriverObserver {
       const before = configured.find((scribe) => scribe.storageUuid === storageUuid)?.address ?? '';
       if (!core.counts(storageUuid) || !this.#known.hasMoved(member, before)) continue;
       const resolve = (): void => this.#options.log.info({ scribeId, from: before, to: address }, 'a scribe has moved');
-      this.#request({ kind: 'replace', scribeId, member }, { resolve, reject: () => {} }); // a failed update is retried later
+      // A failed update is retried later.
+      this.#request({ kind: 'replace', scribeId, member }, { resolve, reject: () => {} });
       break; // the leader runs one membership change at a time
     }
     this.wantLinks();

@@ -130,7 +130,9 @@ export class WorkerNode implements LogService {
    * @internal
    */
   readonly security: Security;
-  /** The alarms that `scriptorium check` shows. Code that runs beside this worker, such as a server, may add its own. */
+  /**
+   * The alarms that `scriptorium check` shows. Code that runs beside this worker, such as a server, may add its own.
+   */
   readonly alarms: Alarms;
   readonly #releaseSecurity: () => void;
   readonly #transport: Transport;
@@ -306,8 +308,8 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Runs several queries with one deadline, for a caller in another thread. Each outcome goes to `answered` or `failed`.
-   * If the returned promise rejects, its error applies to all queries that have no outcome yet.
+   * Runs several queries with one deadline, for a caller in another thread. Each outcome goes to `answered` or
+   * `failed`. If the returned promise rejects, its error applies to all queries that have no outcome yet.
    * @internal
    */
   readFor(
@@ -360,7 +362,8 @@ export class WorkerNode implements LogService {
    * snapshot, and it is verified to restore the state. The scribes drop the log that it covers later (see
    * `retainLogBytes`), or at once with `compact`.
    * @example const { id, bytes } = await worker.takeSnapshot();
-   * @throws SNAPSHOT_REFUSED without `snapshot`, or if the verification fails; BAD_OPTION, NO_LEADER, CLOSED, or a scribe's error.
+   * @throws SNAPSHOT_REFUSED without `snapshot`, or if the verification fails; BAD_OPTION, NO_LEADER, CLOSED, or a
+   * scribe's error.
    */
   async takeSnapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
     checkSnapshotOptions(options);
@@ -428,9 +431,9 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Stops the worker in an orderly way. The services flush first, and later calls are refused with CLOSED. A leader then
-   * transfers its leadership. If no worker on the same major version of Node.js takes over, the leader first takes a
-   * snapshot of your state machine, which may take up to 25 s. The port is free when this resolves.
+   * Stops the worker in an orderly way. The services flush first, and later calls are refused with CLOSED. A leader
+   * then transfers its leadership. If no worker on the same major version of Node.js takes over, the leader first takes
+   * a snapshot of your state machine, which may take up to 25 s. The port is free when this resolves.
    * @example await worker.stop();
    */
   stop(): Promise<void> {
@@ -440,7 +443,8 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * For tests of a failover: stops without transferring leadership, as a crash would. The port is free when this resolves.
+   * For tests of a failover: stops without transferring leadership, as a crash would. The port is free when this
+   * resolves.
    * @example await worker.kill();
    */
   kill(): Promise<void> {
@@ -536,7 +540,9 @@ export class WorkerNode implements LogService {
     );
   }
 
-  /** Retries a failed call later. Rejects it instead if this worker has halted (R31), since only an operator can help. */
+  /**
+   * Retries a failed call later. Rejects it instead if this worker has halted (R31), since only an operator can help.
+   */
   #retry<T>(call: Call<T>, error: unknown, attempt: () => void): void {
     const isHalted = this.#current?.driver?.clusterView.unavailableReason?.code === 'HALTED';
     if (isHalted && isScriptoriumError(error) && error.code === 'HALTED') call.reject(error);

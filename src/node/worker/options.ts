@@ -87,14 +87,19 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
    */
   readonly heartbeatMillis?: number | undefined;
   /**
-   * Leader lease in milliseconds: 100 to 300, or 0 for none. A leader with a lease serves reads without asking a quorum.
-   * In return, replacing a failed leader takes longer by the length of the lease.
+   * Leader lease in milliseconds: 100 to 300, or 0 for none. A leader with a lease serves reads without asking a
+   * quorum. In return, replacing a failed leader takes longer by the length of the lease.
    * @defaultValue 0 ms
    */
   readonly leaseMillis?: number;
-  /** Zone in which the leader should be. If this worker leads elsewhere, it transfers leadership to a ready worker there. */
+  /**
+   * Zone in which the leader should be. If this worker leads elsewhere, it transfers leadership to a ready worker
+   * there.
+   */
   readonly leaderZone?: string | undefined;
-  /** Blank scribes, as `host:port`. As leader, this worker replaces a dead scribe with one if all others are healthy. */
+  /**
+   * Blank scribes, as `host:port`. As leader, this worker replaces a dead scribe with one if all others are healthy.
+   */
   readonly spares?: readonly string[] | undefined;
   /**
    * Milliseconds for which a scribe must be dead before a spare replaces it: at least 5000.
@@ -219,7 +224,8 @@ export const WORKER_RULES: Rules<BareWorkerOptions> = {
     ...nested((machine, path) =>
       isEngine(machine as object) ? checkEngine(machine as Engine) : checkMachine(machine, path),
     ),
-    // Refuse a URL explicitly. It is an object too, and an easy mistake, because `startNode` accepts a URL as `machine`.
+    // Refuse a URL explicitly. It is an object too, and an easy mistake, because `startNode` accepts a URL as
+    // `machine`.
     accepts: (machine) => OBJECT.accepts(machine) && !(machine instanceof URL),
     expected: "an object such as { module: new URL('./machine.js', import.meta.url) }",
   }),

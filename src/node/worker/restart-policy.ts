@@ -33,7 +33,9 @@ export function decideRestart(
   return { needs: index }; // another worker may have got past the entry and stored a snapshot
 }
 
-/** A second crash within this time raises an alarm. A single one does not, since a deposed leader's engine must restart. */
+/**
+ * A second crash within this time raises an alarm. A single one does not, since a deposed leader's engine must restart.
+ */
 const LOOP_MILLIS = 10 * 60_000;
 /** Back off after this many crashes in quick succession. Finding a poison entry takes fewer. */
 const MAX_QUICK_CRASHES = 8;
@@ -61,7 +63,9 @@ export class CrashLoop {
     return this.#clock.now() < this.#resumesAt;
   }
 
-  /** Records a crash. `mayBackOff` is true only for engines: for a state machine, `CrashHistory` already ends any loop. */
+  /**
+   * Records a crash. `mayBackOff` is true only for engines: for a state machine, `CrashHistory` already ends any loop.
+   */
   crashed(cause: unknown, mayBackOff: boolean): void {
     const now = this.#clock.now();
     const ranMillis = now - this.#resumesAt;

@@ -41,7 +41,9 @@ export interface RunningWorker {
 
 /** The part of `ReplayGuard` that the host of an engine needs. */
 export interface EngineGuard {
-  /** Reports that the engine's state differs from the state hash in `entry`. `what` names the part, without users' data. */
+  /**
+   * Reports that the engine's state differs from the state hash in `entry`. `what` names the part, without users' data.
+   */
   engineDiffers(entry: Index, what: string): void;
 }
 
@@ -53,7 +55,9 @@ export interface StateHost
       MachineHost,
       'memory' | 'digests' | 'sessions' | 'canSnapshot' | 'requestReport' | 'upgradeCode' | 'restore' | 'stop'
     > {
-  /** The entry that a leader appends before the first command, to record which state machine or engine the log is for. */
+  /**
+   * The entry that a leader appends before the first command, to record which state machine or engine the log is for.
+   */
   readonly naming: CodeUpgrade;
   /** Why the state could not serve a client now; null if it could. */
   readonly whyNotReady: string | null;
@@ -61,7 +65,9 @@ export interface StateHost
   readonly commandRefusal: ScriptoriumError | null;
   /** True if the host may use the bytes of a batch after applying it, so that their memory cannot be reused. */
   readonly keepsBatches: boolean;
-  /** Copies an engine's state for a snapshot. Null for a state machine, whose copy the worker builds in a second thread. */
+  /**
+   * Copies an engine's state for a snapshot. Null for a state machine, whose copy the worker builds in a second thread.
+   */
   readonly copy: (() => Promise<StateCopy>) | null;
   /** Returns the state machine's host, for operations such as code upgrades. Throws BAD_OPTION for an engine. */
   asThread(): MachineHost;

@@ -1,6 +1,6 @@
 /**
- * The contract of a service: code that runs beside the state machine, in the main thread of each worker. Unlike the state
- * machine it may wait, read clocks and do I/O. It must never change the state other than by proposing a command.
+ * The contract of a service: code that runs beside the state machine, in the main thread of each worker. Unlike the
+ * state machine it may wait, read clocks and do I/O. It must never change the state other than by proposing a command.
  * The services that come with this package get a larger interface, declared in built-in-service.ts.
  */
 
@@ -11,8 +11,9 @@ import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts'
 import type { LogService } from '../client/log-service.ts';
 
 /**
- * Creates a service, synchronously. A worker calls it once it has reached the scribes, and again whenever it has rebuilt
- * its state or the service has failed. So a service must keep nothing that it cannot learn again from the state.
+ * Creates a service, synchronously. A worker calls it once it has reached the scribes, and again whenever it has
+ * rebuilt its state or the service has failed. So a service must keep nothing that it cannot learn again from the
+ * state.
  * @example const service: ServiceFactory = (worker) => ({ status: () => ({ stats: { leads: worker.isLeader() } }) });
  */
 export type ServiceFactory = (worker: WorkerContext) => Service;
@@ -30,10 +31,10 @@ export interface Service {
    */
   read?(query: Uint8Array, caller: Caller): Promise<Uint8Array> | null;
   /**
-   * Backpressure on the leader. Returns null if commands of this size may enter the log now, or else the reason why not.
-   * Those commands and all later ones then wait until `worker.resumeWrites` is called, or fail at their deadline with
-   * DEADLINE_BEFORE_SEND and the reason. Commands with `evenIfFull` bypass this hook. Many commands may be admitted
-   * before the service sees their effect in `applied`, so enforce a hard limit in the state machine.
+   * Backpressure on the leader. Returns null if commands of this size may enter the log now, or else the reason why
+   * not. Those commands and all later ones then wait until `worker.resumeWrites` is called, or fail at their deadline
+   * with DEADLINE_BEFORE_SEND and the reason. Commands with `evenIfFull` bypass this hook. Many commands may be
+   * admitted before the service sees their effect in `applied`, so enforce a hard limit in the state machine.
    */
   admit?(bytes: number): string | null;
   /**
@@ -44,14 +45,18 @@ export interface Service {
   applied?(report: unknown): void;
   /** Called at the start, and when this worker may have begun or ceased to lead, or has another configuration. */
   changed?(): void;
-  /** Called at the time set with `worker.wakeAt`. Calls never overlap. If it rejects, it is called again after 250 ms. */
+  /**
+   * Called at the time set with `worker.wakeAt`. Calls never overlap. If it rejects, it is called again after 250 ms.
+   */
   wake?(): Promise<void>;
   /**
-   * Called once a second and before each status, so it must be quick. Use `worker.alarms.update` here for alarms that no
-   * event triggers, such as a backlog that has lasted too long.
+   * Called once a second and before each status, so it must be quick. Use `worker.alarms.update` here for alarms that
+   * no event triggers, such as a backlog that has lasted too long.
    */
   checkAlarms?(): void;
-  /** What `status` and the dashboard show of this service: at most 64 KiB as JSON. Called often, so it must be quick. */
+  /**
+   * What `status` and the dashboard show of this service: at most 64 KiB as JSON. Called often, so it must be quick.
+   */
   status?(): ServiceStatus | undefined;
   /** What `/metrics` of this worker shows of this service. */
   metrics?(): readonly ServiceMetric[];
@@ -83,13 +88,18 @@ export interface WorkerContext {
   readonly signal: AbortSignal;
   /** The worker as its own client. Commands take effect once, through whichever worker leads. */
   readonly client: LogService;
-  /** Whether this worker believes that it leads. A deposed leader may briefly say true, so never rely on this for safety. */
+  /**
+   * Whether this worker believes that it leads. A deposed leader may briefly say true, so never rely on this for
+   * safety.
+   */
   isLeader(): boolean;
   /** The timestamp that a new entry would get, in milliseconds since 1970. It never goes back. */
   loggedMillis(): number;
   /** Runs a linearizable query on the state machine. Rejects without a leader or quorum, or with COMMAND_FAILED. */
   read(query: Uint8Array, timeoutMillis: number): Promise<Uint8Array>;
-  /** Resolves when this worker has applied all writes acknowledged before the call, and has called `Service.applied`. */
+  /**
+   * Resolves when this worker has applied all writes acknowledged before the call, and has called `Service.applied`.
+   */
   barrier(timeoutMillis: number): Promise<unknown>;
   /**
    * Runs a query on this worker's state machine, without asking a quorum. With `index`, it first waits up to 10 s for

@@ -111,7 +111,9 @@ export class Services {
     this.#admission.resume();
   }
 
-  /** Gives each service its part of the state machine's report. If `reports` is a string, it says why reporting failed. */
+  /**
+   * Gives each service its part of the state machine's report. If `reports` is a string, it says why reporting failed.
+   */
   applied(reports: Reports): void {
     for (const service of this.#running)
       if (typeof reports !== 'string') service.applied(reports?.[service.name]);
@@ -119,7 +121,9 @@ export class Services {
       else service.applied(undefined);
   }
 
-  /** Refuses a proposal, holds it back, or passes it to the driver. Synthetic load is never held: no service sees it. */
+  /**
+   * Refuses a proposal, holds it back, or passes it to the driver. Synthetic load is never held: no service sees it.
+   */
   propose(proposal: Proposal): void {
     const { options, driver, host } = this.#worker;
     const { isSynthetic = false, evenIfFull, outOfLineValue } = proposal;
@@ -223,7 +227,8 @@ export class Services {
     const { driver, host } = this.#worker;
     const { memory } = host;
     const refusal = isFull(memory) ? memoryFull(memory) : isSynthetic ? syntheticRefusal(this.#snapshots.status) : null;
-    // During an election, answer "not leader". The command must not wait here, since this worker would refuse it anyway.
+    // During an election, answer "not leader". The command must not wait here, since this worker would refuse it
+    // anyway.
     return refusal === null || driver.core.role === 'leader' ? refusal : driver.notLeader();
   }
 
@@ -242,8 +247,8 @@ export class Services {
   }
 
   /**
-   * Returns the archive as a source of cold data blobs; null if there is no archive. While the archive's service is down,
-   * reads fail with UNREACHABLE, so that a reader does not conclude that the data blobs are lost.
+   * Returns the archive as a source of cold data blobs; null if there is no archive. While the archive's service is
+   * down, reads fail with UNREACHABLE, so that a reader does not conclude that the data blobs are lost.
    */
   coldTier(): ColdTier | null {
     let tier: ColdTier | null | undefined;
@@ -416,7 +421,9 @@ function syntheticRefusal({ logBytes, failures, lastError }: SnapshotsStatus): S
   );
 }
 
-/** Throws BAD_OPTION for an implausible catalog. The scribes permanently delete data blobs that a catalog leaves out. */
+/**
+ * Throws BAD_OPTION for an implausible catalog. The scribes permanently delete data blobs that a catalog leaves out.
+ */
 function checkCatalog(catalog: DataBlobCatalog, open: readonly number[]): void {
   const refusal = (why: string) => new ScriptoriumError('BAD_OPTION', `the catalog deletes nothing: ${why}`);
   if (

@@ -144,7 +144,8 @@ export class HistoryOnScribes implements StoredHistory {
     const configuration = this.#known.configuration();
     const statuses = await this.#peers.scribes(this.#known.members.memberAddresses);
     const links = this.#at(statuses.map(({ address }) => address));
-    // Wait for all scribes, not just a quorum. Otherwise the slowest scribe would never be allowed to delete cold blobs.
+    // Wait for all scribes, not just a quorum. Otherwise the slowest scribe would never be allowed to delete cold
+    // blobs.
     const answers = await listDataBlobsOfAll(links);
     return statuses.flatMap(({ address, status }) => {
       const link = links.find((peer) => peer.address === address);

@@ -23,7 +23,9 @@ const RESTART_MILLIS = 1000;
 const RETRY_MILLIS = 250;
 /** Longest sleep before a `wakeAt` time is checked again. The scribes' clocks, which set the log's time, may jump. */
 const MAX_SLEEP_MILLIS = 10_000;
-/** `wake` and `liveDataBlobs` count as hanging after this time. `read` does so this long after its caller's deadline. */
+/**
+ * `wake` and `liveDataBlobs` count as hanging after this time. `read` does so this long after its caller's deadline.
+ */
 const HANG_MILLIS = 30_000;
 /** An alarm is raised when a service has admitted no command for this long. */
 const HELD_MILLIS = 10_000;
@@ -110,7 +112,8 @@ export class SupervisedService {
 
   start(): void {
     if (this.#isStopped || this.#instance !== null) return;
-    // A required service waits for the state machine's first report. Otherwise it would answer as if the state were empty.
+    // A required service waits for the state machine's first report. Otherwise it would answer as if the state were
+    // empty.
     this.#awaitsReport = this.isRequired && this.#report === null;
     if (this.#awaitsReport) {
       this.#parts.requestReport();
@@ -191,7 +194,9 @@ export class SupervisedService {
     });
   }
 
-  /** Updates the service's own alarms, and the alarms about it. `isHolding` says whether commands are being held back. */
+  /**
+   * Updates the service's own alarms, and the alarms about it. `isHolding` says whether commands are being held back.
+   */
   checkAlarms(isHolding: boolean): void {
     if (this.#isStopped) return;
     const { alarms, clock } = this.#parts;
@@ -335,7 +340,9 @@ export class SupervisedService {
     });
   }
 
-  /** Rejects overdue reads. A connection allows only so many open queries, so hanging reads would eventually block it. */
+  /**
+   * Rejects overdue reads. A connection allows only so many open queries, so hanging reads would eventually block it.
+   */
   #endHangingReads(): void {
     const now = this.#parts.clock.now();
     for (const open of this.#reads)
@@ -369,7 +376,10 @@ export class SupervisedService {
   }
 }
 
-/** The timer behind `wakeAt`. On the leader, it calls `ring` at a time of the log's clock, and retries until that succeeds. */
+/**
+ * The timer behind `wakeAt`. On the leader, it calls `ring` at a time of the log's clock, and retries until that
+ * succeeds.
+ */
 class Waker {
   readonly #clock: Clock;
   readonly #worker: Pick<BuiltInContext, 'isLeader' | 'loggedMillis'>;

@@ -102,7 +102,7 @@ export const REPLAY_MUTANTS: readonly SystemMutant[] = [
     caughtBy: 'replayed-on-other-version',
     seed: 1,
     patches: [
-      { file: 'node/worker/placement/leader-watch.js', find: 'computesAlike(worker.host, it)', replace: 'true' },
+      { file: 'node/worker/placement/leader-watch.js', find: 'computesAlike(worker.host, status)', replace: 'true' },
       { file: 'node/worker/replay/state-hash-writer.js', find: '.includes(to)', replace: '' },
     ],
   },

@@ -153,7 +153,7 @@ export const TYPED_DEPLOY_MUTANTS: readonly SystemMutant[] = [
     'a newer runtime makes new code of what was replaced',
     'order-undone',
     'deploys',
-    'library.isOwnSource(one)',
+    'library.isOwnSource(code)',
     'isSameCode(own, one)',
   ),
 ];

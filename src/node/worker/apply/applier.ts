@@ -265,7 +265,8 @@ export class Applier {
       (error: unknown) => {
         if (this.#stopped !== null) return;
         // Missing code is no reason to skip the upgrade: other workers may have upgraded and answered clients. But a
-        // later entry may skip the upgrade for another reason, so this worker stops before it and keeps reading the log.
+        // later entry may skip the upgrade for another reason, so this worker stops before it and keeps reading the
+        // log.
         if (isScriptoriumError(error) && error.code === 'CODE_MISSING') {
           this.#poison.stopBefore(index, error.message, false);
           this.#handlers.failed(new ScriptoriumError('STATE_MACHINE_FAILED', error.message, { cause: error }));

@@ -31,7 +31,9 @@ export class CommitTally {
     this.lastChange = start;
   }
 
-  /** Returns the ids of the data blobs that received an out-of-line value after the entry `index`, or are still open. */
+  /**
+   * Returns the ids of the data blobs that received an out-of-line value after the entry `index`, or are still open.
+   */
   dataBlobsOpenAfter(index: Index): number[] {
     return [...this.#dataBlobEnds].flatMap(([dataBlob, last]) =>
       last > index || dataBlob === this.#openDataBlob ? dataBlob : [],

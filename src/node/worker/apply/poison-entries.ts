@@ -44,7 +44,9 @@ export class PoisonEntries {
     this.#isDiverged = false;
   }
 
-  /** Stops this worker before the state hash in the entry `index`. `start` is the index of the snapshot it began with. */
+  /**
+   * Stops this worker before the state hash in the entry `index`. `start` is the index of the snapshot it began with.
+   */
   diverged(index: Index, cause: string, start: Index): void {
     this.#divergedFrom = start;
     this.stopBefore(index, cause);

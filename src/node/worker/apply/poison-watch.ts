@@ -18,7 +18,9 @@ const DIVERGED_POLL_MILLIS = 500;
 
 const covers = (status: ScribeStatus | null, index: Index): boolean => (status?.snapshot?.index ?? 0) >= index;
 
-/** Whether the scribe has a damaged snapshot that includes `index`. A damaged snapshot may still be repaired and used. */
+/**
+ * Whether the scribe has a damaged snapshot that includes `index`. A damaged snapshot may still be repaired and used.
+ */
 const mayCover = (status: ScribeStatus | null, index: Index): boolean =>
   status?.objects.damaged.some((object) => (object.index ?? 0) >= index) === true;
 

@@ -1,4 +1,6 @@
-/** Computes a `SnapshotBase`: the last entry, timestamp and cluster configuration that a snapshot of a state records. */
+/**
+ * Computes a `SnapshotBase`: the last entry, timestamp and cluster configuration that a snapshot of a state records.
+ */
 import type { SnapshotBase } from '../../../core/types.ts';
 import type { MachineBatch } from '../../machine/tasks.ts';
 

@@ -31,7 +31,9 @@ export function whyDistrusted({ security }: Access, stored: StoredBundle): strin
   return whyNotSigned(credentials, stored.bytes, signatureOf(stored));
 }
 
-/** Fetches the bundle of `code`. Rejects with CODE_MISSING if no scribe has a trusted copy, or with a scribe's error. */
+/**
+ * Fetches the bundle of `code`. Rejects with CODE_MISSING if no scribe has a trusted copy, or with a scribe's error.
+ */
 export async function fetchBundle(place: BundlePlace, code: MachineCode): Promise<Bundle> {
   let why = 'no scribe has its bundle';
   for await (const stored of candidates(place, code.hash)) {
@@ -50,7 +52,8 @@ export async function fetchBundle(place: BundlePlace, code: MachineCode): Promis
 export async function storeBundle(place: BundlePlace, configuration: Configuration, bundle: Bundle): Promise<void> {
   const { access, scribes, signal } = place;
   const credentials = access.security?.credentials ?? null;
-  // Reuse a copy that is validly signed. Each new signature differs, so every leader would otherwise store another copy.
+  // Reuse a copy that is validly signed. Each new signature differs, so every leader would otherwise store another
+  // copy.
   const { meta, bytes } =
     (await signedBefore(place, bundle).catch(() => null)) ??
     encodeBundle(bundle, (content) => (credentials === null ? '' : signCode(credentials, content)));

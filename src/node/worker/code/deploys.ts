@@ -103,7 +103,9 @@ export class Deploys {
     return await dryRunWithQuery(this.#worker, this.#snapshots, to, this.#services.indispensable, query);
   }
 
-  /** Names the code in the log, if that is due. Call this when the role changes, or entries are applied during a hold. */
+  /**
+   * Names the code in the log, if that is due. Call this when the role changes, or entries are applied during a hold.
+   */
   changed(): void {
     void this.#nameMachine();
   }
@@ -199,7 +201,9 @@ export class Deploys {
     this.#stored = key;
   }
 
-  /** Dry-runs `to` on a copy of the state, and rejects if it fails. A leader also verifies the old code and stores `to`. */
+  /**
+   * Dry-runs `to` on a copy of the state, and rejects if it fails. A leader also verifies the old code and stores `to`.
+   */
   async #try(to: MachineCode): Promise<void> {
     const isLeader = this.#isInCharge;
     await this.#thread.library.programOf(to);
@@ -216,8 +220,8 @@ export class Deploys {
   }
 
   /**
-   * Deploys `to` without a snapshot of the running code. `to` replays the log on a copy, and is ordered only if it gives
-   * the same answers up to the last entry. All workers then rebuild their state with `to`.
+   * Deploys `to` without a snapshot of the running code. `to` replays the log on a copy, and is ordered only if it
+   * gives the same answers up to the last entry. All workers then rebuild their state with `to`.
    */
   async #replay(to: MachineCode): Promise<void> {
     const { driver, host } = this.#worker;
@@ -275,8 +279,8 @@ export class Deploys {
   }
 
   /**
-   * Appends the upgrade to `to`, after a last test on the newest state. That test asks the new code the operator's query
-   * `condition`, or else the code's own query for whether it fits the state. Without a query, there is no test.
+   * Appends the upgrade to `to`, after a last test on the newest state. That test asks the new code the operator's
+   * query `condition`, or else the code's own query for whether it fits the state. Without a query, there is no test.
    */
   async #order(to: MachineCode, condition?: Uint8Array): Promise<void> {
     const { host } = this.#worker;
@@ -316,7 +320,9 @@ export class Deploys {
     return this.#isInCharge && (await this.#startedCodes()).every((started) => started === hash) && this.#isInCharge;
   }
 
-  /** Returns the hashes of the code that the other workers were started with. Workers that do not answer are left out. */
+  /**
+   * Returns the hashes of the code that the other workers were started with. Workers that do not answer are left out.
+   */
   async #startedCodes(): Promise<readonly string[]> {
     const { peers, learners } = this.#worker;
     const hashes = (await peers.workers(learners())).map(({ status }) => status.startedCode);

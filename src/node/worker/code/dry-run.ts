@@ -27,7 +27,9 @@ const SMALL_SNAPSHOT_BLOCKS = 1000;
 /** The limit where the old code has no snapshot to compare with: 64 GiB. */
 const MAX_BLOCKS = 256 * 1024;
 
-/** Takes and verifies a snapshot with the running code. An upgrade would lose any state that this snapshot leaves out. */
+/**
+ * Takes and verifies a snapshot with the running code. An upgrade would lose any state that this snapshot leaves out.
+ */
 export async function verifyOldCode(snapshots: Snapshots, to: MachineCode): Promise<void> {
   await snapshots.urgently(() => snapshots.take()).catch(blameOldCode(to));
 }
@@ -207,7 +209,9 @@ export async function withReplay(
     });
 }
 
-/** Checks that `to` behaves the same after restoring its own snapshot. Resolves with false if a query killed the copy. */
+/**
+ * Checks that `to` behaves the same after restoring its own snapshot. Resolves with false if a query killed the copy.
+ */
 async function restoreOwnSnapshot(
   copy: Shadow,
   to: MachineCode,

@@ -53,7 +53,9 @@ export class RecentCommands {
     return this.#batches.filter((batch) => this.#skippedIn(batch) === undefined).flatMap(commandsOf);
   }
 
-  /** Returns the error of a recent call that succeeded with the running code but throws with `to`; null if none does. */
+  /**
+   * Returns the error of a recent call that succeeded with the running code but throws with `to`; null if none does.
+   */
   async findFailure(snapshots: Snapshots, runtime: MachineRuntime, to: MachineCode): Promise<string | null> {
     const deploy = this.#batches.findLastIndex(
       ({ codeUpgrade }) => codeUpgrade !== undefined && !isSameCode(codeUpgrade.from, codeUpgrade.to),

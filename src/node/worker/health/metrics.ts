@@ -56,7 +56,9 @@ export class WorkerMetrics {
     );
   }
 
-  /** Records a batch that was queued at `queuedSince`, encoded from `encodedAt` to `now`, and then sent. Times in ms. */
+  /**
+   * Records a batch that was queued at `queuedSince`, encoded from `encodedAt` to `now`, and then sent. Times in ms.
+   */
   sent(batch: Batch, queuedSince: number, encodedAt: number, now: number): void {
     this.stages.record('queue', (encodedAt - queuedSince) * 1000);
     this.stages.record('encode', (now - encodedAt) * 1000);
@@ -96,7 +98,9 @@ export class WorkerMetrics {
   }
 }
 
-/** Number of batches whose send time is kept. For a scribe that lags further, the oldest of them gives a lower bound. */
+/**
+ * Number of batches whose send time is kept. For a scribe that lags further, the oldest of them gives a lower bound.
+ */
 const KEPT_BATCHES = 256;
 /** Number of sampling intervals whose median delay is kept. */
 const KEPT_SAMPLES = 120;
@@ -129,7 +133,8 @@ export class ScribeDelays {
     const oldest = Math.max(0, this.#count - KEPT_BATCHES);
     let at = this.#count - 1;
     while (at > oldest && this.#lasts[at % KEPT_BATCHES]! > durable) at -= 1;
-    // Only batches of proposals are timed. If the reply covers no new timed batch, an older one would give a false delay.
+    // Only batches of proposals are timed. If the reply covers no new timed batch, an older one would give a false
+    // delay.
     if (at < 0 || this.#lasts[at % KEPT_BATCHES]! < firstNew) return;
     scribe.delays.record((now - this.#times[at % KEPT_BATCHES]!) * 1000);
   }
@@ -149,7 +154,9 @@ export class ScribeDelays {
     }
   }
 
-  /** Returns a scribe's median delay in each interval, in microseconds, oldest first; 0 for an interval without data. */
+  /**
+   * Returns a scribe's median delay in each interval, in microseconds, oldest first; 0 for an interval without data.
+   */
   mediansOf(key: PeerKey): readonly number[] {
     return this.#scribes.get(key)?.medians ?? [];
   }

@@ -11,7 +11,9 @@ import type { ClusterView } from './cluster-view.ts';
 const POLL_MILLIS = 500;
 /** A worker is not ready if a log entry stays uncommitted or unapplied for this many checks, one every half second. */
 const POLLS_ALLOWED = 4;
-/** During this many first checks, a missing scribe or leader is not logged as an outage: the cluster may be starting. */
+/**
+ * During this many first checks, a missing scribe or leader is not logged as an outage: the cluster may be starting.
+ */
 const STARTING_POLLS = 60;
 const WHILE_STARTING: readonly unknown[] = ['UNREACHABLE', 'NO_QUORUM', 'NO_LEADER'];
 

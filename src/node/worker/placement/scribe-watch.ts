@@ -19,7 +19,9 @@ import { reaches, type SpareState, type SparesStatus, zoneOf } from '../../../ne
 import type { RunningWorker } from '../running-worker.ts';
 
 const POLL_MILLIS = 1000;
-/** A worker that only tracks zones asks the scribes once in this many polls, because zones change only with a restart. */
+/**
+ * A worker that only tracks zones asks the scribes once in this many polls, because zones change only with a restart.
+ */
 const POLLS_FOR_ZONES = 10;
 
 type Answers = readonly PeerAnswer<ScribeStatus>[];

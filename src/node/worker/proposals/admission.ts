@@ -13,7 +13,9 @@ const MAX_HELD_BYTES = 16 * 1024 * 1024;
 const OVERHEAD_BYTES = 1500;
 /** Longest hold. A client may set any deadline, and its proposal stays in memory even after its link has closed. */
 const MAX_HOLD_MILLIS = 60_000;
-/** A proposal is held for this multiple of `timeoutMillis`: 80% of its caller's time, so the refusal arrives in time. */
+/**
+ * A proposal is held for this multiple of `timeoutMillis`: 80% of its caller's time, so the refusal arrives in time.
+ */
 const TIMEOUT_FACTOR = 1.6;
 
 export interface AdmissionParts {
@@ -21,7 +23,10 @@ export interface AdmissionParts {
   readonly outcomes: Outcomes;
   /** Returns why a proposal of this size must wait; null if it may pass. `outOfLineBytes` is 0 without such a value. */
   admit(bytes: number, outOfLineBytes: number): string | null;
-  /** Whether the disks lack room for this out-of-line value. It is then refused, since holding it would block all others. */
+  /**
+   * Whether the disks lack room for this out-of-line value. It is then refused, since holding it would block all
+   * others.
+   */
   isFullFor(outOfLineBytes: number): boolean;
   propose(proposal: Proposal): void;
 }
@@ -60,7 +65,9 @@ export class Admission {
     else this.#hold(proposal);
   }
 
-  /** Calls `resume` later. A service may ask for this from within `admit` or a driver's step, where resuming is unsafe. */
+  /**
+   * Calls `resume` later. A service may ask for this from within `admit` or a driver's step, where resuming is unsafe.
+   */
   resumeSoon(): void {
     if (this.#held.size === 0 || this.#isResumeDue) return;
     this.#isResumeDue = true;

@@ -26,7 +26,9 @@ export interface BatchBuffer {
 export class BatchMemory {
   readonly #pool = new BufferPool(MAX_IDLE_BYTES);
   readonly #isAllSent: () => boolean;
-  /** Buffers of applied batches that await reuse, oldest first. `linkEnded` replaces the array to disown all buffers. */
+  /**
+   * Buffers of applied batches that await reuse, oldest first. `linkEnded` replaces the array to disown all buffers.
+   */
   #waiting: { readonly last: Index; readonly buffer: Buffer }[] = [];
   #waitingBytes = 0;
 

@@ -1,7 +1,11 @@
-/** Chooses how large a leader's next batches may become. Under a heavy load, larger batches cost less for each command. */
+/**
+ * Chooses how large a leader's next batches may become. Under a heavy load, larger batches cost less for each command.
+ */
 import { MAX_BATCH_RESULTS_BYTES } from '../../../core/limits.ts';
 
-/** A batch grows only while its expected results stay below this size. The margin matters: excess results are dropped. */
+/**
+ * A batch grows only while its expected results stay below this size. The margin matters: excess results are dropped.
+ */
 const RESULTS_BYTES = MAX_BATCH_RESULTS_BYTES / 4;
 
 export interface BatchSizes {

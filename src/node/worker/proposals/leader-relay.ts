@@ -30,7 +30,9 @@ export class LeaderRelay {
     this.#leave();
   }
 
-  /** Gives up the current connection. It closes only when idle, because a former leader may still answer its requests. */
+  /**
+   * Gives up the current connection. It closes only when idle, because a former leader may still answer its requests.
+   */
   #leave(): void {
     this.#dialling?.controller.abort();
     this.#dialling = null;

@@ -13,7 +13,9 @@ import { badFrame } from '../../../wire/byte-reader.ts';
 
 /** Maximum number of pieces of unfinished values, over all links of this thread. */
 const MAX_HELD_PIECES = 128;
-/** At that maximum, the oldest unfinished value is dropped if it is older than this. Otherwise the newest is dropped. */
+/**
+ * At that maximum, the oldest unfinished value is dropped if it is older than this. Otherwise the newest is dropped.
+ */
 const SLOW_MILLIS = 5000;
 
 let heldPieces = 0;

@@ -61,7 +61,9 @@ export class OutOfLineSpace {
     return `too few scribes have said that they have room for ${length} more bytes (delete data, or enlarge their disks)`;
   }
 
-  /** Whether the scribes have reported too little room for this value. If not, a refused value only awaits new credit. */
+  /**
+   * Whether the scribes have reported too little room for this value. If not, a refused value only awaits new credit.
+   */
   isFullFor(length: number): boolean {
     const { scribes, quorum } = this.#parts.voters();
     const mayFit = (scribe: BlobHolder) =>

@@ -36,7 +36,9 @@ const MAX_SMALL_BATCHES = 8;
 /** Synthetic load may take this part of the queue. The rest is kept for commands. */
 const SYNTHETIC_SHARE = 1 / 2;
 
-/** A batch takes no more commands once their out-of-line values have this size. Each command waits for all the values. */
+/**
+ * A batch takes no more commands once their out-of-line values have this size. Each command waits for all the values.
+ */
 const ENOUGH_OUT_OF_LINE_BYTES = 1024 * 1024;
 
 export type Settlement =
@@ -127,7 +129,9 @@ export class Proposals {
   readonly #outcomes: Outcomes;
   readonly #size: BatchSize;
   readonly #memory: BatchMemory | undefined;
-  /** Forming batches, in the order of appending. Commands go before synthetic load, so a benchmark hardly delays them. */
+  /**
+   * Forming batches, in the order of appending. Commands go before synthetic load, so a benchmark hardly delays them.
+   */
   #forming: Forming[] = [];
   #queuedBytes = 0;
   /** Size of the newest proposal. */
@@ -180,8 +184,8 @@ export class Proposals {
   }
 
   /**
-   * True if the oldest waiting batch is not worth a write to the disk yet, because the scribes have enough to do. It then
-   * waits for more proposals, or for the commit of the batches before it (decision 0058).
+   * True if the oldest waiting batch is not worth a write to the disk yet, because the scribes have enough to do. It
+   * then waits for more proposals, or for the commit of the batches before it (decision 0058).
    */
   get isHeldBack(): boolean {
     if (this.waiting !== 'some') return false;
@@ -269,7 +273,9 @@ export class Proposals {
     return this.#sealBulk('plan', at, { dataBlob, offset: 0, length: plan.length }, this.#copy(plan), now, [proposal]);
   }
 
-  /** Returns a bulk batch with the next piece of an out-of-line value, and gives that piece its place in the data blob. */
+  /**
+   * Returns a bulk batch with the next piece of an out-of-line value, and gives that piece its place in the data blob.
+   */
   #sealPiece(forming: Forming, at: BatchPlace, now: number): Batch {
     assert(!forming.isSynthetic, 'only a batch of commands has pieces of out-of-line values');
     if (!forming.isBegun) this.#dataBlob.begin(at.firstIndex, now, this.dataBlobLimits);
@@ -306,8 +312,8 @@ export class Proposals {
   }
 
   /**
-   * Returns the next batch to append, with the given log position; the caller must append it. That is the oldest forming
-   * batch, or the next piece of its out-of-line values if any are left.
+   * Returns the next batch to append, with the given log position; the caller must append it. That is the oldest
+   * forming batch, or the next piece of its out-of-line values if any are left.
    */
   seal(term: number, firstIndex: Index, timestampMillis: number, now: number): { batch: Batch; queuedSince: number } {
     const first = this.#forming[0];
@@ -329,7 +335,10 @@ export class Proposals {
     return { batch, queuedSince: since };
   }
 
-  /** Marks the batches from the index `from` on as displaced. Their proposals wait, since a leader may still commit them. */
+  /**
+   * Marks the batches from the index `from` on as displaced. Their proposals wait, since a leader may still commit
+   * them.
+   */
   truncated(from: Index): void {
     this.#displaced.push(...this.#uncommitted.filter(({ batch }) => batch.firstIndex >= from));
     this.#uncommitted = this.#uncommitted.filter(({ batch }) => batch.firstIndex < from);

@@ -34,11 +34,15 @@ export class EngineStateHashes implements DriverObserver {
   readonly #server: EngineServer;
   /** Whether the state has changed, or a worker has joined, since the last pass began. */
   #isDue = true;
-  /** Whether a learner lagged when the last pass began. Hashes may expire, so it gets a new pass once it has caught up. */
+  /**
+   * Whether a learner lagged when the last pass began. Hashes may expire, so it gets a new pass once it has caught up.
+   */
   #awaitsLearner = false;
   /** The term in which a pass is about to begin or under way; null if none is. */
   #passTerm: Term | null = null;
-  /** The term in which this server last appended a state hash; null if it never has. It skips verifying its own hashes. */
+  /**
+   * The term in which this server last appended a state hash; null if it never has. It skips verifying its own hashes.
+   */
   #appendedTerm: Term | null = null;
   #cancelPause: () => void = () => {};
   readonly #transfers: PeriodicTask | null;

@@ -18,7 +18,9 @@ export const NODE_MAJOR = Number.parseInt(process.versions.node, 10);
 
 export const nodeMajorOf = ({ host }: WorkerStatus): number => Number.parseInt(host.node, 10);
 
-/** Whether the host runs a user's state machine. Engines and this package's own machines do not depend on V8's version. */
+/**
+ * Whether the host runs a user's state machine. Engines and this package's own machines do not depend on V8's version.
+ */
 export const runsUserCode = ({ copy, code }: StateHost): boolean => copy === null && versionOf(code) === null;
 
 /** Whether the `other` worker is sure to compute the same state as this worker from the same log and code. */

@@ -22,11 +22,15 @@ import type { DriverObserver } from '../driver.ts';
 import type { EngineGuard, RunningWorker } from '../running-worker.ts';
 import { askForSnapshot, askOtherVersionForSnapshot, NODE_MAJOR, runsUserCode } from './node-version.ts';
 
-/** Bounds of the doubling pause between a diverged worker's requests for a snapshot, which are costly for the leader. */
+/**
+ * Bounds of the doubling pause between a diverged worker's requests for a snapshot, which are costly for the leader.
+ */
 const ASK_MILLIS = { min: 5000, max: 300_000 };
 /** The shortest delay before a worker with a diverged engine asks the leader for a snapshot. */
 const REPAIR_MILLIS = 500;
-/** If an engine differs again and again, the leader spends at most this part of its time on snapshots that repair it. */
+/**
+ * If an engine differs again and again, the leader spends at most this part of its time on snapshots that repair it.
+ */
 const REPAIR_SHARE = 1 / 10;
 
 export class ReplayGuard implements DriverObserver, EngineGuard {
@@ -185,7 +189,9 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     this.#stopBefore(entry, why);
   }
 
-  /** Restarts from the snapshot at `index` if it covers unconfirmed entries, since its state is the authoritative one. */
+  /**
+   * Restarts from the snapshot at `index` if it covers unconfirmed entries, since its state is the authoritative one.
+   */
   #preferSnapshot(index: Index): void {
     const { options, restart } = this.#worker;
     const hasTried = options.needs >= index || options.poison.stuckAt !== null;

@@ -109,14 +109,17 @@ export class StateHashWriter implements DriverObserver {
     return atMost(TRANSFER_MILLIS, this.#logStateHash());
   }
 
-  /** Waits a limited time until this leader has logged its version of Node.js, or has given up leading. Never rejects. */
+  /**
+   * Waits a limited time until this leader has logged its version of Node.js, or has given up leading. Never rejects.
+   */
   awaitTakeOver(): Promise<void> {
     return atMost(2 * OFFER_MILLIS, this.#logStateHash());
   }
 
   /**
    * Logs a state hash of everything that this worker has answered, and then transfers leadership to `to`. Resolves with
-   * false if `to` runs another version of Node.js. Such a worker needs a snapshot first, and writes would wait too long.
+   * false if `to` runs another version of Node.js. Such a worker needs a snapshot first, and writes would wait too
+   * long.
    */
   async transferLeadership(to: Incarnation): Promise<boolean> {
     const isAlike = !this.#guard.dependsOnNodeVersion || (await this.#learnersOn(NODE_MAJOR)).includes(to);
@@ -190,7 +193,7 @@ export class StateHashWriter implements DriverObserver {
     });
     await atMost(millis, working);
     const isTransferred = await driver.transferLeadership(to);
-    assert(this.#holds > 0, 'writes stay held until the transfer of leadership has ended');
+    assert(this.#holds >= 1, 'writes stay held until the transfer of leadership has ended');
     this.#holds--;
     driver.step({ kind: 'tick' });
     return isTransferred;

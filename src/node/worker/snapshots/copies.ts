@@ -1,7 +1,7 @@
 /**
- * Makes temporary copies of a worker's state machine, for snapshots and dry runs. The live state machine is the one that
- * serves clients. A copy is normally rebuilt from the scribes' snapshot and log, so that the live one need not pause. If
- * that fails, it can be cloned from the live one. Either way, its state hash must match the live state's.
+ * Makes temporary copies of a worker's state machine, for snapshots and dry runs. The live state machine is the one
+ * that serves clients. A copy is normally rebuilt from the scribes' snapshot and log, so that the live one need not
+ * pause. If that fails, it can be cloned from the live one. Either way, its state hash must match the live state's.
  */
 
 import { NOTABLE_MILLIS, UNREPEATABLE_STATE } from '../../../base/alarms/kinds.ts';
@@ -59,7 +59,10 @@ export class Copies {
     return this.worker.driver.live.whilePaused(() => this.live.stateHash());
   }
 
-  /** Calls `use` with a new, empty state machine, and stops it afterwards. `standIn` is other code to replay the log with. */
+  /**
+   * Calls `use` with a new, empty state machine, and stops it afterwards. `standIn` is other code to replay the log
+   * with.
+   */
   async withEmpty<T>(use: (copy: Shadow) => Promise<T>, standIn?: StandIn): Promise<T> {
     assert(!this.#hasCopy, 'there is at most one copy of the state besides the live state');
     const { options, members, signal } = this.worker;
@@ -80,7 +83,9 @@ export class Copies {
     }
   }
 
-  /** Calls `use` with a copy that was rebuilt from the scribes. Rejects with `NoCopy` if that fails or the copy differs. */
+  /**
+   * Calls `use` with a copy that was rebuilt from the scribes. Rejects with `NoCopy` if that fails or the copy differs.
+   */
   withRebuilt<T>(use: (rebuilt: Rebuilt) => Promise<T>, standIn?: StandIn): Promise<T> {
     return this.withEmpty(async (copy) => {
       const rebuilt = await this.#rebuild(copy).catch((cause: Error) => {
@@ -96,7 +101,9 @@ export class Copies {
     }, standIn);
   }
 
-  /** Calls `use` with a copy that was cloned from the live state. The live state applies no entry during the cloning. */
+  /**
+   * Calls `use` with a copy that was cloned from the live state. The live state applies no entry during the cloning.
+   */
   withCloned<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
     return this.withEmpty(async (copy) => {
       const stateHash = await this.worker.driver.live.whilePaused(async (base) => {

@@ -100,7 +100,8 @@ export class SnapshotScheduler {
     const enough = Math.max(bound, snapshotBytes);
     const isLost = this.#lostSince !== null && systemClock.now() - this.#lostSince >= REPAIR_MILLIS;
     const isRebuilt = this.#worker.host.copy === null;
-    // Under a heavy load, take the first snapshot early. Rebuilding is still cheap then, and it reveals the state's size.
+    // Under a heavy load, take the first snapshot early. Rebuilding is still cheap then, and it reveals the state's
+    // size.
     const isFirstDue = isBusy && this.#covered === 0 && isRebuilt && tally.replayBytes >= ASK_FRACTION * bound;
     const isDue =
       logBytes >= enough || isFirstDue || isLost || (isShortOfSpace && this.#worker.driver.applied > this.#covered);
@@ -168,8 +169,9 @@ export class SnapshotScheduler {
   }
 
   /**
-   * Slows down writes progressively once the log has grown by more than `FREE_GROWTH * logBytes` during a snapshot. On a
-   * busy host, the disks could otherwise fill before the snapshot is done. Returns a function that ends the throttling.
+   * Slows down writes progressively once the log has grown by more than `FREE_GROWTH * logBytes` during a snapshot. On
+   * a busy host, the disks could otherwise fill before the snapshot is done. Returns a function that ends the
+   * throttling.
    */
   #throttleWrites(logBytes: number): () => void {
     const { driver, alarms } = this.#worker;

@@ -167,7 +167,9 @@ export class Shadow {
       this.#sectionsBytes -= (this.#sections.shift() as Uint8Array).length;
   }
 
-  /** Passes the collected batches to the thread. Waits only for the previous call, so that reading and applying overlap. */
+  /**
+   * Passes the collected batches to the thread. Waits only for the previous call, so that reading and applying overlap.
+   */
   async #apply(): Promise<void> {
     if (this.#waiting.length === 0) return;
     const before = this.#applying;

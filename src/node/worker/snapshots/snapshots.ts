@@ -47,7 +47,9 @@ export class Snapshots {
   #urgent = 0;
   /** The attempt that has not begun yet, if any. New callers share it. A running attempt might miss their writes. */
   #next: Promise<Snapshot> | null = null;
-  /** The last error, the number of failures in a row, and the index that the attempt was to cover; null after a success. */
+  /**
+   * The last error, the number of failures in a row, and the index that the attempt was to cover; null after a success.
+   */
   #failed: { readonly error: string; readonly count: number; readonly index: Index } | null = null;
 
   constructor(worker: RunningWorker, guard: ReplayGuard, stateHashWriter: StateHashWriter | null) {
@@ -64,7 +66,9 @@ export class Snapshots {
     return { lastError: this.#failed?.error ?? null, failures: this.#failed?.count ?? 0, logBytes };
   }
 
-  /** Records that some worker has stored a verified snapshot at `index`. That clears earlier failures up to that index. */
+  /**
+   * Records that some worker has stored a verified snapshot at `index`. That clears earlier failures up to that index.
+   */
   verified(index: Index): void {
     if (this.#failed !== null && index >= this.#failed.index) this.#failed = null;
   }
@@ -88,8 +92,9 @@ export class Snapshots {
   }
 
   /**
-   * Resolves with a new, verified snapshot. A leader delegates the work to another worker if it can, and otherwise calls
-   * `takeHere`. `bytes` is about how much a rebuild has to read, which determines how long the other worker may take.
+   * Resolves with a new, verified snapshot. A leader delegates the work to another worker if it can, and otherwise
+   * calls `takeHere`. `bytes` is about how much a rebuild has to read, which determines how long the other worker may
+   * take.
    */
   async order(bytes: number, takeHere = (): Promise<Snapshot> => this.take()): Promise<Snapshot> {
     this.#check();
@@ -136,8 +141,8 @@ export class Snapshots {
   }
 
   /**
-   * Calls `use` with a temporary copy that the code in `standIn` has rebuilt from the scribes' snapshot and log. Rejects
-   * with `NoCopy` if that copy differs from the live state.
+   * Calls `use` with a temporary copy that the code in `standIn` has rebuilt from the scribes' snapshot and log.
+   * Rejects with `NoCopy` if that copy differs from the live state.
    */
   withReplayed<T>(standIn: StandIn, use: (copy: Shadow) => Promise<T>): Promise<T> {
     return this.#forDryRun((copies) => copies.withRebuilt(({ copy }) => use(copy), standIn));
@@ -150,7 +155,8 @@ export class Snapshots {
 
   /**
    * Runs `work` with copies at full speed. Copies normally have a low priority and rest between steps, which can make
-   * them ten times slower. Use this when a deploy or a stop is waiting. A copy that is already running stops resting too.
+   * them ten times slower. Use this when a deploy or a stop is waiting. A copy that is already running stops resting
+   * too.
    */
   async urgently<T>(work: () => Promise<T>): Promise<T> {
     this.#urgent++;
@@ -219,7 +225,9 @@ export class Snapshots {
     return this.urgently(() => this.#inTurn(() => work(this.#copies())));
   }
 
-  /** Runs `work` after all earlier work. Only one copy may exist at a time, since each needs the state's memory again. */
+  /**
+   * Runs `work` after all earlier work. Only one copy may exist at a time, since each needs the state's memory again.
+   */
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     const turn = this.#turn.then(() => {
       this.#worker.signal.throwIfAborted();
@@ -266,7 +274,9 @@ function copyUnlessAborted(makeCopy: () => Promise<StateCopy>, signal: AbortSign
   });
 }
 
-/** A delegate gets ALLOWED_MILLIS, plus the time to read at BYTES_PER_SECOND. Then the leader races it with its own try. */
+/**
+ * A delegate gets ALLOWED_MILLIS, plus the time to read at BYTES_PER_SECOND. Then the leader races it with its own try.
+ */
 const ALLOWED_MILLIS = 10_000;
 const BYTES_PER_SECOND = 4 * 1024 * 1024;
 /** A worker that lost that race is not asked again for this long. */
@@ -274,8 +284,8 @@ const SHUNNED_MILLIS = 600_000;
 const MAX_QUERY_BYTES = 4096;
 
 /**
- * Lets a learner take the snapshot, to spare the leader the memory and time. If the learners fail or are slow, the leader
- * takes the snapshot itself.
+ * Lets a learner take the snapshot, to spare the leader the memory and time. If the learners fail or are slow, the
+ * leader takes the snapshot itself.
  */
 class Delegation {
   readonly #worker: RunningWorker;

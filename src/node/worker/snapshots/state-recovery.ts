@@ -23,7 +23,9 @@ import { askOtherVersionForSnapshot, runsUserCode } from '../replay/node-version
 import type { StateHost } from '../running-worker.ts';
 import { restoreFrom } from './restore.ts';
 
-/** Interval at which all scribes are probed again. After the first interval, a snapshot need no longer cover `needs`. */
+/**
+ * Interval at which all scribes are probed again. After the first interval, a snapshot need no longer cover `needs`.
+ */
 const AGAIN_MILLIS = 1000;
 /** Errors that lie with this worker or its state machine, so that reading from another scribe would not help. */
 const OWN_ERRORS: readonly ErrorCode[] = ['STATE_MACHINE_FAILED', 'SNAPSHOT_REFUSED', 'CODE_MISSING', 'CLOSED'];

@@ -31,7 +31,10 @@ export class SnapshotAttempt {
   readonly #queries: readonly Uint8Array[];
   #cancelPoll: () => void = () => {};
 
-  /** `queries` are extra queries for the verification, which clients have sent to the worker that asked for the snapshot. */
+  /**
+   * `queries` are extra queries for the verification, which clients have sent to the worker that asked for the
+   * snapshot.
+   */
   constructor(copies: Copies, storage: SnapshotStorage, queries: readonly Uint8Array[]) {
     this.#copies = copies;
     this.#storage = storage;
