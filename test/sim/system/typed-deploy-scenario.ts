@@ -154,6 +154,6 @@ export const TYPED_DEPLOY_MUTANTS: readonly SystemMutant[] = [
     'order-undone',
     'deploys',
     'library.isOwnSource(code)',
-    'isSameCode(own, one)',
+    'isSameCode(own, code)',
   ),
 ];
