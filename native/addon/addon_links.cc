@@ -38,8 +38,8 @@ bool Link::Start(Napi::Env env) {
 std::shared_ptr<Connection> Link::Lend() {
   const bool is_quiet = connection_->input() == Connection::State::kOpen && connection_->outbox_bytes() == 0;
   if (!is_reading() || owes_item_ || reply_.is_held() || !is_quiet) return nullptr;
-  // Do not lend during a message. Each part of a slow message counts as a heartbeat, and only the event loop reports
-  // parts.
+  // Do not lend while a message is arriving. Each part of a slow message counts as a heartbeat, and only the event
+  // loop reports these parts to JavaScript.
   if (connection_->reader().in_message()) return nullptr;
   is_lent_ = true;
   Update();
@@ -104,8 +104,8 @@ void Link::DeliverItems(Napi::Env env) {
   }
 }
 
-// Reports to JavaScript that part of a message has arrived, that the peer has finished sending, or that the link
-// closed.
+// Reports changes of the link's state to JavaScript: part of a message has arrived, the peer has finished sending, or
+// the link has closed.
 void Link::DeliverState(Napi::Env env) {
   using Event = NativeLinks::Event;
   const uint64_t received_bytes = connection_->received_bytes();

@@ -26,8 +26,7 @@ class Link : public std::enable_shared_from_this<Link> {
   // Stops reading, and returns the connection for the fast path's thread to read. Returns null if the event loop still
   // has work to do on this link, such as unsent bytes or an incomplete message.
   std::shared_ptr<Connection> Lend();
-  // Resumes reading after Lend(). `was_handed_back` is true if the fast path stopped at something that it cannot
-  // handle.
+  // Resumes reading after Lend(). `was_handed_back` is true if the fast path asked to end its grant.
   void TakeBack(bool was_handed_back);
 
  private:

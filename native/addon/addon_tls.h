@@ -18,8 +18,7 @@ Napi::Value MakeTlsContext(const Napi::CallbackInfo& info);
 class NativeTlsSession final : public Napi::ObjectWrap<NativeTlsSession> {
  public:
   static Napi::Function Class(Napi::Env env);
-  // Moves the session out of `value`. Returns null unless `value` is a NativeTlsSession that has finished its
-  // handshake.
+  // Moves the session out of `value`. Returns null unless `value` is an established NativeTlsSession.
   static std::unique_ptr<TlsSession> Take(const Napi::Value& value);
 
   explicit NativeTlsSession(const Napi::CallbackInfo& info);

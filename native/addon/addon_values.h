@@ -20,8 +20,7 @@ namespace scriptorium::addon {
 inline constexpr uint64_t kMinOfferedSegmentBytes = 16 << 20;
 
 Napi::Error ToError(Napi::Env env, const Status& status);
-// Throws `status` as a JavaScript error when control returns to JavaScript. Returns `undefined`, for the caller to
-// return.
+// Throws `status` as a JavaScript error when control returns to JavaScript. Returns `undefined`.
 Napi::Value Throw(Napi::Env env, const Status& status);
 Status BadArgument(const std::string& what);
 // Accepts integers from 0 to 2^53-1.

@@ -1,5 +1,4 @@
-// Opens and closes a Journal, and appends records to it. journal.h lists the files that implement the rest of the
-// class.
+// Opens and closes a Journal, and appends records to it. journal.h lists the files with the other methods.
 #include "journal/journal.h"
 
 #include <algorithm>

@@ -84,7 +84,7 @@ bool FastPath::Take(std::span<const uint8_t> frame, double now_millis) {
   contact_ = {Load<uint64_t>(&frame[kCommit]), Load<uint32_t>(&frame[kTimeout]), 0};
   contact_at_millis_ = now_millis;
   state_.round = std::max(state_.round, Load<uint64_t>(&frame[kRound]));
-  // The leader sets the echo flag to ask for an immediate reply, with which it confirms a read.
+  // The leader sets the echo flag to ask for an immediate reply, for example to confirm a read.
   const bool is_echo = frame[kEcho] == 1;
   if (const uint64_t commit = std::min(contact_->commit, *tail); commit > state_.commit) {
     state_.commit = commit;

@@ -182,8 +182,7 @@ bool TlsSession::Encrypt(std::span<const uint8_t> head, std::span<const uint8_t>
   const auto write = [&](std::span<const uint8_t> bytes) {
     return bytes.empty() || Ssl().SSL_write(session_, bytes.data(), static_cast<int>(bytes.size())) > 0;
   };
-  // Copy `head` and the start of `rest` into one TLS record. A separate record for `head` would cost more than the
-  // copy.
+  // Copy `head` and the start of `rest` into one TLS record. A separate record for `head` would be slower.
   uint8_t first[kTlsRecordBytes];
   SCRIPTORIUM_ASSERT(head.size() <= sizeof first, "a frame header fits into one TLS record");
   const size_t joined = std::min(rest.size(), sizeof first - head.size());

@@ -57,8 +57,7 @@ class SegmentStore {
   ~SegmentStore();
   Status Start();
 
-  // Returns the size in bytes with which a segment is made. The first segments of a journal may be smaller than later
-  // ones.
+  // Returns the size in bytes with which a segment is made. The first few segments may be smaller than the rest.
   uint64_t SizeOf(uint64_t number) const;
   // Returns the block range of a segment, which need not exist yet.
   Geometry GeometryOf(uint64_t number) const;
