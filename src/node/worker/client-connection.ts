@@ -37,7 +37,7 @@ import type { Proposal, Settlement } from './proposals/proposals.ts';
  * Limit of unanswered requests on a link. Queries are counted apart, so that slow queries cannot block other requests.
  */
 const MAX_OUTSTANDING = 4096;
-/** If more bytes than this wait to be sent to a client, it gets no large answers: a full send queue closes the link. */
+/** With more bytes than this waiting to be sent, a client gets no large answers. A full send queue closes the link. */
 const MAX_ANSWERS_BYTES = 4 * MAX_FRAME_BYTES;
 /** Results up to this size are sent even if more than MAX_ANSWERS_BYTES wait to be sent to the client. */
 const SMALL_RESULTS_BYTES = 64 * 1024;

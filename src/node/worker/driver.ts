@@ -42,7 +42,7 @@ import type { BatchMemory } from './proposals/batch-memory.ts';
 import { type Proposal, type ProposalLimits, Proposals, type Settlement } from './proposals/proposals.ts';
 import { WriteThrottle } from './proposals/write-throttle.ts';
 
-/** What a worker's driver is given: by the worker in production, and by the simulator in tests. */
+/** The dependencies of a driver. A worker's incarnation provides them in production, and the simulator in tests. */
 interface WorkerDriverOptions {
   readonly identity: WorkerIdentity;
   readonly configuration: LoggedConfiguration;
@@ -194,7 +194,7 @@ export class WorkerDriver {
   get applied(): Index {
     return this.applier.applied;
   }
-  /** Batches that this leader has sent, and that are not committed yet. */
+  /** Number of batches that this leader has sent, and that are not committed yet. */
   get batchesInFlight(): number {
     return this.#proposals.uncommitted;
   }

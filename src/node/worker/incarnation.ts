@@ -134,7 +134,7 @@ export class WorkerIncarnation {
     else if (!this.#ended) this.#links.want(new Set(contacts));
   }
 
-  /** Null until the state machine has its first state. */
+  /** The background jobs; null until the state machine has its first state. */
   get jobs(): BackgroundJobs | null {
     return this.#jobs;
   }

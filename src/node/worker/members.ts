@@ -48,7 +48,7 @@ export class Members implements DriverObserver {
     this.wantLinks();
   }
 
-  /** Known addresses of the scribes. When the state machine crashes, the worker restarts and reconnects to them. */
+  /** All known addresses of the scribes. The worker's next incarnation starts with these as its contacts. */
   get scribeAddresses(): readonly string[] {
     return [...this.#known.addressesOf(this.#driver.core.scribes)];
   }

@@ -137,7 +137,7 @@ export class WorkerNode implements LogService {
   readonly #releaseSecurity: () => void;
   readonly #transport: Transport;
   readonly #log: Logger;
-  /** All incarnations of this worker share this object, so a change takes effect at once. */
+  /** The batch limits in force. All incarnations of this worker share this object, so a change takes effect at once. */
   readonly #proposals: ProposalLimits;
   /** The limits that the program has set. An operator's override, in `#settings`, takes precedence over them. */
   #batchLimits: BatchLimits;
@@ -292,7 +292,7 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Resolves when a quorum has answered and opened this caller's session. Once there is one, it resolves at once.
+   * Resolves when a quorum has answered and this caller's session is open. Later calls resolve at once.
    * @example await worker.ready({ deadlineMillis: 30_000 });
    * @throws NO_QUORUM or DEADLINE_BEFORE_SEND at the deadline; BAD_OPTION, CLOSED.
    */
@@ -382,7 +382,7 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Sets new `host:port` addresses at which to look for scribes, if all scribes have moved.
+   * Sets new `host:port` addresses at which to look for scribes. Use it if all scribes have moved.
    * @example worker.setScribeAddresses(['10.0.0.1:7101', '10.0.0.2:7101']);
    * @throws BAD_OPTION.
    */

@@ -21,7 +21,7 @@ import { baseAfter } from './snapshot-base.ts';
 const RUN_BYTES = 512 * 1024;
 /** Maximum number of batches in one `apply` call that return results. Results can be large and use much memory. */
 const MAX_WANTED = 2;
-/** Maximum number of unfinished `apply` calls, and of `read` calls. The second call is ready when the first ends. */
+/** Maximum number of unfinished `apply` calls, and of `read` calls. With two, the thread never waits for work. */
 const MAX_RUNS = 2;
 /** Maximum number of queries in one call to the state machine. */
 const MAX_QUERIES = 1024;

@@ -1,4 +1,7 @@
-/** Reads that wait for their read index, the log index that must be applied before they are answered (R19). */
+/**
+ * Holds linearizable reads while the core determines their read index: the log index that must be applied before they
+ * are answered. The driver then passes each read on to the applier.
+ */
 import type { Clock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { assert } from '../../../core/assert.ts';
@@ -49,7 +52,7 @@ export class WaitingReads {
     return this.#next++;
   }
 
-  /** Hands the read to `ask`, now that its read index is known. */
+  /** Removes the read with this request number, whose read index is now known, and passes it to `ask`. */
   readable(request: number, ask: (query: Uint8Array, until: number, reader: Reader) => void): void {
     const waiting = this.#waiting.get(request);
     this.#waiting.delete(request);

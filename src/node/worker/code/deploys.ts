@@ -155,7 +155,7 @@ export class Deploys {
     return isOverridden && !library.isOwnSource(logged) ? null : own;
   }
 
-  /** Whether this worker leads, and has applied all that it took over from earlier leaders. */
+  /** Whether this worker leads, and has applied all entries from the terms of earlier leaders. */
   get #isInCharge(): boolean {
     const { driver, options, signal } = this.#worker;
     const isServing = !signal.aborted && options.poison.stuckAt === null && driver.core.missingEntry === null;

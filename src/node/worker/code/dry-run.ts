@@ -24,7 +24,7 @@ import { RecentCommands } from './recent-commands.ts';
 const MAX_GROWTH = 10;
 /** This many blocks are allowed on top of that growth, so that a small state may grow by more. */
 const SMALL_SNAPSHOT_BLOCKS = 1000;
-/** The limit where the old code has no snapshot to compare with: 64 GiB. */
+/** Limit for the new code's snapshot if the old code has no snapshot to compare with: 64 GiB. */
 const MAX_BLOCKS = 256 * 1024;
 
 /**

@@ -124,7 +124,7 @@ export class ScribeDelays {
     this.#times[this.#count++ % KEPT_BATCHES] = at;
   }
 
-  /** A scribe has reported that its log is durable up to `durable`. */
+  /** Records a scribe's report that its log is durable up to the index `durable`. */
   heard(key: PeerKey, durable: Index, now: number): void {
     const scribe = this.#scribes.get(key) ?? this.#add(key);
     if (durable <= scribe.durable) return;

@@ -78,7 +78,7 @@ export class Readiness {
 
 const behind = (applied: number, commit: number): string => `behind: ${applied} of ${commit} entries are applied`;
 
-/** Logs changes of the scribes, the quorum and the leader. Short changes are ignored, frequent ones reported rarely. */
+/** Logs when scribes, the quorum or the leader come and go. Ignores brief changes, and rate-limits frequent ones. */
 class OutageLog {
   readonly #log: Logger;
   /** Whether each scribe is reachable, by storage uuid. */

@@ -1,4 +1,8 @@
-/** Measures how long each batch of writes spends in each stage. Measuring is cheap enough to be always on. */
+/**
+ * Measures how long a leader's batches of writes spend in each stage: waiting in the `queue`, being encoded (`encode`),
+ * waiting for a `quorum` of scribes (which includes their `fsync`), being applied (`apply`), and the `reply` to
+ * callers.
+ */
 import { Durations } from '../../../base/durations.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 

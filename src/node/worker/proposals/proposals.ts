@@ -33,7 +33,7 @@ import { type DataBlobLimits, OpenDataBlob } from './open-data-blob.ts';
 /** With this many batches in flight, the next one waits until it has `baseBatchBytes` or one of them is committed. */
 const MAX_SMALL_BATCHES = 8;
 
-/** Synthetic load may take this part of the queue. The rest is kept for commands. */
+/** Synthetic load may take this fraction of the queue. The rest is reserved for commands. */
 const SYNTHETIC_SHARE = 1 / 2;
 
 /**
@@ -52,9 +52,9 @@ export interface Proposal {
   readonly count: number;
   /** Size of the encoded entries, in bytes. */
   readonly bytes: number;
-  /** True if a leader is to append the entries even if its memory is full. */
+  /** True if the leader appends the entries even when the state machine's memory is full. */
   readonly evenIfFull: boolean;
-  /** True if no state machine is to see the entries. */
+  /** True for synthetic load, such as a benchmark's entries, which no state machine sees. */
   readonly isSynthetic?: boolean;
   /** The out-of-line value of the proposal's only entry. Its memory is valid only while `propose` runs. */
   readonly outOfLineValue?: OutOfLineValue | undefined;

@@ -5,7 +5,7 @@
 import type { Clock } from '../../../base/clock.ts';
 import { assert } from '../../../core/assert.ts';
 
-/** Unused time that a leader may catch up on, so that a late timer does not slow down writes further. */
+/** Idle time up to this much is credited to later writes, so that a late timer does not slow writes down further. */
 const CATCH_UP_MILLIS = 50;
 
 export class WriteThrottle {

@@ -35,7 +35,7 @@ const REPAIR_SHARE = 1 / 10;
 
 export class ReplayGuard implements DriverObserver, EngineGuard {
   readonly #worker: RunningWorker;
-  /** False for an engine and for the state machines of this package, which compute alike on every version. */
+  /** Whether results may depend on the version of Node.js. False for engines and for this package's state machines. */
   readonly dependsOnNodeVersion: boolean;
   /** The version of Node.js that has answered the last applied entries; 0 if the log does not say. */
   answeredBy: number;

@@ -23,7 +23,7 @@ import type { ReplayGuard } from './replay-guard.ts';
 
 /** Delay between a change of the state and the state hash that covers it. */
 const STATE_HASH_MILLIS = 1000;
-/** Time for the other workers to find a new leader. */
+/** Time that a new leader waits for the other workers to connect to it. */
 const FOLLOWERS_MILLIS = 500;
 /** For this long, leadership is offered again and again to a worker that may still be catching up with the log. */
 const OFFER_MILLIS = 5000;
@@ -52,7 +52,7 @@ export class StateHashWriter implements DriverObserver {
   readonly #worker: RunningWorker;
   readonly #guard: ReplayGuard;
   readonly #options: StateHashWriterOptions;
-  /** Set from when a state hash is due until it is logged. */
+  /** Cancels the timer for the next state hash. Non-null from when a state hash is due until it is logged. */
   #cancelTimer: (() => void) | null = null;
   /** Resolves when the last call of `#logStateHash` has ended. */
   #turn: Promise<unknown> = Promise.resolve();

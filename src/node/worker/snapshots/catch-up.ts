@@ -1,4 +1,4 @@
-/** Waits until a worker has applied every write that was acknowledged before (R19). */
+/** Waits until a worker has applied all acknowledged writes, so that a snapshot or a dry run includes them. */
 import { pause, systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { BARRIER } from '../apply/applier.ts';

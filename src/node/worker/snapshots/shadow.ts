@@ -65,7 +65,7 @@ export class Shadow {
     this.#options = options;
   }
 
-  /** Rejects with BAD_OPTION if the module exports no state machine, and with STATE_MACHINE_FAILED if loading fails. */
+  /** Starts an empty copy. Rejects with BAD_OPTION or STATE_MACHINE_FAILED if the state machine cannot be loaded. */
   static async start(machine: MachineHostOptions, options: ShadowOptions): Promise<Shadow> {
     return new Shadow(await MachineHost.start({ ...machine, isCopy: true }), options);
   }

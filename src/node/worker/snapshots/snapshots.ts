@@ -254,7 +254,7 @@ async function takeEngineSnapshot(
     if (covering !== undefined) return covering.snapshot;
     const snapshot = await storage.store({ ...copy.base, machine: worker.host.machineName, code: null }, copy.blocks());
     for await (const _ of readSnapshot(options.access, members.scribeAddresses, snapshot, signal)) {
-      // Reading checks each block against the checksum that it had here.
+      // Reading verifies each block against the checksum that this worker computed when it stored the block.
     }
     return snapshot;
   } finally {
