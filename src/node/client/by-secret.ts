@@ -1,4 +1,8 @@
-/** A client that has the cluster's secret certifies itself. For that it needs the cluster's id, which a worker's certificate has. */
+/**
+ * Sets up TLS for a client that was given the cluster's secret instead of a certificate. From the secret, the client
+ * can issue its own certificate. That certificate must contain the cluster's id, which the client may not know. So
+ * before its first real connection, the client makes one TLS handshake only to read the id from a worker's certificate.
+ */
 import { once } from 'node:events';
 import type { TLSSocket } from 'node:tls';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -16,7 +20,10 @@ import type { LeaderFinderOptions } from './leader-finder.ts';
 
 export type ClientSecurity = OpenedSecurity & Pick<LeaderFinderOptions, 'beforeDial'>;
 
-/** Without `wanted`, the client keeps to the cluster that answers first. Rejects with BAD_OPTION. */
+/**
+ * Derives the client's credentials from the secret `given`. `wanted` is the expected cluster id. Without it, the client
+ * uses the first cluster that answers, and no other afterwards. Rejects with BAD_OPTION.
+ */
 export async function openSecret(given: string | Uint8Array, wanted = ANY_CLUSTER): Promise<ClientSecurity> {
   const secret = await Secret.from(given);
   const name = { clusterId: wanted, role: 'client', id: `client-${randomHex(4)}` } as const;
@@ -27,7 +34,10 @@ export async function openSecret(given: string | Uint8Array, wanted = ANY_CLUSTE
     if (certified === null) {
       const clusterId = await clusterAt(address, credentials, signal);
       if (wanted !== ANY_CLUSTER && wanted !== clusterId)
-        throw new ScriptoriumError('WRONG_CLUSTER', `${address}: it belongs to cluster ${clusterId}, not to ${wanted}`);
+        throw new ScriptoriumError(
+          'WRONG_CLUSTER',
+          `${address}: the worker belongs to cluster ${clusterId}, not to ${wanted}`,
+        );
       certified ??= secret.renew(credentials, { ...name, clusterId }, []);
     }
     await certified;
@@ -36,9 +46,10 @@ export async function openSecret(given: string | Uint8Array, wanted = ANY_CLUSTE
   return { security, release: () => secret.close(), beforeDial };
 }
 
+/** Connects to the worker at `address`, and returns the cluster id in that worker's certificate. */
 async function clusterAt(address: string, credentials: Credentials, signal: AbortSignal): Promise<string> {
   const socket = openStream(workerAt(address), credentials, false) as TLSSocket;
-  socket.on('error', () => {}); // the worker turns this certificate away
+  socket.on('error', () => {}); // expected: the worker may reject the client's provisional certificate
   try {
     await once(socket, 'secureConnect', { signal });
     const name = nameIn(socket.getPeerX509Certificate()!);

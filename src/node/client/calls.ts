@@ -1,10 +1,18 @@
-/** Client calls that wait for an answer. One timer checks all deadlines: a timer per call would cost too much. */
+/**
+ * Tracks the calls of a client from their start to their end. A `Call` holds the caller's promise, deadline and abort
+ * signal, and decides whether a failed attempt may be retried. It also remembers whether any attempt may have taken
+ * effect, so that an error never has the outcome `not-executed` for a command that may have been executed.
+ *
+ * `Calls` is the list of open calls. One timer checks all their deadlines, because a timer per call would cost too
+ * much.
+ */
 
 import { onAbort } from '../../base/abort.ts';
 import { type Clock, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { OptionsCheck } from '../../base/options.ts';
 import { random } from '../../base/random.ts';
+import { assert } from '../../core/assert.ts';
 import { isRefusal } from '../../net/rpc/connection.ts';
 import type { SessionHeader } from '../../wire/batch/session-header.ts';
 import { checkCallOptions, DEFAULT_DEADLINE_MILLIS, type ProposeOptions } from './log-service.ts';
@@ -17,11 +25,14 @@ const LONGEST_PAUSE_MILLIS = 25;
 /** Maximum number of redirects to follow without a pause, in case two workers keep naming each other as leader. */
 const REDIRECTS = 2;
 
-/** Computes the pause before a retry. The pause grows with each round of refusals, so that clients do not flood the cluster. */
+/**
+ * Computes the pause before a retry. The pause grows with each round of refusals, so that clients do not flood the
+ * cluster.
+ */
 export class Backoff {
   readonly #clock: Pick<Clock, 'now'>;
   #pauseMillis = 0;
-  /** Calls that fail before this time belong to the same round: a lost connection fails many at once. */
+  /** Failures before this time count as one round, because a lost connection fails many calls at once. */
   #roundEndsAt = Number.NEGATIVE_INFINITY;
   #redirects = 0;
   #isRedirected = false;
@@ -30,11 +41,13 @@ export class Backoff {
     this.#clock = clock;
   }
 
+  /** Records that a worker has named the leader. The next retry then needs no pause, up to REDIRECTS times in a row. */
   redirected(): void {
     this.#redirects += 1;
     this.#isRedirected = this.#redirects <= REDIRECTS;
   }
 
+  /** Returns the milliseconds to wait before the next retry, with random jitter. */
   next(): number {
     if (this.#isRedirected) {
       this.#isRedirected = false;
@@ -63,14 +76,16 @@ const keepSettlers = (resolve: (value: never) => void, reject: (error: unknown) 
   rejectNewest = reject;
 };
 
+/** One call that waits for its answer, across all its attempts. */
 export class Call<T> {
+  /** The neighbours in the list of open calls. */
   previous: Call<never> | null = null;
   next: Call<never> | null = null;
   beganAt = 0;
   deadlineAt = 0;
   /** True if the commands are to be appended even if the leader's memory is full. */
   evenIfFull = false;
-  /** True if no state machine is to see the entries. They need no session: it does no harm if they are logged twice. */
+  /** True for a benchmark's load, which no state machine sees. It needs no session, because duplicates do no harm. */
   isSynthetic = false;
   /** True if the latest attempt was sent and may change something. */
   sent = false;
@@ -85,10 +100,12 @@ export class Call<T> {
   readonly #reject = rejectNewest;
   #ignoreSignal: (() => void) | undefined;
   #settled = false;
+  /** The error of the last failed attempt. It explains a missed deadline to the caller. */
   #refusal: ScriptoriumError | null = null;
+  /** The call that this call waits for; see `waitFor`. */
   #awaited: Call<never> | null = null;
 
-  /** Create the promise first. This constructor takes the functions that resolve and reject the newest promise. */
+  /** Call this right after `new Promise(keepSettlers)`. The call takes over that promise's `resolve` and `reject`. */
   constructor(calls: Calls, convert: (answer: T) => unknown) {
     this.#calls = calls;
     this.#convert = convert;
@@ -114,7 +131,7 @@ export class Call<T> {
     return this.#ignoreSignal !== undefined;
   }
 
-  /** Calls `callback` when the call ends, however it does. */
+  /** Registers a callback for the end of the call, whether it succeeds or fails. */
   onEnd(callback: () => void): void {
     const earlier = this.#ended;
     this.#ended =
@@ -133,11 +150,15 @@ export class Call<T> {
 
   /** Give the call a number in a session. It can then be sent again even if it may have taken effect. */
   assignNumber(session: Session): void {
+    assert(this.#session === null, 'a call keeps its first number, so that a retry cannot be applied twice');
     this.#session = session;
     this.#sequence = session.begin();
   }
 
-  /** Marks this call as waiting for `other`. If it times out, it reports NO_QUORUM if `other` has met that. */
+  /**
+   * Records that this call waits for `other`, which opens the session. If this call misses its deadline, it reports the
+   * error that has held up `other`, such as NO_QUORUM.
+   */
   waitFor(other: Call<never>): void {
     this.#refusal ??= this.#awaited === null ? null : this.#awaited.#refusal;
     this.#awaited = other;
@@ -172,7 +193,11 @@ export class Call<T> {
     this.#reject(isWrong ? inDoubt(error) : error);
   }
 
-  /** Retries a call that failed without effect, and a numbered call also if its answer was lost. */
+  /**
+   * Handles a failed attempt: calls `again` after `pauseMillis` if a retry is safe and may help, and otherwise rejects
+   * the call. A retry is safe if the attempt had no effect. After a lost answer, it is safe if the call has a number in
+   * a session, or is synthetic.
+   */
   retry(error: unknown, pauseMillis: number, again: () => void): void {
     if (this.#settled) return;
     const typed = isScriptoriumError(error) ? error : null;
@@ -190,7 +215,7 @@ export class Call<T> {
     else this.giveUp('the deadline passed', 'DEADLINE_EXCEEDED', error);
   }
 
-  /** The workers refused the call, because they have forgotten its session. The next call opens another one. */
+  /** Rejects a call whose session the workers have forgotten, and makes the next call open a new session. */
   #expired(): void {
     if (this.#session !== null) this.#session.isExpired = true;
     const outcome = this.#isInDoubt ? 'unknown' : 'not-executed';
@@ -241,7 +266,7 @@ export class Call<T> {
 }
 
 export class Calls {
-  /** First and last of the open calls, which form a list: a Set would cost more time than the rest of a call. */
+  /** The ends of the linked list of open calls. A Set would take more time than all the rest of a call. */
   #first: Call<never> | null = null;
   #last: Call<never> | null = null;
   #cancelSweep: (() => void) | null = null;
@@ -306,7 +331,8 @@ export class Calls {
   /** Schedule the next deadline check. Answers that have arrived are processed first, so their calls do not expire. */
   #sweepLater(): void {
     this.#cancelSweep = systemClock.setTimer(SWEEP_MILLIS, () => {
-      // Not later: a handler may block the event loop before the sweep, and answers that come meanwhile are still unread.
+      // Take the time now, not in the sweep. A handler may block the event loop in between, and calls whose answers
+      // arrive during that time must not expire.
       const now = systemClock.now();
       this.#cancelSweep = systemClock.soon(() => this.#sweep(now));
     });

@@ -1,4 +1,15 @@
-/** Sends calls to the leader, and sends them again until they are answered or their deadline passes. */
+/**
+ * The client of a cluster, and the main file of this folder. A client sends each call to the leader, and retries it
+ * until it is answered or its deadline passes. A command takes this path:
+ * 1. proposer.ts checks it (commands.ts), copies it (encoded-commands.ts), and joins it with the other commands of the
+ *    same tick into one call. The call gets a number in a session (session.ts), so that a retry is not applied twice.
+ * 2. This file puts the commands of several calls into one frame, and sends the frame on the connection that
+ *    leader-finder.ts provides.
+ * 3. calls.ts watches the deadline and decides about retries, and results.ts decodes the answer.
+ *
+ * Reads need no session. If the client has a zone, they go to a worker in that zone (`NearWorker`, below).
+ * log-service.ts documents the public methods that a client shares with workers and embedded nodes.
+ */
 
 import { BufferPool } from '../../base/buffer-pool.ts';
 import { systemClock } from '../../base/clock.ts';
@@ -58,7 +69,8 @@ export interface ClientOptions {
    */
   readonly discover?: boolean;
   /**
-   * A worker that owes an answer counts as lost after this many milliseconds of silence, plus 3 round trips: 100 to 60000.
+   * If a worker with unanswered requests is silent for this many milliseconds plus 3 round trips, the client treats the
+   * connection as lost. 100 to 60000.
    * @defaultValue 400 ms
    */
   readonly responseTimeoutMillis?: number;
@@ -74,13 +86,14 @@ export interface ClientOptions {
    */
   readonly tls?: string | undefined;
   /**
-   * Instead of `tls`: the `secret` of the nodes, from which the client makes its own certificate. Its holder can do everything, so
-   * give a program that you trust less a certificate from `scriptorium certificate from-secret`.
+   * An alternative to `tls`: the `secret` of the nodes, from which the client makes its own certificate. The secret
+   * gives full control of the cluster. Give a less trusted program a certificate from `scriptorium certificate
+   * from-secret`.
    */
   readonly secret?: string | Uint8Array | undefined;
   /**
-   * Zone of this client. Reads, followers of logs and watched queries go to a ready worker in it, once one is found.
-   * They stay linearizable.
+   * Zone of this client. Once the client has found a ready worker in this zone, it uses that worker for reads, for
+   * following named logs and for watched queries. These reads are still linearizable.
    * @defaultValue none: any worker serves them
    */
   readonly zone?: string | undefined;
@@ -99,7 +112,7 @@ const EVEN_IF_FULL: ProposeOptions = { evenIfFull: true };
 const UNLESS_FULL: ProposeOptions = { evenIfFull: false };
 const framePool = new BufferPool(8 * 1024 * 1024);
 /** Error codes after which the client tries another worker, which may know the leader or reach more scribes. */
-const ASKS_WRONG_ONE: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'NO_LEADER', 'NO_QUORUM', 'HALTED']);
+const WRONG_WORKER_CODES: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'NO_LEADER', 'NO_QUORUM', 'HALTED']);
 const CHANGE_DEADLINE_MILLIS = 60_000;
 
 const checkOptions = optionsCheck<ClientOptions>({
@@ -111,13 +124,13 @@ const checkOptions = optionsCheck<ClientOptions>({
   ),
   clusterId: CLUSTER_ID,
   tls: TLS,
-  secret: ANYTHING, // a rule would quote it
+  secret: ANYTHING, // checked elsewhere, because the error of a rule would show the secret
   zone: ZONE,
 });
 
 /**
- * A client for programs outside the workers. It finds the leader and retries calls until their deadline. A command takes
- * effect once, even if it is sent again because its answer was lost.
+ * A client for programs outside the workers. It finds the leader and retries calls until their deadline. A command
+ * takes effect once, even if it is sent again because its answer was lost.
  */
 export class Client implements LogService {
   readonly #calls = new Calls();
@@ -137,7 +150,7 @@ export class Client implements LogService {
   readonly #tokenReader: TokenReader;
   readonly #releaseSecurity: () => void;
   readonly #backoff = new Backoff();
-  /** Calls with different deadlines or signals share frames too. Synthetic load has a kind of frame of its own. */
+  /** These collect calls into frames, whatever their deadlines and signals. Synthetic load needs separate frames. */
   readonly #commandFrames = this.#frameBatcher();
   readonly #syntheticFrames = this.#frameBatcher();
   #closed = false;
@@ -176,7 +189,7 @@ export class Client implements LogService {
     checkOptions(options);
     const { clusterId, secret, tls } = options;
     if (secret !== undefined && tls !== undefined)
-      throw new ScriptoriumError('BAD_OPTION', 'secret: it does not go with tls');
+      throw new ScriptoriumError('BAD_OPTION', 'secret: give either secret or tls, not both');
     const opened =
       secret === undefined
         ? await openSecurity(tls)
@@ -222,7 +235,7 @@ export class Client implements LogService {
   }
 
   /**
-   * Resolves when a quorum has answered and opened this caller's session. Once there is one, it resolves at once.
+   * Resolves when a quorum has answered and this client's session is open. If it already is, resolves at once.
    * @example await client.ready({ deadlineMillis: 30_000 });
    * @throws NO_QUORUM or DEADLINE_BEFORE_SEND at the deadline; BAD_OPTION, CLOSED.
    */
@@ -246,6 +259,7 @@ export class Client implements LogService {
     const decoded = READ_TOKEN.decode(readToken);
     const piece = await this.#calls.start<Uint8Array>(options, (call) => {
       call.onEnd(() => systemClock.now() >= call.deadlineAt && this.#tokenReader.abort());
+      // If the client cannot reach any scribe, a worker reads the ranges on its behalf.
       const throughWorker = async (error: unknown): Promise<Uint8Array> => {
         if (!this.#tokenReader.isCutOff || call.settled) throw error;
         const connection = this.#near?.connection() ?? (await this.#finder.connection());
@@ -341,14 +355,16 @@ export class Client implements LogService {
     });
   }
 
+  /** Adds the commands of a call to the frame that is being filled. */
   #gather(outgoing: Outgoing): void {
     const { call, commands } = outgoing;
     const frames = call.isSynthetic ? this.#syntheticFrames : this.#commandFrames;
-    // A command with an out-of-line value has frames of its own.
+    // A command with an out-of-line value must not share a frame, so it counts as filling a whole frame.
     const bytes = commands.outOfLineValue === undefined ? commands.bytes : MAX_FRAME_FILL_BYTES;
     frames.batchFor(bytes, call.evenIfFull ? EVEN_IF_FULL : UNLESS_FULL).push(outgoing);
   }
 
+  /** Sends the collected calls as one proposal, and gives each call its results or the error. */
   async #send(gathered: readonly Outgoing[]): Promise<void> {
     if (gathered.every(({ call }) => call.settled)) return;
     try {
@@ -366,7 +382,7 @@ export class Client implements LogService {
           : encodeWithOutOfLineValue(build(request), outOfLineValue, !isOutOfLineValueLent || undefined);
       commands.isOutOfLineValueLent = true;
       const answer = await this.#exchange(connection, encode, frame);
-      // Only an answer shows that the link has sent it.
+      // Reuse the buffers only after an answer. After an error, the link may still be sending from them.
       framePool.give(memory);
       commands.isOutOfLineValueLent = isOutOfLineValueLent;
       settle(frame, answer);
@@ -402,6 +418,10 @@ export class Client implements LogService {
     });
   }
 
+  /**
+   * Sends one request and returns its answer, or throws the worker's refusal. The calls in `frame` are marked as sent
+   * unless the worker answers that it has not executed them. Switches to another worker if the refusal calls for that.
+   */
   async #exchange(
     connection: Connection,
     encode: Parameters<Connection['request']>[0],
@@ -414,9 +434,9 @@ export class Client implements LogService {
       return reply;
     }
     if (reply.outcome === 'not-executed') for (const { call } of frame) call.sent = false;
-    const asksWrongOne = ASKS_WRONG_ONE.has(reply.code);
-    if (asksWrongOne) this.#near?.leave(connection);
-    if (asksWrongOne && this.#finder.moveOn(connection, reply.leader)) this.#backoff.redirected();
+    const isWrongWorker = WRONG_WORKER_CODES.has(reply.code);
+    if (isWrongWorker) this.#near?.leave(connection);
+    if (isWrongWorker && this.#finder.moveOn(connection, reply.leader)) this.#backoff.redirected();
     throw new ScriptoriumError(reply.code, reply.message, {
       outcome: reply.outcome,
       cause: causeOf(reply.message, reply.thrownCode),
@@ -428,7 +448,7 @@ export class Client implements LogService {
   }
 }
 
-/** The id of the cluster may be learned only later. */
+/** Returns `access` with a zone. `clusterId` stays a getter, because the client may learn the id only later. */
 const inZone = (access: Access, zone: string | undefined): Access => ({
   ...access,
   zone,
@@ -437,6 +457,7 @@ const inZone = (access: Access, zone: string | undefined): Access => ({
   },
 });
 
+/** Writes the commands of all calls into `memory`. Returns a function that builds the request, given its number. */
 function proposalOf(
   frame: readonly Outgoing[],
   memory: Buffer,
@@ -456,6 +477,7 @@ function proposalOf(
   });
 }
 
+/** Splits the answer to a frame, and resolves each call with its own first index and results. */
 function settle(frame: readonly Outgoing[], answer: Answer): void {
   if (answer.kind !== 'proposed') throw mismatch('a proposal', answer);
   let { firstIndex } = answer;
@@ -473,16 +495,22 @@ function resultsOf(frame: readonly Outgoing[], results: Uint8Array): Uint8Array[
       frame.map(({ commands }) => commands),
     );
   } catch (cause) {
-    throw new ScriptoriumError('BAD_FRAME', 'the results are not those of the proposal', { cause, outcome: 'unknown' });
+    throw new ScriptoriumError('BAD_FRAME', "the worker's results do not match the proposal", {
+      cause,
+      outcome: 'unknown',
+    });
   }
 }
 
 const mismatch = (asked: string, answer: Answer): ScriptoriumError =>
   new ScriptoriumError('BAD_FRAME', `${asked} was answered with ${answer.kind}`, { outcome: 'unknown' });
 
-/** While there are reads, the worker is checked this often. */
+/** While the client reads, it checks this often that its nearby worker is still ready. */
 const CHECK_MILLIS = 3000;
-/** The pause between searches doubles: a new client soon learns of more workers, but a zone may have none for long. */
+/**
+ * The pause between searches for a nearby worker doubles within these bounds. It starts short because a new client soon
+ * learns of more workers. It grows because a zone may have no worker for a long time.
+ */
 const FIRST_PAUSE_MILLIS = 100;
 const MAX_PAUSE_MILLIS = 30_000;
 
@@ -495,8 +523,8 @@ interface NearWorkerOptions {
 }
 
 /**
- * Keeps a connection to a ready worker of the client's zone, for reads: every worker serves them linearizably. No read
- * ever waits for the search. Without such a worker, reads go where commands go.
+ * Keeps a connection for reads to a ready worker in the client's zone. Any worker can serve linearizable reads. The
+ * search runs in the background, so no read waits for it. Until it succeeds, reads use the connection to the leader.
  */
 class NearWorker {
   readonly #options: NearWorkerOptions;
@@ -509,6 +537,9 @@ class NearWorker {
     this.#options = options;
   }
 
+  /**
+   * Returns the connection to the nearby worker, or null if there is none. Starts a check or a search if one is due.
+   */
   connection(): Connection | null {
     if (systemClock.now() >= this.#checkAt) {
       this.#checkAt = Number.POSITIVE_INFINITY;
@@ -521,7 +552,7 @@ class NearWorker {
     return this.#connection?.isOpen === true ? this.#connection : null;
   }
 
-  /** Call this when a worker could not serve a read. */
+  /** Stops using `connection` for reads. Call this when its worker could not serve a read. */
   leave(connection: Connection): void {
     if (connection !== this.#connection) return;
     this.#connection = null;
@@ -557,7 +588,7 @@ class NearWorker {
   }
 }
 
-/** So that the clients of a zone spread over its workers. */
+/** Returns the addresses in random order, so that the clients of a zone spread over its workers. */
 const shuffled = (addresses: readonly string[]): string[] =>
   addresses
     .map((address) => ({ address, place: random() }))

@@ -1,4 +1,4 @@
-/** Checks commands, queries and membership changes before they are queued (C04). */
+/** Validates commands, queries and membership changes in the caller's process, before they are queued for sending. */
 
 import { types } from 'node:util';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -10,7 +10,7 @@ import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES } from '../../wire/batch/session-header.ts';
 import { decodeRequest, encodeRequest, MAX_QUERY_BYTES } from '../../wire/client-protocol.ts';
 
-/** Throws BAD_OPTION or TOO_LARGE. */
+/** Throws BAD_OPTION if the command is not a Uint8Array, and TOO_LARGE if it exceeds the size limit. */
 export function checkCommand(command: Uint8Array): void {
   checkBytes('a command', command);
   const { length } = command;
@@ -18,7 +18,7 @@ export function checkCommand(command: Uint8Array): void {
     throw new ScriptoriumError('TOO_LARGE', `a command has ${length} bytes, the bound is ${MAX_ENTRY_BYTES}; split it`);
 }
 
-/** Throws BAD_OPTION or TOO_LARGE. */
+/** Throws BAD_OPTION if the value is empty or is not a Uint8Array, and TOO_LARGE if it exceeds the size limit. */
 export function checkOutOfLineValue(value: unknown): asserts value is Uint8Array {
   checkBytes('an out-of-line value', value);
   const { length } = value as Uint8Array;

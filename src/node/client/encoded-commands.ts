@@ -1,4 +1,8 @@
-/** The commands of one call, copied when they are proposed, and kept until the call ends so that it can be sent again. */
+/**
+ * Holds a copy of the commands of one call, in the format in which they are sent: each command as a u32 length and its
+ * bytes. The copy is made when the commands are proposed, so the caller may reuse its buffers at once. It is kept until
+ * the call ends, so that a retry can send it again. The memory comes from a pool, and `release` returns it.
+ */
 import { BufferPool } from '../../base/buffer-pool.ts';
 import { assert } from '../../core/assert.ts';
 import { MAX_SECTION_BYTES } from '../../wire/batch/batch.ts';
@@ -20,13 +24,19 @@ export class EncodedCommands {
   readonly #isPooled: boolean;
   #end: number;
   count: number;
-  /** Of its one command. Each piece has room for the proposal in front of it, so that it is sent from where it is. */
+  /**
+   * The out-of-line value, if the call has one. Such a call has exactly one command. The value is split into pieces,
+   * and each piece has room in front of it for the proposal's header, so that it can be sent without another copy.
+   */
   outOfLineValue: OutOfLineValue | undefined;
-  /** True while a link may read the pieces. They are then neither written to nor reused. */
+  /** True while a link may still be sending the pieces. Their memory must then be neither changed nor reused. */
   isOutOfLineValueLent = false;
   #outOfLineMemory: Buffer[] | null = null;
 
-  /** Takes the size to begin with, which grows as needed; or the `section` and `count` of another, to which nothing is added. */
+  /**
+   * If `from` is a number, creates an empty instance with that initial capacity in bytes. If `from` is a buffer, wraps
+   * the `section` of another instance, which has `count` commands. No commands may be added in that case.
+   */
   constructor(from: number | Buffer, count = 0) {
     this.#isPooled = typeof from === 'number';
     this.#buffer = typeof from === 'number' ? pool.take(from) : from;
@@ -34,14 +44,17 @@ export class EncodedCommands {
     this.count = count;
   }
 
-  /** Throws BAD_OPTION or TOO_LARGE. */
+  /** Checks and copies `commands`. Throws BAD_OPTION or TOO_LARGE. */
   static of(commands: readonly Uint8Array[]): EncodedCommands {
     const encoded = new EncodedCommands(checkCommands(commands) - SESSION_HEADER_BYTES);
     for (const command of commands) encoded.add(command);
     return encoded;
   }
 
-  /** Throws BAD_OPTION or TOO_LARGE. The copy is checked, because another thread could change shared memory. */
+  /**
+   * Copies commands that the caller has already encoded. Throws BAD_OPTION or TOO_LARGE. It validates the copy and not
+   * the original, because another thread could change the original if that is in shared memory.
+   */
   static ofEncoded(records: Uint8Array): EncodedCommands {
     checkEncodedSize(records, MAX_SECTION_BYTES - SESSION_HEADER_BYTES);
     const encoded = new EncodedCommands(records.length);
@@ -56,12 +69,12 @@ export class EncodedCommands {
     return SESSION_HEADER_BYTES + this.#end;
   }
 
-  /** Valid until `release`. */
+  /** The encoded commands, without a session header. The view is valid until `release`. */
   get section(): Buffer {
     return this.#buffer.subarray(0, this.#end);
   }
 
-  /** `command` must have been checked. */
+  /** Appends a copy of `command`, which must have passed `checkCommand`. */
   add(command: Uint8Array): void {
     const { length } = command;
     const start = this.#end;
@@ -74,8 +87,9 @@ export class EncodedCommands {
     this.count++;
   }
 
-  /** `bytes` must have been checked. */
+  /** Attaches a copy of an out-of-line value, which must have passed `checkOutOfLineValue`. */
   addOutOfLineValue(bytes: Uint8Array): void {
+    assert(this.count === 1, 'an out-of-line value belongs to a call with exactly one command');
     const headroom = PROPOSAL_HEAD_BYTES + this.bytes;
     const memory: Buffer[] = [];
     const allocate = (length: number): Uint8Array => {
@@ -94,7 +108,7 @@ export class EncodedCommands {
     writer.appendSection(this.section, this.count, session);
   }
 
-  /** Gives the memory to later calls. */
+  /** Returns the memory to the pools. Call this when the call has ended. */
   release(): void {
     if (this.#isPooled) pool.give(this.#buffer);
     this.#buffer = RELEASED;

@@ -1,4 +1,11 @@
-/** Finds the leader for a client. A worker that does not lead names the leader, or the client tries the next worker. */
+/**
+ * Keeps a client connected to the leader. The client connects to any worker that it knows. A worker that does not lead
+ * refuses the request and names the leader if it can, and the client then moves to that leader or to the next worker.
+ *
+ * `LeaderFinder` uses four helpers in this file. `firstToAnswer` dials several workers so that one that hangs costs
+ * little time. `KnownWorkers` remembers addresses. `StandbyConnections` keeps spare connections open for a fast
+ * failover. `RelayFallback` sends requests through another worker if the leader cannot be reached directly.
+ */
 
 import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -22,27 +29,34 @@ export interface LeaderFinderOptions extends Omit<ConnectionOptions, 'address' |
   readonly access: Access;
   /** True: learn the addresses of other workers. False: fail sooner, so that the caller can try newer addresses. */
   readonly discover: boolean;
-  /** Its failure counts as that of the dial. */
+  /** Runs before each attempt to connect. If it rejects, the attempt fails with that error. */
   readonly beforeDial?: ((address: string, signal: AbortSignal) => Promise<void>) | undefined;
 }
 
-/** It meets only workers, so it knows each by `host:port` alone, as a user names it. */
+/** Chooses the worker to which a client sends its requests. Workers are identified by their address, as `host:port`. */
 export class LeaderFinder {
   readonly #known: KnownWorkers;
   readonly #options: LeaderFinderOptions;
-  /** For each address that the caller gave: how it turned this client away at the last attempt, or null. */
+  /**
+   * For each address in the client's options: the error with which it refused the last attempt to connect, such as a
+   * wrong certificate or cluster. Null if it did not refuse.
+   */
   readonly #refusals: Map<string, ScriptoriumError | null>;
   readonly #standbys: StandbyConnections;
   readonly #relayFallback = new RelayFallback();
+  /** The connection to the presumed leader, which may still be opening; null if the next request has to dial. */
   #current: Promise<Connection> | null = null;
   /** The open connection to the presumed leader; null while there is none. */
   #connected: Connection | null = null;
   /** The longest recent round trip in milliseconds, used to estimate how late a healthy worker may answer. */
   #roundTripMillis = 0;
+  /** How many times in a row no worker could be reached. */
   #failures = 0;
+  /** The address of the presumed leader, which is dialled first. */
   #target: string;
-  /** True if another worker named `#target` as the leader. `#target` is the address to connect to. */
+  /** True if another worker has named `#target` as the leader, and false if `#target` is only a guess. */
   #isNamed = false;
+  /** The worker that most recently stopped answering, and until when it is avoided. */
   #suspect = { address: '', until: 0 };
   #hasConnected = false;
   #closed = false;
@@ -62,11 +76,12 @@ export class LeaderFinder {
 
   /** Returns a connection to the presumed leader. After an UNREACHABLE error, the next call tries another worker. */
   connection(): Promise<Connection> {
-    if (this.#closed) return Promise.reject(new ScriptoriumError('UNREACHABLE', 'the client asks nobody any more'));
+    if (this.#closed)
+      return Promise.reject(new ScriptoriumError('UNREACHABLE', 'the client is closing, and contacts no more workers'));
     if (this.#current !== null) return this.#current;
     const first = this.#target;
     const isNamed = this.#isNamed;
-    const others = this.#known.addresses.filter((it) => it !== first && !this.#isSuspect(it));
+    const others = this.#known.addresses.filter((address) => address !== first && !this.#isSuspect(address));
     const dialled = firstToAnswer(
       [first, ...others],
       (address, signal) => this.#reach(address, signal),
@@ -104,9 +119,12 @@ export class LeaderFinder {
   }
 
   /**
-   * Why nobody was reached. A refusal ends a call at once only if all given addresses refuse: a single one, and any that was
-   * learned, may have a new owner. Certificates that have worked may just be being replaced, and a worker that
-   * forwards commands may hear of another leader.
+   * Chooses the error to report when no worker could be reached. A refusal, such as a wrong certificate or cluster, is
+   * final and ends the call. UNREACHABLE leads to a retry. So a refusal is reported as UNREACHABLE if it may be
+   * temporary:
+   * - Not all addresses in the options have refused. One address may have been taken over by another server.
+   * - The certificates have worked before, so they may just be in the middle of a replacement.
+   * - This client is a worker that forwards commands, and may soon learn of another leader.
    */
   #explain(error: unknown): unknown {
     const refusals = [...this.#refusals.values()];
@@ -127,13 +145,16 @@ export class LeaderFinder {
     );
   }
 
-  /** Another connection opened first, so keep this one as a standby. Its worker is alive: do not treat it as failed. */
+  /** Keeps a connection that opened too late as a standby. Its worker has answered, so it is no longer avoided. */
   #putAside(late: Connection): void {
     this.#trust(late.address);
     this.#standbys.put(late);
   }
 
-  /** Call this when the worker on connection `from` does not lead. Returns true if the client switches to the `named` leader. */
+  /**
+   * Call this when the worker on connection `from` does not lead. Returns true if the client switches to the `named`
+   * leader.
+   */
   moveOn(from: Connection, named: string | null): boolean {
     const leader = named === null ? null : hostAndPort(named);
     if (leader !== null) this.#learn([leader]);
@@ -184,11 +205,11 @@ export class LeaderFinder {
 
   async #open(address: string, signal: AbortSignal): Promise<Connection> {
     const { discover, access, beforeDial, ...options } = this.#options;
-    const told = discover ? { toldOfWorkers: (addresses: readonly string[]) => this.#learn(addresses) } : {};
+    const discovery = discover ? { toldOfWorkers: (addresses: readonly string[]) => this.#learn(addresses) } : {};
     const note = (refusal: ScriptoriumError | null): void => {
       if (this.#refusals.has(address)) this.#refusals.set(address, refusal);
     };
-    const dial = () => Connection.open({ ...options, ...access, ...told, address, wantsWorker: true }, signal);
+    const dial = () => Connection.open({ ...options, ...access, ...discovery, address, wantsWorker: true }, signal);
     const connection = await (beforeDial?.(address, signal).then(dial) ?? dial()).catch((error: unknown) => {
       note(isRefusal(error) ? error : null);
       throw error;
@@ -235,6 +256,7 @@ export class LeaderFinder {
     return address === this.#suspect.address && systemClock.now() < this.#suspect.until;
   }
 
+  /** Makes the next known worker the target, skipping the worker that is being avoided. */
   #nextContact(): void {
     this.#isNamed = false;
     const { addresses } = this.#known;
@@ -254,8 +276,8 @@ interface Timeouts {
 }
 
 /**
- * Dials addresses a few milliseconds apart (Happy Eyeballs), so that a server that hangs costs no time. Resolves with the first
- * connection that opens, and passes later ones to `late`. Rejects if all attempts fail.
+ * Dials addresses a few milliseconds apart (Happy Eyeballs), so that a server that hangs costs no time. Resolves with
+ * the first connection that opens, and passes later ones to `late`. Rejects if all attempts fail.
  */
 export function firstToAnswer<T>(
   addresses: readonly string[],
@@ -303,7 +325,9 @@ export function firstToAnswer<T>(
 
 const MAX_LEARNED = 32;
 
-/** The workers that a client may contact. Learned ones are kept in case all those in the options are gone. */
+/**
+ * The addresses of workers: those in the client's options, and others that it has learned in case those are all gone.
+ */
 export class KnownWorkers {
   readonly #first: readonly string[];
   /** Addresses learned from workers, oldest first. An address that answers or is reported again moves to the end. */
@@ -321,6 +345,7 @@ export class KnownWorkers {
     return [...this.#learned].reverse();
   }
 
+  /** Records an address, and returns true if it is new. */
   learn(address: string): boolean {
     const isNew = !this.#learned.delete(address) && !this.#first.includes(address);
     this.#learned.add(address);
@@ -338,11 +363,14 @@ const STANDBY_PAUSE_MILLIS = 1_000;
 
 type Open = (address: string, signal: AbortSignal) => Promise<Connection>;
 
-/** Standby connections of a client: any worker may lead next, and opening a connection takes longer than an election. */
+/**
+ * Standby connections of a client: any worker may lead next, and opening a connection takes longer than an election.
+ */
 class StandbyConnections {
   readonly #known: KnownWorkers;
   readonly #open: Open;
   readonly #connections = new Map<string, Connection>();
+  /** The address of the worker that the client is using, which needs no standby. */
   #used: string | null = null;
   #cancelOpening: (() => void) | null = null;
   readonly #dialling = new Map<string, AbortController>();
@@ -417,7 +445,9 @@ class StandbyConnections {
   /** Known workers without a connection, newest first, because new workers are most likely to be running. */
   get #missing(): string[] {
     const known = [...new Set([...this.#known.newest, ...this.#known.addresses])];
-    return known.filter((it) => it !== this.#used && !this.#connections.has(it) && !this.#dialling.has(it));
+    return known.filter(
+      (address) => address !== this.#used && !this.#connections.has(address) && !this.#dialling.has(address),
+    );
   }
 
   get #freeStandbys(): number {
@@ -444,23 +474,30 @@ class StandbyConnections {
   }
 }
 
-/** After so many milliseconds of refusals, an address that may lead to several workers is dialled again. */
+/**
+ * An address such as a load balancer's may lead to several workers. It is dialled again after refusals for this long.
+ */
 const REDIAL_MILLIS = 1_000;
 
-/** Asks a learner to relay if the leader cannot be reached, as behind a load balancer or a forwarded port (decision 0070). */
+/**
+ * Handles a leader whose own address the client cannot reach, for example from behind a load balancer or a forwarded
+ * port. The client then asks the worker that it can reach to relay its requests to the leader (decision 0070).
+ */
 class RelayFallback {
-  /** The leader that a worker has named, and that did not answer. */
+  /** The address of a leader that a worker has named, but that did not answer; null if there is none. */
   #unreached: string | null = null;
-  /** For whom the worker on each connection was asked to relay, and when. */
+  /** For each connection whose worker was asked to relay: to which leader, and when it was asked. */
   readonly #relays = new WeakMap<Connection, { readonly leader: string; readonly since: number }>();
-  /** The first and the last of the recent refusals on each connection. */
+  /** For each connection: the times of the first and the last refusal in the current series of refusals. */
   readonly #refusals = new WeakMap<Connection, { readonly first: number; readonly last: number }>();
 
   missed(leader: string): void {
     this.#unreached = leader;
   }
 
-  /** The worker at `address` has answered. If it leads, `used` need not relay to it any more. */
+  /**
+   * Records that `address` has answered. Ends the relaying on connection `used` unless its leader is still unreachable.
+   */
   reached(address: string, used: Connection | null): void {
     if (address === this.#unreached) this.#unreached = null;
     const relay = used === null ? undefined : this.#relays.get(used);
@@ -469,7 +506,10 @@ class RelayFallback {
     used.askToRelay(null);
   }
 
-  /** Whether the client stays with a worker that names this leader. The worker gets `timeoutMillis` to begin relaying. */
+  /**
+   * Returns true if the client should stay with `worker`, because the `leader` that it names is unreachable. In that
+   * case the worker is asked to relay, and gets `timeoutMillis` to begin.
+   */
   staysWith(worker: Connection, leader: string, timeoutMillis: number): boolean {
     if (leader !== this.#unreached) {
       this.#unreached = null;
@@ -482,7 +522,11 @@ class RelayFallback {
     return true;
   }
 
-  /** Notes a refusal. True if a new connection to the same address may meet a better worker, and it is time to try. */
+  /**
+   * Records a refusal on this connection. Returns true if the connection goes through an intermediary, such as a load
+   * balancer, and has been refusing for REDIAL_MILLIS. A new connection to the same address may then reach another
+   * worker.
+   */
   isDeadEnd(worker: Connection): boolean {
     if (!worker.isIndirect) return false;
     const last = systemClock.now();

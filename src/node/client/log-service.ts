@@ -1,4 +1,4 @@
-/** The calls that a `Client`, a `WorkerNode` and an embedded node have in common. */
+/** Defines `LogService`: the public methods that a `Client`, a `WorkerNode` and an embedded node have in common. */
 import { BOOLEAN, optionsCheck, type Rules, rule, SIGNAL } from '../../base/options.ts';
 import type { CallOptions, ProposeOptions } from '../../net/rpc/call-options.ts';
 
@@ -7,8 +7,9 @@ export type { CallOptions, ProposeOptions };
 /** Options of `propose`. */
 export interface OutOfLineOptions extends ProposeOptions {
   /**
-   * How named logs send large records: 1 byte to 17 MiB that are stored on the scribes beside the command, and that the state
-   * machine never sees. Pass it on if you wrap a `LogService`. A state machine of your own takes none: the call gets BAD_OPTION.
+   * 1 byte to 17 MiB that the scribes store beside the command, and that the state machine never sees. Named logs use
+   * this for large records. If you wrap a `LogService`, pass this option on. With a state machine of your own, the call
+   * rejects with BAD_OPTION.
    */
   readonly outOfLineValue?: Uint8Array;
 }
@@ -38,7 +39,8 @@ export interface LogService {
    * @example const { index, result } = await client.propose(Buffer.from('add 5'), { deadlineMillis: 2000 });
    * @throws COMMAND_FAILED with the state machine's message, and its `code` as `cause.code`; TOO_LARGE, with outcome
    * `executed` if only the result was dropped; MEMORY_FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
-   * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, ABORTED, BAD_OPTION, CLOSED. The error's `outcome` says whether the command took effect.
+   * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, ABORTED, BAD_OPTION, CLOSED. The error's `outcome` says whether the
+   * command took effect.
    */
   propose(command: Uint8Array, options?: OutOfLineOptions): Promise<Applied>;
   /**
@@ -65,16 +67,19 @@ export interface LogService {
    */
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
   /**
-   * How named logs read large records. A worker answers their query with a read token, and this call fetches the ranges that the read token
-   * names: straight from the scribes, or through a worker if none can be reached. Resolves with the checked bytes of each range,
-   * as views of one buffer. Pass it on if you wrap a `LogService`; without it, all records travel through a worker.
-   * @throws UNREACHABLE if the worker reaches none either; FORBIDDEN if the read token has expired; RANGE_GONE, CORRUPT, IO_ERROR,
-   * OVERLOADED or CONNECTION_LOST if no scribe delivers all ranges; BAD_FRAME if this is no read token; DEADLINE_BEFORE_SEND, BAD_OPTION, CLOSED.
+   * Fetches large records for named logs. A worker answers a query for such records with a read token, which names
+   * ranges of data blobs. This method reads those ranges straight from the scribes, or through a worker if no scribe
+   * can be reached. It resolves with the checked bytes of each range, as views of one buffer. If you wrap a
+   * `LogService`, pass this method on. Without it, all records travel through a worker.
+   * @throws UNREACHABLE if the worker cannot reach a scribe either; FORBIDDEN if the read token has expired;
+   * RANGE_GONE, CORRUPT, IO_ERROR, OVERLOADED or CONNECTION_LOST if no scribe delivers all ranges; BAD_FRAME if the
+   * bytes are not a read token; DEADLINE_BEFORE_SEND, BAD_OPTION, CLOSED.
    */
   readRanges?(readToken: Uint8Array, options?: CallOptions): Promise<readonly Uint8Array[]>;
   /**
-   * For a loop that should finish before an embedded node stops. `stop` calls `end`, and goes on serving calls until the returned
-   * function is called, or `drainMillis` have passed. Call that function also if the loop ends by itself.
+   * Registers work, such as a server or a loop, that should finish before an embedded node stops. The node's `stop`
+   * calls `end` to ask the work to finish. The node then keeps serving calls until you call the returned function, or
+   * until `drainMillis` have passed. Also call the returned function if the work ends by itself.
    * @example const done = node.onStop(() => server.close(done));
    * @throws BAD_OPTION.
    */
@@ -85,7 +90,7 @@ export interface LogService {
 export const DEFAULT_DEADLINE_MILLIS = 5_000;
 const MAX_DEADLINE_MILLIS = 600_000;
 
-/** The rules of `CallOptions`, for options that extend them. */
+/** The validation rules for `CallOptions`. Options that extend `CallOptions` include them. */
 export const CALL_RULES: Rules<CallOptions> = {
   deadlineMillis: rule(
     `a number of milliseconds, 1 to ${MAX_DEADLINE_MILLIS}`,

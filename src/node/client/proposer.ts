@@ -1,10 +1,16 @@
 /**
- * Starts writes, the same in a client and in a worker that a program calls directly. The first
- * call opens a session, in which all calls are numbered: a call can then be sent again if its answer is lost (C01).
+ * Turns proposed commands into calls. A `Client` uses this, and so does a worker that a program calls directly. Each
+ * supplies the function that sends a call.
+ *
+ * Commands that are proposed one by one in the same tick are joined into one call. Each call gets a number in a session
+ * (session.ts), so that it can be sent again after a lost answer without being applied twice (C01). A session is opened
+ * by logging an empty entry, and calls wait until that entry is committed. The proposer opens a session for the first
+ * call, and again whenever the current session has expired, has been idle for long, or spans too many calls.
  */
 import { systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { randomHex } from '../../base/random.ts';
+import { assert } from '../../core/assert.ts';
 import { Batcher } from '../../net/rpc/batcher.ts';
 import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES } from '../../wire/batch/session-header.ts';
@@ -26,9 +32,13 @@ import { Session } from './session.ts';
 /** Sends the commands of a call. If it throws, the call rejects with that error. */
 type Send = (call: Call<Proposed>, commands: EncodedCommands) => void;
 
-/** `unnumbered`: the calls go to `proposeFor` of another thread's proposer, which has the session. */
+/**
+ * `command`: ordinary commands, numbered in a session. `synthetic`: a benchmark's load, which needs no session.
+ * `unnumbered`: commands that are passed to `proposeFor` of a proposer in another thread, which numbers them.
+ */
 type Kind = 'command' | 'synthetic' | 'unnumbered';
 
+/** A call that waits for a session. `begin` continues the call once the session is open. */
 interface Waiting {
   readonly call: Call<never>;
   begin(session: Session): void;
@@ -38,8 +48,11 @@ const NO_OPTIONS: CallOptions = {};
 const NO_COMMAND: readonly Uint8Array[] = [new Uint8Array(0)];
 /** A client that was idle for this long opens a new session, as the workers may have forgotten the old one. */
 const MAX_IDLE_MILLIS = 600_000;
-/** Open a new session at this `span`. The workers refuse calls beyond their own, higher limit. */
+/**
+ * A new session is opened when `Session.span` reaches this. The workers refuse calls beyond their own, higher limit.
+ */
 const RENEW_AT_SPAN = 150_000;
+/** The shortest deadline of the call that opens a session. */
 const MIN_OPENING_MILLIS = 5_000;
 
 export class Proposer {
@@ -53,10 +66,12 @@ export class Proposer {
   #waiting: Waiting[] = [];
   /** Length of `#waiting` after the last removal of calls that have ended. */
   #stillWaiting = 0;
-  /** The call that opens a session. */
+  /** The call that is opening a session; null if none is. */
   #opening: Call<Proposed> | null = null;
 
-  /** `maxCallBytes`: the size at which the commands of a tick leave before it ends. */
+  /**
+   * `maxCallBytes` returns the size at which the collected commands are sent without waiting for the end of the tick.
+   */
   constructor(calls: Calls, maxCallBytes: () => number, send: Send, kind: Kind = 'command') {
     this.#isNumbered = kind === 'command';
     this.#isSynthetic = kind === 'synthetic';
@@ -110,12 +125,12 @@ export class Proposer {
     return await this.#start(encoded, options, (proposed) => asLazyResult(proposed, encoded.count));
   }
 
-  /** For a caller in another thread, which decodes the results. */
+  /** Proposes commands on behalf of a proposer in another thread. Resolves with the results still encoded. */
   proposeFor(commands: EncodedCommands, options: ProposeOptions): Promise<Proposed> {
     return this.#start(commands, options, unlessExpired);
   }
 
-  /** Sends the commands of this tick now. Their deadline counts from here, so none expires early. */
+  /** Sends the commands collected in this tick now. Their deadline starts only now, so no command expires early. */
   flush(): void {
     this.#batcher.flush();
   }
@@ -140,12 +155,15 @@ export class Proposer {
     });
   }
 
+  /** Gives the call its number in `session`, and sends it. */
   #number(session: Session, call: Call<Proposed>, commands: EncodedCommands): void {
+    assert(session.span < RENEW_AT_SPAN, 'a session is replaced before it spans more calls than the workers allow');
     session.usedAt = Math.max(session.usedAt, call.beganAt);
     call.assignNumber(session);
     this.#send(call, commands);
   }
 
+  /** True if there is a session in which a new call may be numbered. */
   #usable(now: number): boolean {
     const session = this.#session;
     return (
@@ -153,8 +171,10 @@ export class Proposer {
     );
   }
 
+  /** Queues a call until a session is open, and begins to open one if necessary. */
   #wait(waiting: Waiting): void {
     this.#waiting.push(waiting);
+    // During a long outage, calls time out while they wait. Remove them now and then, so that the list stays bounded.
     if (this.#waiting.length > 2 * this.#stillWaiting + 1024) {
       this.#waiting = this.#waiting.filter(({ call }) => !call.settled);
       this.#stillWaiting = this.#waiting.length;
@@ -163,14 +183,19 @@ export class Proposer {
     else waiting.call.waitFor(this.#opening);
   }
 
+  /**
+   * Opens a session, and then starts the waiting calls. After a temporary failure, tries again while any call waits.
+   */
   #open(): void {
+    assert(this.#opening === null, 'only one session is being opened at a time');
     const key = Number.parseInt(randomHex(4), 16);
     let deadlineMillis = MIN_OPENING_MILLIS;
     for (const { call } of this.#waiting) deadlineMillis = Math.max(deadlineMillis, call.remainingMillis);
     const opened = this.#calls.start<Proposed>({ deadlineMillis }, (opening) => {
-      opening.evenIfFull = true; // the call that waits for the session may be one that removes data
+      opening.evenIfFull = true; // a waiting call may be the one that deletes data and so frees memory
       this.#opening = opening;
       for (const { call } of this.#waiting) call.waitFor(opening);
+      // The session number 0 asks the workers to open a session. The entry's log index becomes the real number.
       opening.assignNumber(new Session(0, key, 0));
       this.#send(opening, EncodedCommands.of(NO_COMMAND));
     });
@@ -206,28 +231,36 @@ export class Proposer {
   }
 }
 
-/** SESSION_EXPIRED must be thrown where the session is. */
+/**
+ * Returns `proposed`, or throws SESSION_EXPIRED. That must happen in the thread that has the session, to replace it.
+ */
 function unlessExpired(proposed: Proposed): Proposed {
   firstIndexOf(proposed);
   return proposed;
 }
 
-/** True if opening a session may succeed later. It never reaches the state machine, so its death does not matter. */
+/**
+ * True if another attempt to open a session may succeed. That includes STATE_MACHINE_FAILED: the opening entry never
+ * reaches the state machine, so it cannot have caused the failure.
+ */
 const isPassing = (error: unknown): boolean =>
   isScriptoriumError(error) &&
   ['DEADLINE_EXCEEDED', 'DEADLINE_BEFORE_SEND', 'NO_QUORUM', 'STATE_MACHINE_FAILED'].includes(error.code);
 
-/** No session could be opened, so the calls that waited for it were never sent. */
+/** Gives an error the outcome `not-executed`. Calls that waited in vain for a session were never sent. */
 const notExecuted = (error: unknown): unknown =>
   isScriptoriumError(error) && error.outcome !== 'not-executed'
     ? new ScriptoriumError(error.code, error.message, { cause: error, outcome: 'not-executed' })
     : error;
 
-/** Resolving with a rejected promise works like rejecting, so one function for each command is enough. */
+/** Settles one command's promise. Passing a rejected promise rejects it, so no `reject` function has to be stored. */
 type Resolve = (applied: Applied | Promise<never>) => void;
 
 let newest: Resolve;
-/** All promises share this function: one for each would cost as much as the promise. */
+/**
+ * The executor of all commands' promises. It leaves the new promise's `resolve` in `newest`. A closure for each command
+ * would cost as much as the promise itself.
+ */
 const keep = (resolve: Resolve): void => {
   newest = resolve;
 };
@@ -252,8 +285,9 @@ class SharedCall {
     return promise;
   }
 
-  /** Gives each caller its own result or failure. Throws what concerns them all, such as SESSION_EXPIRED. */
+  /** Gives each caller its own result or error. Throws an error that affects all callers, such as SESSION_EXPIRED. */
   resolve(proposed: Proposed): void {
+    assert(this.#callers.length === this.commands.count, 'each command of a shared call has one waiting caller');
     const firstIndex = firstIndexOf(proposed);
     const results = new ResultReader(proposed.results);
     for (const resolve of this.#callers) {
@@ -261,7 +295,8 @@ class SharedCall {
       resolve(results.failed ? Promise.reject(failureOf(result)) : { index: firstIndex + this.#answered, result });
       this.#answered++;
     }
-    // Once V8 allocates such arrays in its old generation, a dead one keeps its promises alive through scavenges.
+    // Empty the array. If V8 has put it in the old generation, it would keep its promises alive through minor
+    // garbage collections even after it has become garbage itself.
     this.#callers.length = 0;
   }
 

@@ -11,7 +11,10 @@ export interface Proposed {
   readonly results: Uint8Array;
 }
 
-/** Where the call took effect: for one that was sent again, at an earlier index. Throws SESSION_EXPIRED. */
+/**
+ * Returns the log index at which the call's first command took effect. If the call was a retry of a call that had
+ * already been applied, that is the index of the earlier attempt. Throws SESSION_EXPIRED.
+ */
 export function firstIndexOf({ firstIndex, results }: Proposed): number {
   const first = new ResultReader(results);
   first.next();
@@ -27,7 +30,10 @@ export const asBatchResult = (proposed: Proposed, count: number): AppliedBatch =
   results: decodeEach(proposed, count),
 });
 
-/** An object for each result would cost more than all the rest of a command that its caller has encoded, so they are made when asked for. */
+/**
+ * Like `asBatchResult`, but decodes the results only when they are first read. For commands that the caller has already
+ * encoded, creating an object per result would cost more than all the other work.
+ */
 export function asLazyResult(proposed: Proposed, count: number): AppliedBatch {
   let results: AppliedBatch['results'] | undefined;
   return {
@@ -49,7 +55,7 @@ function decodeEach({ results }: Proposed, count: number): (Uint8Array | Error)[
   return each;
 }
 
-/** A worker sends an empty error text if a command took effect but its result was too large for the reply. */
+/** Decodes the error of one command. Empty bytes mean that the command took effect, but its result was too large. */
 export function failureOf(bytes: Uint8Array): ScriptoriumError {
   if (bytes.length > 0) return decodeThrown(bytes);
   return new ScriptoriumError(

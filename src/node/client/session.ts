@@ -1,14 +1,18 @@
 /**
- * A client's session. It numbers the calls that change something, so that a call can be sent again if its answer is
- * lost: the workers apply it once, and answer it each time with its first answer (C01).
+ * A client's session, which makes retries safe (C01). The session numbers each call that changes the state. The workers
+ * remember the answer for each number, so a call that is sent again is not applied again, and gets its first answer.
+ * Each call also carries the lowest number that is still open, which lets the workers forget the answers below it.
  */
+
+import { assert } from '../../core/assert.ts';
 import type { SessionHeader } from '../../wire/batch/session-header.ts';
 
 export class Session {
   readonly #header: { -readonly [field in keyof SessionHeader]: SessionHeader[field] };
   #next = 1;
-  /** Lowest number of a call that has not ended, and the numbers of later calls that have. */
+  /** The lowest number of a call that has not ended; equal to `#next` if all calls have ended. */
   #firstOpen = 1;
+  /** The numbers above `#firstOpen` whose calls have already ended. */
   readonly #ended = new Set<number>();
   /** True if the workers have forgotten the session. */
   isExpired = false;
@@ -21,7 +25,7 @@ export class Session {
     this.usedAt = now;
   }
 
-  /** Numbers between the oldest open call and the next one. The workers keep an answer for each. */
+  /** How many numbers were given out from the oldest open call on. The workers must keep an answer for each of them. */
   get span(): number {
     return this.#next - this.#firstOpen;
   }
@@ -31,7 +35,9 @@ export class Session {
     return this.#next++;
   }
 
+  /** Records that the call with this number has ended, and will not be sent again. */
   end(sequence: number): void {
+    assert(sequence >= this.#firstOpen && sequence < this.#next, 'only an open call of a session can end');
     if (sequence !== this.#firstOpen) {
       this.#ended.add(sequence);
       return;

@@ -1,6 +1,7 @@
 /**
- * A scribe's side of the client protocol, one instance per client link. Reports the scribe's status, stores
- * blobs, and sends them. Refuses what only workers can do.
+ * A scribe's side of the client protocol. `openClientConnection` is called for each link on which a client, a tool or
+ * another server sends requests. The scribe reports its status, measures its disk, and stores and serves blobs.
+ * Requests that need a state machine, such as commands and queries, are refused with NOT_LEADER.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -16,7 +17,7 @@ import { MAX_BLOCK_REQUESTS, SNAPSHOT_BLOCK_BYTES } from '../../wire/snapshot.ts
 import type { RangeReceiver } from './blobs/range-reads.ts';
 import type { BlobService } from './blobs/service.ts';
 
-/** If more bytes than this wait to be sent to a client, it gets no blocks: a full send queue closes the link. */
+/** Slow requests are refused while more bytes than this wait to be sent, because a full send queue closes the link. */
 const MAX_ANSWERS_BYTES = MAX_BLOCK_REQUESTS * SNAPSHOT_BLOCK_BYTES;
 
 /** The requests that a scribe's host answers, because they concern the disk and the process. */
@@ -24,14 +25,14 @@ export interface DiskRequests {
   usage(): Usage;
   measureDisk(): Promise<DiskTimes>;
   probeDisk(): Promise<DiskProbe>;
-  /** See `SettingsLease.override`. */
+  /** Changes settings of the journal temporarily, for `leaseMillis`. See `SettingsLease.override`. */
   override(settings: Settings, leaseMillis: number): Settings;
-  /** See `SettingsLease.keep`. */
+  /** Changes settings of the journal without a time limit. See `SettingsLease.keep`. */
   keepSettings(settings: Settings): Settings;
 }
 
 export interface ScribeBackend extends DiskRequests {
-  /** Serves this link alone. */
+  /** Answers the requests about blobs. Each link has its own instance, which is closed with the link. */
   readonly blobs: Pick<BlobService, 'call' | 'close'>;
   status(): object;
 }
@@ -53,7 +54,7 @@ export function openClientConnection(link: Link, backend: ScribeBackend, protoco
   const overloaded = (): ScriptoriumError =>
     new ScriptoriumError('OVERLOADED', `${outstanding} requests are unanswered on this link`);
   const isCrowded = (): boolean => link.outboxBytes > MAX_ANSWERS_BYTES;
-  /** `work` sends its answer itself. */
+  /** Starts `work`, which must send the answer, unless the link is overloaded. If `work` fails, sends its error. */
   const begin = (request: number, work: () => Promise<void>): void => {
     if (outstanding >= MAX_BLOCK_REQUESTS || isCrowded()) {
       refuse(request, overloaded());

@@ -1,9 +1,9 @@
 /**
- * The free space of a scribe's disk. It lies in three places: in the file system, in segment files that the journal keeps
- * for reuse, and in a reserve file, which holds room for the snapshot that will free a full disk.
+ * The free space of a scribe's disk. It lies in three places: in the file system, in segment files that the journal
+ * keeps for reuse, and in a reserve file, which holds room for the snapshot that will free a full disk.
  *
- * Space belongs to the disk and not to a log, so the host owns this, and a log asks here for every measurement and every
- * reservation. What to do about a shortage is for the log to decide (retention/log-start.ts).
+ * All logs on a disk would share this space, so the budget belongs to the scribe's host (host.ts). A log uses it to
+ * measure and to reserve space. The log itself decides what to do about a shortage (retention/log-start.ts).
  */
 
 import type { Clock } from '../../base/clock.ts';
@@ -13,7 +13,7 @@ import type { Journal } from '../../storage/journal.ts';
 
 const POLL_MILLIS = 5000;
 
-/** Reads the file system's free space in the background, so that a disk that hangs blocks neither a status nor a plan. */
+/** Polls the file system's free space in the background, so that no caller has to wait for a disk that hangs. */
 export class FreeSpaceMeter {
   readonly #directory: string;
   readonly #clock: Pick<Clock, 'setTimer'>;
@@ -23,19 +23,19 @@ export class FreeSpaceMeter {
   #isMeasuring = false;
   #isStopped = false;
 
-  /** `measured` is called after each reading that `measure` has begun. */
+  /** `measured` is called each time that `freeBytes` has been updated. */
   constructor(directory: string, clock: Pick<Clock, 'setTimer'>, measured: () => void) {
     this.#directory = directory;
     this.#clock = clock;
     this.#measured = measured;
   }
 
-  /** Bytes that this process may still use, as last measured. Null before the first answer, or if the system does not tell. */
+  /** The bytes that this process may still use, as last measured. Null before the first result, or if unknown. */
   get freeBytes(): number | null {
     return this.#freeBytes;
   }
 
-  /** Takes a reading for the caller alone. It does not change `freeBytes`. */
+  /** Measures the free bytes now and returns them, without updating `freeBytes`. */
   read(): Promise<number | null> {
     return freeBytes(this.#directory);
   }
@@ -82,12 +82,12 @@ export class DiskBudget {
     return this.#meter.freeBytes ?? Number.POSITIVE_INFINITY;
   }
 
-  /** The size of the reserve. */
+  /** The current size of the reserve file. */
   get reservedBytes(): number {
     return this.#folder.reservedBytes;
   }
 
-  /** All the space that the disk has to give, if the file system has `fileSystemBytes` free. */
+  /** Adds up the free space in all three places, given that the file system has `fileSystemBytes` free. */
   space(fileSystemBytes = this.fileSystemBytes): DiskSpace {
     const { segmentBytes, freeSegments, shortage } = this.#journal.stats();
     return {
@@ -102,12 +102,12 @@ export class DiskBudget {
     return (await this.#meter.read()) ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Has `fileSystemBytes` updated before its time. Call this after much was written. */
+  /** Updates `fileSystemBytes` in the background, without waiting for the next poll. Call this after large writes. */
   remeasure(): void {
     void this.#meter.measure();
   }
 
-  /** Gives the reserve this size. Resolves with false if the disk has no room for that. */
+  /** Resizes the reserve file. Resolves with false if the disk has no room for that size. */
   reserve(bytes: number): Promise<boolean> {
     return this.#folder.reserve(bytes);
   }

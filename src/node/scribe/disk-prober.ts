@@ -1,4 +1,6 @@
-/** Runs `probe-disk` on the disk of a running scribe, in a folder beside its journal. */
+/**
+ * Runs the disk benchmark of `scriptorium probe-disk` for a running scribe, in a temporary folder beside its journal.
+ */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -7,13 +9,13 @@ import { cannotMake } from '../../storage/file-errors.ts';
 import { type DiskProbe, probeDisk, QUICK_PROBE } from '../../storage/journal-tools.ts';
 
 const FOLDER = 'probe-disk';
-/** The probe's file has 64 MiB. The log must not run out of space for it. */
+/** The benchmark writes a file of 64 MiB. It runs only with this much free space, so that the log still has room. */
 const MIN_FREE_BYTES = 256 * 1024 * 1024;
 
 export class DiskProber {
   readonly #directory: string;
   readonly #folder: string;
-  /** Those who ask meanwhile share it: two probes would measure each other. */
+  /** The running probe, or null. Concurrent callers share it, because two probes at once would slow each other down. */
   #work: Promise<DiskProbe> | null = null;
 
   constructor(directory: string) {
@@ -21,12 +23,16 @@ export class DiskProber {
     this.#folder = join(directory, FOLDER);
   }
 
-  /** Removes what a probe has left, also one of a scribe that was killed. The directory must be locked. */
+  /**
+   * Removes the probe's folder, which a killed scribe may have left behind. The caller must hold the directory's lock.
+   */
   async clean(): Promise<void> {
     await rm(this.#folder, { recursive: true, force: true }).catch(() => {}); // the next probe tries again
   }
 
-  /** Rejects with NO_SPACE, READ_ONLY or BAD_OPTION if the scribe cannot write beside its journal. */
+  /**
+   * Runs the benchmark. Rejects with NO_SPACE, READ_ONLY or BAD_OPTION if the scribe cannot write beside its journal.
+   */
   probe(): Promise<DiskProbe> {
     this.#work ??= this.#run().finally(() => {
       this.#work = null;

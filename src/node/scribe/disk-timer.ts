@@ -9,28 +9,33 @@ import { cannotMake } from '../../storage/file-errors.ts';
 const FILE = 'measure-disk';
 const WRITES = 11;
 const BLOCK = new Uint8Array(4096);
-/** A disk that takes longer for all of it is slow enough to say so. */
+/** `measure` waits at most this long. If the writes are not done by then, it reports the times that it has so far. */
 const TIMEOUT_MILLIS = 1000;
 
 export class DiskTimer {
   readonly #path: string;
-  /** Writes to the disk. There is one at a time, since a disk that hangs blocks a thread of this process. */
+  /** The running series of writes, or null. Callers share it, because each write that hangs blocks one more thread. */
   #work: Promise<void> | null = null;
+  /** The duration of each finished write of the series. */
   #micros: number[] = [];
+  /** When the latest write began, in milliseconds. */
   #begunAt = 0;
 
   constructor(directory: string) {
     this.#path = join(directory, FILE);
   }
 
-  /** Resolves after 1 s at most. Rejects with NO_SPACE, READ_ONLY or BAD_OPTION if the scribe cannot write beside its journal. */
+  /**
+   * Returns the median and the longest duration of a few writes, after 1 s at most. Rejects with NO_SPACE, READ_ONLY or
+   * BAD_OPTION if the scribe cannot write beside its journal.
+   */
   async measure(): Promise<DiskTimes> {
     this.#work ??= this.#write().finally(() => {
       this.#work = null;
     });
     const work = this.#work;
     const isDone = await Promise.race([work.then(() => true), pause(TIMEOUT_MILLIS).then(() => false)]);
-    // The write that is under way has taken so long already.
+    // After a timeout, also count the unfinished write, with the time that it has taken so far.
     const micros = isDone ? this.#micros : [...this.#micros, (systemClock.now() - this.#begunAt) * 1000];
     return { p50Micros: Math.round(median(micros) ?? 0), maxMicros: Math.round(Math.max(0, ...micros)) };
   }
@@ -41,11 +46,11 @@ export class DiskTimer {
     try {
       const file = await open(this.#path, 'w', 0o600);
       try {
-        // The first write takes the space. The others only replace data, as those of the journal do.
+        // The first write allocates the space, and is not timed. The others overwrite data, as the journal's writes do.
         for (let count = 0; count <= WRITES; count += 1) {
           this.#begunAt = systemClock.now();
           await file.write(BLOCK, 0, BLOCK.length, 0);
-          await file.datasync(); // not every file system syncs because of O_DSYNC
+          await file.datasync(); // opening with O_DSYNC would not do: some file systems ignore that flag
           if (count > 0) this.#micros.push((systemClock.now() - this.#begunAt) * 1000);
         }
       } finally {

@@ -1,7 +1,14 @@
 /**
- * Runs one scribe: feeds events to its protocol machine (Raft logic without I/O) and carries out the effects in order.
- * Between two steps, it lends the leader's link to the native fast path if the core allows that.
- * When the log store fails, the scribe stops sending at once, so that it acknowledges nothing that may be lost (R30).
+ * Connects a scribe's protocol core (core/scribe: the Raft logic, without I/O) to the disk, the network and the clock.
+ * The driver gives the core one event at a time, and carries out the resulting effects in order: writes, messages, and
+ * reads. When the journal reports writes as durable, the driver passes that to the core as another event.
+ *
+ * While the scribe only follows a leader, the driver lends the leader's link to the fast path: a native thread that
+ * stores and acknowledges appends without JavaScript. Such a loan is called a grant. Before each event, the driver
+ * revokes the grant and tells the core what the fast path has done. So the two never write to the log at the same time.
+ *
+ * If a write fails for any reason but a lack of space or of file descriptors, the driver stops for good, so that the
+ * scribe acknowledges nothing that may be lost (R30). space-queue.ts handles the shortages.
  */
 
 import type { NativeLink } from '../../base/addon/addon.ts';
@@ -9,6 +16,7 @@ import type { Clock } from '../../base/clock.ts';
 import { isScriptoriumError } from '../../base/errors.ts';
 import { EventQueue } from '../../base/event-queue.ts';
 import { WakeTimer } from '../../base/wake-timer.ts';
+import { assert } from '../../core/assert.ts';
 import type {
   FastPathProgress,
   Persist,
@@ -29,12 +37,15 @@ const SHORTAGES: readonly string[] = ['NO_SPACE', 'RESOURCE_EXHAUSTED'];
 /** Error codes of a refused attempt to repair a damaged log batch. A later attempt may work. */
 const REFUSED_REPAIR: ReadonlySet<string> = new Set(['BAD_OPTION', 'BAD_BATCH', 'OVERLOADED', ...SHORTAGES]);
 
-/** A grant lasts for one timeout of the leader, so a scribe whose event loop hangs falls silent. It is renewed so often. */
+/**
+ * A grant expires after the leader's election timeout, so that a scribe whose event loop hangs stops answering. The
+ * driver renews the grant this many times within each timeout.
+ */
 const RENEWALS_IN_TIMEOUT = 3;
 
 interface FastPathOptions {
   readonly store: Pick<JournalStore, 'grantFastPath' | 'renewFastPath' | 'revokeFastPath'>;
-  /** Null if the link to this leader is not to be lent. */
+  /** Returns the native link to this leader; null if the fast path must not or cannot use that link. */
   linkTo(leader: PeerKey): NativeLink | null;
   /** Called with the duration of each group commit of the fast path. Must not call the driver. */
   synced(micros: number): void;
@@ -47,12 +58,15 @@ export interface ScribeDriverOptions {
   readonly start: ScribeStart;
   readonly timing: ScribeOptions;
   readonly clock: Clock;
+  /** Sends a message. Returns false if there is no link to `to`. */
   send(to: PeerKey, message: Message): boolean;
-  /** Without this, the core takes every frame. */
+  /** If absent, there is no fast path, and the core handles every message. */
   readonly fastPath?: FastPathOptions;
   /** Keep links to the scribes at these addresses, to read log entries from them (R16). */
   want(addresses: ReadonlySet<string>): void;
+  /** Called when a write has failed for good. The driver has already stopped. */
   failed(error: unknown): void;
+  /** Called when a good copy of the damaged entries `from` to `to` has become durable. */
   repaired(from: number, to: number): void;
 }
 
@@ -63,16 +77,21 @@ export class ScribeDriver {
   readonly #timer: WakeTimer;
   readonly #space: SpaceQueue<Persist>;
   readonly #events = new EventQueue<ScribeEvent>((event) => this.#handle(event));
-  /** Unfinished writes, oldest first. Each has a number from the scribe (`write`) and from the log store (`writeSequence`). */
+  /**
+   * The writes that are not durable yet, oldest first. The core counts its writes from 1 (`write`), while the journal
+   * has its own numbers (`writeSequence`). This list translates between the two.
+   */
   #unfinished: { write: number; writeSequence: number }[] = [];
+  /** The good copies of damaged batches that are written but not durable yet, oldest first. */
   #repairs: { writeSequence: number; batch: Batch }[] = [];
+  /** The core's number of the latest write. Writes of the fast path count too. */
   #written = 0;
   #stopped = false;
-  /** How long the present grant lasts without a renewal; null if there is none. */
+  /** How long the current grant lasts without a renewal; null if there is no grant. */
   #grantedMillis: number | null = null;
   #cancelRenewal: (() => void) | null = null;
   #whyNoFastPath: string | null = null;
-  /** The configuration whose members are dialled; null until a link to one of them was needed. */
+  /** The configuration to whose scribes the driver keeps links; null until it first needed a link to another scribe. */
   #dialledIn: Configuration | null = null;
 
   constructor(options: ScribeDriverOptions) {
@@ -84,7 +103,7 @@ export class ScribeDriver {
     this.#timer = new WakeTimer(clock, () => this.step({ kind: 'tick' }));
   }
 
-  /** Do not keep the result: only this getter brings it up to date with the fast path. */
+  /** The core's state, updated with the progress of the fast path. Do not keep the result, because it goes stale. */
   get core(): Omit<ScribeCore, 'step' | 'fastPathLeader' | 'grant' | 'absorb' | 'wakeAt'> {
     this.#renew();
     return this.#core;
@@ -95,7 +114,9 @@ export class ScribeDriver {
     return this.#grantedMillis !== null;
   }
 
-  /** Why the last grant has failed; null if it has not. The core takes every frame meanwhile. */
+  /**
+   * Why the last attempt to start the fast path failed; null if it did not fail. The core then handles all messages.
+   */
   get whyNoFastPath(): string | null {
     return this.#whyNoFastPath;
   }
@@ -104,8 +125,10 @@ export class ScribeDriver {
     return this.#stopped;
   }
 
+  /** Gives an event to the core, and carries out the effects. If called during another step, it queues the event. */
   step(event: ScribeEvent): void {
-    // Only a faulty peer sends a stub. Acknowledged, it would stand for bytes that this disk does not have.
+    // A stub is a batch without its content, which only a faulty peer sends to a scribe. Drop the message, or the
+    // scribe would acknowledge bytes that it does not have.
     if (event.kind === 'message' && 'batches' in event.message && event.message.batches.some(isStub)) return;
     if (this.#stopped || !this.#events.push(event)) return;
     if (this.#stopped) return;
@@ -113,7 +136,10 @@ export class ScribeDriver {
     this.#grant();
   }
 
+  /** Lends the leader's link to the fast path, if the core allows that and the disk has room. */
   #grant(): void {
+    assert(!this.#stopped, 'a stopped scribe does not start the fast path');
+    assert(this.#grantedMillis === null, 'the fast path has at most one grant');
     const { fastPath } = this.#options;
     const leader = this.#core.fastPathLeader;
     const link = leader !== null && this.#space.isClear ? fastPath?.linkTo(leader.key) : null;
@@ -141,16 +167,19 @@ export class ScribeDriver {
     });
   }
 
+  /** Extends the grant, if there is one, and collects the progress of the fast path. */
   #renew(): void {
     if (this.#grantedMillis !== null) this.#absorb(this.#options.fastPath!.store.renewFastPath(this.#grantedMillis));
   }
 
+  /** Takes the link back from the fast path, and collects its last progress. Also called if the fast path gives up. */
   readonly #revoke = (): void => {
     if (this.#grantedMillis === null) return;
     this.#grantedMillis = null;
     this.#absorb(this.#options.fastPath!.store.revokeFastPath());
   };
 
+  /** Updates the driver and the core with the writes that the fast path has made since the last call. */
   #absorb(progress: FastPathProgress | null): void {
     if (progress === null) return; // the journal is closed
     for (const { writeSequence } of progress.writes) this.#unfinished.push({ write: ++this.#written, writeSequence });
@@ -158,26 +187,38 @@ export class ScribeDriver {
     for (const micros of progress.syncsMicros) this.#options.fastPath!.synced(micros);
   }
 
-  /** Reports damaged log entries to the protocol machine (R29), except those truncated or repaired in the meantime. */
+  /**
+   * Tells the core which entries in the given range cannot be read, so that it fetches good copies (R29). Without a
+   * range, it reports all damage. Entries that have been truncated or repaired in the meantime are left out.
+   */
   damaged({ from, to }: IndexRange = { from: 0, to: Number.POSITIVE_INFINITY }): void {
     for (const still of this.#store.damage()) {
       if (from <= still.to && still.from <= to) this.step({ kind: 'damaged', from: still.from, to: still.to });
     }
   }
 
+  /** Call this when the journal's records up to `writeSequence` are durable. The last fsync took `fsyncMicros`. */
   durable(writeSequence: number, fsyncMicros: number): void {
     this.#repairsDurable(writeSequence);
-    this.#renew(); // a fast path has heard of it first
+    this.#renew(); // the fast path may already have acknowledged these records, and the core must know that first
     const write = this.#finish(writeSequence);
     if (write > 0) this.step({ kind: 'durable', write, fsyncMicros });
   }
 
-  /** Forgets the writes up to `writeSequence`. Returns the number of the last of them; 0 if there is none. */
+  /**
+   * Removes the writes up to `writeSequence` from the list. Returns the core's number of the last; 0 if there is none.
+   */
   #finish(writeSequence: number): number {
-    const done = this.#unfinished.findLastIndex((one) => one.writeSequence <= writeSequence) + 1;
-    return this.#unfinished.splice(0, done).at(-1)?.write ?? 0;
+    const unfinished = this.#unfinished;
+    assert(
+      unfinished.length === 0 || unfinished[0]!.write + unfinished.length - 1 === this.#written,
+      'the unfinished writes are the latest writes, without a gap',
+    );
+    const done = unfinished.findLastIndex((write) => write.writeSequence <= writeSequence) + 1;
+    return unfinished.splice(0, done).at(-1)?.write ?? 0;
   }
 
+  /** Reports to the core each repair whose good copy is durable, now that the records up to `writeSequence` are. */
   #repairsDurable(writeSequence: number): void {
     for (
       let next = this.#repairs[0];
@@ -203,14 +244,15 @@ export class ScribeDriver {
 
   #handle(event: ScribeEvent): void {
     this.#revoke();
-    let heard: ScribeEvent | null;
+    let allowed: ScribeEvent | null;
     try {
-      heard = this.#space.allow(event);
+      allowed = this.#space.allow(event);
     } catch (error) {
       this.#giveUp(error);
       return;
     }
-    if (heard !== null) this.#perform(this.#core.step(heard, this.#options.clock.now()));
+    assert(this.#grantedMillis === null, 'the core takes a step only while the fast path is stopped');
+    if (allowed !== null) this.#perform(this.#core.step(allowed, this.#options.clock.now()));
   }
 
   #perform({ persists, sends, reads, repairs }: ScribeEffects): void {
@@ -237,6 +279,7 @@ export class ScribeDriver {
 
   /** Write one record to the log store. Returns false if the disk is full or too many files are open. */
   #persist(persist: Persist): boolean {
+    assert(this.#grantedMillis === null, 'the driver and the fast path never write to the log at the same time');
     try {
       this.#unfinished.push({ write: this.#written + 1, writeSequence: this.#store.write(persist) });
     } catch (error) {
@@ -247,7 +290,9 @@ export class ScribeDriver {
     return true;
   }
 
+  /** Writes a good copy of a damaged batch. If the journal refuses the copy, the core tries again later. */
   #repair(batch: Batch): void {
+    assert(this.#grantedMillis === null, 'a batch is repaired only while the fast path is stopped');
     try {
       const writeSequence = this.#store.repair(batch);
       this.#repairs.push({ writeSequence, batch });
@@ -265,7 +310,10 @@ export class ScribeDriver {
     );
   }
 
-  /** Connect to all other scribes, once a message to one of them has found no link, and to no former member. */
+  /**
+   * Keeps links to the other scribes of the current configuration, and to no former member. Scribes rarely talk to each
+   * other, so this is first called when a message to another scribe has found no link.
+   */
   #wantPeers(): void {
     this.#dialledIn = this.#core.peers.configuration;
     this.#options.want(new Set(peerAddressesOf(this.#dialledIn, this.#options.start.storageUuid)));

@@ -1,11 +1,13 @@
 /**
- * The host of a scribe owns what exists once in a directory and at an address, whatever logs are kept there: the journal
- * with its lock and its settings, the kept segments, the budget of disk space, the certificates and the port. It knows
- * nothing of terms, votes or leaders. Those belong to a log (log.ts), which borrows from the host through log-host.ts.
+ * A scribe is split into a host and a log. The host owns the resources: the journal with its lock and its settings, the
+ * kept segments, the budget of disk space, the certificates and the port. It knows nothing of terms, votes or leaders.
+ * Those belong to the log (log.ts), which uses the host's resources through the interface in log-host.ts. The design
+ * allows several logs on one host, but a scribe runs only one.
  *
- * A host is complete when `open` resolves. A log then attaches itself, and `listen` opens the port for it. From any of
- * these stages, `close` releases everything in one order: the logs fall silent, the connections end, the writes of
- * blobs finish, and the journal closes last. It must be last, because its lock also protects the blobs.
+ * node.ts starts a scribe in three stages: it opens the host, attaches a log, and calls `listen` to open the port.
+ * After any of these stages, `close` releases everything in a fixed order: the logs stop answering, the connections
+ * close, the writes of blobs finish, and the journal closes. The journal must be last, because its lock also protects
+ * the blobs.
  */
 
 import type { Alarm } from '../../base/alarms/alarms.ts';
@@ -39,10 +41,15 @@ import type { ScribeNodeOptions } from './options.ts';
 
 type HostOptions = SharingSecurity<ScribeNodeOptions>;
 
-/** Under full load, one snapshot frees about this many segments. A reused one needs no second flush and no zeros. */
+/**
+ * How many free segments the journal keeps for reuse. Under full load, one snapshot frees about this many. Reusing a
+ * segment is cheaper than making a new one, which must be filled with zeros and needs an extra fsync.
+ */
 const FREE_SEGMENTS = 16;
 
-/** Everything that the journal reports to. It is made before the journal, whose first reports may come while it opens. */
+/**
+ * The receivers of the journal's events. They are created first, because the journal can report events while it opens.
+ */
 class Observers implements JournalRoutes {
   readonly logs = new Map<number, HostedLog>();
   readonly logger: Logger;
@@ -172,7 +179,9 @@ export class ScribeHost implements LogHost {
     return this.#journal;
   }
 
-  /** `host:port` on which this scribe listens. If the system is to pick the port, it is 0 until `listen` has resolved. */
+  /**
+   * `host:port` on which this scribe listens. If the system is to pick the port, it is 0 until `listen` has resolved.
+   */
   get address(): string {
     return this.#address;
   }
@@ -198,7 +207,9 @@ export class ScribeHost implements LogHost {
     this.#observers.failed(error);
   }
 
-  /** The state in memory cannot be trusted any more, so the scribe falls silent. Its owner then calls `close`. */
+  /**
+   * Stops the scribe from answering, because its memory cannot be trusted. The code that awaits `failed` calls `close`.
+   */
   #assertionFailed(error: Error): void {
     this.fail(error);
     this.logger.error({ error: error.message, stack: error.stack }, 'an assertion failed; this scribe stops');
@@ -212,7 +223,8 @@ export class ScribeHost implements LogHost {
   }
 
   /**
-   * Opens the port, and begins to measure. A connection does not say which log it is for, so all go to this one.
+   * Opens the port, and starts the periodic measurements. All connections go to `log`, because the protocol has no way
+   * to address one of several logs.
    * Rejects with PORT_IN_USE, ADDRESS_UNAVAILABLE or BAD_OPTION.
    */
   async listen(log: HostedLog): Promise<void> {
@@ -228,7 +240,7 @@ export class ScribeHost implements LogHost {
     this.budget.remeasure();
     const { durabilityWarning } = this.#journal.stats();
     if (durabilityWarning !== null)
-      this.logger.warn({ durabilityWarning }, 'a power cut may take from this disk what was acknowledged');
+      this.logger.warn({ durabilityWarning }, 'a power cut may take acknowledged writes from this disk');
     const { scribeId, storageUuid } = this.identity;
     this.logger.debug({ scribeId, storageUuid, address: this.#address, recovery: this.report }, 'scribe listens');
   }
@@ -290,7 +302,7 @@ export class ScribeHost implements LogHost {
   }
 }
 
-/** Locks the directory and recovers the journal, unless a restore or a repair has left the directory unfit to serve. */
+/** Locks the directory and recovers the journal. Throws if a restore or a repair has left the directory unusable. */
 function openJournal(options: HostOptions, routes: JournalRoutes): Promise<Journal> {
   const { directory, identity, allowBuffered, writing } = options;
   const journalOptions: JournalOptions = {

@@ -1,10 +1,12 @@
 /**
- * Routes what a journal reports. A journal has one set of callbacks, however many logs it holds, and it may call them
- * before any log is running: recovery reads the disk, and can find damage or a lack of space.
+ * Distributes the events of a scribe's journal: records became durable, damage was found, the disk is full, or the
+ * journal failed. A journal has one set of callbacks, however many logs it holds. It may call them before any log is
+ * running, because recovery can already find damage or a lack of space. So the scribe's host (host.ts) owns the
+ * callbacks.
  *
- * So the callbacks belong to the host. What concerns the disk is logged and counted here, once. Damage goes to the log
- * that it lies in. Durability and failure go to every log, because all logs share one sequence of records. A log misses
- * nothing by being attached late: it has written nothing before, and it asks the journal for known damage when it begins.
+ * Each event is logged and counted here, once. Damage is passed to the log that has the damaged entries. Durability and
+ * failure are passed to every log, because all logs share one sequence of records. A log that is attached later misses
+ * nothing: it has not written anything yet, and it asks the journal for the known damage when it starts.
  */
 
 import type { ScriptoriumError } from '../../base/errors.ts';
@@ -13,15 +15,17 @@ import type { DamagedRange, JournalOptions } from '../../storage/journal-types.t
 import type { IndexRange } from './log-store.ts';
 import type { ScribeMetrics } from './metrics.ts';
 
-/** A log, as far as the journal's reports concern it. */
+/** The part of a log that receives the journal's events. */
 export interface JournalListener {
-  /** True while the native fast path stores this log's appends. The log then counts the durations of the fsyncs itself. */
+  /**
+   * True while the native fast path stores this log's appends. The log then counts the durations of the fsyncs itself.
+   */
   readonly isOnFastPath: boolean;
-  /** All records up to the number `writeSequence` are durable. The newest write took `micros`. */
+  /** Called when all records up to `writeSequence` are durable. The newest write took `micros` microseconds. */
   durable(writeSequence: number, micros: number): void;
-  /** These entries of this log cannot be read from the disk. */
+  /** Called when these entries of this log cannot be read from the disk. */
   damaged(range: IndexRange): void;
-  /** No further record will become durable. The log must acknowledge nothing from now on (R30). */
+  /** Called when the journal can store nothing any more. The log must acknowledge nothing from then on (R30). */
   journalFailed(): void;
 }
 
@@ -32,7 +36,7 @@ export interface JournalRoutes {
   readonly logger: Logger;
   /** Called when the disk has run out of room, or has room again. */
   spaceChanged(): void;
-  /** Called when the journal has failed, after every log has fallen silent. */
+  /** Called when the journal has failed, after `journalFailed` was called on every log. */
   failed(error: ScriptoriumError): void;
 }
 
@@ -59,8 +63,8 @@ function durable({ logs, metrics }: JournalRoutes, writeSequence: number, micros
 }
 
 function damaged({ logs, metrics, logger }: JournalRoutes, range: DamagedRange): void {
-  logger.error({ ...range }, 'a batch is damaged on this disk; it is asked of the other scribes');
-  metrics.history.note('fault', { detail: 'a batch is damaged on its disk' });
+  logger.error({ ...range }, 'a batch is damaged on this disk; a good copy is requested from the other scribes');
+  metrics.history.note('fault', { detail: "a batch is damaged on the scribe's disk" });
   logs.get(range.sublog)?.damaged(range);
 }
 
@@ -81,7 +85,7 @@ function spaceChanged(routes: JournalRoutes, shortage: ScriptoriumError | null):
 function failed(routes: JournalRoutes, error: ScriptoriumError): void {
   const { logs, metrics, logger } = routes;
   logger.error({ error: error.message, code: error.code }, 'the journal failed; this scribe is silent from now on');
-  metrics.history.note('fault', { detail: 'its journal failed' });
+  metrics.history.note('fault', { detail: "the scribe's journal failed" });
   for (const log of logs.values()) log.journalFailed();
   routes.failed(error);
 }

@@ -1,6 +1,7 @@
 /**
- * Keeps the addresses of workers in a file of the scribe's directory. If all scribes have moved, none of them has a link to
- * a worker any more, and each finds the workers again by this file.
+ * Remembers the addresses of the workers in a file in the scribe's directory. Normally workers connect to scribes. But
+ * if all scribes restart at new addresses, no worker can find them. Each scribe then reads this file, and connects to
+ * the workers itself (worker-search.ts).
  */
 import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
@@ -28,7 +29,9 @@ export class KnownWorkers {
     return this.#addresses;
   }
 
-  /** Writes the addresses down unless the file has them. A crash may lose them. Never rejects. */
+  /**
+   * Saves the addresses, unless the file already has them. There is no fsync, so a crash may lose them. Never rejects.
+   */
   async note(workers: readonly string[]): Promise<void> {
     const addresses = workers.slice(0, MAX_KNOWN_WORKERS).toSorted();
     const isWritten = !this.#hasFailed && addresses.join() === this.#addresses.join();
@@ -36,7 +39,8 @@ export class KnownWorkers {
     this.#addresses = addresses;
     this.#isWriting = true;
     const write = () => writeFile(this.#file, `${addresses.join('\n')}\n`);
-    this.#hasFailed = await this.#alarms.attempt(FAILING_JOB, 'it cannot note where the workers are', write).then(
+    const job = 'the scribe cannot save the addresses of the workers';
+    this.#hasFailed = await this.#alarms.attempt(FAILING_JOB, job, write).then(
       () => false,
       () => true,
     );

@@ -1,6 +1,7 @@
 /**
- * Tells the operator who leads a log. The protocol's core is pure, and reports nothing by itself. So this looks at the
- * core after each message, and notes a new leader, or a worker whose term is so far ahead that the core does not believe it.
+ * Reports two things to the operator: a new leader, and a worker that has sent a term so far ahead that the scribe
+ * refuses to believe it. The protocol core does no I/O and cannot report them itself. So this class inspects the core
+ * after each message, and records any change in the scribe's event history and alarms.
  */
 
 import { FAULTY_PEER, NOTABLE_MILLIS } from '../../base/alarms/kinds.ts';
@@ -17,8 +18,8 @@ export class LeaderWatch {
     this.#metrics = metrics;
   }
 
-  /** Call this after each message. Unless something has changed, it only compares two references. */
-  heard(core: Pick<ScribeCore, 'leader' | 'hardState' | 'disbelieved'>): void {
+  /** Records what has changed in the core. This is cheap enough to call after each message. */
+  observe(core: Pick<ScribeCore, 'leader' | 'hardState' | 'disbelieved'>): void {
     const { leader, disbelieved } = core;
     const { alarms, history } = this.#metrics;
     if (disbelieved !== this.#disbelieved && disbelieved !== null) {

@@ -1,9 +1,10 @@
 /**
- * The contract between a scribe's host (host.ts) and a log that runs on it (log.ts). Neither imports the other.
+ * The interfaces between the two parts of a scribe. The host (host.ts) owns the disk and the port. The log (log.ts)
+ * runs the replication protocol on them. Neither file imports the other.
  *
- * A log borrows the disk and the port through `LogHost`. It can write its own records and ask for space, but it cannot
- * close the journal, change its settings, or hear from it directly. The host drives the log through `HostedLog`: it
- * passes on what the journal reports, and takes the log through the stages of a start and of a shutdown.
+ * The log uses the host through `LogHost`. It can write its own records and ask for space, but it cannot close the
+ * journal, change the journal's settings, or receive the journal's events directly. The host calls the log through
+ * `HostedLog`, to pass on those events and to lead the log through the stages of startup and shutdown.
  */
 
 import type { Logger } from '../../base/log.ts';
@@ -47,32 +48,36 @@ export interface LogHost {
   readonly budget: DiskBudget;
   readonly transport: Transport;
   readonly security: Security;
-  /** `host:port` at which others reach this scribe. If the system is to pick the port, it is 0 until the port is open. */
+  /**
+   * `host:port` at which others reach this scribe. If the system is to pick the port, it is 0 until the port is open.
+   */
   readonly reachedAt: string;
   /** Answers those requests of a client that concern the disk, whichever log the client has connected to. */
   readonly diskRequests: DiskRequests;
   readonly metrics: ScribeMetrics;
   readonly logger: Logger;
-  /** From now on the host passes the journal's reports to this log, and stops the log before it closes the journal. */
+  /**
+   * Registers the log with the number `sublog`. The host then passes it the journal's events, and stops it on close.
+   */
   attach(sublog: number, log: HostedLog): void;
   /** Reports that a write of the log has failed for good. The scribe must then be stopped. */
   fail(error: unknown): void;
   status(): StatusOfHost;
 }
 
-/** What a host asks of a log. */
+/** The methods that a host calls on a log. */
 export interface HostedLog extends JournalListener {
   /** The last entry that is known to be committed. */
   readonly commitIndex: Index;
-  /** Has the host's transport listen at this place, and takes the connections that arrive there. */
+  /** Listens at this address with the host's transport, and handles the connections that arrive there. */
   acceptAt(place: { readonly host: string; readonly port: number }): Promise<Listener>;
   /** Called once, when the port is open and `reachedAt` is final. */
   listening(): void;
-  /** Called every few seconds while the port is open. */
+  /** Called every few seconds while the port is open, so that the log can record its progress. */
   sample(): void;
   /** Called each time the free space was read, which is at least every few seconds while the port is open. */
   spaceMeasured(): void;
-  /** The first stage of a shutdown: the log answers nothing more, and begins no more work. */
+  /** The first stage of a shutdown: the log stops answering messages, and starts no new work. */
   halt(): void;
   /** The second stage: closes the links to peers and clients, which ends their uploads. */
   disconnect(): Promise<void>;

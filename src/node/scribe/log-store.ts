@@ -1,11 +1,12 @@
 /**
  * Stores one log of a scribe in the journal. A journal can hold several logs, and tells them apart by a number. A
- * `JournalStore` is the only part of a log that uses this number: the driver, the blob store and retention all reach the
- * journal through it. The simulator of the protocol replaces this store with a simulated disk.
+ * `JournalStore` is the only part of a log that uses this number: the driver, the blob store and retention all reach
+ * the journal through it. The simulator of the protocol replaces this store with a simulated disk.
  */
 
 import type { BatchLocation, NativeLink } from '../../base/addon/addon.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import { assert } from '../../core/assert.ts';
 import type { FastPathGrant, FastPathProgress, Persist, ReadLog, ScribeStart } from '../../core/effects.ts';
 import {
   type Batch,
@@ -42,7 +43,7 @@ export interface LogStore extends FreeSpace {
   damage(): readonly IndexRange[];
 }
 
-/** The calls of a journal that a log may make. The others affect all logs on the disk, and are left to the journal's owner. */
+/** The methods of the journal that one log may call. The other methods affect all logs, so only the host calls them. */
 export type SharedJournal = Pick<
   Journal,
   | 'identity'
@@ -64,18 +65,20 @@ export type SharedJournal = Pick<
   | 'revokeFastPath'
 >;
 
+/** `LogSizes` sets a mark whenever the log has grown by 1/MARKS of its size, but by at least MIN_STEP_BYTES. */
 const MIN_STEP_BYTES = 4096;
 const MARKS = 1024;
 
 interface Mark {
   readonly index: Index;
-  /** Bytes up to this entry, counted from anywhere. */
+  /** The value of `LogSizes.position` when this entry was the last in the log. */
   readonly bytes: number;
 }
 
 /**
- * Tells how many bytes of the log follow an entry. The journal knows only the sum, so this notes marks while the log
- * grows, and interpolates between them. For what was there at the start of the process, that is an estimate.
+ * Estimates how many bytes of the log follow a given entry. The journal knows only the total size. So this class
+ * records marks (an index and a byte count) as the log grows, and interpolates between them. The entries that existed
+ * when the process started have no marks between them, and are assumed to be of equal size.
  */
 export class LogSizes {
   #marks: Mark[];
@@ -92,11 +95,12 @@ export class LogSizes {
     this.#bytes = bytes;
   }
 
-  /** A count that grows with the log. Only differences mean something. */
+  /** A running count of the bytes appended to the log. Only the difference between two readings is meaningful. */
   get position(): number {
     return this.#bytes;
   }
 
+  /** The estimated number of bytes in the entries after `index`. */
   after(index: Index): number {
     return Math.round(this.#bytes - this.#upTo(index));
   }
@@ -120,6 +124,7 @@ export class LogSizes {
     this.#tail = Math.max(this.#tail, index);
   }
 
+  /** Estimates `position` as of the entry `index`, from the two marks around that entry. */
   #upTo(index: Index): number {
     if (index >= this.#tail) return this.#bytes;
     let position = -1;
@@ -131,14 +136,16 @@ export class LogSizes {
     const before = this.#marks[position];
     if (before === undefined) return this.#marks[0]!.bytes;
     const next = this.#marks[position + 1] ?? { index: this.#tail, bytes: this.#bytes };
+    assert(before.index <= index && index < next.index, 'a size is interpolated between the marks around its entry');
     return before.bytes + ((next.bytes - before.bytes) * (index - before.index)) / (next.index - before.index);
   }
 }
 
 export class JournalStore implements LogStore {
   readonly sizes: LogSizes;
+  /** The space that commands must leave free in the journal. retention/log-start.ts sets it. */
   headroomBytes = 0;
-  /** The record that has last moved the start of the log. */
+  /** The write sequence number of the latest record that dropped the start of the log; 0 if there was none yet. */
   startWriteSequence = 0;
   readonly #journal: SharedJournal;
   readonly #sublog: number;
@@ -151,14 +158,14 @@ export class JournalStore implements LogStore {
     this.sizes = new LogSizes(logStart.index, tail.index, bytes);
   }
 
-  /** What the journal has of this log, including records that are not durable yet. */
+  /** The journal's current state of this log, including records that are not durable yet. */
   state(): SublogState {
     return this.#journal.sublog(this.#sublog);
   }
 
   /**
-   * Reads the state with which the protocol starts. `snapshot` is the one after which the log begins, if there is one.
-   * The configurations tell whether the scribe is a member (R26).
+   * Reads the state with which the protocol core starts. `snapshot` is the snapshot after which the log begins, or
+   * null. All configurations in the log are read too, because they tell the core whether this scribe is a member (R26).
    */
   async recover(snapshot: SnapshotBase | null): Promise<ScribeStart> {
     const { logStart, tail, hardState, termRuns, commitHint: commit, configurations } = this.state();
@@ -209,9 +216,12 @@ export class JournalStore implements LogStore {
     return this.#measured(this.#journal.revokeFastPath());
   }
 
+  /** Adds the appends of the fast path to `sizes`, and returns `progress` unchanged. */
   #measured(progress: FastPathProgress | null): FastPathProgress | null {
-    if (progress !== null && progress.appendedBytes > 0)
+    if (progress !== null && progress.appendedBytes > 0) {
+      assert(progress.writes.length > 0, 'the fast path reports a write for the bytes that it has appended');
       this.sizes.appended(progress.writes.at(-1)!.tail, progress.appendedBytes);
+    }
     return progress;
   }
 
@@ -220,6 +230,8 @@ export class JournalStore implements LogStore {
   }
 
   read({ from, to, maxBytes, stubsThrough = 0 }: ReadLog, done: (batches: readonly Batch[]) => void): void {
+    // Up to `stubsThrough`, the reader wants stubs: batches without their out-of-line values and plans. A read of stubs
+    // must therefore end before the first such batch after that index, which the reader needs in full.
     const firstBulk = (after: number): number => this.findBulk(after + 1, to)?.index ?? to + 1;
     const asStubs = from <= stubsThrough;
     const last = asStubs ? firstBulk(stubsThrough) - 1 : to;
@@ -230,17 +242,17 @@ export class JournalStore implements LogStore {
     );
   }
 
-  /** See `Journal.read`. */
+  /** Reads whole batches, beginning with the batch that holds the entry `from`. See `Journal.read`. */
   readBytes(from: Index, maxBytes: number, memory?: Uint8Array): Promise<Uint8Array> {
     return this.#journal.read(this.#sublog, from, maxBytes, memory);
   }
 
-  /** See `Journal.readStubs`. */
+  /** Like `readBytes`, but leaves out the content of out-of-line values and plans. See `Journal.readStubs`. */
   readStubs(from: Index, maxBytes: number): Promise<Uint8Array> {
     return this.#journal.readStubs(this.#sublog, from, maxBytes);
   }
 
-  /** See `Journal.findBulk`. */
+  /** Finds the first batch in this range that carries an out-of-line value or a plan. See `Journal.findBulk`. */
   findBulk(from: Index, to: Index): BatchLocation | undefined {
     return this.#journal.findBulk(this.#sublog, from, to);
   }
@@ -263,7 +275,7 @@ export class JournalStore implements LogStore {
       const [batch] = decodeBatches(await this.readBytes(index, 1));
       return batch?.configuration ?? null;
     } catch (error) {
-      // The journal has verified the checksum, so these bytes are what was written.
+      // The checksum was right, so a batch that cannot be decoded is not damaged. It has an unknown format.
       if (isScriptoriumError(error) && error.code === 'BAD_BATCH') {
         const why = `a newer version has written the configuration at entry ${index}; start that version on this directory`;
         throw new ScriptoriumError('UNSUPPORTED_FORMAT', why, { cause: error });

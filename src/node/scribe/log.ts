@@ -1,15 +1,16 @@
 /**
- * One replicated log on a scribe: everything that has a term, a leader or an index. It has a number in the journal, and
- * borrows the disk and the port from its host through log-host.ts.
+ * The replicated log of a scribe: the part of a scribe that deals with terms, leaders and entries. The disk and the
+ * port belong to the other part, the host (host.ts), which this class uses through the interface in log-host.ts.
  *
- * Four parts do the work, and this class carries the news between them:
+ * Four components do the work, and this class connects them:
  * - The links (net/links) bring the messages of workers and of other scribes.
- * - The driver (driver.ts) gives them to the protocol, and writes what that decides to the log's store (log-store.ts).
- * - The blob store (blobs/) keeps the snapshots, code and data blobs that the entries refer to, and fetches missing ones.
+ * - The driver (driver.ts) gives the messages to the protocol core, and writes the core's records to the journal.
+ * - The blob store (blobs/) keeps the snapshots, code and data blobs that the entries refer to, and fetches missing
+ *   ones.
  * - Retention (retention/) drops the start of the log once a snapshot covers it.
  *
- * Each of them calls the others. So `open` first reads all that it needs from the disk, and the constructor then makes
- * all four without waiting. No message, timer or report of the journal can meet a log that is half built.
+ * The components call each other. So `open` first does all the reading from the disk, and the constructor then creates
+ * all four synchronously. That way no message, timer or event of the journal can reach a log that is half built.
  */
 
 import { systemClock } from '../../base/clock.ts';
@@ -71,12 +72,14 @@ export class ScribeLog implements HostedLog {
   readonly #leaderWatch: LeaderWatch;
   readonly #holds = new Holds(systemClock);
   readonly #readiness = new ScribeReadiness();
-  /** The addresses that this log dials: scribes to read entries from, and workers that do not know where it has moved. */
+  /**
+   * The addresses that this log dials: scribes to read entries from, and workers that do not know where it has moved.
+   */
   readonly #dialled: Record<'scribes' | 'workers', Iterable<string>> = { scribes: [], workers: [] };
-  /** The newest snapshot that the history has been told of; undefined if there is no snapshot. */
+  /** The newest snapshot that was recorded in the event history or found at startup; undefined if there is none. */
   #notedSnapshot: ObjectId | undefined;
 
-  /** The parts that can refuse what was recovered come first. If they throw, no timer has been set yet. */
+  /** Components that may reject the recovered state are created first, so that a throw leaves no timer running. */
   private constructor(host: LogHost, options: LogOptions, { store, objects, start }: Recovered) {
     this.#host = host;
     this.#access = { clusterId: host.identity.clusterId, security: host.security };
@@ -105,9 +108,9 @@ export class ScribeLog implements HostedLog {
     const start = await store.recover(objects.atStart(store.state().logStart.index));
     const log = new ScribeLog(host, options, { store, objects, start });
     host.attach(sublog, log);
-    // Take up what the last run has left undone, and the damage that was found before the log was attached.
+    // Resume the work that the previous process left unfinished, and report the damage that recovery has found.
     log.#logStart.moveUp();
-    log.#blobs.heardLog();
+    log.#blobs.logChanged();
     log.#driver.damaged();
     return log;
   }
@@ -220,12 +223,12 @@ export class ScribeLog implements HostedLog {
       send: (to, message) => this.#send(to, message),
       fastPath: {
         store: this.#store,
-        // The native thread could not hold back the replies of a scribe that is joining, as `#send` does.
+        // A joining scribe must hold back some replies (see `#send`), which the fast path cannot do.
         linkTo: (leader) => (this.#isJoining() ? null : this.#links.nativeLinkTo(leader)),
         synced: (micros) => metrics.syncs.record(micros),
         moved: () => {
           this.#logStart.durable();
-          this.#blobs.heardLog();
+          this.#blobs.logChanged();
         },
       },
       want: (addresses) => this.#dial('scribes', addresses),
@@ -235,8 +238,9 @@ export class ScribeLog implements HostedLog {
   }
 
   /**
-   * The log is of no use without the code and the data blobs that it names. So a new scribe fetches them before it tells the
-   * leader that it has the log: once it is a voter, the scribes that it replaces may go.
+   * Sends a message of the core. A joining scribe holds back its replies to appends until it has also fetched the code
+   * and the data blobs that the log refers to. Those replies get it promoted to a voter, after which the scribes that
+   * it replaces may be removed, together with their copies of the blobs.
    */
   #send(to: PeerKey, message: Message): boolean {
     const isHeldBack = message.kind === 'appendReply' && !this.#blobs.repair.hasCaughtUp && this.#isJoining();
@@ -293,8 +297,8 @@ export class ScribeLog implements HostedLog {
 
   #receive(from: PeerKey, message: Message): void {
     this.#driver.step({ kind: 'message', from, message });
-    this.#leaderWatch.heard(this.#driver.core);
-    this.#blobs.heardLog();
+    this.#leaderWatch.observe(this.#driver.core);
+    this.#blobs.logChanged();
     if (message.kind === 'read') this.#holds.reads(from, message.prev.index);
     // In these two cases the log alone cannot bring this scribe up to date. It needs a snapshot from its peers.
     if (message.kind === 'readReply' && message.outcome === 'gone') this.#blobs.missed();
@@ -351,12 +355,14 @@ export class ScribeLog implements HostedLog {
       hasSpaceFor: (bytes) => this.#logStart.hasSpaceFor(bytes),
       headroomBytes: async () => this.#logStart.headroomForDataBlobs(await budget.readFileSystemBytes()),
       freeBytes: async () => (await budget.readFileSystemBytes()) + budget.reservedBytes,
-      damaged: () => metrics.history.note('fault', { detail: 'a blob is damaged on its disk' }),
+      damaged: () => metrics.history.note('fault', { detail: "a blob is damaged on the scribe's disk" }),
       changed: (isFull) => this.#snapshotsChanged(isFull),
     });
   }
 
-  /** `isFull`: a snapshot has found no room on the disk. */
+  /**
+   * Records a new snapshot in the history, and reruns retention. `isFull` is true if an object did not fit on the disk.
+   */
   #snapshotsChanged(isFull: boolean): void {
     const newest = this.#objects.verified.at(-1);
     if (newest !== undefined && newest.id !== this.#notedSnapshot)

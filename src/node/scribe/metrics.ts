@@ -1,4 +1,4 @@
-/** What a scribe measures and remembers, for `/metrics`, `status` and the dashboard. The host owns it, and its log adds to it. */
+/** A scribe's event history, alarms and fsync durations, which `/metrics`, `status` and the dashboard show. */
 
 import { Alarms } from '../../base/alarms/alarms.ts';
 import type { Clock } from '../../base/clock.ts';

@@ -1,11 +1,15 @@
 /**
- * A complete scribe. It consists of two things with different owners. The host (host.ts) has what exists once in a
- * directory and at an address: the journal, the free space, the certificates and the port. The log (log.ts) has what
- * belongs to one replicated log: its term and vote, its peers, its snapshots and its blobs.
+ * A scribe: the server that stores the log and votes. It never leads and runs no user code. This is the main file of
+ * the folder, and `ScribeNode` is all that the rest of the package sees of a scribe. A scribe has two parts:
+ * - The host (host.ts) owns the resources: the journal, the free space (disk-budget.ts), the certificates and the port.
+ * - The log (log.ts) owns the replicated state: term and vote, entries, links to peers, snapshots and other blobs.
  *
- * This file puts the cluster's log on a host, and is what the rest of the package sees of a scribe. A start goes from
- * the disk outwards: the directory is locked, the log is recovered, and only then is the port opened. So no peer ever
- * meets a scribe that does not know its own vote. A start that fails leaves nothing open.
+ * Within the log, driver.ts runs the protocol core (src/core/scribe) against the journal (log-store.ts), and
+ * space-queue.ts protects the core from a full disk. blobs/ stores and repairs blobs, retention/ drops old entries and
+ * snapshots, and client-connection.ts answers requests. All of this runs on one event loop.
+ *
+ * A scribe starts by locking its directory and recovering the log, and only then opens its port. So it never answers a
+ * peer before it knows its own vote. A start that fails leaves nothing open.
  */
 
 import type { Alarm } from '../../base/alarms/alarms.ts';
@@ -28,7 +32,7 @@ export class ScribeNode {
   readonly report: RecoveryReport;
   /** @internal */
   readonly metrics: ScribeMetrics;
-  /** Resolves with the error when the journal (R30) or an internal check has failed. Nothing is acknowledged then. */
+  /** Resolves with the error if the journal or an internal check fails. The scribe then acknowledges nothing more. */
   readonly failed: Promise<unknown>;
   readonly #host: ScribeHost;
   readonly #log: ScribeLog;
@@ -103,6 +107,6 @@ function refuseOtherLogs(host: ScribeHost): void {
   if (host.sublogs().every((sublog) => sublog === CLUSTER_SUBLOG)) return;
   throw new ScriptoriumError(
     'UNSUPPORTED_FORMAT',
-    `${host.directory} has more logs than a cluster's, as an earlier build has written them; start that build on it`,
+    `${host.directory} holds other logs besides the cluster's log, which only an earlier build supports; start that build on it`,
   );
 }

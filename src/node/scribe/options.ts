@@ -1,4 +1,4 @@
-/** The options of a scribe, and their check. */
+/** The options of `ScribeNode.start`, and the rules that validate them. */
 import { BOOLEAN, integer, NUMBER, nested, optionsCheck, required, TEXT } from '../../base/options.ts';
 import { SERVER_RULES, type ServerOptions } from '../../net/rpc/server-options.ts';
 import { type JournalIdentity, WRITE_RULES, type WriteOptions } from '../../storage/journal-types.ts';
@@ -25,26 +25,28 @@ export interface ScribeNodeOptions extends ServerOptions {
    */
   readonly writing?: WriteOptions;
   /**
-   * How long a silent leader counts as alive while its link is open, in milliseconds: 100 to 60,000. The scribe uses the
-   * leader's own election timeout if that is longer.
+   * How long a silent leader counts as alive while its link is open, in milliseconds: 100 to 60,000. The scribe uses
+   * the leader's own election timeout if that is longer.
    * @defaultValue 300 ms
    */
   readonly electionTimeoutMillis?: number;
   /**
-   * Longest lease that this scribe grants to a leader, in milliseconds: 100 to 300, or 0 for none. Until a granted lease
-   * expires, the scribe votes for no other worker, even if the leader has crashed.
+   * Longest lease that this scribe grants to a leader, in milliseconds: 100 to 300, or 0 for none. Until a granted
+   * lease expires, the scribe votes for no other worker, even if the leader has crashed.
    * @defaultValue 0 ms
    */
   readonly maxLeaseMillis?: number;
   /**
-   * Bytes of log, and as many of dead data blobs, that this scribe keeps while the archive lacks them. Beyond that, or when its disk
-   * runs short, it drops them: the archive then has a gap, and begins again at a snapshot.
+   * The most bytes of log that this scribe keeps only because the archive does not have them yet. The same limit
+   * applies separately to data blobs that the state no longer needs. Beyond the limit, or when the disk runs short, the
+   * scribe drops that data. The archive then has a gap, and continues from a snapshot.
    * @defaultValue 16 GiB
    */
   readonly maxUnarchivedBytes?: number;
   /**
-   * If the archive has tiering: bytes of data blobs above which this scribe leaves the oldest to it, even if its disk has more room.
-   * @defaultValue half of the space beside the log, which is also the most
+   * Applies if the archive has tiering. When the data blobs on this disk exceed this many bytes, the scribe deletes the
+   * oldest of those that the archive has, even if the disk has more room.
+   * @defaultValue half of the disk space that the log leaves free; a larger value has no effect
    */
   readonly maxLocalBytes?: number | undefined;
 }

@@ -1,37 +1,45 @@
-/** Tells whether a scribe counts for the quorum, so that a rolling restart may go on. It knows only what it was told. */
+/**
+ * Decides whether a scribe is ready: it is a healthy member, follows a leader, and has caught up with the committed
+ * log. A rolling restart waits for this before it stops the next scribe. The check uses only the leader's own messages.
+ */
 import type { ScribeCore } from '../../core/scribe/core.ts';
 import type { Index } from '../../core/types.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
 
-/** After this many of its timeouts, a silent leader has given this scribe up, or is gone. */
+/** After this many election timeouts without a message, the leader is presumed to be gone or to ignore this scribe. */
 const SILENCES = 4;
 
 type Following = ScribeCore['following'];
 
 export class ScribeReadiness {
-  /** The leader's commit index at the last two samples, the older first. Under load, a scribe rarely has the newest. */
-  #told: readonly Index[] = [];
+  /**
+   * The leader's commit index at the last two samples, the older first. The scribe only has to reach the older index,
+   * because under load even a healthy scribe is usually a little behind the newest.
+   */
+  #commitSamples: readonly Index[] = [];
 
-  /** To be called every few seconds. */
+  /** Records the leader's commit index. Call this every few seconds. `following` is null if there is no leader. */
   sample(following: Following): void {
-    this.#told = following === null ? [] : [...this.#told.slice(-1), following.commit];
+    this.#commitSamples = following === null ? [] : [...this.#commitSamples.slice(-1), following.commit];
   }
 
-  /** What was told before a link broke says nothing of what was committed meanwhile. */
+  /** Discards the samples. Call this when the leader's link breaks, because much may be committed before it is back. */
   forget(): void {
-    this.#told = [];
+    this.#commitSamples = [];
   }
 
+  /** Returns the reason why the scribe is not ready; null if it is ready. */
   whyNot(
     { state, noSpace }: Pick<ScribeStatus, 'state' | 'noSpace'>,
     following: Following,
     now: number,
   ): string | null {
     if (state !== 'ok') return `this scribe is ${state}`;
-    if (noSpace) return 'its disk is full';
+    if (noSpace) return "this scribe's disk is full";
     if (following === null || now - following.heardAt > SILENCES * following.leaderTimeoutMillis)
-      return 'it hears from no leader';
+      return 'this scribe hears from no leader';
     const { agreed, commit } = following;
-    return agreed < (this.#told[0] ?? commit) ? `behind: it has ${agreed} of ${commit} committed entries` : null;
+    const isBehind = agreed < (this.#commitSamples[0] ?? commit);
+    return isBehind ? `behind: it has ${agreed} of ${commit} committed entries` : null;
   }
 }

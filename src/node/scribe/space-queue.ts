@@ -1,26 +1,39 @@
 /**
- * Filters the messages to a scribe while its disk is full (S27). The scribe's protocol machine assumes that every write
- * succeeds, so a message passes only if the journal has room for the records that the message may cause. After one
- * refused append, all appends are refused until there is room for a new segment: otherwise the log would get a gap. If
- * a write still fails because the disk is full, its record is kept here and written later.
+ * Protects a scribe's protocol core from a full disk (S27). The core assumes that every write succeeds. So the driver
+ * (driver.ts) lets a message reach the core only if the journal has room for the records that the message may cause.
+ *
+ * After one append was refused, later appends are refused too until the journal has room for a new segment. Otherwise a
+ * smaller append might fit, and would leave a gap in the log. If a write fails for lack of space despite the check, its
+ * record waits in this queue, and is written before any later record.
  */
+
+import { assert } from '../../core/assert.ts';
 import type { ScribeEvent } from '../../core/effects.ts';
 import type { Message } from '../../core/messages.ts';
 import { type Batch, isLoad } from '../../core/types.ts';
 
-/** What to do with a message if the disk may be full: pass it on, note only that the leader is alive, or drop it. */
+/**
+ * What happens to a message. `whole`: the core gets it. `unstored`: it is an append whose entries do not fit, so the
+ * core only learns that the leader is alive. `lost`: it is dropped.
+ */
 export type Verdict = 'whole' | 'unstored' | 'lost';
 
+/** What the queue needs to know about the journal's free space. */
 export interface FreeSpace {
-  /** What commands must leave free, for the snapshot that will free the disk. */
+  /** The bytes that commands must leave free, for the snapshot that will let the log be dropped. */
   readonly headroomBytes?: number;
+  /**
+   * True if this many batches, of this total size, fit. With 0 batches: true if a term or a vote can still be saved.
+   */
   admits(batches: number, bytes: number): boolean;
   stats(): { readonly noSpace: boolean };
 }
 
 /**
- * A leader logs notes unasked. If one were refused, an operator's orders would wait behind it. But the state hashes of an engine grow
- * with its state and could use up the reserve, so they count as load.
+ * True if the batch may use the headroom. That holds for the protocol's own entries, such as membership changes, and
+ * for notes, which the leader logs on its own initiative. If a note were refused, an operator's changes would be stuck
+ * behind it. The notes of an engine are the exception: their state hashes grow with the state, and could use up the
+ * headroom.
  */
 const isHousekeeping = ({ kind, note }: Batch): boolean =>
   !isLoad(kind) || (note !== undefined && note.kind !== 'engine');
@@ -28,7 +41,9 @@ const isHousekeeping = ({ kind, note }: Batch): boolean =>
 export class SpaceQueue<Item> {
   readonly #journal: FreeSpace;
   readonly #write: (record: Item) => boolean;
+  /** The records whose write failed for lack of space, and all records after them, in order. */
   #waiting: Item[] = [];
+  /** True if the last append was refused. */
   #skipping = false;
 
   /** `write` writes a record to the journal. It returns false if the disk is full, and throws all other errors. */
@@ -45,18 +60,24 @@ export class SpaceQueue<Item> {
   /** Write records to the journal in order. If the disk is full, keep them and retry later. Throws other errors. */
   write(records: readonly Item[]): void {
     this.#waiting.push(...records);
+    const queued = this.#waiting.length;
     let written = 0;
     while (written < this.#waiting.length && this.#write(this.#waiting[written] as Item)) written++;
+    assert(this.#waiting.length === queued, 'writing a record does not re-enter the queue of records');
     this.#waiting.splice(0, written);
   }
 
+  /** Retries the waiting records. Then returns the event that the core should get for `event`, or null to drop it. */
   allow(event: ScribeEvent): ScribeEvent | null {
     if (this.#waiting.length > 0) this.write([]);
     if (event.kind !== 'message') return event;
     const { from, message } = event;
     const verdict = this.classify(message);
     if (verdict === 'whole') return event;
-    return verdict === 'unstored' && message.kind === 'append' ? { kind: 'unstored', from, message } : null;
+    if (verdict === 'lost') return null;
+    assert(message.kind === 'append', 'only an append can reach the core without its entries');
+    assert(this.#waiting.length === 0, 'no append reaches the core while records wait for space');
+    return { kind: 'unstored', from, message };
   }
 
   classify(message: Message): Verdict {
@@ -76,13 +97,15 @@ export class SpaceQueue<Item> {
     }
   }
 
+  /** Returns true if the journal has room for these batches, and remembers a refusal. */
   #takes(batches: readonly Batch[]): boolean {
     const { headroomBytes = 0 } = this.#journal;
-    // A new leader must be able to begin, and members to be changed, when only the room for a snapshot is left.
+    // Even when only the headroom is left, a new leader must be able to log its first entry and membership changes.
     const mayUseHeadroom = headroomBytes > 0 && batches.length > 0 && batches.every(isHousekeeping);
     if (this.#skipping && !mayUseHeadroom && this.#journal.stats().noSpace) return false;
     const bytes = batches.reduce((sum, batch) => sum + batch.bytes.length, 0);
     this.#skipping = !this.#admits(batches.length, mayUseHeadroom || bytes === 0 ? bytes : bytes + headroomBytes);
+    assert(this.#skipping || this.#waiting.length === 0, 'no batch overtakes a record that waits for space');
     return !this.#skipping;
   }
 

@@ -1,17 +1,22 @@
-/** Tells the workers what this scribe's clock says. They do not ask, since a question would interrupt the fast path. */
+/**
+ * Sends this scribe's time of day to all connected workers, which compare it with their own clocks. The scribe sends it
+ * unasked, because a request from the leader would interrupt the fast path.
+ */
 import { systemClock } from '../../base/clock.ts';
 import { type PeerKey, workerKey } from '../../core/messages.ts';
 import type { Links } from '../../net/links/links.ts';
 
-/** Node.js does not announce that the clock was set. So it is compared with elapsed time this often. */
+/** Node.js has no event for a change of the system clock. So the clock is compared with the elapsed time this often. */
 const POLL_MILLIS = 250;
+/** If the clock has jumped by at least this much, the new time is sent at once. */
 const STEP_MILLIS = 100;
-/** Also without a step: the last signal may have been delayed, and clocks drift. */
+/** The time is sent this often even without a jump, because clocks drift and the last message may have been delayed. */
 const REPEAT_MILLIS = 2000;
 
 export class TimeSignal {
   readonly #links: Links;
-  #told = { at: 0, wallMillis: 0 };
+  /** The monotonic time (`at`) and the time of day when the time was last sent to all workers. */
+  #lastSent = { at: 0, wallMillis: 0 };
   #cancel = (): void => {};
 
   constructor(links: Links) {
@@ -19,7 +24,10 @@ export class TimeSignal {
     this.#poll();
   }
 
-  /** Call this before anything else is sent on a link, so that whoever has the votes of a quorum also has its clocks. */
+  /**
+   * Sends the time to one worker. Call this before anything else is sent on a new link, so that a worker that has the
+   * votes of a quorum also knows the clocks of that quorum.
+   */
   tell(worker: PeerKey): void {
     this.#links.offer(worker, { kind: 'time', wallMillis: systemClock.wallMillis() });
   }
@@ -32,9 +40,9 @@ export class TimeSignal {
     this.#cancel = systemClock.setTimer(POLL_MILLIS, () => this.#poll());
     const at = systemClock.now();
     const wallMillis = systemClock.wallMillis();
-    const elapsed = at - this.#told.at;
-    if (elapsed < REPEAT_MILLIS && Math.abs(wallMillis - this.#told.wallMillis - elapsed) < STEP_MILLIS) return;
-    this.#told = { at, wallMillis };
+    const elapsed = at - this.#lastSent.at;
+    if (elapsed < REPEAT_MILLIS && Math.abs(wallMillis - this.#lastSent.wallMillis - elapsed) < STEP_MILLIS) return;
+    this.#lastSent = { at, wallMillis };
     for (const { incarnation } of this.#links.workers) this.tell(workerKey(incarnation));
   }
 }

@@ -1,7 +1,7 @@
 /**
- * Worker discovery: after a scribe has moved to a new address, workers still look for it at the old address. So the scribe
- * asks the other scribes which workers they know, and connects to those workers and to those that it knew before. The
- * leader then writes the new address into the configuration, which ends the search.
+ * Worker discovery: after a scribe has moved to a new address, workers still look for it at the old address. So the
+ * scribe asks the other scribes which workers they know, and connects to those workers and to those that it knew
+ * before. The leader then writes the new address into the configuration, which ends the search.
  */
 
 import { systemClock } from '../../base/clock.ts';
@@ -12,7 +12,7 @@ import type { Access } from '../../net/security.ts';
 import { type KnownWorkers, MAX_KNOWN_WORKERS } from './known-workers.ts';
 
 const POLL_MILLIS = 1000;
-/** Seconds to wait for a connected worker to become the leader, before this scribe searches for other workers. */
+/** If some worker is connected, the scribe waits for this many polls without a leader before it looks for others. */
 const POLLS_BEFORE_SEARCH = 5;
 
 export interface Searching {
@@ -21,7 +21,9 @@ export interface Searching {
   /** `host:port` at which this scribe can be reached now. */
   address(): string;
   configuration(): LoggedConfiguration;
+  /** True if this scribe has a link to a leader. */
   isLed(): boolean;
+  /** The workers that are connected to this scribe now. */
   workers(): readonly WorkerIdentity[];
   readonly known: KnownWorkers;
   /** Keep links to the workers at these addresses. */
@@ -32,7 +34,9 @@ export class WorkerSearch {
   readonly #searching: Searching;
   readonly #peers: Peers;
   #cancel = (): void => {};
+  /** The number of consecutive polls that found this scribe at a new address and without a leader. */
   #failedSearches = 0;
+  /** True while this scribe dials workers itself. */
   #calls = false;
   #stopped = false;
 
@@ -41,7 +45,7 @@ export class WorkerSearch {
     this.#peers = new Peers(searching.access);
   }
 
-  /** Call this once the scribe listens. Only then does it know whether it has moved. */
+  /** Starts polling. Call this once the port is open, because only then is the scribe's own address known. */
   start(): void {
     this.#cancel = this.#later();
   }
@@ -73,9 +77,12 @@ export class WorkerSearch {
     const pollsBeforeSearch = workers.length === 0 ? 1 : POLLS_BEFORE_SEARCH;
     if (this.#failedSearches < pollsBeforeSearch) return;
     const others = members.filter((member) => member.storageUuid !== storageUuid);
-    const told = await this.#peers.scribes(others.map((other) => other.address));
-    const toldOf = told.flatMap(({ status }) => [...(status.leader ? [status.leader] : []), ...(status.workers ?? [])]);
-    const found = new Set([...toldOf.map((worker) => worker.address), ...known.addresses]);
+    const answers = await this.#peers.scribes(others.map((other) => other.address));
+    const named = answers.flatMap(({ status }) => [
+      ...(status.leader ? [status.leader] : []),
+      ...(status.workers ?? []),
+    ]);
+    const found = new Set([...named.map((worker) => worker.address), ...known.addresses]);
     if (found.size > 0 && !this.#stopped) this.#call([...found].slice(0, MAX_KNOWN_WORKERS));
   }
 

@@ -1,11 +1,22 @@
 /**
- * The blobs on one disk. A blob has a file of its own: its blocks, their salted checksums, and a trailer. Or it is a data blob of
- * out-of-line values, whose blocks lie in kept segments, from where its own file ends. Such a copy grows with the log, and lacks what this
- * scribe's log has skipped. No byte leaves here unchecked.
+ * Reads and writes the blobs on one disk. A blob is a sequence of 4 KiB blocks, each with a checksum: a data blob, a
+ * snapshot or a bundle of code. This is the main file of the folder. A running scribe (src/node/scribe/blobs) and the
+ * offline tools use it, and they decide which blobs to keep. Every block that is read is checked against its checksum.
+ *
+ * The blocks of a blob lie in one or both of two places:
+ * - In the blob's own file, which holds the blocks, then their checksums, then a trailer. The checksums are salted with
+ *   the blob's id, the block's position and the cluster's id, so that a block in the wrong place fails its check.
+ * - In the journal's segments, if the bytes arrived in the log as out-of-line values (kept-segments.ts). Each value
+ *   forms a "run" of consecutive blocks. Runs continue the blob where its own file, if any, ends. Such a copy grows
+ *   with the log, and has gaps if this scribe has skipped a part of the log.
+ *
+ * object-store.ts adds the metadata of snapshots and bundles. folder.ts manages the folder and its small files,
+ * new-file.ts writes a file atomically, and open-files.ts caches the files that are open for reading.
  */
 import { readdir } from 'node:fs/promises';
 import { allEnded, Semaphore } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
+import { assert } from '../../core/assert.ts';
 import {
   BLOB_BLOCK_BYTES,
   type BlobId,
@@ -39,19 +50,21 @@ import { KeptSegments, type Run } from './kept-segments.ts';
 import { type OpenFile, OpenFiles } from './open-files.ts';
 
 const CATALOG_FILE = 'CATALOG';
-/** Checksums are read for so many blocks at a time. */
+/** Checksums are read from the disk, and cached, for this many blocks at a time. */
 const TABLE_BLOCKS = 1024;
-/** Errors that a new copy repairs. */
+/** The error codes of a read that mean that the copy is damaged, and should be replaced by a new copy. */
 const DAMAGE = ['CORRUPT', 'ENOENT', 'EIO', 'EBADMSG', 'EACCES'];
 
 export const blobFileName = (id: BlobId): string => `${String(id).padStart(16, '0')}.blob`;
+/** The id of the blob in the file `name`: a number for a data blob, a hash for an object. Null for any other file. */
 export const idOfFile = (name: string): BlobId | null =>
   /^\d{16}\.blob$/.test(name) ? Number.parseInt(name, 10) : (/^([\da-f]{64})\.blob$/.exec(name)?.[1] ?? null);
 
 /** This disk's copy of a blob. */
 class Copy {
+  /** The number of blocks in the blob's own file; 0 if it has none. */
   readonly ownBlocks: number;
-  /** In order, after the own blocks. */
+  /** The parts of the blob that lie in the journal's segments, sorted by their first block. */
   readonly runs: Run[];
   isDamaged = false;
 
@@ -60,27 +73,30 @@ class Copy {
     this.runs = runs;
   }
 
+  /** The length of the copy in blocks, including any gaps. */
   get blocks(): number {
     const last = this.runs.at(-1);
     return last === undefined ? this.ownBlocks : last.block + last.blocks;
   }
 
+  /** True if the copy has no gap and no known damage. It may still be shorter than another scribe's copy. */
   get isWhole(): boolean {
     return !this.isDamaged && this.runs.reduce((sum, run) => sum + run.blocks, this.ownBlocks) >= this.blocks;
   }
 
   runAt(block: number): Run | undefined {
-    const run = this.runs.findLast((one) => one.block <= block);
+    const run = this.runs.findLast((candidate) => candidate.block <= block);
     return run !== undefined && block < run.block + run.blocks ? run : undefined;
   }
 }
 
-/** Gives the blocks that were written their name, in place of any earlier copy. */
+/** Completes a written file, and makes it this disk's copy of the blob `id`, in place of any earlier copy. */
 export type Finish = (id: BlobId) => Promise<void>;
 
 /**
- * What exists once on a disk that has blobs. Above all there must be only one `KeptSegments`: it deletes each kept segment
- * in which it knows of no data blob, so a second one would delete the data of the first. Making this touches no file.
+ * The parts of blob storage of which a disk must have exactly one. That matters most for `KeptSegments`, which deletes
+ * every kept segment in which it knows of no data blob: a second instance would delete the data of the first. The
+ * constructor does no I/O.
  */
 export class BlobDisk {
   readonly folder: BlobFolder;
@@ -93,18 +109,21 @@ export class BlobDisk {
   }
 }
 
-/** Writes reject with NO_SPACE, READ_ONLY, IO_ERROR or another error of the file system. */
+/** The blobs on one disk. Methods that write reject with NO_SPACE, READ_ONLY, IO_ERROR or another file system error. */
 export class BlobFiles {
   readonly folder: BlobFolder;
   readonly kept: KeptSegments;
-  /** The newest catalog by which data blobs were deleted here. */
+  /** The catalog (the list of needed data blobs) that was last passed to `retain`, or was found on the disk. */
   catalog = NO_CATALOG;
   /** Called when a copy is first found damaged. */
   onDamage: (id: BlobId, why: string) => void = () => {};
   readonly #copies = new Map<BlobId, Copy>();
   readonly #open: OpenFiles;
-  /** Node.js has four threads for files, and each read may need a descriptor. */
+  /**
+   * Limits concurrent reads. Each may need a file descriptor, and Node.js has only four threads for file I/O anyway.
+   */
   readonly #reading = new Semaphore(8);
+  /** For each blob whose file is being replaced: a promise that resolves when the replacement has ended. */
   readonly #renaming = new Map<BlobId, Promise<void>>();
 
   private constructor({ folder, kept, openFiles }: BlobDisk) {
@@ -113,12 +132,12 @@ export class BlobFiles {
     this.#open = openFiles;
   }
 
-  /** Like `openOn`, for a caller that needs nothing else of the disk. */
+  /** Like `openOn`, for a caller that has no `BlobDisk` yet. */
   static open(directory: string, clusterId: string): Promise<BlobFiles> {
     return BlobFiles.openOn(new BlobDisk(directory, clusterId));
   }
 
-  /** Changes nothing on the disk. Rejects with UNSUPPORTED_FORMAT or IO_ERROR. */
+  /** Finds the blobs on the disk, without changing anything there. Rejects with UNSUPPORTED_FORMAT or IO_ERROR. */
   static async openOn(disk: BlobDisk): Promise<BlobFiles> {
     const files = new BlobFiles(disk);
     await files.#load().catch((cause: unknown) => Promise.reject(cannotRead(files.folder.pathOf(), cause)));
@@ -141,7 +160,11 @@ export class BlobFiles {
     return this.#copies.get(id);
   }
 
-  /** Its segment must be held if the journal is written. The log knows better than an index, which may be from before a repair. */
+  /**
+   * Registers a run that was found in the log. If the journal is open for writing, the caller must first have called
+   * `kept.hold` for the run's segment. If the same run is already known at another place, the new place wins, because a
+   * repair may have moved the batch since the old place was saved.
+   */
   addRun(run: Run): void {
     const copy = this.#copies.get(run.dataBlob);
     const known = copy?.runAt(run.block);
@@ -151,12 +174,16 @@ export class BlobFiles {
     } else if (this.#takes(run)) this.kept.add(run);
   }
 
-  /** Stores a blob from its checked pieces. */
+  /** Stores the blob `id` durably in its own file. The checksums of `pieces` must have been checked. */
   store(id: BlobId, pieces: Pieces): Promise<void> {
     return this.write(pieces, false, (finish) => finish(id));
   }
 
-  /** For a blob whose name is known only at its end. It is dropped unless `written` finishes it. */
+  /**
+   * Writes a blob whose id is known only after its last piece. `written` is called then, and must call `finish` with
+   * the id, or the file is deleted. If `usesReserve` is true, the file takes over the space that is reserved for
+   * snapshots.
+   */
   async write(
     pieces: Pieces,
     usesReserve: boolean,
@@ -165,6 +192,7 @@ export class BlobFiles {
     await using file = await this.folder.newFile(usesReserve);
     const table: Uint8Array[] = [];
     for await (const { data, sums } of pieces) {
+      assert(data.length * SUM_BYTES === sums.length * BLOB_BLOCK_BYTES, 'a piece has one checksum for each block');
       table.push(Buffer.from(sums));
       await file.write(data);
     }
@@ -172,6 +200,7 @@ export class BlobFiles {
     const blocks = sums.length / SUM_BYTES;
     const replace: Finish = async (id) => {
       await this.#renaming.get(id);
+      // A slow writer must not replace an undamaged file by a shorter one.
       if (blocks < (this.#copies.get(id)?.isDamaged === false ? this.#copies.get(id)!.ownBlocks : 0)) return;
       await file.finish(this.#pathOf(id));
       const runs = this.#copies.get(id)?.runs ?? [];
@@ -197,13 +226,15 @@ export class BlobFiles {
   }
 
   /**
-   * Fills `memory` with one encoded piece that has the blocks of all ranges. Rejects with RANGE_GONE if there is no such blob,
-   * CORRUPT if a block is damaged or not there, or IO_ERROR if it may pass.
+   * Reads the blocks of all ranges into `memory`, encoded as one piece: first the blocks, then their checksums. Rejects
+   * with RANGE_GONE if there is no such blob, CORRUPT if a block is damaged or absent, and IO_ERROR for other failures,
+   * which may be temporary.
    */
   async read(
     ranges: readonly BlockRange[],
     memory: Uint8Array = Buffer.allocUnsafeSlow(pieceBytesOf(blocksOfAll(ranges))),
   ): Promise<Uint8Array> {
+    assert(memory.length === pieceBytesOf(blocksOfAll(ranges)), 'the memory for a read has the size of its ranges');
     const piece = pieceIn(memory);
     let end = 0;
     const readNext = (range: BlockRange): Promise<void> => {
@@ -215,7 +246,7 @@ export class BlobFiles {
     return memory;
   }
 
-  /** Yields a whole copy in order. Each piece is valid until the next. Throws as `read` does. */
+  /** Yields all blocks of a blob in order. Each piece overwrites the memory of the previous one. Throws like `read`. */
   async *pieces(id: BlobId): AsyncGenerator<Piece, void> {
     const end = this.#copyOf(id).blocks;
     const step = blocksIn(STEP_BYTES);
@@ -226,14 +257,17 @@ export class BlobFiles {
     }
   }
 
-  /** Reads every byte of a copy, and calls `read` after each piece. An object must add up to `totals`. Rejects as `read` does. */
+  /**
+   * Checks a copy by reading all of it. After each piece it awaits `read`, which can limit the rate. If `totals` is
+   * given, the size and the hash of the content must match it. Rejects like the method `read`.
+   */
   async verify(id: BlobId, read: (bytes: number) => unknown = () => {}, totals?: Totals): Promise<void> {
     const path = this.#pathOf(id);
     await this.#open.close(path);
     await this.#notingDamage(id, async ({ ownBlocks }) => {
       const trailer = (file: OpenFile) => file.remembered(pieceBytesOf(ownBlocks), FRAMING_BYTES);
       if (ownBlocks > 0 && Buffer.compare(await this.#open.use([path], trailer), this.folder.framed()) !== 0)
-        throw new ScriptoriumError('CORRUPT', 'its trailer is wrong');
+        throw new ScriptoriumError('CORRUPT', "the file's trailer is wrong");
     });
     const readAll = async (pieces: Pieces): Promise<void> => {
       for await (const { data } of pieces) await read(data.length);
@@ -242,7 +276,9 @@ export class BlobFiles {
     else await this.#notingDamage(id, () => readAll(checkedPieces(totals, this.pieces(id))));
   }
 
-  /** Notes the catalog, and deletes the data blobs that are dead by it. On a full disk it deletes first. */
+  /**
+   * Saves the catalog, and deletes the data blobs that it declares dead. A failed save is retried after the deletions.
+   */
   async retain(catalog: DataBlobCatalog): Promise<void> {
     const note = (): Promise<void> => this.folder.writeMetadata(CATALOG_FILE, DATA_BLOB_CATALOG, catalog);
     const hasFailed = catalog !== this.catalog && (await note().catch(() => true));
@@ -251,8 +287,8 @@ export class BlobFiles {
     if (hasFailed === true) await note();
   }
 
-  async removeDataBlobs(goes: (id: number) => boolean): Promise<void> {
-    for (const id of this.ids) if (typeof id === 'number' && goes(id)) await this.remove(id);
+  async removeDataBlobs(shouldRemove: (id: number) => boolean): Promise<void> {
+    for (const id of this.ids) if (typeof id === 'number' && shouldRemove(id)) await this.remove(id);
   }
 
   async remove(id: BlobId): Promise<void> {
@@ -262,7 +298,7 @@ export class BlobFiles {
     await this.folder.remove(blobFileName(id));
   }
 
-  /** Without this, files that were read stay open for another second. */
+  /** Closes the cached files, which would otherwise stay open for up to a second, and waits for pending changes. */
   async close(): Promise<void> {
     await Promise.all([this.#open.closeAll(), this.folder.settled()]);
   }
@@ -289,6 +325,7 @@ export class BlobFiles {
     await this.kept.load([...names, ...beside], (run) => !isDead(run.dataBlob) && this.#takes(run));
   }
 
+  /** Adds the run to the copy of its data blob. Returns false, and adds nothing, if the copy already has its blocks. */
   #takes(run: Run): boolean {
     const copy = this.#copies.get(run.dataBlob) ?? new Copy(0);
     if (run.block + run.blocks <= copy.ownBlocks || copy.runAt(run.block) !== undefined) return false;
@@ -305,15 +342,20 @@ export class BlobFiles {
       if (count === 0)
         throw new ScriptoriumError('CORRUPT', `this copy of ${describeBlob(id)} has no block ${block + done}`);
       done += count;
+      assert(done <= blocks, 'a read fills no more blocks than were requested');
     }
   }
 
-  /** Resolves with the number of blocks that it has filled in: as many as lie together. */
+  /**
+   * Reads blocks into `rest`, beginning at `block`, as far as they are adjacent on the disk and share one table of
+   * checksums. Resolves with the number of blocks read, which is 0 if the copy lacks `block`.
+   */
   async #readSome(id: BlobId, copy: Copy, block: number, rest: Piece): Promise<number> {
     const run =
       block < copy.ownBlocks ? { block: 0, blocks: copy.ownBlocks, position: 0, segment: null } : copy.runAt(block);
     if (run === undefined) return 0;
     const start = block - run.block;
+    assert(start >= 0 && start < run.blocks, 'a block is read from the file or the run that contains it');
     const tableStart = start - (start % TABLE_BLOCKS);
     const tableEnd = Math.min(tableStart + TABLE_BLOCKS, run.blocks);
     const piece = partOf(rest, 0, tableEnd - start);
@@ -330,7 +372,10 @@ export class BlobFiles {
     return blocksIn(piece.data.length);
   }
 
-  /** A read that fails because the copy was replaced meanwhile is made again. */
+  /**
+   * Calls `read` with the copy of blob `id`, and marks the copy as damaged if the error says so. If the copy was
+   * replaced during a failed read, the read is repeated on the new copy.
+   */
   async #notingDamage<T>(id: BlobId, read: (copy: Copy) => Promise<T>): Promise<T> {
     const copy = this.#copyOf(id);
     try {

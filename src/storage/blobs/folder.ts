@@ -1,12 +1,18 @@
 /**
- * The folder `blobs` beside a journal, whose lock covers it too. Besides the blobs it has small files of metadata, and a reserve
- * of disk space: the snapshot that frees a full disk is written into that. docs/internals/disk-format.md describes the bytes.
+ * Manages the folder `blobs` beside a journal. The journal's lock protects this folder too. Apart from the blobs, it
+ * holds:
+ * - Small metadata files. Each has two copies of its content, so that it survives damage to one of them.
+ * - The reserve: a file that only occupies space. A full disk can be freed only after a new snapshot has been stored,
+ *   so that snapshot is written into the reserve.
+ *
+ * docs/internals/disk-format.md describes the formats.
  */
 import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { addon, crc32c } from '../../base/addon/addon.ts';
 import { Semaphore } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
+import { assert } from '../../core/assert.ts';
 import { ByteReader, u32At } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
 import type { Codec } from '../../wire/codec.ts';
@@ -19,14 +25,17 @@ const UNFINISHED = '.unfinished';
 const METADATA = /^CATALOG$|\.(index|label)$/;
 const MAGIC = Buffer.from('SCRIBLOB');
 const VERSION = 1;
-/** Magic, version, cluster and checksum. */
+/**
+ * The bytes that `framed` adds to its content: a magic string, the format's version, the cluster's id and a checksum.
+ */
 export const FRAMING_BYTES = 32;
 
 export class BlobFolder {
   readonly directory: string;
   readonly clusterId: string;
+  /** The current size of the reserve. */
   reservedBytes = 0;
-  /** So that repairing a file of metadata does not undo a change. */
+  /** Changes to files run one at a time. Otherwise `scrub` could overwrite a newer change with the old content. */
   readonly #changing = new Semaphore(1);
   readonly #reserving = new Semaphore(1);
   #isMade = false;
@@ -45,7 +54,9 @@ export class BlobFolder {
     return (await unlessAbsent(readdir(this.pathOf()))) ?? [];
   }
 
-  /** Null if there is no such file: a scribe that runs may delete it while another process looks. */
+  /**
+   * The size of a file; null if it does not exist. A running scribe may delete a file while a tool inspects the folder.
+   */
   async sizeOf(name: string): Promise<number | null> {
     return (await unlessAbsent(stat(this.pathOf(name))))?.size ?? null;
   }
@@ -54,7 +65,10 @@ export class BlobFolder {
     return this.#changing.run(1, () => rm(this.pathOf(name), { force: true }));
   }
 
-  /** Removes what a crash has left unfinished, and makes durable what it has left in place. Call it before the first write. */
+  /**
+   * Cleans up after a crash: removes unfinished files, and fsyncs the names of the rest. Call it before the first
+   * write.
+   */
   async recover(): Promise<void> {
     const names = await this.names();
     for (const name of names) if (name.endsWith(UNFINISHED)) await this.remove(name);
@@ -62,7 +76,7 @@ export class BlobFolder {
     this.reservedBytes = (await this.sizeOf(RESERVE)) ?? 0;
   }
 
-  /** Repairs the files of metadata that have one damaged copy of their content. */
+  /** Rewrites each metadata file in which one of the two copies is damaged. */
   async scrub(signal?: AbortSignal): Promise<void> {
     const repair = async (name: string): Promise<void> => {
       const sound = await this.#soundCopiesIn(name);
@@ -72,6 +86,9 @@ export class BlobFolder {
       if (METADATA.test(name)) await this.#changing.run(1, () => repair(name), signal);
   }
 
+  /**
+   * Begins a new file under a temporary name. With `usesReserve`, the reserve file becomes the new file, if it exists.
+   */
   async newFile(usesReserve = false): Promise<NewFile> {
     await this.#make();
     const path = this.pathOf(`${this.#newFiles++}${UNFINISHED}`);
@@ -79,7 +96,7 @@ export class BlobFolder {
     return new NewFile(path, isReserved);
   }
 
-  /** Gives the reserve this size. Resolves with false if the disk has no room for that. */
+  /** Resizes the reserve. Resolves with false if the disk has no room for that size. Other errors are ignored. */
   reserve(bytes: number): Promise<boolean> {
     const resize = async (): Promise<void> => {
       await this.#make();
@@ -88,7 +105,7 @@ export class BlobFolder {
         await addon().allocate(file.fd, bytes);
         this.reservedBytes = bytes;
       } finally {
-        // An allocation that fails may have taken all the space that was left.
+        // A failed allocation may have taken all the remaining space, so truncate the file to its recorded size.
         await file.truncate(this.reservedBytes).finally(() => file.close());
       }
     };
@@ -98,18 +115,19 @@ export class BlobFolder {
     );
   }
 
-  /** Resolves when the work so far has ended. */
+  /** Resolves when all queued removals, metadata writes and changes of the reserve have ended. */
   settled(): Promise<void> {
     return this.#reserving.run(1, async () => {}).then(() => this.#changing.run(1, async () => {}));
   }
 
-  /** For a write that is going to free space: if the disk is full, it is tried again without the reserve. */
+  /** Runs a write that will lead to freeing space. If the disk is full, deletes the reserve and tries once more. */
   async evenIfFull(write: () => Promise<void>): Promise<void> {
     await write().catch(async (error: unknown) => {
       if (codeOf(error) !== 'NO_SPACE' || !(await this.#takeReserve((path) => rm(path).then(write)))) throw error;
     });
   }
 
+  /** Wraps `content` in a header and a checksum. With no content, the result is the trailer of a blob's file. */
   framed(content: Uint8Array = new Uint8Array(0)): Uint8Array {
     const writer = new ByteWriter(FRAMING_BYTES + content.length);
     writer.raw(MAGIC);
@@ -120,13 +138,17 @@ export class BlobFolder {
     return writer.written();
   }
 
-  /** Replaces a file of metadata atomically. It has its content twice, since much more would be lost with it. */
+  /** Creates or replaces a metadata file, atomically and durably. */
   writeMetadata<Value>(name: string, codec: Codec<Value>, value: Value): Promise<void> {
+    assert(METADATA.test(name), 'every metadata file has a name by which the scrubber finds it');
     const bytes = this.framed(codec.encode(value));
     return this.evenIfFull(() => this.#changing.run(1, () => this.#writeTwice(name, bytes)));
   }
 
-  /** Null if the file is absent, damaged in both copies, or another cluster's. Rejects with UNSUPPORTED_FORMAT. */
+  /**
+   * Reads a metadata file. Resolves with null if the file is absent, is damaged in both copies, or belongs to another
+   * cluster. Rejects with UNSUPPORTED_FORMAT if another version has written it.
+   */
   async readMetadata<Value>(name: string, codec: Codec<Value>): Promise<Value | null> {
     const [sound] = await this.#soundCopiesIn(name);
     if (sound === undefined) return null;
@@ -140,6 +162,7 @@ export class BlobFolder {
     }
   }
 
+  /** Returns those of the two copies in a metadata file whose checksum is right. */
   async #soundCopiesIn(name: string): Promise<Uint8Array[]> {
     const bytes = await readFile(this.pathOf(name)).catch((error: unknown) =>
       ['ENOENT', 'EIO'].includes(codeOf(error)) ? Buffer.alloc(0) : Promise.reject(error),
@@ -156,6 +179,7 @@ export class BlobFolder {
     await file.finish(this.pathOf(name));
   }
 
+  /** Calls `use` with the reserve's path, to rename or delete that file. Resolves with false if there is no reserve. */
   #takeReserve(use: (path: string) => Promise<void>): Promise<boolean> {
     return this.#reserving.run(1, async () => {
       this.reservedBytes = 0;
@@ -163,6 +187,7 @@ export class BlobFolder {
     });
   }
 
+  /** Creates the folder if it is missing, and makes its name durable. */
   async #make(): Promise<void> {
     const made = await making(this.pathOf(), mkdir(this.pathOf(), { recursive: true, mode: 0o700 }));
     if (made !== undefined) this.#isMade = false;

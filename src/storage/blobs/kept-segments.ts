@@ -1,10 +1,17 @@
 /**
- * The blocks of data blobs that lie in the journal's segments, because they came as out-of-line values in the log. An empty file `kept-N.log` asks
- * the journal to put segment N in its place instead of reusing it. A file `N.index` says what lies where in it; until that is
- * saved, only the log can tell. Calls that return a promise must not overlap.
+ * Tracks the blocks of data blobs that lie in the journal's segments. Out-of-line values arrive as part of the log. To
+ * avoid writing them twice, they stay where the journal wrote them, and their segment is kept after the log is dropped.
+ * This takes three steps for a segment N:
+ * 1. `hold` creates an empty file `kept-N.log`. When the journal no longer needs the segment, it sees that file, and
+ *    renames the segment to that name instead of reusing it.
+ * 2. `save` writes the file `N.index`, which lists the values in the segment. Until then, only the log has that list.
+ * 3. `sweep` deletes both files once none of the values is needed any more.
+ *
+ * The caller must not let calls of the asynchronous methods overlap.
  */
 import { open, readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { assert } from '../../core/assert.ts';
 import { BLOB_BLOCK_BYTES } from '../../wire/blob.ts';
 import { list, struct, u32, u64, type ValueOf } from '../../wire/codec.ts';
 import { making, unlessAbsent } from '../file-errors.ts';
@@ -12,22 +19,27 @@ import type { BlobFolder } from './folder.ts';
 import { syncFolder } from './new-file.ts';
 import type { OpenFiles } from './open-files.ts';
 
-/** Consecutive blocks of a data blob, from the log entry `index`. They lie at `position` of a segment, and their checksums follow. */
+/**
+ * A run: the part of a data blob that one log entry (`index`) has brought. It has `blocks` blocks, and begins at block
+ * number `block` of the data blob. It lies at byte `position` of `segment`, followed by the checksums of its blocks.
+ */
 const RUN = struct({ dataBlob: u64, block: u32, blocks: u32, index: u64, segment: u32, position: u32 });
 export type Run = ValueOf<typeof RUN>;
 const INDEX = list(u32, RUN);
 
-/** Kept segments may take this multiple of the data blobs in them. */
+/** Compaction begins when the kept segments take more than this many times the space of their live blocks. */
 const MAX_SPACE_FACTOR = 1.2;
-/** Each takes about 100 bytes of memory. */
+/** Compaction also begins above this number of runs, because each run takes about 100 bytes of memory. */
 const MAX_RUNS = 2 ** 20;
 
 interface Segment {
+  /** The runs in this segment that are still needed. */
   runs: Run[];
+  /** False if the segment's index file must be written, because it may lack some of the runs. */
   isSaved: boolean;
-  /** Size of its file; 0 while the journal has it. */
+  /** Size of the file `kept-N.log`; 0 while the journal still uses the segment. */
   keptBytes: number;
-  /** Of the runs, if they have not changed since they were counted. */
+  /** The cached total of blocks in `runs`; undefined if it must be counted again. */
   liveBlocks?: number | undefined;
 }
 
@@ -36,15 +48,19 @@ const digitsOf = (segment: number): string => segment.toString(16).padStart(16, 
 const numbersIn = (names: readonly string[], pattern: RegExp): number[] =>
   names.flatMap((name) => pattern.exec(name)?.[1] ?? []).map((digits) => Number.parseInt(digits, 16));
 
+/** By how many bytes a segment exceeds the space that its live blocks justify. Negative if it is well used. */
 function excessOf(segment: Segment): number {
   segment.liveBlocks ??= segment.runs.reduce((sum, { blocks }) => sum + blocks, 0);
   return segment.keptBytes - MAX_SPACE_FACTOR * BLOB_BLOCK_BYTES * segment.liveBlocks;
 }
 
 export class KeptSegments {
-  /** Those whose index is damaged or gone. */
+  /** The kept segments whose index file is damaged or missing, so that their content is unknown. */
   readonly #unknown = new Set<number>();
-  /** Whether there may be files that no run knows of: after a crash, or if the journal has just replaced one that was deleted. */
+  /**
+   * True if there may be kept files that `#segments` does not list. A crash can leave such files. So can the journal,
+   * if it renames a segment just after `sweep` has deleted the empty file.
+   */
   #hasStrays = true;
   readonly #folder: BlobFolder;
   readonly #open: OpenFiles;
@@ -59,17 +75,21 @@ export class KeptSegments {
     return [...this.#segments.values()].every(({ isSaved }) => isSaved);
   }
 
-  /** The runs that are in use, and came after this log entry. */
+  /** Returns the live runs that came from log entries after `index`. */
   runsAfter(index: number): Run[] {
     return [...this.#segments.values()].flatMap(({ runs }) => runs.filter((run) => run.index > index));
   }
 
+  /** The two paths at which a segment may be: while the journal uses it, and after it has become a kept segment. */
   pathsOf(segment: number): readonly [string, string] {
     const pathOf = (prefix: string): string => join(this.#folder.directory, `${prefix}-${digitsOf(segment)}.log`);
     return [pathOf('segment'), pathOf('kept')];
   }
 
-  /** `takes` is offered each run that was ever saved, and returns whether it is still needed. Changes nothing on the disk. */
+  /**
+   * Reads the index files among `names`, without changing anything on the disk. `takes` is called for each saved run,
+   * and returns whether the run is still needed.
+   */
   async load(names: readonly string[], takes: (run: Run) => boolean): Promise<void> {
     for (const segment of numbersIn(names, /^([\da-f]{16})\.index$/)) {
       const runs = await this.#folder.readMetadata(`${digitsOf(segment)}.index`, INDEX);
@@ -80,7 +100,10 @@ export class KeptSegments {
       if (!this.#segments.has(segment) && (await this.#keptBytesOf(segment)) > 0) this.#unknown.add(segment);
   }
 
-  /** Keeps the journal from reusing a segment that it has not given up yet. `add` may follow until the next `sweep`. */
+  /**
+   * Keeps the journal from reusing a segment, provided that the journal has not released it yet. Call `add` before the
+   * next `sweep`, which ends the hold on a segment without runs.
+   */
   async hold(segment: number): Promise<void> {
     if (this.#segments.get(segment)?.isSaved === false) return;
     const [, path] = this.pathsOf(segment);
@@ -88,7 +111,7 @@ export class KeptSegments {
     this.#segments.set(segment, { runs: [], keptBytes: 0, ...this.#segments.get(segment), isSaved: false });
   }
 
-  /** `stale`: the same blocks, where they were before. */
+  /** Records a run. If its blocks have moved, `stale` is the run that describes their old place. */
   add(run: Run, stale?: Run): void {
     if (stale !== undefined) {
       this.drop([stale]);
@@ -108,7 +131,7 @@ export class KeptSegments {
     }
   }
 
-  /** From now on, the runs so far outlast a crash without the log. */
+  /** Writes the index files, so that all runs added so far can be found after a crash without the log. */
   async save(): Promise<void> {
     if (this.isSaved) return;
     await making(this.#folder.directory, syncFolder(this.#folder.directory));
@@ -116,15 +139,16 @@ export class KeptSegments {
       if (!segment.isSaved) await this.#folder.writeMetadata(`${digitsOf(number)}.index`, INDEX, segment.runs);
       segment.isSaved = true;
     }
+    assert(this.isSaved, 'no segment is held or added while the indexes are being saved');
   }
 
-  /** A segment without an index stays until this is called, which says that no data blob is missing. */
+  /** Lets `sweep` delete the segments without a readable index. Call this only when no data blob is missing. */
   forgetUnknown(): void {
     this.#hasStrays ||= this.#unknown.size > 0;
     this.#unknown.clear();
   }
 
-  /** Deletes the segments that have no run, or leaves them to the journal again. */
+  /** Deletes the kept segments that have no live run. If the journal still uses such a segment, only its hold ends. */
   async sweep(): Promise<void> {
     const found = numbersIn(this.#hasStrays ? await readdir(this.#folder.directory) : [], KEPT);
     this.#hasStrays = false;
@@ -146,7 +170,10 @@ export class KeptSegments {
     return (await unlessAbsent(stat(this.pathsOf(segment)[1])))?.size ?? 0;
   }
 
-  /** Compaction policy: for each segment that should go, as of the last `sweep`, the data blobs in it. The most wasteful comes first. */
+  /**
+   * Chooses the segments to compact, the most wasteful first, and returns the ids of the data blobs in each. Returns
+   * none while the segments as a whole are within the limits. It uses the file sizes that the last `sweep` has read.
+   */
   victims(): number[][] {
     const kept = [...this.#segments.values()].filter(({ keptBytes, runs }) => keptBytes > 0 && runs.length > 0);
     const isCrowded = kept.reduce((sum, { runs }) => sum + runs.length, 0) > MAX_RUNS;

@@ -1,23 +1,30 @@
 /**
- * Atomic file creation: a file that appears under its name when it is whole and durable, or never. All but its last bytes are
- * written by direct I/O where the file system has that: the page cache would cost more processor time than all else.
+ * Creates a file atomically: the file is written under a temporary name, and gets its real name only when it is
+ * complete and durable. Where the file system allows it, all but the last few kilobytes are written with direct I/O,
+ * because copying into the page cache would take more processor time than all the other work.
  */
 import { constants, type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { BufferPool } from '../../base/buffer-pool.ts';
+import { assert } from '../../core/assert.ts';
 import { isUnsupported, making } from '../file-errors.ts';
 import { ALIGNMENT, alignedIn, refusesDirectIo } from './open-files.ts';
 
-/** A flush of the journal may have to wait for all that the disk has been handed. So it is handed little at a time. */
+/**
+ * A new file is fsynced after this many bytes, because an fsync of the journal may have to wait for all pending writes.
+ */
 const MAX_UNSYNCED_BYTES = 2 * 1024 * 1024;
-/** Bytes are gathered in aligned memory, and written so many at a time. */
+/** Size of the stage: the aligned buffer in which bytes are collected, and which is written when it is full. */
 const STAGE_BYTES = 1024 * 1024;
-/** The largest page, so that none is written both directly and through the page cache. */
+/** Direct writes are multiples of the largest page size, so that no page is written both directly and via the cache. */
 const DIRECT_UNIT_BYTES = 64 * 1024;
 
 const stages = new BufferPool(4 * STAGE_BYTES);
 
-/** Its calls must not overlap. They reject with NO_SPACE, READ_ONLY, IO_ERROR or another error of the file system. */
+/**
+ * A file that is being written. Each call must end before the next begins. Calls reject with NO_SPACE, READ_ONLY,
+ * IO_ERROR or another error of the file system.
+ */
 export class NewFile {
   readonly #temporary: string;
   readonly #isAllocated: boolean;
@@ -31,13 +38,16 @@ export class NewFile {
   #writtenBytes = 0;
   #syncedBytes = 0;
 
-  /** `isAllocated`: the file is there already, for the sake of its disk space. */
+  /**
+   * If `isAllocated` is true, the file `temporary` exists already, and is overwritten to make use of its disk space.
+   */
   constructor(temporary: string, isAllocated: boolean) {
     this.#temporary = temporary;
     this.#isAllocated = isAllocated;
   }
 
   write(bytes: Uint8Array): Promise<void> {
+    assert(!this.#isFinished, 'a file does not change after it has got its name');
     return explained(this.#temporary, async () => {
       for (let done = 0; done < bytes.length; ) {
         const part = bytes.subarray(done, done + STAGE_BYTES - this.#stagedBytes);
@@ -49,10 +59,12 @@ export class NewFile {
     });
   }
 
-  /** Replaces any file of that name. */
+  /** Makes the file durable and renames it to `path`, replacing any file of that name. */
   finish(path: string): Promise<void> {
+    assert(!this.#isFinished, 'a file is finished only once');
     return explained(path, async () => {
       await this.#writeStage();
+      assert(this.#stagedBytes === 0, 'all bytes of a file are written before it is fsynced and renamed');
       if (this.#isAllocated) await this.#file?.truncate(this.#writtenBytes);
       await this.#file?.datasync();
       await rename(this.#temporary, path);
@@ -61,7 +73,7 @@ export class NewFile {
     });
   }
 
-  /** Removes a file that was not finished. Never rejects: what is left over goes at the next start. */
+  /** Closes the file, and removes it unless it was finished. Never rejects: the next start removes any leftovers. */
   async [Symbol.asyncDispose](): Promise<void> {
     stages.give(this.#memory);
     await this.#direct?.close().catch(() => {});
@@ -79,13 +91,17 @@ export class NewFile {
     }
     let done = await this.#writeDirectly(length - (length % DIRECT_UNIT_BYTES));
     while (done < length) done += (await this.#file.write(this.#stage, done, length - done, start + done)).bytesWritten;
+    assert(this.#writtenBytes === start && this.#stagedBytes === length, 'the writes to a new file do not overlap');
     this.#writtenBytes += length;
     this.#stagedBytes = 0;
   }
 
-  /** Resolves with the number of bytes that were written. */
+  /**
+   * Writes the first `length` bytes of the stage with direct I/O. Resolves with the bytes written; 0 if unsupported.
+   */
   async #writeDirectly(length: number): Promise<number> {
     if (length === 0 || !this.#hasDirectIo) return 0;
+    assert(this.#writtenBytes % DIRECT_UNIT_BYTES === 0, 'a direct write begins at the boundary of a page');
     try {
       this.#direct ??= await open(this.#temporary, constants.O_WRONLY | constants.O_DIRECT);
       return (await this.#direct.write(this.#stage, 0, length, this.#writtenBytes)).bytesWritten;
@@ -105,6 +121,9 @@ export async function syncFolder(path: string): Promise<void> {
   await folder.sync().finally(() => folder.close());
 }
 
-/** The same, where the file system can. Never for a scribe's directory, whose promises rest on it. */
+/**
+ * Like `syncFolder`, but does nothing if the file system cannot fsync a directory. Never use this for a scribe's
+ * directory, because the scribe's durability depends on that fsync.
+ */
 export const syncFolderIfSupported = (path: string): Promise<void> =>
   syncFolder(path).catch((error: unknown) => (isUnsupported(error) ? undefined : Promise.reject(error)));

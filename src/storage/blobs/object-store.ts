@@ -1,10 +1,14 @@
 /**
- * The objects on one disk: blobs with a label, which is a file of metadata. An object counts once its label is durable, and a
- * snapshot is offered only once its verification is. Snapshots that are never verified are dropped here; when to drop a verified one is for
- * the owner to decide.
+ * Stores the objects on one disk. An object is a snapshot or a bundle of code, and consists of a blob (blob-files.ts)
+ * and a label: a metadata file with the object's size and hash, and for a snapshot its manifest and verification. An
+ * object exists once its label is durable.
+ *
+ * A snapshot may be used only after a worker has verified it, and that verification is durable in the label. This class
+ * drops unverified snapshots that have been superseded. The caller decides when to drop a verified snapshot.
  */
 import { Semaphore } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
+import { assert } from '../../core/assert.ts';
 import { blocksIn, type Pieces } from '../../wire/blob.ts';
 import {
   idOf,
@@ -18,7 +22,10 @@ import {
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { BlobFiles } from './blob-files.ts';
 
-/** Each may take as much space as the state. Two workers can each wait for a verification; a third drops the oldest. */
+/**
+ * At most this many snapshots wait for their verification, because each may be as large as the state. That is enough
+ * for two workers at once. A third snapshot causes the oldest to be dropped.
+ */
 const MAX_UNVERIFIED = 2;
 
 export interface StoredObject extends Label {
@@ -39,16 +46,19 @@ export class ObjectStore {
   readonly files: BlobFiles;
   /** The objects whose label is damaged. */
   readonly unknown = new Set<ObjectId>();
-  /** In the order in which they were completed, or found. */
+  /** All objects, in the order in which they were stored or found at startup. */
   readonly #objects = new Map<ObjectId, StoredObject>();
-  /** Files get and lose their names in turn, since the same object may be stored twice at once, or again while it is dropped. */
+  /**
+   * Renames and deletions run one at a time, because the same object may be stored twice at once, or be stored again
+   * while it is being dropped.
+   */
   readonly #turn = new Semaphore(1);
 
   private constructor(files: BlobFiles) {
     this.files = files;
   }
 
-  /** Changes nothing on the disk. Rejects with UNSUPPORTED_FORMAT or an error of the file system. */
+  /** Reads all labels, without changing the disk. Rejects with UNSUPPORTED_FORMAT or an error of the file system. */
   static async open(files: BlobFiles): Promise<ObjectStore> {
     const store = new ObjectStore(files);
     for (const id of (await files.folder.names()).flatMap((name) => /^([\da-f]{64})\.label$/.exec(name)?.[1] ?? [])) {
@@ -59,7 +69,7 @@ export class ObjectStore {
     return store;
   }
 
-  /** Drops what a crash has left of uploads. Call it before the first write. */
+  /** Deletes the files of uploads that a crash has interrupted. Call it before the first write. */
   async recover(): Promise<void> {
     await this.files.folder.recover();
     for (const id of this.files.ids)
@@ -75,7 +85,7 @@ export class ObjectStore {
     return this.#objects.get(id);
   }
 
-  /** Whether this disk can read every block, as far as is known. */
+  /** True if this disk has every block of the object, and none is known to be damaged. */
   isWhole({ id, descriptor }: StoredObject): boolean {
     const copy = this.files.find(id);
     return copy?.isWhole === true && copy.blocks === blocksIn(descriptor.bytes);
@@ -110,8 +120,9 @@ export class ObjectStore {
   }
 
   /**
-   * Resolves when the object is durable. It replaces an older copy, and takes over its verification. `labelOf` is called after the last
-   * piece. Rejects with BAD_SNAPSHOT if that describes other blocks, and with the errors of `pieces` and of the file system.
+   * Stores an object, and resolves when it is durable. An existing copy is replaced, but its verification is kept
+   * unless the new label has a later one. `labelOf` is called after the last piece. Rejects with BAD_SNAPSHOT if the
+   * label describes another number of blocks, and with the errors of `pieces` and of the file system.
    */
   store(kind: ObjectKind, pieces: Pieces, labelOf: () => Label): Promise<void> {
     return this.files.write(pieces, kind === 'snapshot', async (finish, blocks) => {
@@ -128,17 +139,22 @@ export class ObjectStore {
     });
   }
 
-  /** Resolves when the verification, or a later one, is durable. Rejects with RANGE_GONE, SNAPSHOT_REFUSED or an error of the file system. */
+  /**
+   * Saves the verification of a snapshot durably, unless a later verification is already saved. Rejects with
+   * RANGE_GONE, SNAPSHOT_REFUSED or an error of the file system.
+   */
   markVerified(id: ObjectId, verification: Verification): Promise<void> {
     return this.#turn.run(1, async () => {
       const object = this.#objects.get(id);
       if (object === undefined) throw new ScriptoriumError('RANGE_GONE', `this scribe has no object ${id}`);
-      if (object.snapshot === null) throw new ScriptoriumError('SNAPSHOT_REFUSED', 'this object is no snapshot');
+      if (object.snapshot === null) throw new ScriptoriumError('SNAPSHOT_REFUSED', 'this object is not a snapshot');
       await this.#label({ ...object, verification });
     });
   }
 
-  /** Its files go soon. If they cannot, they are found again at the next start. */
+  /**
+   * Forgets an object at once, and deletes its files in the background. If that fails, the next start finds them again.
+   */
   drop(id: ObjectId): void {
     this.#objects.delete(id);
     this.unknown.delete(id);
@@ -148,16 +164,17 @@ export class ObjectStore {
     this.#turn.run(1, remove).catch((error: unknown) => this.onLeftOver(error));
   }
 
-  /** Makes room: drops the snapshots that wait for their verification, unless they cover entries after `index`. */
+  /** Makes room by dropping the unverified snapshots that end at or before the log entry `index`. */
   discardThrough(index = Number.POSITIVE_INFINITY): void {
     for (const { id, snapshot } of this.unverified) if (snapshot!.id.index <= index) this.drop(id);
   }
 
-  /** Resolves when the files of what was dropped are gone. */
+  /** Resolves when all queued work has ended, including the deletion of dropped objects. */
   settled(): Promise<void> {
     return this.#turn.run(1, async () => {});
   }
 
+  /** Writes the object's label, unless the existing label is as recent. Then drops superseded unverified snapshots. */
   async #label(object: StoredObject): Promise<void> {
     const known = this.#objects.get(object.id);
     if (
@@ -170,5 +187,6 @@ export class ObjectStore {
     this.unknown.delete(object.id);
     this.discardThrough((this.newest?.id.index ?? 0) - 1);
     for (const { id } of this.unverified.slice(0, -MAX_UNVERIFIED)) this.drop(id);
+    assert(this.unverified.length <= MAX_UNVERIFIED, 'the number of snapshots that wait for verification is bounded');
   }
 }

@@ -1,23 +1,30 @@
 /**
- * Keeps files open while they are being read. They are read by direct I/O, so that a reader who catches up neither fills the page
- * cache nor has the kernel read ahead what another scribe is asked for.
+ * A small cache of open files for reading blobs. The files are read with direct I/O, for two reasons. A reader that
+ * catches up on old data would otherwise fill the page cache. And the kernel's read-ahead would be wasted, because a
+ * reader may ask another scribe for the next range.
  */
 import { constants, type FileHandle, open } from 'node:fs/promises';
 import { getSystemErrorName } from 'node:util';
 import { addon } from '../../base/addon/addon.ts';
 import { idleClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
+import { assert } from '../../core/assert.ts';
 import { codeOf } from '../file-errors.ts';
 
-/** Of memory, offsets and lengths. A device that wants more is read through the page cache. */
+/** Direct I/O needs memory, offsets and lengths aligned to this. Devices that need more are read via the page cache. */
 export const ALIGNMENT = 4096;
-/** Besides those that a read is using. */
+/** The most files in the cache. A file that has left the cache stays open until its reads have ended. */
 const MAX_OPEN = 16;
+/** The cache is emptied this long after the first file was added to it. */
 const OPEN_MILLIS = 1000;
 
-/** The reads that begin together wake one thread, once. */
+/**
+ * The reads that wait to be passed to the addon, as triples of descriptor, position and buffer. Reads that begin
+ * together are passed in one call, so that the addon's thread is woken only once.
+ */
 let gathered: { readonly reads: (number | Uint8Array)[]; readonly results: Promise<number[]> } | null = null;
 
+/** Reads into `into`. Resolves with the number of bytes read, or with a negative error number of the system. */
 async function readAt(descriptor: number, position: number, into: Uint8Array): Promise<number> {
   if (gathered === null) {
     const reads: (number | Uint8Array)[] = [];
@@ -31,20 +38,22 @@ async function readAt(descriptor: number, position: number, into: Uint8Array): P
   return (await gathered.results)[count - 1]!;
 }
 
-/** The first `length` aligned bytes of `memory`, which needs ALIGNMENT more. */
+/**
+ * Returns `length` bytes of `memory`, from its first aligned address. `memory` needs ALIGNMENT bytes more than that.
+ */
 export function alignedIn(memory: Uint8Array, length: number): Uint8Array {
   const start = (ALIGNMENT - addon().offsetInPage(memory)) % ALIGNMENT;
   return memory.subarray(start, start + length);
 }
 
-/** The file system has none, or wants more than ALIGNMENT. */
+/** True if the error means that the file system has no direct I/O, or needs a larger alignment than ALIGNMENT. */
 export const refusesDirectIo = (error: unknown): boolean => codeOf(error) === 'EINVAL';
 
-/** Reads reject with CORRUPT if the file ends too early, or with an error of the file system. */
+/** A file that is open for reading. Reads reject with CORRUPT if the file is too short, or with a file system error. */
 export class OpenFile {
   readonly #handle: Promise<FileHandle>;
   readonly #remembered = new Map<number, Promise<Uint8Array>>();
-  /** The reads under way, and one more while it is kept open. */
+  /** The reference count: one for each read in progress, plus one while the file is in the cache. */
   users = 1;
 
   constructor([path, renamed]: Paths, flags: number) {
@@ -53,43 +62,48 @@ export class OpenFile {
     );
   }
 
-  /** The disk fills `into` itself if that is aligned. */
+  /** Fills `into` with the bytes at `position`. If `into` is aligned, no copy is made on the way from the disk. */
   async read(position: number, into: Uint8Array): Promise<Uint8Array> {
+    assert(this.users > 0, 'a file is read only while it is open');
     const result = await readAt((await this.#handle).fd, position, into);
     if (result === into.length) return into;
-    if (result >= 0) throw new ScriptoriumError('CORRUPT', 'its file is cut short');
+    if (result >= 0) throw new ScriptoriumError('CORRUPT', 'the file is cut short');
     const code = getSystemErrorName(result);
     throw Object.assign(new Error(`a read fails with ${code}`), { code });
   }
 
-  /** For a few bytes that many reads need: they are read once while the file stays open. */
+  /** Like `read`, but caches the result while the file is open. Use it for small ranges that many reads need. */
   remembered(position: number, length: number): Promise<Uint8Array> {
     const bytes = this.#remembered.get(position) ?? this.read(position, Buffer.allocUnsafe(length));
     this.#remembered.set(position, bytes);
     return bytes;
   }
 
+  /** Gives up one reference, and closes the file if that was the last. */
   async release(): Promise<void> {
+    assert(this.users > 0, 'a file is released once for each of its users');
     if (--this.users === 0) await this.#handle.then((handle) => handle.close()).catch(() => {});
   }
 }
 
-/** The path of a file, and the one that it may have been renamed to. */
+/** The path of a file, and optionally a second path to try in case the file has been renamed. */
 export type Paths = readonly [string, string?];
 
 export class OpenFiles {
-  /** By path, the oldest first. */
+  /** The cached files by their first path, oldest first. */
   readonly #open = new Map<string, OpenFile>();
   #cancelClose: (() => void) | null = null;
 
+  /** Calls `read` with the open file. If the file system refuses direct I/O, calls it again without direct I/O. */
   async use<T>(paths: Paths, read: (file: OpenFile) => Promise<T>, flags: number = constants.O_DIRECT): Promise<T> {
     const file = this.#open.get(paths[0]) ?? this.#add(paths, flags);
+    assert(file.users > 0, 'a file in the cache has not been closed');
     file.users++;
     try {
       return await read(file);
     } catch (error) {
       void this.close(paths[0]);
-      // Any read may be the first that a device with larger sectors refuses.
+      // A device with larger sectors may accept some direct reads and refuse others, so any read can need the fallback.
       if (flags === constants.O_RDONLY || !refusesDirectIo(error)) throw error;
       return await this.use(paths, read, constants.O_RDONLY);
     } finally {
@@ -97,7 +111,10 @@ export class OpenFiles {
     }
   }
 
-  /** Call this when a file is replaced or removed. Reads that are under way go on with the old one. */
+  /**
+   * Removes a file from the cache. Call this when the file is replaced or deleted. Running reads finish on the old
+   * file.
+   */
   async close(path: string): Promise<void> {
     const file = this.#open.get(path);
     this.#open.delete(path);
@@ -115,6 +132,7 @@ export class OpenFiles {
     if (this.#open.size >= MAX_OPEN) void this.close(oldest!);
     const file = new OpenFile(paths, flags);
     this.#open.set(paths[0], file);
+    assert(this.#open.size <= MAX_OPEN, 'the number of cached files is bounded');
     this.#cancelClose ??= idleClock.setTimer(OPEN_MILLIS, () => void this.closeAll());
     return file;
   }

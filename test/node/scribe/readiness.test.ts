@@ -8,8 +8,8 @@ const led = (agreed: number, commit: number) => ({ agreed, commit, heardAt: 1000
 
 test('a scribe is not ready without a leader that speaks to it', () => {
   const readiness = new ScribeReadiness();
-  assert.equal(readiness.whyNot(SOUND, null, 1000), 'it hears from no leader');
-  assert.equal(readiness.whyNot(SOUND, led(5, 5), 9000), 'it hears from no leader');
+  assert.equal(readiness.whyNot(SOUND, null, 1000), 'this scribe hears from no leader');
+  assert.equal(readiness.whyNot(SOUND, led(5, 5), 9000), 'this scribe hears from no leader');
   assert.equal(readiness.whyNot(SOUND, led(5, 5), 1400), null);
   assert.equal(readiness.whyNot({ ...SOUND, state: 'joining' }, led(5, 5), 1000), 'this scribe is joining');
 });

@@ -21,7 +21,7 @@ test('a rolling restart waits for a scribe and for a worker that are not back', 
   const untilHealthy = () => until('health', async () => healthOf(await alarms()) !== 'bad' || undefined);
 
   const first = rig.scribes[0]!;
-  assert.equal(first.status().notReady, 'it hears from no leader');
+  assert.equal(first.status().notReady, 'this scribe hears from no leader');
   const worker = await rig.startWorker('w1', { machine });
   await untilHealthy();
 

@@ -1,11 +1,16 @@
 /**
- * Assembles data blobs by the plans in the log (wire/data-blob-plan.ts) from this scribe's own log and data blobs, one at a time. It reads each source in
- * order and once, however the plan jumps about. It must never yield a byte that no checksum has vouched for.
+ * Builds data blobs from bytes that this scribe already has, so that the leader need not send those bytes again. The
+ * leader logs a plan (wire/data-blob-plan.ts): a list of ranges to copy from earlier commands and other data blobs.
+ * bulk-scanner.ts passes each committed plan to the assembler, which carries out one plan at a time.
+ *
+ * The copies are sorted, so each source is read once and in order. Every copied byte is covered by a checksum that has
+ * been checked. If a plan cannot be carried out, repair.ts later fetches the data blob from another scribe.
  */
 import { crc32c } from '../../../base/addon/addon.ts';
 import { BufferPool } from '../../../base/buffer-pool.ts';
 import { Semaphore } from '../../../base/concurrency.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { assert } from '../../../core/assert.ts';
 import { MAX_BATCH_BYTES } from '../../../core/limits.ts';
 import type { DataBlobRange, Index } from '../../../core/types.ts';
 import { alignedIn } from '../../../storage/blobs/open-files.ts';
@@ -23,14 +28,18 @@ import { blocksTouchedBy, rangesIn, spansOf } from '../../../wire/data-blob.ts';
 import { type Copy, walkPlan } from '../../../wire/data-blob-plan.ts';
 import type { DataBlobKeeper } from './data-blob-keeper.ts';
 
-/** A scribe that lags further fetches the data blobs from its peers later. So many outcomes are remembered too. */
+/**
+ * At most this many plans wait. Further plans are skipped, and their data blobs are fetched from other scribes later.
+ * This is also the number of plans whose outcome is remembered.
+ */
 const MAX_WAITING = 256;
-/** So much of the log, or of data blobs, is read at a time. */
+/** The log and the source data blobs are read in portions of this size. */
 const READ_BYTES = 1024 * 1024;
 
+/** A range to copy from another data blob. `to` is its offset in the new data blob. */
 type DataBlobCopy = DataBlobRange & Pick<Copy, 'to'>;
 
-/** See `Journal.read`. */
+/** Reads whole batches of the log, beginning with the batch that holds the entry `from`. See `Journal.read`. */
 type ReadLog = (from: Index, maxBytes: number, memory?: Uint8Array) => Promise<Uint8Array>;
 
 export class DataBlobAssembler {
@@ -38,32 +47,38 @@ export class DataBlobAssembler {
   readonly #readLog: ReadLog;
   readonly #failed: () => void;
   readonly #turn = new Semaphore(1);
-  /** Has room for a data blob of the usual size, and for what is read. */
+  /** Large enough to keep the memory for one data blob of the usual size, and the buffer for reading its sources. */
   readonly #pool = new BufferPool(20 * 1024 * 1024);
-  /** The newest plans, by the id of their data blob, and the entries of those that are not carried out yet. */
+  /** The most recent plans, by the id of the data blob that each builds. `index` is the plan's log entry. */
   readonly #plans = new Map<number, { readonly index: Index; readonly outcome: Promise<void> }>();
+  /** The log indexes of the plans that have not been carried out yet. */
   readonly #waiting = new Set<Index>();
 
+  /** `failed` is called whenever a plan could not be carried out. */
   constructor(keeper: DataBlobKeeper, readLog: ReadLog, failed: () => void) {
     this.#keeper = keeper;
     this.#readLog = readLog;
     this.#failed = failed;
   }
 
+  /** The log index of the oldest plan that has not been carried out yet; infinite if there is none. */
   get oldestPlan(): Index {
     return Math.min(...this.#waiting);
   }
 
+  /** The log index of the plan for data blob `id`; undefined if no such plan is remembered. */
   plannedAt(id: number): Index | undefined {
     return this.#plans.get(id)?.index;
   }
 
+  /** True if the plan for data blob `id` is waiting, or is being carried out. */
   isPlanned(id: number): boolean {
     return this.#waiting.has(this.plannedAt(id) ?? 0);
   }
 
-  /** The committed entry `index` has the plan of this data blob. */
+  /** Queues the plan for data blob `id`, which is in the committed log entry `index`. */
   add(id: number, index: Index): void {
+    assert(index > 0, 'a plan comes from an entry of the log');
     const keeper = this.#keeper;
     if (this.#waiting.size >= MAX_WAITING || keeper.files.find(id) !== undefined) return;
     const outcome = this.#turn.run(1, async () => {
@@ -79,8 +94,8 @@ export class DataBlobAssembler {
   }
 
   /**
-   * Resolves when a data blob whose plan was added is durable. Rejects with RANGE_GONE, BEYOND_TAIL or CORRUPT if this disk lacks what
-   * the plan names, or as `DataBlobKeeper.store` does.
+   * Resolves when the planned data blob `id` is durable. Rejects with RANGE_GONE, BEYOND_TAIL or CORRUPT if this disk
+   * lacks the bytes that the plan refers to, and with the errors of `DataBlobKeeper.store`.
    */
   async assembled(id: number): Promise<void> {
     await this.#plans.get(id)?.outcome;
@@ -88,13 +103,18 @@ export class DataBlobAssembler {
       throw new ScriptoriumError('RANGE_GONE', `this scribe has not followed the plan of data blob ${id}`);
   }
 
+  /**
+   * Builds the whole data blob in memory, checks it against the plan's checksums, and then yields it piece by piece.
+   */
   async *#pieces(size: number, plan: Uint8Array, index: Index): AsyncGenerator<Piece, void> {
     const length = blocksIn(size) * BLOB_BLOCK_BYTES;
     const memory = this.#pool.take(length);
     const scratch = this.#pool.take(MAX_BATCH_BYTES);
     try {
       const dataBlob = memory.subarray(0, length).fill(0, size);
-      const [commands, dataBlobs, checks]: [Copy[], DataBlobCopy[], (() => boolean)[]] = [[], [], []];
+      const commands: Copy[] = [];
+      const dataBlobs: DataBlobCopy[] = [];
+      const checks: (() => boolean)[] = [];
       walkPlan(plan, {
         literal: (bytes, to) => dataBlob.set(bytes, to),
         command: (copy) => commands.push(copy),
@@ -112,6 +132,7 @@ export class DataBlobAssembler {
     }
   }
 
+  /** Copies ranges of commands from the log into `dataBlob`. `copies` must be sorted by log index. */
   async #copyCommands(copies: readonly Copy[], dataBlob: Uint8Array, scratch: Uint8Array): Promise<void> {
     for (let next = 0; next < copies.length; ) {
       const before = next;
@@ -126,6 +147,7 @@ export class DataBlobAssembler {
     for (const spans of readsOf(spansOf(copies))) {
       const touched = spans.map(blocksTouchedBy);
       const memory = alignedIn(scratch, pieceBytesOf(blocksOfAll(touched)));
+      assert(memory.length === pieceBytesOf(blocksOfAll(touched)), 'one read for a plan fits the scratch buffer');
       const found = rangesIn(await this.#keeper.files.read(touched, memory), spans);
       for (const [position, span] of spans.entries())
         for (const copy of span.ranges) place(copy, found[position]!, span.offset, dataBlob);
@@ -136,9 +158,9 @@ export class DataBlobAssembler {
 const bySource = (one: Copy, other: Copy): number => one.source - other.source || one.offset - other.offset;
 
 const mismatch = (): ScriptoriumError =>
-  new ScriptoriumError('CORRUPT', 'the plan of a data blob names other bytes than this disk has there');
+  new ScriptoriumError('CORRUPT', 'the plan of a data blob does not match the bytes that this disk has');
 
-/** `bytes` begin at the offset `start` of the source. */
+/** Carries out one copy into `dataBlob`. `bytes` is the part of the source that begins at its offset `start`. */
 function place(
   { offset, length, to }: Omit<Copy, 'source'>,
   bytes: Uint8Array,
@@ -146,9 +168,11 @@ function place(
   dataBlob: Uint8Array,
 ): void {
   if (offset - start + length > bytes.length) throw mismatch();
+  assert(to + length <= dataBlob.length, 'a copy lies within the size that was computed from the same plan');
   dataBlob.set(bytes.subarray(offset - start, offset - start + length), to);
 }
 
+/** Adds a copy to `copies`, split into parts of at most READ_BYTES. */
 function addInReads({ source, offset, length, to }: Copy, copies: DataBlobCopy[]): void {
   for (let done = 0; done < length; done += READ_BYTES)
     copies.push({
@@ -159,7 +183,7 @@ function addInReads({ source, offset, length, to }: Copy, copies: DataBlobCopy[]
     });
 }
 
-/** Each read has little more than twice READ_BYTES at most. */
+/** Groups spans into reads. A group ends once it has READ_BYTES, so the largest is about twice that size. */
 function* readsOf<Span extends DataBlobRange>(spans: readonly Span[]): Generator<readonly Span[], void> {
   let read: Span[] = [];
   let blocks = 0;

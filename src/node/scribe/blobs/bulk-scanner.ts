@@ -1,10 +1,16 @@
 /**
- * Follows the committed log on this disk for its bulk batches. An out-of-line value becomes a part of its data blob where it lies, and a plan is
- * handed on. It reads only their stubs, and must never take an entry that may still be replaced.
+ * Scans the committed log on this disk for bulk batches: batches that carry an out-of-line value or the plan of a data
+ * blob. The scanner reads only each batch's stub (its header), never the content.
+ * - An out-of-line value is not copied. Its place in the journal's segment is registered as a part of its data blob,
+ *   and the journal is kept from reusing that segment (storage/blobs/kept-segments.ts).
+ * - A plan is passed to assembler.ts, which builds the data blob.
+ *
+ * The scanner must never process an uncommitted entry, because a new leader may still replace that entry.
  */
 import { systemClock } from '../../../base/clock.ts';
 import { Semaphore } from '../../../base/concurrency.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { assert } from '../../../core/assert.ts';
 import { MAX_INTEGER } from '../../../core/limits.ts';
 import type { Batch, EntryId, Index } from '../../../core/types.ts';
 import { isCorrupt } from '../../../net/rpc/blobs.ts';
@@ -14,9 +20,12 @@ import { decodeBatch, STUB_BYTES } from '../../../wire/batch/batch.ts';
 import { blocksIn } from '../../../wire/blob.ts';
 import type { JournalStore } from '../log-store.ts';
 
-/** How long a request waits for a log that lags. */
+/** How long a request waits for this scribe's log to catch up. */
 const LAG_MILLIS = 2000;
-/** After this time a damaged batch counts as a gap in its data blob. If it is lost everywhere, only a snapshot gets past it. */
+/**
+ * How long `keep` fails because of a damaged batch, which leaves time to repair the batch. After that, the batch is
+ * accepted as a gap in its data blob. Otherwise a batch that no scribe can read would keep the log from being dropped.
+ */
 const REPAIR_MILLIS = 30_000;
 
 export interface ScannerOptions {
@@ -24,30 +33,37 @@ export interface ScannerOptions {
   readonly files: BlobFiles;
   /** The last entry that is both on this disk and known to be committed. */
   reached(): Index;
-  /** Whether this entry is durable in the log, or lies before its start. */
+  /** True if this entry is durable in the log, or has already been dropped from the start of the log. */
   has(entry: EntryId): boolean;
+  /** True if this scribe should store the data blob with this id. */
   wants(dataBlob: number): boolean;
+  /** Called for each plan that is found, with the id of the data blob to build and the plan's log index. */
   planned(dataBlob: number, index: Index): void;
 }
 
 export class BulkScanner {
-  /** All bulk batches up to this entry were seen, or have left the log. */
+  /** Every bulk batch up to this index has been scanned, or has been dropped from the log. */
   scanned: Index = 0;
   readonly #options: ScannerOptions;
   readonly #turn = new Semaphore(1);
+  /** Functions that wake the calls of `until` when the log has changed. */
   readonly #waiting = new Set<() => void>();
-  /** The batches that could not be read, and since when. */
+  /** For each bulk batch that could not be read: the time of the first failed read, by the batch's index. */
   readonly #damaged = new Map<Index, number>();
+  /** True from the start of a `keep` until a `keep` has succeeded. */
   #isSaveDue = false;
+  /** The out-of-line values up to this index no longer depend on the log: `keep` has saved where they lie. */
   #keptThrough: Index = 0;
+  /** The id of the newest data blob for which an out-of-line value was scanned. */
   #lastDataBlob = 0;
+  /** True while a scan runs that `logChanged` has started. */
   #isFollowing = false;
 
   constructor(options: ScannerOptions) {
     this.#options = options;
   }
 
-  /** Whether the log may have out-of-line values of this data blob that were not seen yet, committed or not. */
+  /** True if the unscanned part of the log, committed or not, may hold more out-of-line values of this data blob. */
   mayBring(dataBlob: number): boolean {
     return dataBlob >= this.#lastDataBlob && this.#next(this.scanned, MAX_INTEGER) !== undefined;
   }
@@ -57,8 +73,11 @@ export class BulkScanner {
     return this.#next(this.#keptThrough, through) !== undefined;
   }
 
-  /** Call this when the log may have grown, or more of it may be committed. A scan that fails is made again by the next call. */
-  heardLog(): void {
+  /**
+   * Starts a scan in the background. Call this when the log may have grown, or more of it may be committed. If the scan
+   * fails, the next call tries again.
+   */
+  logChanged(): void {
     for (const wake of this.#waiting) wake();
     if (this.#isFollowing) return;
     this.#isFollowing = true;
@@ -66,23 +85,26 @@ export class BulkScanner {
     this.scan().then(end, end);
   }
 
-  /** `through` must be committed. Rejects with an error of the journal or of the file system. */
+  /** Scans up to the committed entry `through`. Rejects with an error of the journal or of the file system. */
   async scan(through = this.#options.reached()): Promise<void> {
     if (this.#next(this.scanned, through) !== undefined) await this.#turn.run(1, () => this.#scan(through));
     this.scanned = Math.max(this.scanned, through);
   }
 
-  /** Scans up to an entry that is committed, even if this scribe has not heard so. Rejects with BEYOND_TAIL if it does not come. */
+  /**
+   * Waits until the log has `entry`, and scans up to it. The caller knows that the entry is committed, although this
+   * scribe may not know it yet. Rejects with BEYOND_TAIL if the entry does not arrive within LAG_MILLIS.
+   */
   async reach(entry: EntryId): Promise<void> {
     if (!(await this.until(() => this.#options.has(entry))))
       throw new ScriptoriumError('BEYOND_TAIL', `this scribe does not have entry ${entry.index} yet`);
     await this.scan(entry.index);
   }
 
-  /** Follows the log until `holds` returns true. Resolves with false if that takes too long. */
-  async until(holds: () => boolean): Promise<boolean> {
+  /** Keeps scanning until `condition` returns true, and resolves with true. Resolves with false after LAG_MILLIS. */
+  async until(condition: () => boolean): Promise<boolean> {
     const end = systemClock.now() + LAG_MILLIS;
-    for (await this.scan(); !holds(); await this.scan()) {
+    for (await this.scan(); !condition(); await this.scan()) {
       if (systemClock.now() >= end) return false;
       await new Promise<void>((resolve) => {
         const wake = (): void => {
@@ -97,7 +119,10 @@ export class BulkScanner {
     return true;
   }
 
-  /** Resolves when the out-of-line values that were scanned no longer need the log. */
+  /**
+   * Saves durably where the scanned out-of-line values lie, so that their entries can be dropped from the log. Rejects
+   * with CORRUPT while a damaged batch may still be repaired, and with the errors of the file system.
+   */
   keep(): Promise<void> {
     return this.#turn.run(1, async () => {
       const { scanned } = this;
@@ -108,15 +133,20 @@ export class BulkScanner {
         if (systemClock.now() - since < REPAIR_MILLIS)
           throw new ScriptoriumError('CORRUPT', `entry ${index} is damaged here, and is being repaired`);
       this.#isSaveDue = false;
+      assert(this.#keptThrough <= scanned && scanned <= this.scanned, 'the scan of the log never moves backwards');
       this.#keptThrough = scanned;
     });
   }
 
-  /** Call this before the log's start moves here. Until the journal has followed, it may have entries that were never committed. */
+  /**
+   * Skips the entries up to `index`. Call this before the start of the log moves to a snapshot at that index. Until the
+   * journal has dropped the skipped entries, it may still hold entries among them that were never committed.
+   */
   skipTo(index: Index): void {
     this.scanned = Math.max(this.scanned, index);
   }
 
+  /** Deletes the kept segments that hold nothing of use. It runs here so that it never overlaps a scan. */
   sweep(): Promise<void> {
     return this.#turn.run(1, () => this.#options.files.kept.sweep());
   }
@@ -126,11 +156,12 @@ export class BulkScanner {
     if (this.#isSaveDue) await this.keep();
   }
 
-  /** Resolves when the work so far has ended. */
+  /** Resolves when all scans, saves and sweeps that have been queued so far have ended. */
   settled(): Promise<void> {
     return this.#turn.run(1, async () => {});
   }
 
+  /** Finds the first bulk batch with an index greater than `after` and at most `through`. */
   #next(after: Index, through: Index) {
     return after < through ? this.#options.entries.findBulk(after + 1, through) : undefined;
   }
@@ -141,11 +172,13 @@ export class BulkScanner {
       found !== undefined;
       found = this.#next(this.scanned, through)
     ) {
+      assert(found.index <= through, 'the scanner takes no entry beyond the committed part of the log');
       await this.#take(found.index);
       this.scanned = Math.max(this.scanned, found.index);
     }
   }
 
+  /** Processes the bulk batch at `index`: passes on its plan, or registers its out-of-line value. */
   async #take(index: Index): Promise<void> {
     const { entries, files, wants, planned } = this.#options;
     const bulk = await bulkAt(entries, index);
@@ -157,13 +190,16 @@ export class BulkScanner {
     this.#lastDataBlob = Math.max(this.#lastDataBlob, run.dataBlob === 0 ? index : run.dataBlob);
     if (run.blocks === 0 || !wants(run.dataBlob)) return;
     await files.kept.hold(run.segment);
-    // The journal may have moved the batch, and given its segment up before it was held.
+    // Before the hold took effect, the journal may have moved the batch and released the segment. If so, start over.
     if (this.#next(index - 1, index)?.segment !== run.segment) await this.#take(index);
     else if (wants(run.dataBlob)) files.addRun(run);
   }
 }
 
-/** Reads the stub of the bulk batch at this index, and tells where its content lies. */
+/**
+ * Reads the stub of the bulk batch at `index`, and returns it with the place of its content in the journal (`run`).
+ * Returns 'gone' if the log no longer has the batch, and 'damaged' if the stub cannot be read.
+ */
 export async function bulkAt(
   entries: JournalStore,
   index: Index,

@@ -1,10 +1,21 @@
-/** Decides which data blobs a scribe takes, and when it deletes those that are dead or cold. */
+/**
+ * Decides which data blobs a scribe stores, and when it deletes them. A data blob is deleted for one of two reasons:
+ * - It is dead: the state will never need it again. The scribe learns that from a catalog (wire/data-blob.ts), which
+ *   lists the data blobs that are needed as of one log index. The leader sends catalogs, and other scribes pass them
+ *   on.
+ * - It is cold: the archive has a verified copy, and tiering is on. The leader then lets a scribe evict its own copy.
+ *
+ * A catalog passes three stages. It is received; it takes effect once the archive has the log up to its index; and the
+ * dead data blobs are deleted ("pruned") once this disk's log has reached that index and no backup is reading. A disk
+ * that is short of space waits for none of this.
+ */
 
 import type { Alarms } from '../../../base/alarms/alarms.ts';
 import { FAILING_JOB } from '../../../base/alarms/kinds.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
+import { assert } from '../../../core/assert.ts';
 import type { Index } from '../../../core/types.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
@@ -12,16 +23,17 @@ import { BLOB_BLOCK_BYTES, type Piece, type Pieces } from '../../../wire/blob.ts
 import { type DataBlobCatalog, deadBy, MAX_DATA_BLOBS } from '../../../wire/data-blob.ts';
 import type { Unarchived } from '../retention/plan.ts';
 
-/** A backup that has not renewed its hold for this long is taken for dead, even if its link stays. */
+/** A running backup holds off deletions. Its hold ends after this time unless renewed, even if its link stays open. */
 const HOLD_MILLIS = 60_000;
-/** How often a catalog that has to wait is tried again. */
+/** The pause before a catalog that has to wait is checked again. */
 const RETRY_MILLIS = 250;
 /**
- * Shares of the space for data blobs, with tiering. What is above the first takes the appends while the archive is away. They lie
- * apart, so that data blobs do not go back and forth as the log grows and shrinks.
+ * Thresholds for tiering, as fractions of the space that data blobs may use. Eviction begins above `evictAbove`, which
+ * leaves the rest of the space for new data during an outage of the archive. It ends at `evictDownTo`. Cold data blobs
+ * are fetched again only up to `takeBackUpTo`. The gaps keep data blobs from being evicted and fetched over and over.
  */
 const SHARE = { evictAbove: 0.5, evictDownTo: 0.4, takeBackUpTo: 0.3 };
-/** Without tiering all cold data blobs should come back, but not at the price of refused appends. */
+/** With tiering off, cold data blobs are fetched again up to this fraction of the space. The rest is for new data. */
 const SHARE_WITHOUT_TIERING = 0.9;
 
 export interface KeeperOptions {
@@ -29,35 +41,35 @@ export interface KeeperOptions {
   readonly log: Logger;
   readonly alarms: Alarms;
   readonly archive: Unarchived;
-  /** Throws on a disk that must store nothing. */
+  /** Throws if this scribe must store nothing, because it is stopping or is not a member of the cluster. */
   checkMember(): void;
   /** The index up to which the log on this disk is durable and known to be committed. */
   reached(): number;
-  /** The data blobs up to this id may be left to the archive, by the newest configuration that this scribe has heard of. */
+  /** Data blobs up to this id are cold, according to the newest configuration that this scribe knows of. */
   coldThrough(): number;
-  /** The same by the log on this disk. */
+  /** Like `coldThrough`, but according to the newest configuration in this disk's own log. */
   loggedColdThrough(): number;
   hasTiering(): boolean;
-  /** See `ScribeNodeOptions`. */
+  /** With tiering: the total size of data blobs above which eviction begins, even if the disk has more room. */
   readonly maxLocalBytes?: number | undefined;
   /** Measures how many bytes data blobs may still take. Negative if the journal is short of space. */
   headroomBytes(): Promise<number>;
-  /** Measures how many bytes the file system has free, with the reserve. */
+  /** Measures the free bytes of the file system, including the space that is reserved for the next snapshot. */
   freeBytes(): Promise<number>;
 }
 
 interface WaitingFacts extends Unarchived {
-  /** Size of the data blobs on this disk that are dead by the newest catalog. */
+  /** Total size of the data blobs on this disk that the newest catalog declares dead. */
   readonly deadBytes: number;
   readonly isShortOfSpace: boolean;
 }
 
 /**
- * Decides when a catalog takes effect: once the archive has the log up to it, and so every data blob that is dead by it. Like the
- * log, dead data blobs are kept only up to a bound, and never on a disk that is short of space.
+ * Holds back catalogs until the archive has the log up to their index. The archive then also has every data blob that
+ * they declare dead. Nothing is held back if the dead data blobs exceed `maxUnarchivedBytes` or the disk runs short.
  */
 export class WaitingCatalogs {
-  /** Kept beside the newest, which an archive that lags a little would never reach. */
+  /** If only the newest catalog were kept, an archive that always lags a little would never reach its index. */
   #oldest: DataBlobCatalog | null = null;
   #newest: DataBlobCatalog | null = null;
 
@@ -65,7 +77,7 @@ export class WaitingCatalogs {
     return this.#newest;
   }
 
-  /** Returns false for a catalog that is not the newest. */
+  /** Adds a catalog. Returns false, and ignores the catalog, unless it is newer than all waiting catalogs. */
   add(catalog: DataBlobCatalog): boolean {
     if (catalog.index <= (this.#newest?.index ?? 0)) return false;
     this.#oldest ??= catalog;
@@ -73,12 +85,14 @@ export class WaitingCatalogs {
     return true;
   }
 
-  /** Takes out the newest catalog that may take effect; null if all must wait. */
+  /** Removes and returns the newest catalog that may take effect now; null if there is none. */
   takeDue({ archived, maxUnarchivedBytes, deadBytes, isShortOfSpace }: WaitingFacts): DataBlobCatalog | null {
     const through: Index = deadBytes > (isShortOfSpace ? 0 : maxUnarchivedBytes) ? Number.POSITIVE_INFINITY : archived;
-    const due = [this.#newest, this.#oldest].find((it) => it !== null && it.index <= through) ?? null;
+    const due = [this.#newest, this.#oldest].find((catalog) => catalog !== null && catalog.index <= through) ?? null;
     if (due === this.#newest) this.#newest = null;
     if (due !== null) this.#oldest = this.#newest;
+    assert((this.#oldest === null) === (this.#newest === null), 'waiting catalogs have both an oldest and a newest');
+    assert((this.#oldest?.index ?? 0) <= (this.#newest?.index ?? 0), 'waiting catalogs are in the order of the log');
     return due;
   }
 }
@@ -86,21 +100,23 @@ export class WaitingCatalogs {
 export class DataBlobKeeper {
   readonly files: BlobFiles;
   readonly #options: KeeperOptions;
-  /** When each hold ends. */
+  /** For each backup that holds off deletions: the time at which its hold expires. */
   readonly #holds = new Map<object, number>();
-  /** The data blobs that are being stored. */
+  /** The data blobs that are being stored now, by id. */
   readonly #arriving = new Map<number, Promise<void>>();
-  /** Space that was promised to them and is not written yet. */
+  /** The bytes of the arriving data blobs that are not written yet. They count as used space. */
   #promisedBytes = 0;
   readonly #waiting = new WaitingCatalogs();
   #newest: DataBlobCatalog;
   #isDead: (id: number) => boolean;
+  /** The end of the queue in which deletions and evictions run, one at a time. */
   #pruning: Promise<void> = Promise.resolve();
   #cancelRetry = (): void => {};
   #isStopped = false;
   #isFull = false;
+  /** Size in bytes of the data blob that was last offered, as an estimate for the next. */
   #lastSize = 0;
-  /** How many bytes of data blobs fit in all, as last measured. */
+  /** The total space for data blobs in bytes, used or not; undefined before the first measurement. */
   #spaceBytes: number | undefined;
 
   constructor(options: KeeperOptions) {
@@ -111,13 +127,13 @@ export class DataBlobKeeper {
     this.#prune();
   }
 
-  /** The newest catalog that has taken effect on this scribe. It may not have deleted by it yet. */
+  /** The newest catalog that has taken effect on this scribe. Its dead data blobs may not have been deleted yet. */
   get catalog(): DataBlobCatalog {
     return this.#newest;
   }
 
-  /** The newest catalog that was heard, even if it waits for the archive. */
-  get heard(): DataBlobCatalog {
+  /** The newest catalog that this scribe has received, even if it still waits for the archive. */
+  get receivedCatalog(): DataBlobCatalog {
     const waiting = this.#waiting.newest;
     return waiting !== null && waiting.index > this.#newest.index ? waiting : this.#newest;
   }
@@ -127,31 +143,34 @@ export class DataBlobKeeper {
     return this.#isFull;
   }
 
-  /** So many bytes of data blobs should leave this disk for the archive. */
+  /** How many bytes of cold data blobs this scribe would like to evict. */
   get excessBytes(): number {
     return this.#mayEvict && this.#bytesAbove(SHARE.evictAbove) > 0 ? this.#bytesAbove(SHARE.evictDownTo) : 0;
   }
 
-  /** So many bytes of cold data blobs may come back. */
+  /** How many bytes of cold data blobs this scribe has room to fetch again. */
   get spareBytes(): number {
     return Math.max(0, -this.#bytesAbove(this.#options.hasTiering() ? SHARE.takeBackUpTo : SHARE_WITHOUT_TIERING));
   }
 
-  /** Free space without which the next data blobs would be refused. */
+  /** An estimate of the free bytes that the next two data blobs will need. */
   get wantedBytes(): number {
     return 2 * this.#lastSize;
   }
 
-  /** Call this when the free space was just measured. */
+  /** Records a new measurement of how many more bytes data blobs may take. */
   measured(headroomBytes: number): void {
     const spaceBytes = this.files.dataBlobs.reduce((sum, { size }) => sum + size, headroomBytes);
     this.#spaceBytes = Math.min(Math.max(0, spaceBytes), Number.MAX_SAFE_INTEGER);
   }
 
-  /** Deletes as many of these data blobs as this disk needs to. The caller has just verified the archive's copies. */
+  /**
+   * Deletes cold data blobs from `ids`, in order, until enough space is free. The leader, which sends the list, has
+   * just verified the archive's copies.
+   */
   evict(ids: readonly number[]): Promise<void> {
     const evicting = this.#pruning.then(() => this.#evict(ids));
-    this.#pruning = evicting.catch(() => {}); // the caller is told
+    this.#pruning = evicting.catch(() => {}); // the caller gets the error through `evicting`
     return evicting;
   }
 
@@ -163,12 +182,15 @@ export class DataBlobKeeper {
     return id <= this.#options.coldThrough();
   }
 
-  /** False for a data blob that is dead, or that this scribe has left to the archive. */
+  /** True if this scribe should have the data blob: it is not dead, and is not a cold data blob that is absent here. */
   wants(id: number): boolean {
     return !this.#isDead(id) && (!this.isCold(id) || this.files.find(id) !== undefined);
   }
 
-  /** Any committed catalog is safe, however old: what is dead stays dead. Returns whether this one tells something new. */
+  /**
+   * Receives a catalog, and returns true if it contains news. Even an old catalog is safe to accept, because a dead
+   * data blob never becomes live again.
+   */
   hear(catalog: DataBlobCatalog): boolean {
     this.#options.checkMember();
     if (catalog.index <= this.#newest.index || isSame(catalog, this.#newest)) return false;
@@ -178,6 +200,7 @@ export class DataBlobKeeper {
     return true;
   }
 
+  /** Holds off deletions for HOLD_MILLIS, or until `release`, so that the backup `holder` can read the data blobs. */
   hold(holder: object): void {
     this.#holds.set(holder, systemClock.now() + HOLD_MILLIS);
   }
@@ -187,8 +210,8 @@ export class DataBlobKeeper {
   }
 
   /**
-   * Stores a data blob from its checked pieces. Rejects with the errors of `pieces` and of the file system, with NO_SPACE
-   * before the journal's headroom is touched, and with SNAPSHOT_REFUSED.
+   * Stores a data blob from pieces whose checksums have been checked. Rejects with NO_SPACE if the data blob would take
+   * space that the log needs, with the errors of `checkMember`, and with those of `pieces` and of the file system.
    */
   async store(id: number, size: number, pieces: AsyncIterable<Piece>): Promise<void> {
     this.#options.checkMember();
@@ -207,7 +230,10 @@ export class DataBlobKeeper {
     if (this.#isDead(id)) this.#prune();
   }
 
-  /** Gives a data blob a file of its own, which frees segments. Resolves with false if that cannot be done now. */
+  /**
+   * Copies a data blob that lies in kept segments into a file of its own, so that the segments can be deleted. Resolves
+   * with false if that is not possible now.
+   */
   async rewrite(id: number, pieces: () => Pieces): Promise<boolean> {
     const { files } = this;
     if ((await this.#options.freeBytes()) < (files.find(id)?.blocks ?? 0) * BLOB_BLOCK_BYTES) return false;
@@ -221,7 +247,10 @@ export class DataBlobKeeper {
     return true;
   }
 
-  /** Measures how many bytes of out-of-line values the log may still bring. A leader has `bytes` waiting; 0 if it only wants to know. */
+  /**
+   * Measures for how many more bytes of out-of-line values this disk has room. `bytes` is the size of the values that
+   * wait at the leader, or 0 if none wait. If waiting values do not fit, the disk counts as full.
+   */
   async spaceForOutOfLineValues(bytes: number): Promise<number> {
     const headroom = this.#count >= MAX_DATA_BLOBS ? 0 : (await this.#options.headroomBytes()) - this.#promisedBytes;
     this.#lastSize = Math.max(this.#lastSize, bytes);
@@ -229,7 +258,7 @@ export class DataBlobKeeper {
     return Math.floor(Math.min(Math.max(0, headroom), Number.MAX_SAFE_INTEGER));
   }
 
-  /** Resolves when nothing writes to the folder any more. Whatever feeds `store` must have been ended. */
+  /** Resolves when all writes and deletions have ended. The caller must first end the uploads that feed `store`. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#cancelRetry();
@@ -258,7 +287,7 @@ export class DataBlobKeeper {
     }
   }
 
-  /** Cold data blobs take no space here, but a catalog must be able to list them. */
+  /** The number of blobs on this disk, plus the live data blobs that are absent: a catalog must list those too. */
   get #count(): number {
     return this.#newest.live.reduce(
       (sum, id) => sum + Number(this.files.find(id) === undefined),
@@ -274,6 +303,7 @@ export class DataBlobKeeper {
     return !this.#isStopped && this.#options.hasTiering() && (this.#isFull || !this.#isHeld);
   }
 
+  /** By how many bytes the data blobs exceed the fraction `share` of their space. Negative if they are below it. */
   #bytesAbove(share: number): number {
     if (this.#spaceBytes === undefined) return 0;
     const { maxLocalBytes = Number.POSITIVE_INFINITY, hasTiering } = this.#options;
@@ -285,7 +315,8 @@ export class DataBlobKeeper {
     let bytes = this.#bytesAbove(SHARE.evictDownTo);
     for (const id of ids) {
       if (bytes <= 0 || !this.#mayEvict) return;
-      // Only data blobs that this disk's own log and catalog know of go: whoever reads the disk can then tell what is absent, and why.
+      // Evict a data blob only if this disk's own log says that it is cold, and its own catalog lists it. A tool that
+      // reads this disk alone can then tell which data blobs are absent, and why.
       if (!this.isCold(id) || id > this.#options.loggedColdThrough() || !this.files.catalog.live.includes(id)) continue;
       bytes -= (this.files.find(id)?.blocks ?? 0) * BLOB_BLOCK_BYTES;
       await this.files.remove(id);
@@ -293,6 +324,7 @@ export class DataBlobKeeper {
     }
   }
 
+  /** Lets `catalog` take effect, unless a newer catalog already has. */
   #heed(catalog: DataBlobCatalog | null): void {
     if (catalog === null || catalog.index <= this.#newest.index) return;
     this.#newest = catalog;
@@ -326,8 +358,9 @@ export class DataBlobKeeper {
   }
 
   /**
-   * Deleting waits for backups, and for this disk's own log: should it be the last one, it must have the data blobs that its log
-   * names. A disk that is short of space waits for neither, or its log might never get there.
+   * Deletes the data blobs that the catalog in effect declares dead. This waits for running backups. It also waits
+   * until this disk's log has reached the catalog's index: if only this disk survives, it must have every data blob
+   * that its log refers to. A disk that is short of space does not wait, because its log might never get that far.
    */
   async #pruneIfDue(): Promise<void> {
     this.#cancelRetry();
@@ -335,6 +368,7 @@ export class DataBlobKeeper {
     await this.#heedWaiting();
     if (this.#waiting.newest !== null) this.#pruneLater();
     const catalog = this.#newest;
+    assert(catalog.index >= this.files.catalog.index, 'the catalog on the disk is never replaced by an older one');
     const mustWait = catalog !== this.files.catalog && (this.#isHeld || this.#options.reached() < catalog.index);
     if (mustWait && !this.#isFull && (await this.#options.headroomBytes()) >= 0) {
       this.#pruneLater();
@@ -346,6 +380,7 @@ export class DataBlobKeeper {
   }
 }
 
+/** True if two catalogs say the same about all data blobs, whatever their indexes. */
 const isSame = (one: DataBlobCatalog, other: DataBlobCatalog): boolean =>
   one.through === other.through &&
   one.open.join() === other.open.join() &&

@@ -1,6 +1,7 @@
 /**
- * What a blob store asks about its log. Whether a blob may be stored, fetched or deleted depends on how far the log has
- * come, and on the configuration in it. The answers change with every message, so each is a function that looks anew.
+ * Gives a scribe's blob store (store.ts) a view of the log. Whether a blob may be stored, fetched or deleted depends on
+ * the progress of the log and on the cluster's configuration. Both change with every message, so each fact is a
+ * function that reads the current value.
  */
 
 import { membersOf, peerAddressesOf } from '../../../core/quorum.ts';
@@ -11,10 +12,10 @@ import type { ScribeDriver } from '../driver.ts';
 import { type JournalStore, reaches } from '../log-store.ts';
 import type { BlobStoreOptions } from './store.ts';
 
-/** `BlobStoreOptions` describes each of the functions. `own` names this scribe's disk. */
+/** Returns the facts, which `BlobStoreOptions` describes one by one. `own` is the storage uuid of this scribe. */
 export function factsOfLog(driver: ScribeDriver, store: JournalStore, own: StorageUuid) {
-  /** The newest configuration that this scribe has heard of, which may not be in its log yet. */
-  const heard = () => driver.core.peers.configuration;
+  /** The newest configuration that this scribe knows of. It may not be in this scribe's log yet. */
+  const newest = () => driver.core.peers.configuration;
   return {
     logStart: () => store.state().logStart.index,
     tail: () => driver.core.tail.index,
@@ -27,13 +28,13 @@ export function factsOfLog(driver: ScribeDriver, store: JournalStore, own: Stora
       const log = store.state();
       return entry.index <= log.logStart.index || (entry.index <= driver.core.durableTail.index && reaches(log, entry));
     },
-    coldThrough: () => heard().coldThrough ?? 0,
+    coldThrough: () => newest().coldThrough ?? 0,
     loggedColdThrough: () => driver.core.configuration.configuration.coldThrough ?? 0,
-    hasTiering: () => heard().archive?.tiering === true,
-    peers: () => (driver.core.mayStore ? peerAddressesOf(heard(), own) : null),
+    hasTiering: () => newest().archive?.tiering === true,
+    peers: () => (driver.core.mayStore ? peerAddressesOf(newest(), own) : null),
     enough: () => {
-      const others = membersOf(heard()).filter((member) => member.storageUuid !== own);
-      return Math.max(1, others.length - storageOf(heard()).quorum + 1);
+      const others = membersOf(newest()).filter((member) => member.storageUuid !== own);
+      return Math.max(1, others.length - storageOf(newest()).quorum + 1);
     },
   } satisfies Partial<BlobStoreOptions>;
 }

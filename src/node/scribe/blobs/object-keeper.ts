@@ -1,5 +1,10 @@
-/** Decides which objects and verifications reach a scribe's disk, whether a worker sends them or a peer has them. */
+/**
+ * Decides whether a scribe stores an object, which is a snapshot or a bundle of code. Uploads from workers and copies
+ * from other scribes both pass through here. An object is refused if the scribe is not a member, is busy or has no
+ * room, or if it is a snapshot that does not fit the log. storage/blobs/object-store.ts does the writing.
+ */
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { assert } from '../../../core/assert.ts';
 import type { ObjectStore } from '../../../storage/blobs/object-store.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
 import type { Pieces } from '../../../wire/blob.ts';
@@ -9,17 +14,19 @@ import type { Snapshot } from '../../../wire/snapshot.ts';
 const MAX_UPLOADS = 8;
 
 export interface ObjectKeeperOptions {
+  /** The objects on this disk. */
   readonly labels: ObjectStore;
-  /** Throws on a disk that must store nothing. */
+  /** Throws if this scribe must store nothing, because it is stopping or is not a member of the cluster. */
   checkMember(): void;
-  /** False if the snapshot contradicts the log, or is older than its start. */
+  /** False if the snapshot contradicts the log, or is older than the start of the log. */
   takes(snapshot: Snapshot): boolean;
   hasSpaceFor(bytes: number): boolean;
-  /** The snapshots may have changed. `isFull`: one has found no room. */
+  /** Called when the set of snapshots may have changed. `isFull` is true if an object did not fit on the disk. */
   changed(isFull: boolean): void;
 }
 
 export class ObjectKeeper {
+  /** One promise for each object that is being stored now. */
   readonly arriving = new Set<Promise<void>>();
   readonly #options: ObjectKeeperOptions;
 
@@ -28,8 +35,10 @@ export class ObjectKeeper {
   }
 
   /**
-   * See `ObjectStore.store`. Also rejects with SNAPSHOT_REFUSED and OVERLOADED. `known` describes an object that a peer has: it
-   * is refused at once if it cannot fit, and no later snapshot is dropped for it.
+   * Stores an object. Rejects like `ObjectStore.store`, and also with SNAPSHOT_REFUSED and OVERLOADED.
+   *
+   * `known` is given when the object is copied from another scribe: its size, and the last log index that it covers.
+   * Such an object is refused at once if it cannot fit, and no snapshot with a higher index is dropped to make room.
    */
   async store(
     kind: ObjectKind,
@@ -39,7 +48,8 @@ export class ObjectKeeper {
   ): Promise<void> {
     const { labels, checkMember, hasSpaceFor, changed } = this.#options;
     const makeSpace = (): void => {
-      labels.discardThrough(known?.covers); // the worker that stored them may have died
+      // Unverified snapshots may wait forever, because the worker that uploaded them may have died.
+      labels.discardThrough(known?.covers);
       changed(true);
     };
     checkMember();
@@ -47,7 +57,7 @@ export class ObjectKeeper {
       throw new ScriptoriumError('OVERLOADED', `this scribe is already receiving ${MAX_UPLOADS} objects`);
     if (!hasSpaceFor(known?.bytes ?? labels.newest?.bytes ?? 0)) {
       makeSpace();
-      // An unknown size is tried anyway: the state may have been made smaller so that it fits.
+      // The size of an upload was only guessed from the last snapshot. Try it anyway, since the state may have shrunk.
       if (known !== undefined)
         throw new ScriptoriumError('NO_SPACE', `this disk has no room for ${known.bytes} more bytes`);
     }
@@ -56,6 +66,7 @@ export class ObjectKeeper {
       return labelOf();
     });
     this.arriving.add(stored);
+    assert(this.arriving.size <= MAX_UPLOADS, 'the number of objects that arrive at once is bounded');
     try {
       await stored.finally(() => this.arriving.delete(stored));
     } catch (error) {
@@ -66,7 +77,9 @@ export class ObjectKeeper {
     }
   }
 
-  /** See `ObjectStore.markVerified`. */
+  /**
+   * Records durably that a worker has verified a snapshot. Rejects with SNAPSHOT_REFUSED if it does not fit the log.
+   */
   async markVerified(id: ObjectId, verification: Verification): Promise<void> {
     const { labels, changed } = this.#options;
     this.#check(labels.find(id)?.snapshot ?? null);

@@ -1,26 +1,32 @@
 /**
- * Serves those who read blobs. The addon fills the memory from which the reply is sent. All of them together
- * get a bounded share of disk and memory, so that the log never waits behind many readers.
+ * Serves requests to read ranges of blobs, from clients, workers and other scribes. The native addon reads from the
+ * disk straight into the buffer from which the reply is sent. All readers share one limit on the blocks that are being
+ * read, so that many readers cannot delay the writes of the log.
  */
 import { BufferPool } from '../../../base/buffer-pool.ts';
 import { Semaphore } from '../../../base/concurrency.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { assert } from '../../../core/assert.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import { ALIGNMENT, alignedIn } from '../../../storage/blobs/open-files.ts';
 import { type BlockRange, blocksOfAll, pieceBytesOf } from '../../../wire/blob.ts';
 import { PIECE_HEADROOM_BYTES } from '../../../wire/blob-protocol.ts';
 import type { BulkScanner } from './bulk-scanner.ts';
 
-/** 2 MiB. */
+/** Further reads wait while this many blocks (2 MiB) are being read. */
 const MAX_READING_BLOCKS = 512;
+/** How much memory for replies is kept for reuse. */
 const MAX_IDLE_BYTES = 16 * 1024 * 1024;
 
-/** The link of one reader. */
+/** The link on which the reply to one read is sent. */
 export interface RangeReceiver {
   readonly closed: AbortSignal;
-  /** Throws if the reader has left too much unread. */
+  /** Throws if too many earlier replies still wait to be sent to this reader. */
   checkReady(): void;
-  /** `reply` has headroom. Returns true if the link has no more use for its memory. */
+  /**
+   * Sends `reply`, and may write the frame's header into the PIECE_HEADROOM_BYTES in front of it. Returns true if the
+   * memory can be reused at once.
+   */
   send(reply: Uint8Array): boolean;
 }
 
@@ -35,7 +41,9 @@ export class RangeReads {
     this.#scanner = scanner;
   }
 
-  /** Rejects with RANGE_GONE, CORRUPT, IO_ERROR, UNREACHABLE, or the receiver's error. */
+  /**
+   * Reads `ranges` and sends them. Rejects with RANGE_GONE, CORRUPT, IO_ERROR, UNREACHABLE, or the receiver's error.
+   */
   async serve(ranges: readonly BlockRange[], receiver: RangeReceiver): Promise<null> {
     await this.#awaitOutOfLineValues(ranges);
     const blocks = blocksOfAll(ranges);
@@ -43,13 +51,17 @@ export class RangeReads {
       receiver.checkReady();
       const memory = this.#pool.take(PIECE_HEADROOM_BYTES + ALIGNMENT + pieceBytesOf(blocks));
       const reply = alignedIn(memory.subarray(PIECE_HEADROOM_BYTES), pieceBytesOf(blocks));
+      assert(reply.length === pieceBytesOf(blocks), 'the buffer of a reply has room for all requested blocks');
       if (receiver.send(await this.#files.read(ranges, reply))) this.#pool.give(memory);
     };
     await this.#reading.run(blocks, read, receiver.closed);
     return null;
   }
 
-  /** A reader may hear that an out-of-line value is committed before this scribe does. It must not be told then that the value is not here. */
+  /**
+   * Waits for requested out-of-line values that may be in the unscanned part of the log. A reader can learn that a
+   * value is committed before this scribe does, and must not get the answer that the value does not exist.
+   */
   async #awaitOutOfLineValues(ranges: readonly BlockRange[]): Promise<void> {
     const scanner = this.#scanner;
     const mayCome = ({ id, block, blocks }: BlockRange): boolean =>

@@ -1,6 +1,9 @@
 /**
- * The keys with which workers make read tokens for this scribe. They are in its memory only, and a read token ends with its key. So no
- * two clocks are compared, and a worker whose certificate was revoked can soon make none.
+ * The secret keys behind read tokens. A worker fetches the current key from this scribe, and uses it to sign (with a
+ * MAC) the ranges of data blobs that a client may read. The scribe checks the MAC when the client asks for the ranges.
+ *
+ * Keys exist only in memory and are replaced often, and a token expires with its key. So expiry needs no synchronized
+ * clocks, and a worker whose certificate was revoked soon cannot make valid tokens any more.
  */
 import { timingSafeEqual } from 'node:crypto';
 import type { Clock } from '../../../base/clock.ts';
@@ -9,19 +12,20 @@ import { randomHex } from '../../../base/random.ts';
 import type { DataBlobRange } from '../../../core/types.ts';
 import { macOf, RANGES } from '../../../wire/read-token.ts';
 
-/** A key is given out for so long, and accepted for twice as long. */
+/** A key is handed to workers for this long after its creation, and is accepted for twice as long. */
 const KEY_MILLIS = 30_000;
 const KEY_BYTES = 32;
 
 export class ReadTokenKeys {
   readonly #clock: Pick<Clock, 'now'>;
-  /** The newest first. */
+  /** The current key and the previous key, in that order, each with the time of its creation. */
   #keys: readonly { readonly key: Uint8Array; readonly since: number }[] = [];
 
   constructor(clock: Pick<Clock, 'now'>) {
     this.#clock = clock;
   }
 
+  /** Returns the key to hand to a worker. Creates a new key if the current key is too old. */
   current(): Uint8Array {
     const now = this.#clock.now();
     const [newest] = this.#keys;
@@ -31,7 +35,7 @@ export class ReadTokenKeys {
     return key;
   }
 
-  /** Throws FORBIDDEN unless a worker has lately made this MAC for just these ranges. */
+  /** Throws FORBIDDEN unless `mac` was made for exactly these ranges, with a key that is still accepted. */
   check(ranges: readonly DataBlobRange[], mac: Uint8Array): void {
     const now = this.#clock.now();
     const encoded = RANGES.encode(ranges);

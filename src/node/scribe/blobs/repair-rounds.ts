@@ -1,22 +1,27 @@
-/** Schedules the rounds in which a scribe fetches from its peers what it lacks: soon after a sign of need, and else ever more rarely. */
+/**
+ * Schedules the repair of blobs. In each round (repair.ts), a scribe fetches its missing and damaged blobs from the
+ * other scribes. A round runs soon after any sign that something is missing. Otherwise the pause between rounds keeps
+ * growing.
+ */
 
 import type { Alarms } from '../../../base/alarms/alarms.ts';
 import { FAILING_REPAIR } from '../../../base/alarms/kinds.ts';
 import { pause, systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { assert } from '../../../core/assert.ts';
 import type { Piece } from '../../../wire/blob.ts';
 
-/** The peers may need a moment to make durable what this scribe has missed. */
+/** The shortest pause before a round. It gives the other scribes time to finish storing what this scribe has missed. */
 const SOON_MILLIS = 200;
-/** The pause after a round doubles up to this. */
+/** The pause doubles with each round, up to this limit. */
 const MAX_PAUSE_MILLIS = 10_000;
-/** After a failed round, the next one waits as long as it took, within these bounds. A full disk stays full for a while. */
+/** After a failed round, the pause is at least as long as that round took, within these bounds. */
 const MIN_RETRY_MILLIS = 1000;
 const MAX_RETRY_MILLIS = 60_000;
-/** Leaves most of a disk and of a gigabit link to the log. */
+/** The rate limit for fetching: 48 MiB/s. That leaves most of a disk and of a gigabit link to the log. */
 const FETCH_BYTES_PER_MILLI = (48 * 1024 * 1024) / 1000;
 
-/** Resolves with its errors: what fails does not keep the rest from being done. */
+/** Runs one round, and resolves with the errors that occurred. One blob that fails does not stop work on the others. */
 type Round = () => Promise<readonly unknown[]>;
 
 export class RepairRounds {
@@ -36,14 +41,17 @@ export class RepairRounds {
     this.#later();
   }
 
-  /** Call this when something may be missing or damaged. */
+  /** Brings the next round forward. Call this when a blob may be missing or damaged. */
   soon(): void {
     if (this.#pauseMillis === SOON_MILLIS) return;
     this.#pauseMillis = SOON_MILLIS;
     if (!this.#isRunning) this.#later();
   }
 
-  /** Waits until `bytes` are within the rate. Returns the time from which the next bytes count. Rejects after `stop`. */
+  /**
+   * Waits until transferring `bytes` since the time `since` no longer exceeds the rate limit. Returns the current time,
+   * which is the `since` for the next call. Rejects after `stop`.
+   */
   async throttle(since: number, bytes: number, bytesPerMilli = FETCH_BYTES_PER_MILLI): Promise<number> {
     const early = since + bytes / bytesPerMilli - systemClock.now();
     if (early >= 1) await pause(early);
@@ -51,6 +59,7 @@ export class RepairRounds {
     return systemClock.now();
   }
 
+  /** Yields `pieces` no faster than the rate limit for fetching, except while `isUrgent` returns true. */
   async *throttled(pieces: AsyncIterable<Piece>, isUrgent: () => boolean): AsyncGenerator<Piece, void> {
     let since = systemClock.now();
     for await (const piece of pieces) {
@@ -64,10 +73,12 @@ export class RepairRounds {
     this.#cancel();
   }
 
+  /** Sets the timer for the next round, in place of any earlier timer. */
   #later(): void {
     this.#cancel();
     if (this.signal.aborted) return;
     this.#cancel = systemClock.setTimer(Math.max(this.#pauseMillis, this.#retryAt - systemClock.now()), async () => {
+      assert(!this.#isRunning, 'rounds of repair never overlap');
       const since = systemClock.now();
       this.#pauseMillis = Math.min(2 * this.#pauseMillis, MAX_PAUSE_MILLIS);
       this.#isRunning = true;
@@ -77,7 +88,7 @@ export class RepairRounds {
       if (error === undefined) this.#alarms.clear(FAILING_REPAIR);
       else {
         this.#retryAt = now + Math.min(Math.max(now - since, MIN_RETRY_MILLIS), MAX_RETRY_MILLIS);
-        // A first failure may be a race with a newer snapshot or catalog, so the next round decides.
+        // A single failure may be a race with a newer snapshot or catalog. Raise the alarm only if it repeats.
         if (this.#hasFailed)
           this.#alarms.raise(FAILING_REPAIR, 'a blob could not be fetched or repaired', { cause: error });
         else this.#pauseMillis = SOON_MILLIS;

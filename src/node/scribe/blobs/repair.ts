@@ -1,6 +1,8 @@
 /**
- * Fetches the blobs that a scribe lacks, and new copies of damaged ones, from the other scribes; and reads all of its own now
- * and then, to find damage before the last good copy has some too. It needs no leader.
+ * Keeps a scribe's blobs complete, without the help of a leader. It has two jobs:
+ * - Repair runs in rounds (repair-rounds.ts). Each round lists the blobs of the other scribes, and fetches those that
+ *   are missing or damaged here: first the objects (snapshots and bundles of code), and then the data blobs.
+ * - Scrubbing slowly reads all local blobs, over and over, to find damage while another scribe still has a good copy.
  */
 
 import type { Alarms } from '../../../base/alarms/alarms.ts';
@@ -36,28 +38,36 @@ const SCRUB_BYTES_PER_MILLI = (8 * 1024 * 1024) / 1000;
 /** Within these bounds, the scrubber rests a hundred times as long as its pass took. */
 const MIN_SCRUB_PAUSE_MILLIS = 2000;
 const MAX_SCRUB_PAUSE_MILLIS = 6 * 3600_000;
-/** A read adds at most this to the time of a pass, besides that for its bytes: a stall must not put the next pass off for minutes. */
+/**
+ * In the duration of a pass, one read counts for at most this long, plus the time that the rate limit gives its bytes.
+ * Otherwise one stall of the disk, multiplied by a hundred, would postpone the next pass for minutes.
+ */
 const MAX_SCRUB_STEP_MILLIS = 50;
-/** A round ends after so long, lest a snapshot that the log waits for stand behind all data blobs. */
+/** A round stops fetching data blobs after this time, so that an urgent snapshot need not wait for all of them. */
 const ROUND_MILLIS = 5000;
 
+/** The last log index that a verified snapshot covers; 0 for a bundle. */
 const indexOf = ({ verified }: ListedObject): number => verified?.snapshot.id.index ?? 0;
 
-/** After a wrong hash, another copy may still be right. */
+/** True if no scribe has a readable copy. A wrong hash does not count, because another copy may still be right. */
 const isLost = (error: unknown): boolean => isCorrupt(error) && !(error instanceof WrongHash);
 
 export interface RepairOptions extends Pick<ObjectKeeperOptions, 'takes'> {
   readonly access: Access;
   readonly log: Logger;
   readonly alarms: Alarms;
-  /** Addresses of the other scribes; null while this disk may store nothing. */
+  /** The addresses of the other scribes; null while this scribe's membership state forbids it to store anything. */
   peers(): readonly string[] | null;
-  /** So many of them, with this scribe if it votes, include one of each quorum. */
+  /** How many other scribes must answer, so that they and this scribe together include a member of every quorum. */
   enough(): number;
-  /** A scribe that is to become a voter is not throttled, or it might never catch up with the writers. */
+  /**
+   * True while this scribe catches up to become a voter. It then fetches without a rate limit, or it might never
+   * finish.
+   */
   isJoining(): boolean;
-  /** The entry after which the log starts, and its last one. */
+  /** The index of the last entry that was dropped from the start of the log; 0 if none was. */
   logStart(): number;
+  /** The index of the last entry of the log. */
   tail(): number;
 }
 
@@ -73,11 +83,14 @@ interface RepairParts {
 
 export class BlobRepair {
   readonly rounds: RepairRounds;
-  /** As of the last round. */
+  /** The objects and data blobs that the last round found to be missing here. */
   missingObjects: readonly ListedObject[] = [];
   missingDataBlobs: readonly Pick<FoundDataBlob, 'id' | 'size'>[] = [];
   readonly repaired = { objects: 0, dataBlobs: 0 };
-  /** True if the last round has left this scribe with the code and the data blobs of its peers, and they cannot have got much more. */
+  /**
+   * True if the last round has fetched all objects and data blobs that could be fetched, and had so little to do that
+   * the other scribes cannot have got far ahead meanwhile. A joining scribe waits for this before it becomes a voter.
+   */
   hasCaughtUp = false;
   readonly #store: RepairParts;
   #cancelScrub = (): void => {};
@@ -99,7 +112,7 @@ export class BlobRepair {
     this.#cancelScrub();
   }
 
-  /** Whether this disk should have more of a data blob than it has, damaged or not. */
+  /** True if this scribe needs the data blob, and its copy is absent or incomplete. A damaged copy does not count. */
   isShortOf({ id, size }: Pick<FoundDataBlob, 'id' | 'size'>): boolean {
     const { files, dataBlobs, assembler } = this.#store;
     const copy = files.find(id);
@@ -107,7 +120,10 @@ export class BlobRepair {
     return copy === undefined || (!copy.isDamaged && (!copy.isWhole || copy.blocks * BLOB_BLOCK_BYTES < size));
   }
 
-  /** A peer that does not answer is no error here: its own status tells that. */
+  /**
+   * Runs one round against the other scribes, and returns its errors. A scribe that does not answer is not an error
+   * here, because the cluster's status already reports that scribe as unreachable.
+   */
   async #repairFrom(links: readonly BlobHolder[]): Promise<readonly unknown[]> {
     const { files, labels, objects, options } = this.#store;
     const errors: unknown[] = [];
@@ -127,23 +143,28 @@ export class BlobRepair {
     for (const object of wanted)
       await attempt(this.#fetchObject(links, object.id, object.verified?.verification ?? null, indexOf(object)));
     const hasDataBlobs = await this.#repairDataBlobs(answers, Math.max(0, ...listed.map(indexOf)), errors);
-    // What its holders no longer have was deleted meanwhile.
+    // RANGE_GONE is not a failure: the other scribes have deleted that blob since they listed it.
     const failures = errors.filter((error) => codeOf(error) !== 'RANGE_GONE');
-    const heard = Math.min(answers.length, described.answers.length);
-    this.hasCaughtUp = 2 * heard >= links.length && hasDataBlobs && failures.every(isLost);
-    if (heard > 0 && heard === links.length && hasDataBlobs && errors.length === 0 && !this.#isStartMissing) {
+    const answered = Math.min(answers.length, described.answers.length);
+    this.hasCaughtUp = 2 * answered >= links.length && hasDataBlobs && failures.every(isLost);
+    // Files whose metadata is damaged are deleted only after all scribes have answered, and nothing is missing here.
+    if (answered > 0 && answered === links.length && hasDataBlobs && errors.length === 0 && !this.#isStartMissing) {
       for (const id of labels.unknown) labels.drop(id);
       files.kept.forgetUnknown();
     }
     return failures;
   }
 
+  /** True if this disk lacks the snapshot after which its log starts. */
   get #isStartMissing(): boolean {
     const logStart = this.#store.options.logStart();
     return logStart > 0 && this.#store.labels.atStart(logStart) === null;
   }
 
-  /** Of the objects that this scribe lacks: all bundles, the snapshot that the log starts after, and the newest one. Older ones may have been dropped on purpose. */
+  /**
+   * Selects the listed objects to fetch, if they are absent here: all bundles, the snapshot after which the log starts,
+   * and the newest snapshot. Other snapshots are not fetched, because this scribe may have dropped them on purpose.
+   */
   #wantedObjects(listed: readonly ListedObject[]): readonly ListedObject[] {
     const { labels, options } = this.#store;
     const newestFirst = listed.toSorted(
@@ -158,7 +179,10 @@ export class BlobRepair {
     return [...new Map(absent.map((object) => [object.id, object])).values()];
   }
 
-  /** `covers`: for a snapshot, its last entry. A scribe whose log ends before that is not throttled, or it might never catch up. */
+  /**
+   * Fetches one object. `covers` is the last log index of a new snapshot, and otherwise 0. While this scribe's log ends
+   * before that index, the rate limit does not apply, or the scribe might never catch up.
+   */
   async #fetchObject(
     holders: readonly BlobHolder[],
     id: ObjectId,
@@ -181,26 +205,32 @@ export class BlobRepair {
     );
   }
 
-  /** Resolves with whether there was little to do, and all of it was tried. `covered`: the last entry of the peers' snapshots. */
+  /**
+   * Fetches missing and damaged data blobs, and adds any failures to `errors`. `lists` are the answers of the other
+   * scribes, and `covered` is the last index of their newest snapshot. Resolves with true if at most one data blob was
+   * absent, and the round had time to try every fetch.
+   */
   async #repairDataBlobs(lists: readonly DataBlobList[], covered: number, errors: unknown[]): Promise<boolean> {
     const { files, dataBlobs, scanner, options } = this.#store;
     await scanner.scan();
     dataBlobs.hear(newestCatalog(lists));
     const { found } = findDataBlobs(
-      // Of a cold data blob, only a whole copy is worth fetching: the leader brings one from the archive.
+      // Ignore incomplete copies of cold data blobs. The leader can bring a whole copy from the archive.
       lists.map((list) => ({
         ...list,
         dataBlobs: list.dataBlobs.filter(({ id, isWhole }) => isWhole || !dataBlobs.isCold(id)),
       })),
       dataBlobs.catalog,
     );
-    // What this scribe's own log is going to bring is not fetched. A new scribe may never get the log before a snapshot.
+    // Do not fetch a data blob that will still arrive through this scribe's own log. A joining scribe also fetches the
+    // data blobs from before the newest snapshot, because it may never receive that part of the log.
     const due = found.filter(
       ({ id, lastIndex }) => lastIndex <= scanner.scanned || (options.isJoining() && id <= covered),
     );
     const elsewhere = new Set(found.map(({ id }) => id));
-    // A lost data blob holds up the archive, so a catalog that names it may never take effect.
-    const { live, open } = dataBlobs.heard;
+    // Look for data blobs that no other scribe has. Use the newest catalog, even if it still waits for the archive:
+    // a lost data blob stalls the archive, so the catalog that lists it might never take effect.
+    const { live, open } = dataBlobs.receivedCatalog;
     const nowhere = [
       ...live.filter((id) => !open.includes(id)).map((id) => ({ id, size: 0 })),
       ...files.dataBlobs,
@@ -216,6 +246,7 @@ export class BlobRepair {
     this.hasCaughtUp &&= isLittle;
     let spentMillis = 0;
     let { spareBytes } = dataBlobs;
+    // First fetch the needed data blobs. Then take back cold data blobs, from the end of the list, while there is room.
     for (const dataBlob of [...due.filter(isWanted), ...due.filter(({ id }) => !dataBlobs.wants(id)).reverse()]) {
       this.rounds.signal.throwIfAborted();
       const comesBack =
@@ -235,7 +266,10 @@ export class BlobRepair {
     return isLittle;
   }
 
-  /** A first copy is worth having even with blocks that are lost everywhere. A damaged one is replaced only by a whole one. */
+  /**
+   * Fetches one data blob. A new copy is stored even if some of its blocks are lost on all scribes. But an existing
+   * damaged copy is replaced only by a whole copy.
+   */
   async #fetchDataBlob({ id, size, sources }: FoundDataBlob): Promise<void> {
     const { files, dataBlobs, options } = this.#store;
     const { blocks = 0, isDamaged = false } = files.find(id) ?? {};
@@ -245,18 +279,22 @@ export class BlobRepair {
     const onLost = isDamaged ? undefined : () => (isWhole = false);
     const pieces = readBlob(this.#withOwn(id, sources), id, bytes, { onLost });
     await dataBlobs.store(id, bytes, this.rounds.throttled(pieces, options.isJoining));
-    if (!isWhole) await files.verify(id); // notes the damage
+    if (!isWhole) await files.verify(id); // reading the lost blocks marks the new copy as damaged
     if (!isDamaged) return;
     this.repaired.dataBlobs++;
     options.log.info({ id }, 'a damaged data blob was repaired from the other scribes');
   }
 
+  /** Puts this disk first among the sources of a blob if it has a copy, so that only the bad blocks are fetched. */
   #withOwn(id: BlobId, peers: readonly BlobSource[]): readonly BlobSource[] {
     const { files } = this.#store;
     return files.find(id) === undefined ? peers : [ownDisk('this disk', files), ...peers];
   }
 
-  /** Begins with the objects, and then at another data blob each time, so that a scribe which is often restarted still reads them all. */
+  /**
+   * Runs one pass of the scrubber, and schedules the next. A pass reads the objects and then the data blobs. It begins
+   * at an arbitrary data blob, so that a scribe that is often restarted still reads all of them over time.
+   */
   async #scrub(): Promise<void> {
     const { files, labels, options } = this.#store;
     const logStart = options.logStart();
@@ -269,7 +307,7 @@ export class BlobRepair {
       maxMillis += MAX_SCRUB_STEP_MILLIS + bytes / SCRUB_BYTES_PER_MILLI;
       return this.rounds.throttle(systemClock.now(), bytes, SCRUB_BYTES_PER_MILLI);
     };
-    const key = 'it cannot scrub its blobs';
+    const key = 'the scribe cannot scrub its blobs';
     let hasFailed = false;
     const failed = (cause: unknown): void => {
       // Damage is reported through `onDamage`, and a blob may be deleted at any time.

@@ -1,6 +1,12 @@
-/** A scribe's answers to requests for blobs, one instance for each link. Uploads and holds end with their link. */
+/**
+ * Answers the requests about blobs that arrive on one link to a scribe (wire/blob-protocol.ts): reads, lists, uploads,
+ * and the leader's instructions on what to keep. Each link has its own `BlobService`, which passes the work to the
+ * shared blob store (store.ts). When the link closes, its unfinished uploads are abandoned and its holds on blobs are
+ * released.
+ */
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { assert } from '../../../core/assert.ts';
 import { type BlobId, blocksIn, checked, type Piece, pieceIn } from '../../../wire/blob.ts';
 import type { BlobAnswer, BlobCall, ListedObject, NewBlob } from '../../../wire/blob-protocol.ts';
 import { blocksTouchedBy } from '../../../wire/data-blob.ts';
@@ -9,16 +15,19 @@ import { SNAPSHOT_BLOCK_BYTES } from '../../../wire/snapshot.ts';
 import type { RangeReceiver } from './range-reads.ts';
 import type { BlobStore } from './store.ts';
 
-/** A writer that sends nothing for this long has given up, even if its link stays. A state machine may take long for a block. */
+/**
+ * An upload is abandoned if nothing arrives for this long, even if its link stays open. Snapshots get the most time,
+ * because a state machine may be slow to produce the next block.
+ */
 const ABANDONED_MILLIS = { dataBlob: 10_000, bundle: 60_000, snapshot: 300_000 };
 const MAX_UPLOADS = 16;
 
-/** The pieces of one blob on their way from a link to the disk. */
+/** Queues the pieces of one uploaded blob as they arrive on the link, until the disk has written them. */
 class Upload {
   /** Settles when the blob is durable, or has failed. */
   readonly stored: Promise<void>;
   readonly #blob: NewBlob;
-  /** Null stands for the end. */
+  /** The pieces that wait to be written. Null marks the end of the blob. */
   readonly #queue: ({ readonly piece: Piece; readonly written: () => void } | null)[] = [];
   #blocks = 0;
   #descriptor: Descriptor | null = null;
@@ -30,10 +39,15 @@ class Upload {
     this.stored =
       blob.kind === 'dataBlob'
         ? dataBlobs.store(blob.id, blob.size, this.#pieces())
-        : objects.store(blob.kind, this.#pieces(), () => ({ descriptor: this.#descriptor!, verification: null }));
+        : objects.store(blob.kind, this.#pieces(), () => {
+            assert(this.#descriptor !== null, 'an uploaded object is labelled only after `complete` has described it');
+            return { descriptor: this.#descriptor, verification: null };
+          });
   }
 
-  /** Resolves when the piece is written. */
+  /**
+   * Queues the piece that begins at `block`. Resolves when the piece is written. Throws CORRUPT if it is out of order.
+   */
   add(block: number, piece: Piece): Promise<void> {
     const end = block + blocksIn(piece.data.length);
     this.#expect(
@@ -46,6 +60,7 @@ class Upload {
     return Promise.race([written, this.stored]);
   }
 
+  /** Marks the end of the blob, and resolves when the blob is durable. Only an object needs a `descriptor`. */
   complete(descriptor: Descriptor | null): Promise<void> {
     const blob = this.#blob;
     this.#expect(blob.kind === 'dataBlob' ? this.#blocks === blocksIn(blob.size) : descriptor?.kind === blob.kind);
@@ -55,7 +70,7 @@ class Upload {
     return this.stored;
   }
 
-  /** An upload that has arrived in full is still stored. */
+  /** Makes the upload fail once its queue is empty. If `complete` was already called, the blob is still stored. */
   abandon(): void {
     this.#isAbandoned = true;
     this.#wake();
@@ -64,7 +79,7 @@ class Upload {
   #expect(isInOrder: boolean): void {
     if (isInOrder && !this.#queue.includes(null)) return;
     this.abandon();
-    throw new ScriptoriumError('CORRUPT', 'the pieces of an upload are not those that it has announced');
+    throw new ScriptoriumError('CORRUPT', 'the pieces of an upload are out of order, or do not match its announcement');
   }
 
   async *#pieces(): AsyncGenerator<Piece, void> {
@@ -84,14 +99,17 @@ class Upload {
 export class BlobService {
   readonly #store: BlobStore;
   readonly #uploads = new Map<number, Upload>();
-  /** Why the last upload has failed, for those of its calls that come later. */
+  /** The error of the last failed upload. Later requests for an upload that no longer exists are refused with it. */
   #failure: unknown = new ScriptoriumError('UNREACHABLE', 'there is no such upload on this link');
 
   constructor(store: BlobStore) {
     this.#store = store;
   }
 
-  /** Resolves with null if `receiver` was sent the answer. Does not use the bytes of `call` after it has returned. */
+  /**
+   * Handles one request, and resolves with the answer. A read sends its answer through `receiver`, and resolves with
+   * null. The bytes in `call` are copied before this function returns, so the caller may reuse their buffer.
+   */
   async call(call: BlobCall, receiver: RangeReceiver): Promise<BlobAnswer | null> {
     const { files, labels, dataBlobs, scanner, assembler, reads, keys } = this.#store;
     switch (call.kind) {
@@ -133,6 +151,7 @@ export class BlobService {
     this.#store.options.holds.left(this);
   }
 
+  /** Handles the requests whose only answer is an acknowledgement. */
   async #change(call: BlobCall): Promise<void> {
     const { files, labels, dataBlobs, scanner, assembler, options, missed } = this.#store;
     switch (call.kind) {
@@ -152,6 +171,7 @@ export class BlobService {
         return await scanner.reach(call.through).then(() => scanner.keep());
       case 'retainDataBlobs': {
         if (!dataBlobs.hear(call.catalog)) return;
+        // If the new catalog lists a data blob that should be here by now, start a round of repair.
         const isAbsent = (id: number): boolean =>
           id <= scanner.scanned && dataBlobs.wants(id) && files.find(id) === undefined;
         return call.catalog.live.some((id) => isAbsent(id) && !assembler.isPlanned(id)) ? missed() : undefined;
@@ -184,6 +204,7 @@ export class BlobService {
     return upload;
   }
 
+  /** If `id` is a snapshot, keeps the snapshot and the log after it from being dropped while this link reads. */
   #hold(id: BlobId): void {
     const index = typeof id === 'string' ? this.#store.labels.find(id)?.snapshot?.id.index : undefined;
     if (index !== undefined) this.#store.options.holds.reads(this, index);
@@ -192,11 +213,12 @@ export class BlobService {
   async #markVerified(id: ObjectId, verification: Verification): Promise<void> {
     const object = this.#store.labels.find(id);
     if (object === undefined) this.#store.missed();
-    // A worker's word replaces an earlier one, even if its clock is behind.
+    // A new verification from a worker must replace the earlier one, even if that worker's clock is behind.
     const verifiedMillis = Math.max(verification.verifiedMillis, (object?.verification?.verifiedMillis ?? -1) + 1);
     await this.#store.objects.markVerified(id, { ...verification, verifiedMillis });
   }
 
+  /** Lists all bundles and all verified snapshots. Unverified snapshots are not offered to anybody. */
   #listObjects(): ListedObject[] {
     const { labels } = this.#store;
     return labels.all.flatMap((object) => {

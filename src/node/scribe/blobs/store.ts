@@ -1,4 +1,18 @@
-/** The blob store of a running scribe: puts its parts together, and compacts kept segments. */
+/**
+ * The blob store of a running scribe. Blobs are the large things that a scribe keeps beside its log. There are two
+ * kinds: data blobs, which are named by a log index, and objects (snapshots and bundles of code), which are named by a
+ * hash. src/storage/blobs reads and writes their files. This folder decides what to store, fetch, serve and delete.
+ *
+ * A blob reaches the disk in one of four ways:
+ * - A worker uploads it (service.ts).
+ * - Its bytes arrive in the log as out-of-line values, and stay in the journal's segments (bulk-scanner.ts).
+ * - The log has a plan for building it from bytes that are already on this disk (assembler.ts).
+ * - The scribe finds it missing or damaged, and fetches it from another scribe (repair.ts).
+ *
+ * object-keeper.ts and data-blob-keeper.ts decide which blobs are accepted, and the latter deletes unneeded data blobs.
+ * range-reads.ts serves reads, and read-token-keys.ts authorizes those of clients. This file connects the parts,
+ * reports their status, and compacts the kept segments in which little is still needed.
+ */
 
 import { FAILING_COMPACTION, FAILING_JOB, FAILING_REPAIR, NOTABLE_MILLIS } from '../../../base/alarms/kinds.ts';
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';
@@ -20,9 +34,9 @@ import { RangeReads } from './range-reads.ts';
 import { ReadTokenKeys } from './read-token-keys.ts';
 import { BlobRepair, type RepairOptions } from './repair.ts';
 
-/** The journal gives a segment up on a thread of its own, and tells nobody. */
+/** How often to look for segments to compact. This polls, because the journal does not report releasing a segment. */
 const COMPACTION_MILLIS = 1000;
-/** So that a status stays small. */
+/** A status lists at most this many damaged objects, and as many missing objects. */
 const MAX_LISTED = 16;
 
 export interface BlobStoreOptions
@@ -32,12 +46,14 @@ export interface BlobStoreOptions
     Pick<ScannerOptions, 'entries' | 'has'> {
   readonly holds: Holds;
   readonly archive: Unarchived & { hear(report: ArchiveReport): void };
+  /** Called when a blob on this disk is first found to be damaged. */
   damaged(): void;
 }
 
 export class BlobStore {
   readonly options: BlobStoreOptions;
   readonly files: BlobFiles;
+  /** The objects on this disk, with their labels (the metadata of each object). */
   readonly labels: ObjectStore;
   readonly objects: ObjectKeeper;
   readonly dataBlobs: DataBlobKeeper;
@@ -61,7 +77,8 @@ export class BlobStore {
     this.files = files;
     this.labels = labels;
     this.objects = new ObjectKeeper({ ...options, checkMember });
-    // The data blobs that a waiting plan reads are not deleted yet.
+    // A waiting plan may copy from data blobs that a later catalog declares dead. To delay their deletion, report the
+    // log as reached only up to the entry before the oldest waiting plan.
     const reached = (): number => Math.min(options.reached(), this.assembler.oldestPlan - 1);
     this.dataBlobs = new DataBlobKeeper({ ...options, files, checkMember, reached });
     this.assembler = new DataBlobAssembler(this.dataBlobs, (...wanted) => entries.readBytes(...wanted), this.missed);
@@ -75,28 +92,28 @@ export class BlobStore {
     this.repair = new BlobRepair(this);
     this.#compaction = periodicJob(
       alarms,
-      'it cannot compact its segments',
+      'the scribe cannot compact its segments',
       COMPACTION_MILLIS,
       () => (this.#compacting = this.#keepAndCompact()),
     );
     labels.onLeftOver = (cause) => {
-      const key = 'the files of an old snapshot or bundle stay until its next start';
+      const key = 'the files of an old snapshot or bundle cannot be deleted, and stay until the scribe restarts';
       alarms.raise(FAILING_JOB, key, { key, cause, forMillis: NOTABLE_MILLIS });
     };
     files.onDamage = (id, why) => {
-      log.error({ id, why }, 'a blob is damaged on this disk; it is asked of the other scribes');
+      log.error({ id, why }, 'a blob is damaged on this disk; a good copy is requested from the other scribes');
       options.damaged();
       this.missed();
     };
   }
 
-  /** Call this when other scribes may have got something that this one has not. */
+  /** Starts a round of repair soon. Call this when other scribes may have a blob that this scribe lacks. */
   readonly missed = (): void => this.repair.rounds.soon();
 
-  /** Call this when the log may have grown, or more of it may be committed. */
-  heardLog(): void {
+  /** Scans new entries for blobs. Call this when the log may have grown, or more of it may be committed. */
+  logChanged(): void {
     if (this.repair.rounds.signal.aborted) return;
-    this.scanner.heardLog();
+    this.scanner.logChanged();
   }
 
   status(): Pick<ScribeStatus, 'objects' | 'dataBlobs'> {
@@ -131,7 +148,7 @@ export class BlobStore {
     };
   }
 
-  /** Begins no more work. */
+  /** Stops repair, scrubbing and compaction, and refuses new blobs. Does not wait for work that is under way. */
   halt(): void {
     this.repair.stop();
     this.#compaction.stop();
@@ -150,17 +167,20 @@ export class BlobStore {
     await this.files.close();
   }
 
-  /** Each step is tried even if the other fails, for which it may make room. */
+  /** Retries a failed `keep` of the scanner, and then compacts. If one step fails, the other may make room for it. */
   async #keepAndCompact(): Promise<void> {
     const { alarms } = this.options;
     const steps = { keep: () => this.scanner.keepIfDue(), compact: () => this.#compact() };
     for (const [verb, step] of Object.entries(steps))
       await alarms
-        .attempt(FAILING_COMPACTION, `it cannot ${verb} the segments that have out-of-line values`, step)
+        .attempt(FAILING_COMPACTION, `the scribe cannot ${verb} the segments that have out-of-line values`, step)
         .catch(() => {});
   }
 
-  /** Gives the data blobs in mostly dead segments files of their own. Those with gaps or damage get theirs by repair. */
+  /**
+   * Frees the kept segments that are mostly dead, by copying their live data blobs into separate files. A segment is
+   * skipped if one of its data blobs is incomplete or damaged: repair will write a separate file for that data blob.
+   */
   async #compact(): Promise<void> {
     const { files, repair } = this;
     for (;;) {

@@ -1,7 +1,7 @@
 /**
- * How far the archive has come. A scribe keeps the entries and data blobs that the archive still lacks, but only the leader
- * talks to the archive, so the scribe goes by the leader's reports. The mark is not stored. After a restart nothing
- * counts as archived until the next report, which errs on the side of keeping data.
+ * Tracks up to which log index the archive is complete. A scribe keeps the entries and data blobs that the archive
+ * still lacks. Only the leader talks to the archive, so the scribe relies on the leader's reports. The index is not
+ * stored: after a restart, nothing counts as archived until the next report, which errs on the side of keeping data.
  */
 
 import type { Configuration, Index } from '../../../core/types.ts';
@@ -27,7 +27,7 @@ export class ArchiveMark implements Unarchived {
     return this.#report?.url === archive.url ? this.#report.index : 0;
   }
 
-  /** The last report counts, even a lower one: the store may have lost objects. */
+  /** Records the leader's report. It replaces even a higher index, because the archive may have lost objects. */
   hear(report: ArchiveReport): void {
     this.#report = report;
   }

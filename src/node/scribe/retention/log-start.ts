@@ -1,8 +1,15 @@
 /**
- * Carries out what plan.ts decides: drops the start of the log and old snapshots, and tells how much of the
- * disk the log must leave. It never drops an entry unless a whole, verified snapshot on the same disk covers it (R24).
+ * Keeps a scribe's disk from filling up. It has two jobs:
+ * - It drops the start of the log and old snapshots, as plan.ts decides. An entry is dropped only if a whole, verified
+ *   snapshot on the same disk covers it (R24), and only after trying to preserve its out-of-line value.
+ * - It reserves space for the next snapshot. Only a snapshot lets the log be dropped, so a disk that the log had filled
+ *   completely could never be freed. If the space cannot be reserved, new commands have to wait.
+ *
+ * log.ts calls `moveUp` whenever the snapshots or the free space change, and `durable` as the log grows. Constants
+ * whose names end in `_SEGMENTS` are sizes, as fractions of one segment of the journal.
  */
 import type { Clock } from '../../../base/clock.ts';
+import { assert } from '../../../core/assert.ts';
 import type { Index } from '../../../core/types.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
 import type { ObjectStore, VerifiedSnapshot } from '../../../storage/blobs/object-store.ts';
@@ -15,12 +22,18 @@ import { type JournalStore, reaches } from '../log-store.ts';
 import type { Holds } from './holds.ts';
 import { type KeptSnapshot, nextStart, type RetentionFacts, snapshotsToDrop, type Unarchived } from './plan.ts';
 
-/** The log may grow by so much before the plan is made again, and before the free space is read again. */
+/** Retention runs again when the log has grown by this much. */
 const PLAN_SEGMENTS = 1 / 256;
+/** The free space is measured again when the log has grown by this much. */
 const MEASURE_SEGMENTS = 1 / 8;
-/** Of a piece of an out-of-line value that is in use, only so much counts towards the next snapshot: that frees none of it, and no replay reads it. */
+/**
+ * The size of the log decides when the next snapshot is due. A batch with a live out-of-line value counts for at most
+ * this many bytes, because a snapshot would not free the value's space, and replaying the log does not read the value.
+ */
 const MAX_COUNTED_BYTES = 64 * 1024;
-/** A plan costs more than a large append. So a log that grows fast is planned for only this often. */
+/**
+ * However fast the log grows, its growth triggers retention at most this often. One run costs more than a large append.
+ */
 const PLAN_MILLIS = 100;
 
 export interface LogStartParts {
@@ -38,37 +51,53 @@ interface Kept extends KeptSnapshot {
   readonly verified: VerifiedSnapshot;
 }
 
-// Decides when a disk is short of space, and how much of it the log must leave to the snapshot that will free it.
-
-/** Always left: for a small snapshot, and as much in the journal for the entries with which a leader begins or members are changed. */
+/**
+ * The space that is always set aside, twice over: in the reserve file for a small snapshot, and in the journal for the
+ * first entry of a new leader and for membership changes.
+ */
 const MIN_HEADROOM_SEGMENTS = 1 / 16;
-/** Dropping less log than this frees nothing worth a snapshot. Such a log may grow, or no data could be removed. */
+/**
+ * A log smaller than this is not worth a snapshot, and may grow even without room for one. Otherwise the commands that
+ * delete data could not be stored.
+ */
 const MIN_LOG_SEGMENTS = 1 / 8;
-/** The next snapshot is expected to be larger than the last by this part of the log since. */
+/** The next snapshot is expected to exceed the last snapshot by this fraction of the log written since. */
 const GROWTH = 1 / 4;
 
 interface DiskFacts extends DiskSpace {
-  /** Size of the newest snapshot, and of the log after it. */
+  /** Size of the newest snapshot. */
   readonly snapshotBytes: number;
+  /** Size of the log after the newest snapshot. */
   readonly logBytes: number;
-  /** What the next data blobs need, if named logs store any. */
+  /** The space that the next data blobs are expected to need; 0 or absent if the cluster stores none. */
   readonly dataBlobBytes?: number;
 }
 
-/** True if a snapshot may not fit, should the state have grown by all of the log. History is then given up. */
+/**
+ * True if the next snapshot might not fit, assuming that the state has grown by the whole size of the log. The scribe
+ * then drops all entries that a snapshot covers, even if a reader or the archive still wants them.
+ */
 export const isShortOfSpace = ({ freeBytes, segmentBytes, isFull, snapshotBytes, logBytes }: DiskFacts): boolean =>
   isFull || freeBytes < snapshotBytes + logBytes + segmentBytes;
 
-/** True if the next data blobs may be refused. Appends would stop then, and the log would never grow until it is short of space. */
+/**
+ * True if the next data blobs may be refused for lack of space. This needs its own check: appends to named logs would
+ * stop, so the log would never grow enough to make `isShortOfSpace` true.
+ */
 const crowdsOutDataBlobs = (disk: DiskFacts): boolean =>
   (disk.dataBlobBytes ?? 0) > 0 && disk.freeBytes < reserveOf(disk) + (disk.dataBlobBytes ?? 0);
 
-/** True if a snapshot should be taken before the log has reached its bound. */
+/**
+ * True if the disk needs a snapshot to free space now, before the log has reached the size that normally triggers one.
+ */
 export const wantsSnapshot = (disk: DiskFacts): boolean =>
   (isShortOfSpace(disk) || crowdsOutDataBlobs(disk)) &&
   disk.logBytes >= Math.max(MIN_LOG_SEGMENTS * disk.segmentBytes, disk.isFull ? 0 : disk.snapshotBytes / 2);
 
-/** The space to set aside for the next snapshot. While there is plenty, it only guards against others who fill the disk. */
+/**
+ * Returns how many bytes to reserve for the next snapshot. While the disk has plenty of room, the reserve is at most
+ * one segment, and only guards against other programs that fill the disk.
+ */
 export function snapshotReserveOf({ freeBytes, segmentBytes, snapshotBytes, logBytes }: DiskFacts): number {
   const stepBytes = MIN_HEADROOM_SEGMENTS * segmentBytes;
   if (logBytes < MIN_LOG_SEGMENTS * segmentBytes) return stepBytes;
@@ -76,26 +105,38 @@ export function snapshotReserveOf({ freeBytes, segmentBytes, snapshotBytes, logB
   return freeBytes > 2 * expectedBytes + 16 * segmentBytes ? Math.min(expectedBytes, segmentBytes) : expectedBytes;
 }
 
-/** What data blobs must leave free: so much that the log can go on, and is not short of space. */
+/** The space that data blobs must leave free, so that the log can grow by a segment before it is short of space. */
 const reserveOf = ({ segmentBytes, snapshotBytes, logBytes }: DiskFacts): number =>
   snapshotBytes + logBytes + 2 * segmentBytes;
 
 export class LogStart {
   readonly #parts: LogStartParts;
   readonly #segmentBytes: number;
-  /** The snapshot that the core was last told to start at. The journal follows late if its disk is full. */
-  #told: VerifiedSnapshot | null = null;
-  /** When this process has first seen each snapshot verified. By the time of day, one wrong clock would drop history. */
+  /**
+   * The snapshot that the core was last told to start the log at. On a full disk, the journal records that only later.
+   */
+  #chosenStart: VerifiedSnapshot | null = null;
+  /**
+   * When this process first saw each snapshot as verified, by the monotonic clock. Ages are not computed from the time
+   * of day, because one wrong clock could then make the scribe drop entries too early.
+   */
   #knownSince = new Map<VerifiedSnapshot['id'], number>();
+  /**
+   * True until the journal has durably moved the start of the log to `#chosenStart`. No snapshot is dropped meanwhile.
+   */
   #isJournalBehind = false;
   #durableWriteSequence = 0;
+  /** True while `#hasKept` is preserving out-of-line values in the background. */
   #isKeeping = false;
-  /** Set while the log's start is planned just after the out-of-line values before this snapshot were kept, as far as they could be. */
+  /** The snapshot for which `#hasKept` has just finished. It is set only during the `moveUp` that follows. */
   #keptFor: Kept | null = null;
   #isReserving = false;
+  /** True if the last attempt to resize the reserve failed for lack of space. */
   #isReserveShort = false;
+  /** The log's size counter (`LogSizes.position`) and the time, when `moveUp` last ran. */
   #plannedAt = 0;
   #plannedMillis = 0;
+  /** The log's size counter when growth last triggered a measurement of the free space. */
   #measuredAt = 0;
 
   constructor(parts: LogStartParts) {
@@ -113,18 +154,20 @@ export class LogStart {
     };
   }
 
-  /** False if an object of this size cannot fit. */
+  /** False if a snapshot or bundle of this size cannot fit on the disk. */
   hasSpaceFor(bytes: number): boolean {
     return bytes <= this.#disk().freeBytes;
   }
 
-  /** How many bytes data blobs may take if the file system has `freeBytes`. Negative if the log needs more than there is. */
+  /**
+   * How many more bytes data blobs may take if the file system has `freeBytes`. Negative if the log itself lacks room.
+   */
   headroomForDataBlobs(freeBytes: number): number {
     const disk = this.#disk(freeBytes);
     return disk.freeBytes - reserveOf(disk);
   }
 
-  /** Call this when journal records have become durable, with the last one's write sequence number if it is known. */
+  /** Runs `moveUp` if that is due. Call this when records have become durable, with the last one's number if known. */
   durable(writeSequence = 0): void {
     this.#durableWriteSequence = Math.max(this.#durableWriteSequence, writeSequence);
     const { position } = this.#parts.log.sizes;
@@ -137,7 +180,10 @@ export class LogStart {
     if (this.#isJournalBehind || isDue) this.moveUp();
   }
 
-  /** Call this at the start, when the snapshots or the free space have changed, and from time to time. */
+  /**
+   * Runs retention once: resizes the reserve, moves the start of the log if a snapshot is due, and drops unneeded
+   * snapshots. Call this at startup, when the snapshots or the free space have changed, and periodically.
+   */
   moveUp(): void {
     const { log, store, driver } = this.#parts;
     if (driver.stopped) return;
@@ -146,27 +192,41 @@ export class LogStart {
     const disk = this.#disk();
     this.#reserve(disk);
     const before = this.#facts(disk);
-    // The snapshot at the start also tells the core its configuration, which it may have lost with an earlier copy.
-    const start = nextStart(before) ?? before.snapshots.findLast((it) => it.isWhole && it.index === before.logStart);
+    // Even if the start does not move, give the core the snapshot at the current start. The core takes its
+    // configuration from that snapshot, and may lack it if an earlier copy of the snapshot was lost.
+    const start =
+      nextStart(before) ?? before.snapshots.findLast(({ isWhole, index }) => isWhole && index === before.logStart);
     if (
       start !== undefined &&
-      start.verified.id !== this.#told?.id &&
-      start.index >= this.#toldIndex &&
+      start.verified.id !== this.#chosenStart?.id &&
+      start.index >= this.#chosenIndex &&
       this.#hasKept(start)
     ) {
-      this.#told = start.verified;
+      assert(start.verified.isWhole, 'entries are dropped only for a whole, verified snapshot on the same disk');
+      assert(start.index >= before.logStart, 'the start of the log never moves backwards');
+      assert(!this.#isKeeping, 'the start of the log does not move while its out-of-line values are being preserved');
+      this.#chosenStart = start.verified;
       this.#parts.blobs().scanner.skipTo(start.index);
       driver.step({ kind: 'snapshot', snapshot: start.verified.snapshot });
       if (!start.isReached) this.#parts.blobs().missed();
     }
     const after = this.#facts(disk);
-    this.#isJournalBehind = after.logStart < this.#toldIndex || this.#durableWriteSequence < log.startWriteSequence;
-    if (!this.#isJournalBehind) for (const { verified } of snapshotsToDrop(after)) store.drop(verified.id);
+    this.#isJournalBehind = after.logStart < this.#chosenIndex || this.#durableWriteSequence < log.startWriteSequence;
+    if (this.#isJournalBehind) return;
+    const hadStart = store.atStart(after.logStart) !== null;
+    for (const { verified } of snapshotsToDrop(after)) store.drop(verified.id);
+    assert(
+      !hadStart || store.atStart(after.logStart) !== null,
+      'the snapshot at the start of the log is never dropped',
+    );
   }
 
   /**
-   * The out-of-line values in the log are kept before it is dropped. A snapshot is verified only when a quorum has done that, so a scribe that
-   * has no room to do it goes on.
+   * Returns true if the log up to `start` can be dropped without losing out-of-line values. Otherwise it begins to
+   * preserve them (`BulkScanner.keep`), returns false, and runs `moveUp` again afterwards.
+   *
+   * If preserving fails for lack of space, the log is dropped anyway. That is safe, because a snapshot counts as
+   * verified only after a quorum of scribes has preserved its values.
    */
   #hasKept(start: Kept): boolean {
     const { index, isReached } = start;
@@ -176,6 +236,7 @@ export class LogStart {
       return true;
     this.#isKeeping = true;
     const end = (goesOn: boolean): void => {
+      assert(this.#isKeeping && this.#keptFor === null, 'out-of-line values are preserved for one snapshot at a time');
       this.#isKeeping = false;
       this.#keptFor = start;
       if (goesOn) this.moveUp();
@@ -191,22 +252,28 @@ export class LogStart {
     return false;
   }
 
-  /** Commands wait while there is no room for the snapshot that is to follow them. */
+  /**
+   * Resizes the reserve for the next snapshot. While the reserve cannot grow enough, commands must leave two segments
+   * free, which makes them wait on a disk that is nearly full.
+   */
   #reserve(disk: DiskFacts): void {
     const { log, store, budget, blobs } = this.#parts;
     const minBytes = MIN_HEADROOM_SEGMENTS * disk.segmentBytes;
     const bytes = store.unverified.length > 0 ? minBytes : snapshotReserveOf(disk);
+    assert(bytes >= minBytes, 'the reserve always has room for a small snapshot');
     const waits = this.#isReserveShort && bytes > Math.max(minBytes, budget.reservedBytes);
     log.headroomBytes = waits ? 2 * disk.segmentBytes : minBytes;
     if (budget.fileSystemBytes < bytes - budget.reservedBytes + (disk.dataBlobBytes ?? 0)) budget.giveUpFreeSegments();
     if (this.#isReserving || bytes === budget.reservedBytes || blobs().objects.arriving.size > 0) return;
     this.#isReserving = true;
     void budget.reserve(bytes).then((isDone) => {
+      assert(this.#isReserving, 'the reserve is resized by one call at a time');
       this.#isReserving = false;
       this.#isReserveShort = !isDone;
     });
   }
 
+  /** The bytes of out-of-line values that do not count towards the next snapshot; see MAX_COUNTED_BYTES. */
   get #uncountedBytes(): number {
     const { files, newest } = this.#parts.store;
     return files.kept
@@ -214,8 +281,8 @@ export class LogStart {
       .reduce((sum, { blocks }) => sum + Math.max(0, blocks * BLOB_BLOCK_BYTES - MAX_COUNTED_BYTES), 0);
   }
 
-  get #toldIndex(): Index {
-    return this.#told?.snapshot.id.index ?? 0;
+  get #chosenIndex(): Index {
+    return this.#chosenStart?.snapshot.id.index ?? 0;
   }
 
   #disk(fileSystemBytes?: number): DiskFacts {
@@ -229,6 +296,7 @@ export class LogStart {
     };
   }
 
+  /** Collects the input for the decisions in plan.ts. */
   #facts(disk: DiskFacts): RetentionFacts<Kept> {
     const { log, store, driver, holds, archive, clock } = this.#parts;
     const sublog = log.state();

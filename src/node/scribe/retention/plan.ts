@@ -1,36 +1,48 @@
 /**
- * Decides where a scribe's log starts, and which snapshots it keeps. The log starts at index 0 or at a whole, verified
- * snapshot on the same disk. So history is kept by leaving the start at an older snapshot for a while.
+ * The retention policy of a scribe, as pure functions: where the log should start, and which snapshots to keep.
+ * log-start.ts carries out the decisions. A log always starts at index 0, or right after a whole, verified snapshot on
+ * the same disk. Moving the start to a newer snapshot drops the entries before it.
+ *
+ * Old entries ("history") are still useful to the archive and to readers that lag. So the start stays at an older
+ * snapshot until the configured retention has passed, the archive has the entries, and no reader holds them (holds.ts).
+ * Each of these reasons has a size limit, and all are ignored when the disk is short of space.
  */
+
+import { assert } from '../../../core/assert.ts';
 import type { Index } from '../../../core/types.ts';
 import type { Retention } from '../../../wire/objects.ts';
 
-/** A hold lasts until the log after a snapshot has this many times the bytes that are retained anyway. */
+/**
+ * A slow reader stops delaying the move to a snapshot once the log after that snapshot has reached both of these sizes:
+ * HOLD_FACTOR times the configured retention, and HOLD_SHARE times the size of the snapshot. The second size matters
+ * for a large state, whose snapshots are about one state's size of log apart.
+ */
 const HOLD_FACTOR = 3;
-/** With a large state, snapshots are a state's size apart. A hold lasts for at least this part of that. */
 const HOLD_SHARE = 3 / 4;
-/** Snapshots that are kept only because they are being read. */
+/** At most this many snapshots are kept only because somebody is reading them. */
 const MAX_HELD = 2;
 
 /** A verified snapshot on this disk. */
 export interface KeptSnapshot {
+  /** The last log entry that the snapshot covers. */
   readonly index: Index;
   readonly bytes: number;
   readonly isWhole: boolean;
+  /** The entries before the snapshot are kept until the log after it has this size, or the snapshot has this age. */
   readonly retention: Retention;
-  /** Time since it was verified, or since the scribe has started. */
+  /** Time since the snapshot was verified, or since the scribe started if that is shorter. */
   readonly ageMillis: number;
-  /** Size of the log after it. */
+  /** Size of the log after the snapshot. */
   readonly logBytes: number;
-  /** False if the log does not hold its last entry, because the scribe is behind. */
+  /** False if the log does not contain the snapshot's last entry, because this scribe is behind. */
   readonly isReached: boolean;
 }
 
-/** What a scribe keeps for the archive. */
+/** Describes the data that a scribe keeps because the archive does not have it yet. */
 export interface Unarchived {
-  /** The archive needs nothing up to this entry. Infinite if there is no archive. */
+  /** The archive has all entries up to this index. Infinite if there is no archive. */
   readonly archived: Index;
-  /** So much log is kept for it at most, and so much of dead data blobs. */
+  /** The most bytes of log that are kept for the archive. The same limit applies separately to dead data blobs. */
   readonly maxUnarchivedBytes: number;
 }
 
@@ -40,18 +52,21 @@ export interface RetentionFacts<Kept extends KeptSnapshot> extends Unarchived {
   readonly logStart: Index;
   /** Oldest first. */
   readonly snapshots: readonly Kept[];
-  /** For each reader, the entry after which it needs the log. A reader of a snapshot needs the log after that. */
+  /**
+   * For each reader, the index after which it still needs the log. For a reader of a snapshot, the snapshot's index.
+   */
   readonly holds: readonly Index[];
   /** The first entry that the disk cannot read; infinite if there is none. */
   readonly firstDamaged: Index;
   readonly isShortOfSpace: boolean;
-  /** History for readers is then given up, but not what the archive lacks. */
+  /** True if new data blobs need the space. Entries are then still kept for the archive, but no longer for readers. */
   readonly crowdsOutDataBlobs?: boolean;
 }
 
-/** The snapshot at which the log is to start from now on; null if it stays where it is. */
+/** Returns the snapshot after which the log should start from now on; null if the start should stay where it is. */
 export function nextStart<Kept extends KeptSnapshot>(facts: RetentionFacts<Kept>): Kept | null {
   const { logStart, snapshots, holds, firstDamaged, isShortOfSpace } = facts;
+  assert(isOldestFirst(snapshots), 'retention gets the snapshots in the order of the log');
   const later = snapshots.filter(({ index, isWhole }) => isWhole && index > logStart);
   const awaited = facts.unarchivedBytes > facts.maxUnarchivedBytes ? Number.POSITIVE_INFINITY : facts.archived;
   const isDue = ({ index, bytes, retention, ageMillis, logBytes, isReached }: Kept): boolean => {
@@ -62,23 +77,30 @@ export function nextStart<Kept extends KeptSnapshot>(facts: RetentionFacts<Kept>
     if (isHeld) return logBytes >= Math.max(HOLD_FACTOR * retention.bytes, HOLD_SHARE * bytes);
     return logBytes >= retention.bytes || ageMillis >= retention.millis;
   };
-  // Damaged history may be beyond repair, since the other scribes drop theirs too.
+  // If old entries or the snapshot at the start are damaged, move past the damage at once. Waiting for a repair may be
+  // useless, because the other scribes drop their old entries too.
   const isStartSound = logStart === 0 || snapshots.some(({ index, isWhole }) => isWhole && index === logStart);
   const sound = later.find(({ index }) => !isStartSound || index >= firstDamaged);
   return later.findLast((snapshot) => snapshot === sound || isDue(snapshot)) ?? null;
 }
 
+const isOldestFirst = (snapshots: readonly KeptSnapshot[]): boolean =>
+  snapshots.every(({ index }, position) => position === 0 || snapshots[position - 1]!.index <= index);
+
 /**
- * The snapshots to drop. These stay: the start of the log, the next start, the newest, and those that are being read. A
- * damaged one stays while there is no whole one to take its place, since it may be repaired.
+ * Returns the snapshots to drop. The following are kept: the snapshot at the start of the log, the next snapshot after
+ * it, the newest, and those that are being read. A damaged snapshot in one of these roles is kept unless there is a
+ * whole snapshot with the same index, because it may still be repaired.
  */
 export function snapshotsToDrop<Kept extends KeptSnapshot>(facts: RetentionFacts<Kept>): readonly Kept[] {
   const { logStart, snapshots, holds, isShortOfSpace } = facts;
   const whole = snapshots.filter(({ isWhole }) => isWhole);
   const at = (index: Index | undefined): Kept | undefined =>
-    whole.findLast((it) => it.index === index) ?? snapshots.findLast((it) => it.index === index);
+    whole.findLast((kept) => kept.index === index) ?? snapshots.findLast((kept) => kept.index === index);
   const next = whole.find(({ index }) => index > logStart);
   const held = isShortOfSpace ? [] : snapshots.filter(({ index }) => holds.includes(index)).slice(0, MAX_HELD);
   const kept = [at(logStart), at(next?.index), whole.at(-1), at(snapshots.at(-1)?.index), ...held];
-  return snapshots.filter((snapshot) => !kept.includes(snapshot));
+  const dropped = snapshots.filter((snapshot) => !kept.includes(snapshot));
+  assert(whole.length === 0 || !dropped.includes(whole.at(-1)!), 'the newest whole snapshot is never dropped');
+  return dropped;
 }
