@@ -1,6 +1,9 @@
 /**
- * Sends calls that wait at the same time, with equal options, as one command. Another kind of state machine might take those
- * bytes for a command of its own, so a client's first calls wait until the cluster has said that its machine is typed.
+ * Sends a client's command calls to a typed state machine. Calls that wait at the same time, and have equal options,
+ * are encoded together as one log entry.
+ *
+ * A byte-level state machine could mistake these bytes for one of its own commands. So the first calls of a client are
+ * held back until a `describe` query has shown that the cluster runs a typed machine.
  */
 
 import { systemClock } from '../../../base/clock.ts';
@@ -13,16 +16,18 @@ import { type Call, type CallOutcome, decodeOutcomes, encodeCalls, OUTCOME, TYPE
 import { utf8Length } from '../values/text.ts';
 import { describeMachine, resultOf } from './outcomes.ts';
 
-/** More calls save nothing, and the next batch is replicated while this one is applied. */
+/** Larger batches would gain nothing. With this size, one batch is replicated while the previous one is applied. */
 const MAX_BATCH_CALLS = 256;
-/** At most this much of a command is neither name, key nor input. */
+/** The most bytes that a call needs besides its name, key and input: three lengths, and the kind of the command. */
 const FRAMING_BYTES = 7;
 
+/** A call whose promise is not settled yet. */
 interface Waiting extends Call {
   resolve(result: unknown): void;
   reject(error: unknown): void;
 }
 
+/** A batch that is held back until the machine is known to be typed. */
 interface Queued {
   readonly calls: Waiting[];
   readonly options: ProposeOptions;
@@ -37,8 +42,9 @@ export class CommandSender {
     create: () => [],
     send: (calls, options) => void (this.#isTyped ? this.#propose(calls, options) : this.#askFirst(calls, options)),
   });
-  /** The batches that wait for `#isTyped`, in the order of their calls. */
+  /** The batches that are held back until `#isTyped` is true, oldest first. */
   readonly #queue = new Set<Queued>();
+  /** Whether the cluster has confirmed that its state machine is typed. */
   #isTyped = false;
 
   constructor(service: LogService) {
@@ -56,7 +62,10 @@ export class CommandSender {
     return new Promise((resolve, reject) => calls.push({ name, key, input, resolve, reject }));
   }
 
-  /** Each batch asks by itself, so that it ends at its own deadline or signal. The first answer sends them all. */
+  /**
+   * Checks that the machine is typed, and then proposes the calls. Each held batch sends its own `describe` query, so
+   * that the batch's own deadline and signal apply. The first successful answer releases all held batches.
+   */
   async #askFirst(calls: Waiting[], options: ProposeOptions): Promise<void> {
     const { evenIfFull: _, ...readOptions } = options;
     const own = { calls, options, deadlineAt: deadlineOf(options) };
@@ -73,6 +82,10 @@ export class CommandSender {
     this.#queue.clear();
   }
 
+  /**
+   * Proposes one batch and settles its calls. The machine defers calls when the results of their entry have grown too
+   * large. Deferred calls have not run, and are proposed again.
+   */
   async #propose(calls: readonly Waiting[], options: ProposeOptions): Promise<void> {
     const deadlineAt = deadlineOf(options);
     const deferred: Waiting[] = [];
@@ -95,7 +108,7 @@ export class CommandSender {
 const deadlineOf = ({ deadlineMillis = DEFAULT_DEADLINE_MILLIS }: ProposeOptions): number =>
   systemClock.now() + deadlineMillis;
 
-/** Whole milliseconds, so that batches that leave together can have equal options, and share a call. */
+/** Returns the time left. It is rounded up, so that batches that are released together can get equal options. */
 const millisUntil = (deadlineAt: number): number => Math.max(0, Math.ceil(deadlineAt - systemClock.now()));
 
 function settle(call: Waiting, outcome: CallOutcome): void {
@@ -106,7 +119,7 @@ function settle(call: Waiting, outcome: CallOutcome): void {
   }
 }
 
-/** However the question fails, the command was not sent. */
+/** Converts an error of the `describe` query into an error of the held command, which was certainly not sent. */
 function notExecuted(error: unknown): unknown {
   if (!isScriptoriumError(error) || error.outcome === 'not-executed') return error;
   const code = error.code === 'DEADLINE_EXCEEDED' || error.code === 'ABORTED' ? 'DEADLINE_BEFORE_SEND' : error.code;

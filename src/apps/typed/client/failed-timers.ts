@@ -1,4 +1,4 @@
-/** What an operator does with timers that have thrown. */
+/** Lets an operator list, retry and drop the timers of a typed state machine whose handlers have thrown. */
 
 import { checkArgument, integer, rule } from '../../../base/options.ts';
 import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
@@ -9,36 +9,37 @@ import { describeMachine, readFailure } from './outcomes.ts';
 
 /** A timer whose last attempt has thrown. */
 export interface FailedTimer {
-  /** Names it for `retry` and `drop`. */
+  /** Identifies the timer in calls of `retry` and `drop`. */
   readonly number: number;
-  /** Of its handler. */
+  /** The name of the timer's handler. */
   readonly name: string;
-  /** What it was given in `after`, if anything. */
+  /** The `id` option that was passed to `context.after`; null if there was none. */
   readonly id: string | null;
-  /** Absent if it has more than 64 KiB. */
+  /** The input for the handler. Absent if it is larger than 64 KiB. */
   readonly input?: unknown;
-  /** How often it has run and thrown. */
+  /** How many times the handler has run and thrown. */
   readonly attempts: number;
-  /** That of the last attempt, with file and line. */
+  /** The error message of the last attempt, with file and line. */
   readonly error: string;
-  /** When it is tried again, in milliseconds since 1970 by the log's clock; null if it waits for `retry`. */
+  /** The time of the next attempt, in milliseconds since 1970 by the log's clock. Null if only `retry` will run it. */
   readonly nextMillis: number | null;
 }
 
 /** The failed timers of a typed state machine. Each call rejects like a command, and can be repeated. */
 export interface FailedTimers {
   /**
-   * Yields them in the order in which they were set.
+   * Yields the failed timers in the order in which they were set.
    * @example for await (const { name, error } of cluster.client.failedTimers.list()) console.log(name, error);
    */
   list(options?: CallOptions): AsyncGenerator<FailedTimer, void>;
   /**
-   * Makes up to 10,000 of them due now, and resolves with how many it has found. One that throws again stays in the list.
+   * Makes the failed timers with these numbers (at most 10,000) due now. Resolves with how many were found. A timer
+   * that throws again stays in the list.
    * @example await cluster.client.failedTimers.retry([17]);
    */
   retry(numbers: readonly number[], options?: CallOptions): Promise<number>;
   /**
-   * Removes up to 10,000 of them for good, and resolves with how many it has found.
+   * Removes the failed timers with these numbers (at most 10,000) permanently. Resolves with how many were found.
    * @example await cluster.client.failedTimers.drop([17]);
    */
   drop(numbers: readonly number[], options?: CallOptions): Promise<number>;
@@ -50,6 +51,7 @@ const SOME_NUMBERS = rule(
   (given) => Array.isArray(given) && given.length <= 10_000 && given.every((one) => NUMBER.accepts(one)),
 );
 
+/** Reads one page of the failed timers whose number is at least `from`. */
 export const readFailedPage = (service: LogService, from: number, options: CallOptions = {}) =>
   service
     .read(FAILED_QUERY.encode(from), options)
@@ -60,7 +62,8 @@ export function failedTimersOf(service: LogService): FailedTimers {
   async function resolve(kind: number, numbers: readonly number[], options: CallOptions = {}): Promise<number> {
     checkArgument('numbers', numbers, SOME_NUMBERS);
     const command = Buffer.concat([Uint8Array.of(kind), NUMBERS.encode(numbers)]);
-    await describeMachine(service, options); // to another kind of machine, the command would mean something else
+    // Rejects unless the machine is typed. A byte-level state machine could mistake the command for one of its own.
+    await describeMachine(service, options);
     return RESOLVED.decode((await service.propose(command, { ...options, evenIfFull: true })).result);
   }
   return {

@@ -1,4 +1,11 @@
-/** The client of a typed state machine. It knows the machine's type only, and never runs its code. */
+/**
+ * The client of a typed state machine. `machineClient` turns a call such as `client.commands.hold(input)` into bytes
+ * for the cluster, and the answer into a result or an error. The client uses only the machine's TypeScript type, and
+ * never runs the machine's code. So its methods are made on demand, for whatever name the application uses.
+ *
+ * In this folder, command-sender.ts batches command calls into log entries, outcomes.ts decodes answers, and watches.ts
+ * implements watched queries. The other files read events, failed timers, pages of the state and rollback reports.
+ */
 
 import { onAbort } from '../../../base/abort.ts';
 import { BOOLEAN, checkArgument, matching, optionsCheck, rule, SIGNAL, withMethods } from '../../../base/options.ts';
@@ -22,8 +29,8 @@ import { Watches } from './watches.ts';
 /** Options of a command of a typed state machine. */
 export interface CommandOptions extends ProposeOptions {
   /**
-   * 1 to 255 bytes of text. Of all calls with this key, from whichever process, one takes effect, and the others get
-   * its outcome. So a call whose outcome is `unknown` can simply be repeated.
+   * 1 to 255 bytes of text. Of all calls with this key, from any process, one takes effect, and the others get its
+   * outcome. So a call whose outcome is `unknown` can simply be repeated.
    */
   readonly idempotencyKey?: string | undefined;
 }
@@ -34,11 +41,11 @@ export interface WatchOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The input of a command or query, which may be left out if it takes none, and the options of the call. */
+/** The arguments of a call: the input, which is optional if the handler takes none, and then the options. */
 export type CallArguments<Of extends Handler, Options> =
   undefined extends InputOf<Of> ? [input?: InputOf<Of>, options?: Options] : [input: InputOf<Of>, options?: Options];
 
-/** What a client needs to know of a machine. Give `typeof machine`. */
+/** The part of a machine's type that a client needs. Pass `typeof machine` wherever this type is expected. */
 export interface MachineType {
   /** The handlers and schemas from which the client's types are inferred. */
   readonly definition: {
@@ -49,8 +56,8 @@ export interface MachineType {
 }
 
 /**
- * The type of the state machine that a module exports, by default or under a name. The declarations that `scriptorium build` writes
- * use it. For a byte-level state machine, it is `MachineType`, which knows no names.
+ * The type of the state machine that a module exports, by default or under a name. It is used in the declaration files
+ * that `scriptorium build` writes. For a byte-level state machine it is `MachineType`, which has no handler names.
  */
 export type ExportedMachine<Module> = Module extends { readonly default: infer Default extends MachineType }
   ? Default
@@ -61,8 +68,8 @@ export type ExportedMachine<Module> = Module extends { readonly default: infer D
 /** What `machineClient` returns. */
 export interface MachineClient<Of extends MachineType> {
   /**
-   * Each resolves with the result once the command is durable and applied. Calls that wait together with equal options
-   * share log entries. Rejects with a `Refusal`; INVALID_INPUT with `issues`;
+   * One method for each command. It resolves with the result once the command is durable and applied. Calls that wait
+   * together with equal options share log entries. Rejects with a `Refusal`; INVALID_INPUT with `issues`;
    * COMMAND_FAILED if the handler throws, which changes nothing; BAD_OPTION for an unknown name, a key that was used for
    * another call, or a machine that is not typed; TOO_LARGE, MEMORY_FULL, ABORTED, NO_QUORUM, HALTED,
    * STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
@@ -72,15 +79,19 @@ export interface MachineClient<Of extends MachineType> {
       ...call: CallArguments<Of['definition']['commands'][Name], CommandOptions>
     ) => Promise<ResultOf<Of['definition']['commands'][Name]>>;
   };
-  /** Each is linearizable: it sees every command that was acknowledged before. Rejects like a command, or `LogService.read`. */
+  /**
+   * One method for each query. A query is linearizable: it sees every command that was acknowledged before it began.
+   * Rejects with the errors of a command, or with those of `LogService.read`.
+   */
   readonly queries: {
     readonly [Name in keyof Of['definition']['queries']]: (
       ...call: CallArguments<Of['definition']['queries'][Name], CallOptions>
     ) => Promise<ResultOf<Of['definition']['queries'][Name]>>;
   };
   /**
-   * Each yields the present answer of a query, and then a newer one whenever it has changed. A slow reader skips answers,
-   * but always gets the last. It waits while the cluster is away, and throws what the query throws, or CLOSED.
+   * One method for each query. It yields the current answer, and then a new answer after each change. A slow reader
+   * skips answers, but always gets the latest. The iterator waits while the cluster is unavailable. It throws what the
+   * query throws, or CLOSED.
    */
   readonly watch: {
     readonly [Name in keyof Of['definition']['queries']]: (
@@ -88,7 +99,7 @@ export interface MachineClient<Of extends MachineType> {
     ) => AsyncGenerator<ResultOf<Of['definition']['queries'][Name]>, void>;
   };
   /**
-   * The named logs of the cluster. Each that `events` declares with a schema is also a property, and gives typed values.
+   * The named logs of the cluster. A log that `events` declares with a schema is also a property, with typed values.
    * So with `events: { holds: Hold }`, `logs.holds.follow()` yields records whose `value` is a `Hold`.
    */
   readonly logs: NamedLogs & EventLogs<NonNullable<Of['definition']['events']>>;
@@ -98,7 +109,7 @@ export interface MachineClient<Of extends MachineType> {
 
 const SERVICE = withMethods('a Client or a WorkerNode', 'propose', 'read');
 const NAME = matching('1 to 200 characters of ASCII without spaces', CALL_NAME);
-/** An application may take names from its own callers. */
+/** Limits the methods that `byName` caches, because an application may pass on names that its own users have chosen. */
 const MAX_KEPT_METHODS = 256;
 const NO_OPTIONS = {};
 const checkCallOptions = optionsCheck<CallOptions>(CALL_RULES);
@@ -108,14 +119,15 @@ const checkCommandOptions = optionsCheck<CommandOptions>({
   evenIfFull: BOOLEAN,
   idempotencyKey: rule(
     `a string of 1 to ${MAX_KEY_BYTES} bytes`,
-    // In UTF-8, all lone surrogates become one character, so different keys would be the same.
+    // Lone surrogates are refused: UTF-8 turns them all into the same character, so different keys would collide.
     (key) => typeof key === 'string' && /^\P{Cs}+$/u.test(key) && utf8Length(key) <= MAX_KEY_BYTES,
   ),
 });
 
 /**
- * Makes the client of a state machine from its type alone. `service` is a `Client` or a `WorkerNode`. Calls that wait at
- * the same time travel together, so share the result. It has nothing to close, and this call does not ask the cluster.
+ * Makes the client of a state machine from its type alone. `service` is a `Client` or a `WorkerNode`. Calls that wait
+ * at the same time are batched, so use one client for the whole process. The client needs no closing, and making it
+ * sends nothing to the cluster.
  * @example
  * const seats = machineClient<typeof machine>(await Client.connect({ workers: ['127.0.0.1:7120'] }));
  * await seats.commands.hold({ seat: 'A1', user: 'ann' }, { idempotencyKey: 'order-7' });
@@ -126,7 +138,7 @@ export function machineClient<Of extends MachineType>(service: LogService): Mach
   const sender = new CommandSender(service);
   const watches = new Watches(service);
 
-  // Not an async function, which would cost every call a second promise.
+  // This function is not `async`, because that would cost every call a second promise.
   function command(name: string, input: unknown, options: CommandOptions = NO_OPTIONS): Promise<unknown> {
     try {
       if (options !== NO_OPTIONS) checkCommandOptions(options);
@@ -153,6 +165,7 @@ export function machineClient<Of extends MachineType>(service: LogService): Mach
   return { ...client, logs: logsWithEvents(service), failedTimers: failedTimersOf(service) } as MachineClient<Of>;
 }
 
+/** The name that was validated last. Repeated calls of the same command skip the check. */
 let lastGoodName: string | undefined;
 
 function callOf(name: string, input: unknown, key = ''): Call {
@@ -167,13 +180,16 @@ function callOf(name: string, input: unknown, key = ''): Call {
 
 const queryOf = (name: string, input: unknown): Uint8Array => encodeCalls(TYPED_QUERY.query, [callOf(name, input)]);
 
-/** An object that has a method of every name, but for those that `await` and `JSON.stringify` call by themselves. */
+/**
+ * Returns an object on which every property is a method that invokes `call` with the property's name. `then` and
+ * `toJSON` are left out, because `await` and `JSON.stringify` would call them.
+ */
 function byName<Options>(call: (name: string, input: unknown, options?: Options) => unknown): object {
   let kept = 0;
   const get = (_: object, name: string | symbol) => {
     if (typeof name === 'symbol' || name === 'then' || name === 'toJSON') return undefined;
     const value = (input: unknown, options?: Options) => call(name, input, options);
-    // The next call then finds a plain property, and does not get as far as the proxy.
+    // Cache the method as a plain property, so that later calls do not reach the proxy, which is the prototype.
     if (kept++ < MAX_KEPT_METHODS) Reflect.defineProperty(methods, name, { value });
     return value;
   };
@@ -181,7 +197,10 @@ function byName<Options>(call: (name: string, input: unknown, options?: Options)
   return methods;
 }
 
-/** A generator's own `return` waits for a pending `next`, which for a query that never changes would be for ever. */
+/**
+ * Wraps `items` in a generator that ends when `signal` is aborted, the service stops, or `return` is called. The
+ * `return` of an ordinary generator waits for a pending `next`, which never settles if the watched answer stays the same.
+ */
 function interruptible<Item>(
   service: LogService,
   signal: AbortSignal | undefined,

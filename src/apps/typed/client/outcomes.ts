@@ -1,4 +1,7 @@
-/** Turns what a typed state machine answers into results and errors. */
+/**
+ * The client's decoding of answers from a typed state machine. The machine answers each call with an outcome: a status
+ * and an encoded value (see format/calls.ts). The functions here turn an outcome into a result or a thrown error.
+ */
 
 import { type InputIssue, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
@@ -38,8 +41,8 @@ export function resultOf(name: string, { status, value: bytes }: CallOutcome): u
 }
 
 export function invalidInput(name: string, issues: readonly InputIssue[]): ScriptoriumError {
-  const told = issues.map(({ path, message }) => (path.length === 0 ? message : `${path.join('.')}: ${message}`));
-  return new ScriptoriumError('INVALID_INPUT', `the input of ${name} is not valid: ${told.join('; ')}`, { issues });
+  const reasons = issues.map(({ path, message }) => (path.length === 0 ? message : `${path.join('.')}: ${message}`));
+  return new ScriptoriumError('INVALID_INPUT', `the input of ${name} is not valid: ${reasons.join('; ')}`, { issues });
 }
 
 /** Returns the result in the answer to the query `name`, or throws its error. */
@@ -51,13 +54,17 @@ export function answerOf(name: string, answer: Uint8Array): unknown {
   }
 }
 
+/** Sends an encoded query, and resolves with its decoded result. `name` is used in error messages. */
 export const ask = (service: LogService, name: string, query: Uint8Array, options: CallOptions): Promise<unknown> =>
   service.read(query, options).then(
     (answer) => answerOf(name, answer),
     (error: unknown) => Promise.reject(readFailure(error)),
   );
 
-/** For what a read has thrown. A typed machine reports a failure as an outcome, so one that throws is of another kind. */
+/**
+ * Converts the error of a failed read into the error for the caller. A typed machine reports a failing query in its
+ * answer, and does not throw. So if the machine threw, or its answer is unreadable, the machine is not a typed one.
+ */
 export const readFailure = (error: unknown): unknown =>
   isScriptoriumError(error) && (error.code === 'COMMAND_FAILED' || error.code === 'BAD_FRAME')
     ? notTyped(error)
@@ -84,6 +91,6 @@ function decode(bytes: Uint8Array): unknown {
   }
 }
 
-/** Asks a typed state machine what it is, for a caller that does not have its type. */
+/** Fetches the name, version and handler names of the cluster's machine. Rejects with BAD_OPTION if it is not typed. */
 export const describeMachine = async (service: LogService, options: CallOptions): Promise<MachineDescription> =>
   (await ask(service, 'describe', Uint8Array.of(TYPED_QUERY.describe), options)) as MachineDescription;

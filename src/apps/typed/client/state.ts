@@ -1,4 +1,4 @@
-/** Reads the state of a typed state machine without a query of its own. */
+/** Reads the state of a typed state machine page by page, for inspection. The machine needs no query for this. */
 
 import { checkArgument, integer, optionsCheck, rule, withMethods } from '../../../base/options.ts';
 import { CALL_RULES, type CallOptions, type LogService } from '../../../node/client/log-service.ts';
@@ -15,17 +15,18 @@ export interface StateOptions extends CallOptions {
    */
   readonly path?: string | undefined;
   /**
-   * How many entries to skip; of a string or bytes, how many characters or bytes.
+   * How many entries to skip. For a string or a byte array, how many characters or bytes to skip.
    * @defaultValue 0
    */
   readonly from?: number;
   /**
-   * Most entries of the page, up to 10,000. A page of large entries has fewer.
+   * The largest number of entries in the page, up to 10,000. A page of large entries has fewer.
    * @defaultValue 100
    */
   readonly limit?: number;
 }
 
+/** Matches one step of a path: `.field`, `[index]` or `["quoted key"]`. */
 const STEP = /(?:^|\.)([^.[\]]+)|\[([^"\]]+)\]|\["((?:[^"\\]|\\["\\])*)"\]/gy;
 
 const checkOptions = optionsCheck<StateOptions>({
@@ -38,7 +39,7 @@ const checkOptions = optionsCheck<StateOptions>({
   limit: integer(1, MAX_PAGE_ENTRIES),
 });
 
-/** Throws BAD_OPTION. */
+/** Encodes the query for the page that `options` describes. Throws BAD_OPTION if an option is invalid. */
 export function stateQuery(options: StateOptions): Uint8Array {
   checkOptions(options);
   const { path = '', from = 0, limit = 100 } = options;
@@ -50,8 +51,8 @@ export function stateQuery(options: StateOptions): Uint8Array {
 }
 
 /**
- * Reads a page of the live state, for a look inside. Each page is linearizable, but entries that are deleted between two pages
- * shift the later one. `service` is a `Client` or a `WorkerNode`.
+ * Reads a page of the live state, for inspection. Each page is linearizable, but pages are read separately: if entries
+ * are deleted between two reads, the second page is shifted. `service` is a `Client` or a `WorkerNode`.
  * @example const { value, next } = await readState(client, { path: 'accounts', limit: 20 });
  * @throws BAD_OPTION if nothing is at the path, or the machine is not typed; and what `LogService.read` throws.
  */

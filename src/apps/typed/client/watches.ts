@@ -1,6 +1,10 @@
 /**
- * The watched queries of one client. A watcher asks only when its reader wants the next answer, so a slow one skips
- * answers and holds none. Watchers that wait for the same answer to change share one request.
+ * The client's side of watched queries, which yield a new answer whenever the answer changes.
+ *
+ * Watching is long polling. The client sends the query with the hash of the answer that it has, and the worker replies
+ * once the answer has another hash. A watcher (one running iteration) sends a request only when its reader wants the
+ * next answer. So a slow reader skips answers, and nothing is buffered. Watchers with the same query and the same hash
+ * share one request.
  */
 
 import { onAbort } from '../../../base/abort.ts';
@@ -9,12 +13,13 @@ import { type ChangeRequest, type LongPoll, LongPolls, WAIT_MILLIS } from '../..
 import { ANY_CHANGE, asKey, NO_HASH, WATCH_REPLY, WATCH_REQUEST, type WatchReply } from '../format/watch.ts';
 import { readFailure } from './outcomes.ts';
 
-/** A quarter of the queries that a link takes. */
+/** The most long polls that one client keeps open. This is a quarter of the queries that a connection allows at once. */
 export const MAX_WAITING_READS = 1024;
 
 interface Reply extends WatchReply {
-  /** Requests are numbered as they are sent: the one that this answers, and the last one before this came. */
+  /** The number of the request that this reply answers. Requests are numbered in the order in which they are sent. */
   readonly request: number;
+  /** The number of the newest request that had been sent when this reply arrived. */
   readonly lastSent: number;
 }
 
@@ -31,7 +36,7 @@ interface Request {
 
 export class Watches {
   readonly #reads: LongPolls;
-  /** By the hash that their watchers have, and the query. */
+  /** The open requests. The key is the hash of the answer that the watchers already have, followed by the query. */
   readonly #requests = new Map<string, Request>();
   #lastSent = 0;
 
@@ -39,19 +44,20 @@ export class Watches {
     this.#reads = new LongPolls(service, anyChange(), MAX_WAITING_READS);
   }
 
-  /** Yields the present answer to `query`, and then each that differs from the one before, until `signal` is aborted. */
+  /** Yields the current answer to `query`, and then each answer that differs from the last, until `signal` aborts. */
   async *answers(query: Uint8Array, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
     let seen = { hash: NO_HASH, lastSent: this.#lastSent };
     while (!signal.aborted) {
       const reply = await this.#ask(query, seen.hash, signal);
-      // A request that was under way before this watcher began, or got its last answer, may bring an older state.
+      // A shared request may have been sent before this watcher began, or before it got its last answer. The reply to
+      // such a request may show an older state, so it is ignored.
       if (reply === null || reply.hash === seen.hash || reply.request <= seen.lastSent) continue;
       seen = { hash: reply.hash, lastSent: reply.lastSent };
       if (!signal.aborted) yield reply.answer;
     }
   }
 
-  /** Null once `signal` is aborted. */
+  /** Waits for the next reply to `query`, and joins an equal open request if there is one. Null if `signal` aborts. */
   #ask(query: Uint8Array, knownHash: string, signal: AbortSignal): Promise<Reply | null> {
     const key = knownHash + asKey(query);
     const { watchers, unwanted } = this.#requests.get(key) ?? this.#start(key, query, knownHash);
@@ -70,10 +76,10 @@ export class Watches {
 
   #start(key: string, query: Uint8Array, knownHash: string): Request {
     const request = { watchers: new Set<Watcher>(), unwanted: new AbortController() };
-    const end = (tell: (watcher: Watcher) => void): void => {
+    const end = (settle: (watcher: Watcher) => void): void => {
       if (request.unwanted.signal.aborted) return;
       this.#requests.delete(key);
-      for (const watcher of request.watchers) tell(watcher);
+      for (const watcher of request.watchers) settle(watcher);
       request.watchers.clear();
     };
     this.#requests.set(key, request);
@@ -100,7 +106,10 @@ export class Watches {
   }
 }
 
-/** A worker cannot tell which queries a change concerns, so all are asked again. */
+/**
+ * Makes the one long poll that stands in for all watchers beyond `MAX_WAITING_READS`. It returns after any change of
+ * the state. The worker cannot know which queries a change affects, so all those watchers then repeat their queries.
+ */
 function anyChange(): ChangeRequest {
   let knownHash = NO_HASH;
   return {

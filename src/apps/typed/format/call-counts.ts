@@ -1,23 +1,29 @@
-/** Counts what became of the calls of each command. The counts are no part of the state, and differ between workers. */
+/**
+ * Counts, for each command of a typed state machine, how many calls returned, were refused or failed. The counts appear
+ * in the worker's status. They are not replicated state, and may differ between workers.
+ */
 import { type Call, type CallOutcome, OUTCOME } from './calls.ts';
 
-/** It is copied to the main thread after each run of entries, so it has no object or string for each command. */
+/**
+ * The counts as the state machine's thread sends them to the worker's main thread, after each run of applied entries.
+ * To keep that copy cheap, the report has one string and one flat array, and no object for each command.
+ */
 export interface CallsReport {
   readonly name: string;
   readonly version: number;
   /** The names of the commands, joined by spaces. */
   readonly commands: string;
-  /** For each command, its `COLUMNS`. */
+  /** `COLUMNS` numbers for each command, in the order of `commands`: its returned, refused and failed calls. */
   readonly counts: number[];
 }
 
 export interface CommandStats {
   readonly name: string;
-  /** All that were answered, also repeats of an idempotency key. */
+  /** All calls that were answered, including repeats of an idempotency key. */
   readonly calls: number;
-  /** By a `Refusal`, the schema, a reused key or a bound. */
+  /** The calls that ended in a `Refusal`, invalid input, a reused idempotency key or a reached limit. */
   readonly refused: number;
-  /** The handler has thrown something else. */
+  /** The calls whose handler threw something other than a `Refusal`. */
   readonly failed: number;
 }
 
@@ -28,7 +34,7 @@ const COLUMNS = 3;
 
 export class CallCounts {
   readonly report: CallsReport;
-  /** Where the counts of each command begin. Names that clients make up get none. */
+  /** The position in `report.counts` of each command's first count. Calls of unknown commands are not counted. */
   readonly #starts: ReadonlyMap<string, number>;
 
   constructor({ name, version, commands }: { name: string; version: number; commands: object }) {

@@ -1,15 +1,23 @@
 /**
- * Binary format of what is sent to a typed state machine, and of its answers. Integers are little-endian, a name is a
- * `u8 length` and ASCII, and a value is a `u32 length` and bytes of the value format. A command or query is a `u8 kind`, and then:
+ * The binary format of the commands and queries of a typed state machine, and of its answers. A call is one invocation
+ * of a user's handler; one command in the log may hold many calls.
  *
- *   calls: for each call its name, its idempotency key as `u8 length` and UTF-8 (empty: none), and its input as a value.
- *   query: the same, with one call and no key.
- *   describe, fit, timerProbes, definitionSummary: nothing. checkDefinitionSummary: the value that `definitionSummary` has answered.
- *   state, probe: bytes of the value format; see state.ts and probes.ts.
- *   Those of timers, and their answers, are in timers/format.ts.
- *   expire, rollback: nothing. approvedPlan: an `ApprovedPlan` in the value format; it throws unless a rollback keeps to it.
+ * Integers are little-endian. A name is a `u8 length` and ASCII. A value is a `u32 length` and bytes in the value format
+ * (docs/internals/value-format.md). A command or query begins with a `u8 kind`. What follows depends on the kind:
  *
- * The answer has an outcome for each call, or else one (none for those that only throw): a `u8 status` and a value.
+ *   calls:                     for each call its name, its idempotency key (`u8 length` and UTF-8; empty if there is
+ *                              none), and its input as a value
+ *   query:                     the same as `calls`, with exactly one call and an empty key
+ *   state, probe:              a `StateRequest` (state.ts) or a `Probe` (probes.ts) in the value format
+ *   checkDefinitionSummary:    the answer to `definitionSummary`, in the value format
+ *   approvedPlan:              an `ApprovedPlan` (rollback.ts) in the value format
+ *   watch:                     see watch.ts
+ *   retryTimers, dropTimers,
+ *   failedTimers:              see timers/format.ts, which also has the answers to these and to `fire`
+ *   all other kinds:           nothing
+ *
+ * An answer is a list of outcomes, each a `u8 status` and a value. `calls` gets one outcome for each call, and a query
+ * gets one. The queries `fit`, `checkDefinitionSummary` and `approvedPlan` are checks: they throw, or answer nothing.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -17,10 +25,10 @@ import { ByteReader } from '../../../wire/byte-reader.ts';
 import { putU32 } from '../../../wire/byte-writer.ts';
 import { copyBytes, isAsciiAt, utf8At, utf8Length, writeUtf8 } from '../values/text.ts';
 
-/** Commands and queries of a lower kind belong to the named logs. */
+/** Commands and queries whose kind is below this number are passed on to the machine's named logs. */
 export const FIRST_TYPED_KIND = 200;
 export const TYPED_COMMAND = { calls: 200, fire: 201, retryTimers: 210, dropTimers: 211, expire: 220 } as const;
-/** `fit` throws if the code does not fit the state or its timers. */
+/** The kinds of queries. `fit` is sent to new code in a dry run, and throws if the code cannot take over the state. */
 export const TYPED_QUERY = {
   query: 200,
   describe: 202,
@@ -36,30 +44,30 @@ export const TYPED_QUERY = {
   approvedPlan: 231,
 } as const;
 
-/** What became of a call. Only `returned` has changed the state. */
+/** The statuses of an outcome, each with the meaning of its value. Only a call that `returned` can change the state. */
 export const OUTCOME = {
   /** The value is what the handler has returned. */
   returned: 0,
-  /** The value is a `RefusalFields`. */
+  /** The handler threw a `Refusal`. The value is a `RefusalFields`. */
   refused: 1,
   /** The input does not match the schema. The value is a list of `InputIssue`. */
   invalid: 2,
-  /** The handler has thrown. Here and below, the value is a message. */
+  /** The handler threw another error. For this status and all that follow, the value is a message. */
   failed: 3,
-  /** The machine has no such name that a client may call. */
+  /** The machine has no command or query of this name. */
   unknown: 4,
   /** The idempotency key was used for another command or input. */
   keyReused: 5,
-  /** A bound is reached. The same call may succeed later. */
+  /** A limit was reached. The same call may succeed later. */
   overloaded: 6,
-  /** Not run, because the results before it have filled those of the entry. The client sends it again. */
+  /** The call did not run, because earlier calls used up the entry's space for results. The client sends it again. */
   deferred: 7,
 } as const;
 
-/** Whether such an outcome may quote an error of Node.js or a line of the source, and so differ between workers. */
+/** Whether an outcome with this status may quote an error of Node.js or a source line, and so differ between workers. */
 export const isWorded = (status: number): boolean => status === OUTCOME.failed || status === OUTCOME.invalid;
 
-/** The name of a command or query. */
+/** Matches a valid name of a command or query: 1 to 200 printable ASCII characters, without spaces. */
 export const CALL_NAME = /^[!-~]{1,200}$/;
 const MAX_CALLS = 4096;
 export const MAX_KEY_BYTES = 255;
@@ -68,13 +76,13 @@ export interface Call {
   readonly name: string;
   /** The idempotency key; empty if there is none. */
   readonly key: string;
-  /** In the value format. */
+  /** The handler's input, encoded in the value format. */
   readonly input: Uint8Array;
 }
 
 export interface CallOutcome {
   readonly status: number;
-  /** In the value format. */
+  /** The result, refusal or message, encoded in the value format. `OUTCOME` says which. */
   readonly value: Uint8Array;
 }
 
@@ -91,7 +99,7 @@ export interface MachineDescription {
   readonly queries: readonly string[];
 }
 
-/** Throws a RangeError if a name or key is too long. */
+/** Encodes calls as a command or query of this kind. Throws a RangeError if a name or key is too long. */
 export function encodeCalls(kind: number, calls: readonly Call[]): Uint8Array {
   let length = 1;
   for (const { name, key, input } of calls) length += name.length + utf8Length(key) + input.length + 6;
@@ -113,14 +121,17 @@ function writeValue(value: Uint8Array, bytes: Buffer, start: number): number {
   return copyBytes(value, bytes, start + 4);
 }
 
-/** Decodes all calls, so that malformed bytes throw before anything is changed. Inputs are views of `bytes`. */
+/**
+ * Decodes the calls of a command or query. All are decoded at once, so that malformed bytes throw before any call has
+ * run. The inputs share memory with `bytes`.
+ */
 export function decodeCalls(bytes: Uint8Array): Call[] {
   const reader = new ByteReader(bytes, 1);
   const nextValue = valuesOf(reader, bytes);
   const calls: Call[] = [];
   for (let name = ''; !reader.isAtEnd; ) {
     if (calls.length === MAX_CALLS) throw new Error(`a command has at most ${MAX_CALLS} calls`);
-    // Most calls have the name of the one before.
+    // Most calls have the same name as the previous call, whose string is then reused.
     const isSame = name !== '' && bytes[reader.offset] === name.length && isAsciiAt(name, bytes, reader.offset + 1);
     if (isSame) reader.skip(1 + name.length);
     else name = reader.ascii(CALL_NAME);
@@ -141,7 +152,10 @@ export function encodeOutcomes(outcomes: readonly CallOutcome[]): Uint8Array {
   return bytes;
 }
 
-/** Leaves out the messages of errors and schemas. Copies nothing if there are none. */
+/**
+ * Removes the error messages from an encoded answer, so that the answers of different workers can be compared. Returns
+ * `answer` itself if it has no such message.
+ */
 export function withoutMessages(answer: Uint8Array): Uint8Array {
   const kept: Uint8Array[] = [];
   let from = 0;
@@ -156,7 +170,7 @@ export function withoutMessages(answer: Uint8Array): Uint8Array {
   return from === 0 ? answer : Buffer.concat([...kept, answer.subarray(from)]);
 }
 
-/** Throws BAD_FRAME unless there are `count` outcomes: another state machine may have taken the command. */
+/** Decodes exactly `count` outcomes. Throws BAD_FRAME otherwise, as when a machine that is not typed has answered. */
 export function decodeOutcomes(answer: Uint8Array, count: number): CallOutcome[] {
   const reader = new ByteReader(answer);
   const nextValue = valuesOf(reader, answer);
@@ -171,7 +185,10 @@ export function decodeOutcomes(answer: Uint8Array, count: number): CallOutcome[]
   return outcomes;
 }
 
-/** Most values have a few bytes. `reader.raw` makes a Buffer of each, which costs more than to decode it. */
+/**
+ * Returns a function that reads the next length-prefixed value as a plain view. `reader.raw` would make a Buffer, and
+ * for the typical value of a few bytes that costs more than decoding it.
+ */
 function valuesOf(reader: ByteReader, { buffer, byteOffset }: Uint8Array): () => Uint8Array {
   return () => {
     const length = reader.u32();
@@ -179,6 +196,6 @@ function valuesOf(reader: ByteReader, { buffer, byteOffset }: Uint8Array): () =>
   };
 }
 
-/** Whether `client.logs[name]` means something else than a log: a method, or what `await` and `JSON.stringify` look for. */
+/** Whether `client.logs[name]` is reserved: for a method, or for a property that `await` or `JSON.stringify` calls. */
 export const isTakenLogName = (name: string): boolean =>
   name in Object.prototype || ['log', 'list', 'follow', 'releaseHold', 'then', 'toJSON'].includes(name);

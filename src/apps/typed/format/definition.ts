@@ -1,4 +1,4 @@
-/** The types of a typed state machine, from which those of its client follow. No code. */
+/** The TypeScript types of a typed state machine's definition. The types of its client are inferred from these. */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { StateMachineFactory } from '../../../node/machine/contract.ts';
 
@@ -13,15 +13,15 @@ export interface TimerOptions {
   readonly id?: string;
 }
 
-/** The logs that a machine emits to, by their names: the schema of a log's events, which are stored as JSON, or `'bytes'`. */
+/** The logs that a machine emits to, by name. Each has the schema of its events, stored as JSON, or else `'bytes'`. */
 export type EventSchemas = Readonly<Record<string, StandardSchemaV1 | 'bytes'>>;
 
-/** What `emit` takes for a log that is declared so. */
+/** The type of the event that `emit` takes for a log with this schema. */
 export type EventOf<Schema> = Schema extends StandardSchemaV1 ? StandardSchemaV1.InferInput<Schema> : Uint8Array;
-/** What its schema makes of that. */
+/** The type of the event that is stored in a log with this schema: the schema's output. */
 export type StoredEventOf<Schema> = Schema extends StandardSchemaV1 ? StandardSchemaV1.InferOutput<Schema> : Uint8Array;
 
-/** The schema of a machine's settings. It takes and gives an object. */
+/** The schema of a machine's settings. Its input and its output are objects. */
 export type SettingsSchema = StandardSchemaV1<object | undefined, object>;
 
 /** A value that cannot be changed at any level. */
@@ -32,7 +32,7 @@ export type SettingsIn<Schema> = Schema extends StandardSchemaV1
   ? Frozen<StandardSchemaV1.InferOutput<Schema>>
   : Record<never, never>;
 
-/** The settings that a machine is started with: the input of its schema. Give `typeof machine`. */
+/** The settings that a machine is started with: the input of its schema. `Of` is `typeof machine`. */
 export type SettingsOf<Of> = Of extends { readonly definition: { readonly settings: infer Schema } }
   ? [Schema] extends [null]
     ? Record<string, never>
@@ -43,16 +43,19 @@ export type SettingsOf<Of> = Of extends { readonly definition: { readonly settin
 export type SettingsOption<Of> =
   Record<never, never> extends SettingsOf<Of> ? unknown : { readonly settings: SettingsOf<Of> };
 
-/** What `state`, a migration and a query are given. A command has the same in its context. */
+/** The context that `state`, migrations and queries receive. The context of a command extends it. */
 export interface SettingsContext<Settings = unknown> {
   /**
-   * What the machine's schema has made of the settings that are in force at this place in the log. They are frozen.
+   * The settings that are in force at this place in the log, as the machine's schema has output them. They are frozen.
    * For instance: `command((state, _input, { settings }) => (state.totalCents += settings.priceCents))`.
    */
   readonly settings: Settings;
 }
 
-/** What a command can do besides changing the state. If it throws, none of it happens. Valid only during the command. */
+/**
+ * What a command can do besides changing the state. If the command throws, none of these effects happen. The context is
+ * valid only while the command runs.
+ */
 export interface CommandContext<
   Timers extends Handlers = Handlers,
   Events extends EventSchemas = EventSchemas,
@@ -60,13 +63,14 @@ export interface CommandContext<
 > extends SettingsContext<Settings> {
   /** The log's time at this entry, in milliseconds since 1970. It never decreases. `Date.now()` gives the same. */
   readonly now: number;
-  /** The index of this log entry. Calls that have travelled together share it. */
+  /** The index of this log entry. Calls that were batched into one entry have the same index. */
   readonly index: number;
   /** A number in [0, 1), the same on every worker. `Math.random()` does the same. Never use it for secrets. */
   random(): number;
   /**
-   * Runs the handler `name` once, when `millis` of logged time have passed. It is one of `timers` or of `commands`. Name
-   * and input are checked now, and by the compiler if `timers` stands before `commands`.
+   * Sets a timer that runs the handler `name` once, when `millis` have passed on the log's clock. The handler may be in
+   * `timers` or in `commands`. The name and the input are checked at once. The compiler checks them too, if `timers`
+   * comes before `commands` in the definition.
    */
   after<Name extends keyof Timers & string>(
     millis: number,
@@ -78,19 +82,19 @@ export interface CommandContext<
   /** Removes the pending timer with this id. Returns whether there was one. */
   cancel(id: string): boolean;
   /**
-   * Appends an event of at most 1 MiB to one of the logs in `events`, in this log entry. What its schema makes of it is stored
-   * as JSON. Throws if the schema refuses it, or if JSON would lose a part of it.
+   * Appends an event of at most 1 MiB to one of the logs in `events`, as part of this log entry. The output of the log's
+   * schema is stored as JSON. Throws if the schema refuses the event, or if JSON would lose a part of it.
    */
   emit<Log extends keyof Events & string>(log: Log, event: EventOf<Events[Log]>): void;
 }
 
 /** A command or query. `Input` is what a caller passes, and `Result` what it gets. */
 export interface Handler<Input = unknown, Result = unknown> {
-  /** Null if it takes no input. */
+  /** The schema of the input; null if the handler takes no input. */
   readonly schema: StandardSchemaV1 | null;
-  /** The function that was given with the schema. */
+  /** The user's function that implements the command or query. */
   readonly run: (state: never, input: never, context: never) => unknown;
-  /** Only for the compiler. */
+  /** Carries the input and result types for the compiler. It is never set at run time. */
   readonly types?: { readonly input: Input; readonly result: Result };
 }
 
@@ -144,18 +148,19 @@ export interface QueryBuilder<State, Settings = unknown> {
 /** How long and how many idempotency keys a machine remembers. */
 export interface IdempotencyOptions {
   /**
-   * A key is remembered for so much logged time after its first use.
+   * How long a key is remembered after its first use, in milliseconds on the log's clock.
    * @defaultValue 86,400,000 (a day)
    */
   readonly keepMillis?: number;
   /**
-   * While so many are remembered, or 256 bytes of outcomes for each, calls with new keys get OVERLOADED. At most 8,000,000.
+   * The most keys that are remembered, at most 8,000,000. Calls with new keys get OVERLOADED at this limit, and also
+   * when the remembered outcomes take 256 bytes times this number (but at least 16 MiB).
    * @defaultValue 1,000,000
    */
   readonly maxKeys?: number;
 }
 
-/** A number in decimal digits, plus one. */
+/** Adds one to a decimal number at the type level: `Successor<'19'>` is `'20'`. */
 export type Successor<Digits extends string> = Digits extends `${infer Tens}9`
   ? `${Tens extends '' ? 1 : Successor<Tens>}0`
   : {
@@ -164,7 +169,10 @@ export type Successor<Digits extends string> = Digits extends `${infer Tens}9`
         : never;
     }[0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8];
 
-/** What the migration to version `To` must return. `Olds` has what each migration takes. */
+/**
+ * The type that the migration to version `To` must return: the input of the next migration, or `State` if there is no
+ * next one. `Olds` maps each version to the input type of its migration.
+ */
 export type Migrated<To, Olds, State> = [Successor<`${To & (number | string)}`>] extends [
   `${infer Next extends number}`,
 ]
@@ -173,16 +181,17 @@ export type Migrated<To, Olds, State> = [Successor<`${To & (number | string)}`>]
     : State
   : State;
 
-/** How long a machine keeps its state from before a migration, and how many later calls, for `scriptorium rollback`. */
+/** Limits what a machine keeps for `scriptorium rollback`: its state from before a migration, and the calls since. */
 export interface RollbackBounds {
   /**
-   * The state is kept for so much logged time after its migration. 0 keeps none.
+   * How long the earlier state is kept after the migration, in milliseconds on the log's clock. With 0 it is not kept.
    * @defaultValue 86,400,000 (a day)
    */
   readonly keepMillis?: number;
   /**
-   * So many later commands and timers are recorded, or 256 bytes for each; a rollback loses further ones. Writes wait
-   * while it replays them. At most 8,000,000.
+   * The most commands and timers that are recorded after a migration, at most 8,000,000. Recording also stops at 256
+   * bytes times this number (but at least 16 MiB). A rollback replays the recorded calls while writes wait, and loses
+   * all later calls.
    * @defaultValue 100,000
    */
   readonly maxCalls?: number;
@@ -200,11 +209,12 @@ export interface MachineDefinition<
 > {
   /** The identity of the machine, whatever its file is called. Code with another name never takes over the state. */
   readonly name: string;
-  /** The version of the state's shape, from 1 on; 1 if it is left out. Code may change without it. */
+  /** The version of the state's shape, from 1 on; 1 if it is left out. Code may change while the version stays. */
   readonly version?: number;
   /**
-   * The schema of the values that the machine is started with, such as a price. It must take and give a plain object of JSON
-   * values, and keep each field that it is given. Settings are stored in the log with the code, and a change of them is a deploy.
+   * The schema of the values that the machine is started with, such as a price. Its input and output must be plain
+   * objects of JSON values, and it must not strip a field. Settings are stored in the log with the code, so changing them
+   * is a deploy.
    * For instance: `settings: z.object({ priceCents: z.number().int().default(500) })`.
    * @defaultValue none: the machine refuses all settings
    */
@@ -212,8 +222,9 @@ export interface MachineDefinition<
   /** Makes the initial state: an object of plain data. */
   readonly state: (context: SettingsContext<SettingsIn<Schema>>) => State;
   /**
-   * By the version that they lead to. Each declares the type of the state that it takes, and must return what the next one
-   * takes; the last one, the type of `state`. A new top-level field needs none: it gets its value from `state`.
+   * Functions that convert the state, each under the version that it leads to. A migration declares the type of the state
+   * that it takes. It must return the input of the next migration, and the last one must return the type of `state`.
+   * A new top-level field needs no migration, because it gets its value from `state`.
    * For instance: `migrations: { 2: (old: { cents: number }): State => ({ money: { cents: old.cents } }) }`.
    */
   readonly migrations?: {
@@ -224,16 +235,16 @@ export interface MachineDefinition<
   };
   /** How long and how many idempotency keys are remembered. */
   readonly idempotency?: IdempotencyOptions;
-  /** How long the state from before a migration is kept, so that the migration can be taken back. */
+  /** How long the state from before a migration is kept, so that the migration can be rolled back. */
   readonly rollback?: RollbackBounds;
   /**
-   * The logs that commands emit to. They exist from the deploy on, and nobody else can append to them, acquire or delete them.
-   * @defaultValue none: any event may go to any log unchecked, and a log is the machine's from its first record on
+   * The logs that commands emit to. They exist from the deploy on. Clients cannot append to, acquire or delete them.
+   * @defaultValue none: any event may go to any log unchecked, and the machine owns a log if it writes the first record
    */
   readonly events?: Events;
   /** Commands that only timers run. No client can call them. */
   readonly timers?: (command: CommandBuilder<State, Handlers, Events, SettingsIn<Schema>>) => Timers;
-  /** The handlers that change the state, by name, each with the schema of its input. One that throws changes nothing. */
+  /** The handlers that change the state, by name, each with its input schema. A handler that throws changes nothing. */
   readonly commands: (command: CommandBuilder<State, Timers, Events, SettingsIn<Schema>>) => Commands;
   /** The handlers that only read the state, by name. */
   readonly queries?: (query: QueryBuilder<State, SettingsIn<Schema>>) => Queries;
@@ -247,7 +258,7 @@ export interface CheckedDefinition<
   Events extends EventSchemas = EventSchemas,
   Schema extends SettingsSchema | null = SettingsSchema | null,
 > {
-  /** What the state belongs to. Code with another name never takes it over. */
+  /** The identity of the machine. Code with another name never takes over the state. */
   readonly name: string;
   /** The version of the state's shape. */
   readonly version: number;
@@ -261,13 +272,16 @@ export interface CheckedDefinition<
   readonly idempotency: Required<IdempotencyOptions>;
   /** How long the state from before a migration is kept. */
   readonly rollback: Required<RollbackBounds>;
-  /** Null if the machine declares none. It has no prototype. */
+  /** The declared event logs, in an object without a prototype; null if the machine declares none. */
   readonly events: Events | null;
-  /** The handlers that only timers run, by name. Like `commands` and `queries` it has no prototype, so any name can be looked up. */
+  /**
+   * The handlers that only timers run, by name. This object, `commands` and `queries` have no prototype, so looking up a
+   * name like "constructor" is safe.
+   */
   readonly timers: Handlers;
   /** The handlers that change the state, by name. */
   readonly commands: Commands;
-  /** The handlers that read it, by name. */
+  /** The handlers that read the state, by name. */
   readonly queries: Queries;
 }
 

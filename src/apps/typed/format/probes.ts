@@ -1,6 +1,10 @@
 /**
- * The worker's side of the dry run of a deploy. A probe is a query that runs one handler on a copy of the state, and undoes what
- * it did. So old and new code can be asked the same, and an idempotency key does not answer in the handler's place.
+ * Chooses the probes for the dry run of a deploy. This code runs in the worker; runtime/probes.ts answers the probes
+ * inside the state machine.
+ *
+ * A probe is a query that runs one handler on a copy of the state, and then undoes its changes. So the old and the new
+ * code can be given the same calls, and a call that only the new code fails reveals a bug. A probe has no idempotency
+ * key, so the handler really runs, and no remembered outcome answers in its place.
  */
 import { crc32 } from 'node:zlib';
 import type { MachineRuntime } from '../../../node/machine/code.ts';
@@ -16,20 +20,24 @@ import {
   TYPED_QUERY,
 } from './calls.ts';
 
-/** Of each handler, so that a frequent one does not crowd out the others. */
+/** The most probes for one handler, so that a frequently called handler does not crowd out the others. */
 const PROBES_PER_NAME = 8;
+/** The most inputs that are guessed for each query; see `guessesFrom`. */
 const MAX_GUESSES = 32;
 
-/** Follows the kind `probe`, as a value. If the handler returns, the outcome says whether it has returned a value. */
+/**
+ * The content of a `probe` query. If the handler returns, the value of the outcome is a boolean: whether the handler
+ * returned something other than null or undefined.
+ */
 export interface Probe {
   readonly of: 'command' | 'query' | 'timer';
   readonly name: string;
-  /** In the value format. */
+  /** The handler's input, encoded in the value format. */
   readonly input: Uint8Array;
   readonly nowMillis: number;
 }
 
-/** The first few of each name. */
+/** Keeps the first `PROBES_PER_NAME` items of each name. */
 export function fewOfEach<Item>(items: readonly Item[], nameOf: (item: Item) => string): Item[] {
   const counts = new Map<string, number>();
   return items.filter((item) => {
@@ -41,6 +49,11 @@ export function fewOfEach<Item>(items: readonly Item[], nameOf: (item: Item) => 
 
 const queryOf = (probe: Probe): Uint8Array => Buffer.concat([Uint8Array.of(TYPED_QUERY.probe), encodeValue(probe)]);
 
+/**
+ * Returns the queries with which the new code is to be checked. `read` queries the old code. The first query checks the
+ * summary of the old definition. The others are probes, made from recent calls and pending timers, that the old code has
+ * answered without failing.
+ */
 export const probesFor: MachineRuntime['probesFor'] = async (recent, read) => {
   const ask = async (query: Uint8Array) => decodeOutcomes(await read(query), 1)[0] as CallOutcome;
   const definitionSummary = await ask(Uint8Array.of(TYPED_QUERY.definitionSummary));
@@ -62,8 +75,8 @@ export const probesFor: MachineRuntime['probesFor'] = async (recent, read) => {
     const { status } = await ask(query);
     if (status === OUTCOME.returned || status === OUTCOME.refused) probes.push(query);
   }
-  // Queries are not in the log, and a worker that was restarted with the new code may have seen none. But they tend to ask
-  // about what commands have named.
+  // Queries are not in the log, so a worker that was restarted with the new code may have seen none. Their inputs are
+  // therefore also guessed from recent commands, since queries tend to ask about the ids that commands have used.
   const { queries } = decodeValue((await ask(Uint8Array.of(TYPED_QUERY.describe))).value) as MachineDescription;
   const guesses = guessesFrom(commands);
   for (const name of queries)
@@ -77,6 +90,7 @@ export const probesFor: MachineRuntime['probesFor'] = async (recent, read) => {
   return probes;
 };
 
+/** Reduces the answer to a probe or command to one failure message or checksum per call, for comparing old and new code. */
 export const outcomesOf: MachineRuntime['outcomesOf'] = (request, answer) => {
   const count = request[0] === TYPED_QUERY.probe ? 1 : callsIn(request, TYPED_COMMAND.calls).length;
   if (count === 0 || answer.length === 0) return [];
@@ -90,7 +104,7 @@ export const outcomesOf: MachineRuntime['outcomesOf'] = (request, answer) => {
 const lastCalls = (requests: readonly Uint8Array[], kind: number): Call[] =>
   fewOfEach(requests.flatMap((request) => callsIn(request, kind)).reverse(), ({ name }) => name);
 
-/** None if a client has sent something else. */
+/** Decodes the calls of a request. Returns an empty list if the request is of another kind, or malformed. */
 function callsIn(request: Uint8Array, kind: number): Call[] {
   try {
     return request[0] === kind ? decodeCalls(request) : [];
@@ -99,7 +113,10 @@ function callsIn(request: Uint8Array, kind: number): Call[] {
   }
 }
 
-/** No input, and the input and its strings of one call of each command. A bare number could ask a query for endless work. */
+/**
+ * Guesses inputs for queries from one call of each command. The guesses are `undefined`, the call's input, and the
+ * string fields of that input. Bare numbers are not guessed, because a large one could make a query run endlessly.
+ */
 function guessesFrom(commands: readonly Call[]): Uint8Array[] {
   const values = [...new Map(commands.map(({ name, input }) => [name, input])).values()].flatMap((input): unknown[] => {
     try {

@@ -1,11 +1,14 @@
 /** Application errors: how a command or query refuses a call. */
 
-/** A machine's thread, a bundled client and a test runner may each have their own copy of the class. */
+/**
+ * Marks refusals, so that they are recognized without comparing classes. The machine's thread, a bundled client and a
+ * test runner may each have their own copy of the class.
+ */
 const BRAND = Symbol.for('scriptorium.Refusal');
 
 /**
- * Thrown by a command or query to say no. The command changes nothing, and its caller gets a `Refusal` with the same code
- * and data.
+ * Thrown by a command or query to refuse a call. The command changes nothing, and its caller gets a `Refusal` with the
+ * same code and data.
  */
 export class Refusal<Code extends string = string, Data = unknown> extends Error {
   /** Always `Refusal`. */
@@ -18,7 +21,7 @@ export class Refusal<Code extends string = string, Data = unknown> extends Error
   readonly data: Data;
 
   /**
-   * @param data - Anything that a state may hold.
+   * @param data - Details for the caller: any plain data that a state may hold.
    * @throws A TypeError if `code` is no string.
    * @example
    * if (state.seats.has(seat)) throw new Refusal('TAKEN', { seat });
@@ -31,7 +34,8 @@ export class Refusal<Code extends string = string, Data = unknown> extends Error
   }
 }
 Object.defineProperty(Refusal.prototype, BRAND, { value: true });
-// So `instanceof` in an application's bundle also knows the refusals of its node, which runs from the installed package.
+// Make `instanceof Refusal` test the brand. An application may bundle its own copy of this class, while its node throws
+// the copy in the installed package.
 Object.defineProperty(Refusal, Symbol.hasInstance, {
   value(this: typeof Refusal, value: object) {
     return this === Refusal ? isRefusal(value) : Object.prototype.isPrototypeOf.call(this.prototype, value);

@@ -1,13 +1,17 @@
-/** What a typed state machine tells of the states that it keeps from before its migrations, and of going back to one. */
+/**
+ * The types that describe rollbacks of migrations. A typed state machine keeps its state from before a migration, and
+ * records the calls that follow. In a rollback, the old code takes that state and replays those calls.
+ */
 import { encodeValue } from '../values/index.ts';
 import { TYPED_QUERY } from './calls.ts';
 
 /**
  * What a rollback does with commands and timers that have taken effect since the migration.
- * - `replayed`: the old code runs them again, and comes to the same result, events and timers.
- * - `differs`: it runs them again, and comes to something else. Only the state follows it.
- * - `lost`: it cannot run them, so the state loses their changes.
- * - `stranded`: pending timers that it cannot run. They stay, and fail when they are due.
+ * - `replayed`: the old code runs the call again, with the same result, events and timers.
+ * - `differs`: the old code runs the call again, but its input, result, events or timers differ. The state gets the old
+ *   code's changes. The results, events and timers of the first run stay as they were.
+ * - `lost`: the old code cannot run the call, so its changes to the state are lost.
+ * - `stranded`: a pending timer that the old code cannot run. The timer stays, and fails when it is due.
  */
 export type RollbackFate = 'replayed' | 'differs' | 'lost' | 'stranded';
 
@@ -17,7 +21,7 @@ export interface RollbackGroup {
   readonly name: string;
   /** What the rollback does to these calls. */
   readonly fate: RollbackFate;
-  /** In words; empty for `replayed`. */
+  /** The reason for this fate, for people to read; empty for `replayed`. */
   readonly why: string;
   /** How many calls there are. */
   readonly count: number;
@@ -25,9 +29,9 @@ export interface RollbackGroup {
 
 /** One call that is `lost` or `differs`. */
 export interface RollbackCall<Input = unknown> extends Omit<RollbackGroup, 'count'> {
-  /** Of its log entry. */
+  /** The index of the call's log entry. */
   readonly index: number;
-  /** Its idempotency key; empty if it had none. */
+  /** The call's idempotency key; empty if it had none. */
   readonly key: string;
   /** What the command or timer was called with. */
   readonly input: Input;
@@ -35,32 +39,35 @@ export interface RollbackCall<Input = unknown> extends Omit<RollbackGroup, 'coun
 
 /** What a rollback would do, or has done. */
 export interface RollbackReport<Input = unknown> {
-  /** The version of the state before it. */
+  /** The version of the state before the rollback. */
   readonly from: number;
-  /** The version after it. */
+  /** The version of the state after the rollback. */
   readonly to: number;
-  /** Counts every call. */
+  /** The number of calls for each name, fate and reason. Unlike `calls`, this list is complete. */
   readonly groups: readonly RollbackGroup[];
-  /** The recorded calls that are lost, then those that differ, each in log order, as far as 1.5 MiB hold them. */
+  /** The recorded calls that are lost, then those that differ, each in log order. The list is cut off at 1.5 MiB. */
   readonly calls: readonly RollbackCall<Input>[];
 }
 
+/** Describes one state that is kept from before a migration. */
 export interface KeptStateStats {
   readonly version: number;
   /** The code that last ran on this state; null outside a cluster. */
   readonly code: { readonly file: string; readonly hash: string } | null;
-  /** By the log's clock; null until an entry has told the time. */
+  /** When the state will be dropped, by the log's clock. Null until the first `expire` command after the migration. */
   readonly untilMillis: number | null;
+  /** The size of the kept state and its recorded calls. */
   readonly bytes: number;
-  /** Calls from this migration to the next. */
+  /** How many calls were recorded between this migration and the next. */
   readonly recorded: number;
+  /** How many further calls were only counted, because `rollback.maxCalls` was reached. A rollback loses these. */
   readonly unrecorded: number;
 }
 
 export interface RollbackStats {
-  /** The oldest first. */
+  /** The kept states, oldest first. */
   readonly kept: readonly KeptStateStats[];
-  /** When the command `expire` has something to do; null if never. */
+  /** When the leader should next propose the command `expire`, by the log's clock; null if there is no need. */
   readonly nextMillis: number | null;
 }
 
@@ -68,11 +75,11 @@ export interface RollbackStats {
 export interface RollbackAnswer<Input = Uint8Array> {
   readonly version: number;
   readonly kept: readonly KeptStateStats[];
-  /** The rollback that has led to this version. Its inputs travel in the value format. */
+  /** The report of the rollback that led to this version, or null. The inputs of its calls are sent encoded. */
   readonly last: RollbackReport<Input> | null;
 }
 
-/** The value of the query `approvedPlan`: the part of a plan that a rollback must keep to. */
+/** The content of the query `approvedPlan`: the losses that the operator accepted. A rollback must cause no others. */
 export type ApprovedPlan = Omit<RollbackReport, 'calls'>;
 
 export const encodeApprovedPlan = ({ from, to, groups }: ApprovedPlan): Uint8Array =>

@@ -1,15 +1,22 @@
-/** Binary format of watched queries. The worker answers them; the state machine sees only the query inside. */
+/**
+ * The binary format of watched queries, which are long polls. A request wraps an ordinary query, and names the hash of
+ * the answer that the client already has. The worker replies when the answer has another hash, or when the wait ends.
+ * The state machine sees only the wrapped query.
+ */
 import * as codec from '../../../wire/codec.ts';
 import { TYPED_QUERY } from './calls.ts';
 
 const { custom, rest, struct, tagged, u32 } = codec;
 
-/** SHA-256. A hash, unlike a counter, means the same on every worker, and after a restart or a deploy. */
+/** Answers are identified by SHA-256. Unlike a counter, a hash is valid on every worker and after a restart or deploy. */
 const HASH_BYTES = 32;
-/** For a caller that has no answer yet. Hashes are handled as Latin-1 text, which compares and serves as a key. */
+/** The hash that a client sends while it has no answer. Hashes are Latin-1 strings, so they can be keys of a Map. */
 export const NO_HASH = '\0'.repeat(HASH_BYTES);
 
-/** In place of a query. Its answer changes whenever the worker has applied commands, and differs between workers. */
+/**
+ * A pseudo-query for waiting on any change of the state. Its answer changes whenever the worker has applied commands,
+ * and differs between workers.
+ */
 export const ANY_CHANGE = new Uint8Array(0);
 
 export const asKey = (bytes: Uint8Array): string =>
@@ -20,10 +27,10 @@ const HASH = custom(
   (writer, hash) => writer.raw(Buffer.from(hash, 'latin1')),
 );
 
-/** `waitMillis`: for how long the worker may wait for another answer than the one with `knownHash`. */
+/** A watch request. The worker waits up to `waitMillis` for an answer whose hash is not `knownHash`. */
 export const WATCH_REQUEST = tagged(TYPED_QUERY.watch, struct({ waitMillis: u32, knownHash: HASH, query: rest }));
 export type WatchRequest = codec.ValueOf<typeof WATCH_REQUEST>;
 
-/** The present answer and its hash. `answer` is empty if the caller has it. */
+/** The current answer and its hash. `answer` is empty if the hash equals the request's `knownHash`. */
 export const WATCH_REPLY = struct({ hash: HASH, answer: rest });
 export type WatchReply = codec.ValueOf<typeof WATCH_REPLY>;

@@ -1,20 +1,23 @@
 /**
- * Freezes the built-in objects of a machine's thread. `state.accounts[name]` is one of them if the name is "constructor", and what
- * a command wrote there would be in no snapshot.
+ * Freezes the built-in objects (`Object`, `Array.prototype` and so on) in the thread of a typed state machine.
+ *
+ * A command can reach a built-in object by accident: `state.accounts[name]` is the function `Object` if the name is
+ * "constructor". Data written there would be in no snapshot, so workers would come to differ. With frozen built-ins the
+ * write throws. Some properties stay writable, because freezing them would slow V8 down or break common libraries.
  */
 import { runInNewContext } from 'node:vm';
 import { POLYFILLED } from './temporal.ts';
 
 type Key = string | symbol;
 
-/** Libraries keep registries in the first, and Node.js keeps state in the second. */
+/** Globals that are not frozen. Libraries keep registries on `globalThis`, and Node.js keeps state in `console`. */
 const OPEN_GLOBALS = ['globalThis', 'console'];
-/** What is commonly given to an object by assignment, although it inherits one. */
+/** Inherited properties that code commonly overrides on its own objects by assignment, as in `this.name = 'MyError'`. */
 const OFTEN_OVERRIDDEN: readonly Key[] = ['name', 'message', 'toString', 'toLocaleString', 'toJSON', 'valueOf', 'bind'];
 
 const TypedArray: new () => object = Object.getPrototypeOf(Uint8Array);
 const ITERATOR: object = Object.getPrototypeOf(Object.getPrototypeOf([].values()));
-/** Libraries make their own kinds of these by assigning methods. */
+/** Libraries derive their own types from these prototypes, and override the inherited methods by assignment. */
 const EXTENDED: readonly object[] = [Date.prototype, Map.prototype, Set.prototype];
 
 let isDone = false;
@@ -23,7 +26,7 @@ export function freezeBuiltIns(): void {
   if (isDone) return;
   isDone = true;
   for (const object of builtIns()) {
-    // After any change of it, V8 takes seven times as long for `replace`. No value of a state leads to it.
+    // After any change to `RegExp.prototype`, `replace` takes seven times as long. No value in a state leads to it.
     if (object === RegExp.prototype) continue;
     freeze(object);
     // V8 keeps a changed prototype as a slow hash table, until an object that inherits from it is made and used.
@@ -31,7 +34,7 @@ export function freezeBuiltIns(): void {
   }
 }
 
-/** All that can be reached from the globals of the language, from its syntax, and from a Buffer. */
+/** Returns every object that can be reached from the language's globals, from its iterators and functions, or from `Buffer`. */
 function builtIns(): Set<object> {
   const names: string[] = runInNewContext('Object.getOwnPropertyNames(globalThis)');
   const globals = names.filter((name) => !OPEN_GLOBALS.includes(name)).map((name) => Reflect.get(globalThis, name));
@@ -65,20 +68,22 @@ function freeze(object: object): void {
   } else Object.seal(object);
 }
 
-/** The properties that stay writable; null if `Object.freeze` will do. */
+/** Returns the properties of `object` that must stay writable, or null if `Object.freeze` can be used on it. */
 function openKeysOf(object: object): readonly Key[] | null {
-  // After `Object.freeze` of any prototype of arrays or bytes, V8 takes ten times as long to store an item.
+  // `Object.freeze` on any prototype of arrays or typed arrays makes storing an item ten times slower in V8. So these
+  // prototypes are sealed, and their properties are made read-only one by one.
   if (object === Object.prototype) return [];
   // Redefining these turns off V8's fast `map`, `slice` and spread.
   if (object === Array.prototype) return ['constructor', Symbol.iterator];
   if (object === TypedArray.prototype || object instanceof TypedArray) return ['constructor'];
-  // Generators and subclasses that were compiled for ES5 assign these. As accessors they would cost V8's fast iteration.
+  // Generators and subclasses that were compiled to ES5 assign these two properties. `allowOverriding` is no option,
+  // because accessors here would turn off V8's fast iteration.
   if ([ITERATOR, Function.prototype, ...EXTENDED].includes(object)) return ['constructor', Symbol.iterator];
   if (object === Intl) return [];
   if (object === Error) return ['stackTraceLimit', 'prepareStackTrace'];
   // @js-temporal/polyfill wraps these when it is merely imported.
   if (object === Reflect.get(Intl, 'DurationFormat')?.prototype) return ['format', 'formatToParts'];
-  // Classes in the old style assign their own, and Node.js recognizes an error only if this is no getter.
+  // ES5-style error classes assign `constructor`, and Node.js recognizes an error only if that property is no accessor.
   return object === Error.prototype || object instanceof Error ? ['constructor'] : null;
 }
 
@@ -87,7 +92,11 @@ function isOverridden(object: object, key: Key): boolean {
   return EXTENDED.includes(object) && typeof key === 'string' && key !== 'constructor';
 }
 
-/** An inherited read-only property would also forbid `this.name = 'MyError'`. A setter can tell the two cases apart. */
+/**
+ * Makes a property read-only on `object`, but still assignable on objects that inherit from it. A plain read-only
+ * property would also forbid `this.name = 'MyError'`. The setter defines the property on the receiver, which throws
+ * only if the receiver is the frozen built-in.
+ */
 function allowOverriding(object: object, key: Key): void {
   const inherited: unknown = Reflect.get(object, key);
   Object.defineProperty(object, key, {
@@ -98,6 +107,6 @@ function allowOverriding(object: object, key: Key): void {
   });
 }
 
-/** Whether V8 has refused to change a frozen object. Its message does not say why the object is frozen. */
+/** Whether `error` is V8's refusal to change a frozen object. Callers add a hint, because V8's message gives no reason. */
 export const isChangeOfFrozen = (error: unknown): error is TypeError =>
   error instanceof TypeError && /not extensible|read only property|Cannot redefine/.test(error.message);

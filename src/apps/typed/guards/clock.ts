@@ -1,4 +1,15 @@
-/** Gives a command the clock and randomness of its log entry, and keeps those of the host out of all else that a machine does. */
+/**
+ * Guards the clock and randomness in the thread of a typed state machine, so that all workers compute the same state.
+ * What `Date.now()`, `new Date()` and `Math.random()` do depends on which code is running (see scope.ts):
+ *
+ * - A command gets the time and the seeded random numbers of its log entry.
+ * - A query, a migration or the initial state has no log entry. The user's own calls are refused. Libraries get made-up
+ *   values, and the result must not depend on them; see `withoutClockOrRandomness`.
+ * - While the machine's module loads, the user's calls are refused, and libraries get fixed values.
+ * - Outside the machine, the functions work as usual.
+ *
+ * Sources that cannot be made repeatable, such as `crypto.randomUUID()` and `performance.now()`, throw in a machine.
+ */
 import crypto from 'node:crypto';
 import os from 'node:os';
 import { Entry } from '../../../node/machine/entry.ts';
@@ -32,27 +43,29 @@ const CRYPTO = [
 const NO_ENTRY = 'only a command has the clock and randomness of the log, so pass the value in or keep it in the state';
 const USE_NOW = 'use context.now in a command';
 
-/** Before and after the dates of most programs. They differ in every field, and one lies in summer time. */
+/** Two made-up times, before and after the dates of most programs. They differ in every field, and one is in summer. */
 const DISTANT_TIMES = [0, Date.UTC(2200, 6, 20, 13, 31, 41, 501)];
-/** A stack trace costs more than the parsing that has asked for the time. */
+/** Only this many reads of the clock get a stack trace, because a trace costs more than parsing a date does. */
 const MAX_TRACED_READS = 8;
 
-/** Its multiples, modulo 1, spread evenly. */
+/** Generates the made-up random numbers: the multiples of this number, modulo 1, are spread evenly. */
 const GOLDEN_RATIO = 0.618_033_988_749_895;
 
 /** The clock and randomness that libraries get within `withoutClockOrRandomness`. */
 interface MadeUpClock {
+  /** The time that this run sees, in milliseconds since 1970; 'present' stands for the host's real clock. */
   millis: number | 'present';
+  /** How many times the clock or randomness was used. */
   reads: number;
   /** How many random numbers this run has drawn. */
   draws: number;
-  /** The message of each says what was called. */
+  /** The stack traces of the first uses. The message of each error names the function that was called. */
   readonly traces: Error[];
 }
 
 let madeUp: MadeUpClock | null = null;
 let hostNow = Date.now;
-/** Libraries seed themselves while they load. They get the same seeds on every worker. */
+/** Supplies time and randomness to libraries that seed themselves while they load, so all workers get the same seeds. */
 let loadingEntry = new Entry(0, 0, 0);
 
 export function resetLoadingEntry(): void {
@@ -60,9 +73,12 @@ export function resetLoadingEntry(): void {
 }
 
 /**
- * Runs `work`, which has no log entry and must be repeatable. Date libraries read the clock even to parse a complete date, and
- * some draw a seed. If one does, `work` runs again with other times and numbers, and is refused unless all results are the same.
- * `isLogged`: all workers must come to the same verdict, so the present is not among the times.
+ * Runs `work`, which has no log entry, and throws if its result depends on the clock or on randomness.
+ *
+ * Libraries cannot simply be denied both: date libraries read the clock even to parse a complete date, and some draw a
+ * seed. So if a library uses either, `work` runs again with other times and numbers, and `isSame` compares the results.
+ * `what` names the work in error messages. `isLogged` means that the result becomes replicated state. All workers must
+ * then reach the same verdict, so the host's real time is not among the times that are tried.
  */
 export function withoutClockOrRandomness<Result>(
   what: string,
@@ -92,13 +108,14 @@ export function withoutClockOrRandomness<Result>(
 const describeRead = (trace: Error): string =>
   `${trace.message}${callerIn(trace) === 'library' ? ' in a library' : ''} (${placeOf(trace)})`;
 
-/** Notes a use of clock or randomness where there is no entry, or refuses it. */
+/** Records a use of the clock or randomness outside a command, and returns the made-up clock. Throws if it is not allowed. */
 function readMadeUp(what: string): MadeUpClock {
   if (madeUp === null) return refuse(what, NO_ENTRY);
   if (madeUp.reads < MAX_TRACED_READS) {
     const trace = tracedError(what);
     madeUp.traces.push(trace);
-    // date-fns has its users write `parse(text, format, new Date())`. With the present among the times, no answer can be wrong.
+    // Users of date-fns must write `parse(text, format, new Date())`, so a query may call `new Date()` itself. This is
+    // safe, because the answer is returned only if it is the same at the real time and at both distant times.
     const mayBeParsing = what === 'new Date()' && madeUp.millis === 'present';
     if (!mayBeParsing && callerIn(trace) === 'user') refuse(what, NO_ENTRY);
   }
@@ -106,7 +123,10 @@ function readMadeUp(what: string): MadeUpClock {
   return madeUp;
 }
 
-/** The first number is the lowest there is in one run, and the highest in another, so that any choice which it makes will show. */
+/**
+ * Returns a made-up random number. The first number is 0 in one run and almost 1 in another, so a result that depends
+ * on it will differ between the runs.
+ */
 function madeUpRandom(): number {
   const clock = readMadeUp('Math.random()');
   const number = (clock.draws++ * GOLDEN_RATIO) % 1;
@@ -121,7 +141,10 @@ function now(what: string): number {
   return millis === 'present' ? hostNow() : millis;
 }
 
-/** Null for Node.js and this package, which go on working while a module is loaded. */
+/**
+ * Returns the entry that supplies time and randomness while the machine's module loads. Throws if the caller is the
+ * user's code. Returns null if the caller is Node.js or this package, which keep running and need the real clock.
+ */
 function entryWhileLoading(what: string): Entry | null {
   const caller = callerIn(tracedError());
   if (caller === 'user') refuse(what, NO_ENTRY);
@@ -190,7 +213,7 @@ export function guardRandomness(): void {
     const entry = scope === LOADING ? entryWhileLoading('Math.random()') : scope;
     return typeof entry === 'string' ? madeUpRandom() : (entry?.random() ?? original());
   });
-  // What a command does not overwrite would be whatever the memory of this host held.
+  // Zero unsafe buffers. Bytes that a command does not overwrite would otherwise come from this host's memory.
   for (const name of ['allocUnsafe', 'allocUnsafeSlow'])
     replace(Buffer, name, (self, given, original) => (original.apply(self, given) as Buffer).fill(0));
   const remedy = 'pass ids and secrets in as input, or use context.random() in a command';

@@ -1,4 +1,7 @@
-/** The parts of a state are proxies. This teaches them to the functions of the host that would take them for something else. */
+/**
+ * Makes built-in functions treat drafts as the plain data that they stand for. A draft is a proxy, so functions such as
+ * `structuredClone`, `assert.deepEqual` and `util.types.isMap` would otherwise throw or give wrong answers for it.
+ */
 import assert from 'node:assert';
 import util from 'node:util';
 import v8 from 'node:v8';
@@ -6,7 +9,7 @@ import { draftOf, nativeCopy } from '../values/index.ts';
 import { replace } from './scope.ts';
 
 const COMPARISONS = ['deepEqual', 'notDeepEqual', 'deepStrictEqual', 'notDeepStrictEqual', 'partialDeepStrictEqual'];
-/** The methods of newer versions of Node.js that only read a Set. */
+/** Methods of Set in newer versions of Node.js. They only read the Set, so they can run on a copy. */
 const SET_ALGEBRA = [
   'union',
   'intersection',
@@ -18,6 +21,7 @@ const SET_ALGEBRA = [
 ];
 
 export function disguiseDrafts(): void {
+  // Wraps a function so that its first `count` arguments are replaced by copies without drafts.
   const onCopies = (owner: object, name: string, count: number): void =>
     replace(owner, name, (self, given, original) =>
       original.apply(self, [...nativeCopy(given.slice(0, count)), ...given.slice(count)]),
@@ -30,13 +34,13 @@ export function disguiseDrafts(): void {
   replace(util.types, 'isMap', (_, [value], original) => original(value) || draftOf(value)?.node.kind === 'map');
   replace(util.types, 'isSet', (_, [value], original) => original(value) || draftOf(value)?.node.kind === 'set');
 
-  // On the prototype, because libraries copy a Set with `Set.prototype.difference.call`.
+  // These are replaced on the prototype, because libraries copy a Set with `Set.prototype.difference.call`.
   for (const name of SET_ALGEBRA)
     replace(Set.prototype, name, (self, given, original) =>
       original.apply(draftOf(self) ? nativeCopy(self) : self, given),
     );
 
-  // A proxy can only be frozen together with its target, and drafts share theirs.
+  // Freezing a proxy freezes its target, and all drafts share a few targets. So a draft only records that it is frozen.
   replace(Object, 'freeze', (_, [value], original) => {
     const draft = draftOf(value);
     if (draft === undefined) return original(value);

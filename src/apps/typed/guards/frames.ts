@@ -1,4 +1,7 @@
-/** Reads stack traces, to tell who has called and to name the user's line. */
+/**
+ * Parses stack traces for the determinism guards, which replace functions such as `Date.now` in a state machine. A
+ * guard needs to know whether the user's code or a library has called it, and which line to name in its error.
+ */
 import { fileURLToPath } from 'node:url';
 
 interface Frame {
@@ -9,7 +12,7 @@ interface Frame {
 
 const FRAME = /^ {4}at (?:.*? \()?(?:file:\/\/)?(\/.*\/)([^/]+:\d+):\d+\)?$/gm;
 
-/** The frames that are neither of Node.js nor of this package, the innermost first. */
+/** Returns the frames of the user's files and of libraries, innermost first. Node.js and this package are left out. */
 function framesOf({ stack }: Pick<Error, 'stack'>): Frame[] {
   const own = new URL('../../../', import.meta.url);
   // With source maps, frames name the sources in place of the compiled files.
@@ -22,13 +25,13 @@ function framesOf({ stack }: Pick<Error, 'stack'>): Frame[] {
     .map(([, directory = '', place = '']) => ({ place, isLibrary: directory.includes('/node_modules/') }));
 }
 
-/** The innermost line of the user's own files, or else of a library. */
+/** Returns `file:line` of the innermost frame in the user's files, or of the innermost library frame if there is none. */
 export function placeOf(error: Error): string | undefined {
   const frames = framesOf(error);
   return (frames.find(({ isLibrary }) => !isLibrary) ?? frames[0])?.place;
 }
 
-/** Who has called the guard that made `error`. The host is Node.js or this package. */
+/** Classifies the direct caller of the guard that created `error`. 'host' means Node.js or this package. */
 export function callerIn(error: Error): 'user' | 'library' | 'host' {
   const lines = String(error.stack).split('\n').slice(1);
   const line = lines.find((one) => !one.includes('/apps/typed/guards/') && !one.endsWith('(<anonymous>)'));
@@ -36,14 +39,17 @@ export function callerIn(error: Error): 'user' | 'library' | 'host' {
   return caller === undefined ? 'host' : caller.isLibrary ? 'library' : 'user';
 }
 
-/** The functions by which a bundle runs the top level of a module, and those of Node.js that do so. */
+/** Matches the frame of a function that loads a module: a helper of the bundler, or the module loader of Node.js. */
 const IMPORT = /^ {4}at (?:__require|__init|.*node:internal\/modules\/)/m;
 
-/** Whether a call in the user's files has led to `error`, also through libraries. An import is no such call. */
+/**
+ * Whether a call in the user's files led to `error`, directly or through libraries. Frames beyond an import are ignored,
+ * so what a library does while it loads is not blamed on the file that imports it.
+ */
 export const isCausedByUser = (error: Error): boolean =>
   framesOf({ stack: String(error.stack).split(IMPORT, 1).join() }).some(({ isLibrary }) => !isLibrary);
 
-/** V8's ten frames often end within a library, before the line that has called it. */
+/** The depth of stack traces. V8's default of ten frames often ends inside a library, before the user's line. */
 export const MAX_FRAMES = 40;
 
 export function tracedError(message?: string): Error {

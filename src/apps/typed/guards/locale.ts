@@ -1,19 +1,24 @@
-/** Hosts may have different locales, so inside a machine the default is en-US. */
+/**
+ * Makes en-US the default locale inside a typed state machine. Workers may run on hosts with different locales, and
+ * functions such as `localeCompare` must give the same result on all of them.
+ */
 import { replace, replaceConstructor } from './scope.ts';
 import { temporalPrototypes } from './temporal.ts';
 
 const DEFAULT = 'en-US';
 
+/** A class of `Intl`, such as `Intl.Collator`. */
 interface Service {
   supportedLocalesOf(locales: string): string[];
 }
 
 /**
- * Returns what makes the locale explicit among the arguments of a call. The host's would stand in not only for a missing one, but
- * also for one that `service` does not know, such as the common 'default'.
+ * Returns a function that rewrites the arguments of a call, so that the argument at `position` is a supported locale.
+ * JavaScript falls back to the host's locale if the argument is missing, and also if `service` does not know it, as with
+ * the common 'default'. In both cases en-US is passed.
  */
 function withLocale(service: Service, position = 0): (given: unknown[]) => unknown[] {
-  // A sort asks for the same one in each comparison.
+  // Cache the last lookup, because a sort asks for the same locale in every comparison.
   let last = { wanted: DEFAULT, found: DEFAULT };
   return (given) => {
     const wanted = given[position] === undefined ? DEFAULT : (given[position] as string);

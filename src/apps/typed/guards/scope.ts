@@ -1,12 +1,21 @@
-/** Knows which part of a machine runs, and lets a guard stand in for a function of the host meanwhile. */
+/**
+ * The basis of the determinism guards. A guard replaces a global function, such as `Date.now`, whose result would differ
+ * between workers. This file tracks the scope, which says what part of the user's state machine is running. It also has
+ * the helpers that install guards. A guard acts only inside a scope; outside, the original function runs.
+ *
+ * The other files of this folder guard the clock and randomness, the time zone and the locale, and freeze the built-in
+ * objects. runtime/determinism.ts installs them all. In this folder, a refusal is the error that a guard throws. It is
+ * not the `Refusal` that a handler throws.
+ */
 import type { EntryContext } from '../../../node/machine/contract.ts';
 import { callerIn, placeOf, tracedError } from './frames.ts';
 
-/** The entry that is applied, or else the name of what runs without one, such as "a query". */
+/** For a command, the log entry that is being applied. For other code, a name for error messages, such as "a query". */
 type Scope = EntryContext | string;
 
 export type Method = (this: unknown, ...parameters: unknown[]) => unknown;
 
+/** The scope while the machine's module is being loaded. */
 export const LOADING = 'the top level of a module';
 
 let scope: Scope | null = null;
@@ -25,6 +34,7 @@ export async function withinLoading<Result>(load: () => Promise<Result>): Promis
   }
 }
 
+/** Runs `work` in the scope `next`, and then restores the previous scope. */
 export function within<Result>(next: Scope, work: () => Result): Result {
   const before = scope;
   scope = next;
@@ -35,16 +45,17 @@ export function within<Result>(next: Scope, work: () => Result): Result {
   }
 }
 
-/** Grows with each refusal, also if the machine catches it. */
+/** Returns how many calls the guards have refused so far, including those whose error the machine's code caught. */
 export const refusalCount = (): number => refusals;
 
-/** The last refusal, if there was one since `refusalCount` has returned `count`. */
+/** Returns the last refusal, if there was one after `refusalCount` returned `count`. Otherwise returns null. */
 export const refusalSince = (count: number): Error | null => (refusals > count ? lastRefusal : null);
 
+/** Throws the error that says that `what` is not available in the current scope. */
 export function refuse(what: string, remedy: string): never {
   const where = typeof scope === 'string' ? scope : 'a command';
   const error = tracedError(`${what} would differ between workers, and is not available in ${where}; ${remedy}`);
-  // Nothing catches an error at the top level that could add the place.
+  // Elsewhere the runtime catches the error and adds file and line. While a module loads, they must be added here.
   if (scope === LOADING) error.message += ` (${placeOf(error)})`;
   refusals++;
   lastRefusal = error;
@@ -53,7 +64,10 @@ export function refuse(what: string, remedy: string): never {
 
 const isDirect = (trace: Error): boolean => callerIn(trace) === 'user';
 
-/** Libraries draw ids and start stopwatches while they load, so there a call is refused only if it `isByUser`. */
+/**
+ * Makes the methods `names` of `owner` throw inside a machine. Libraries generate ids and start stopwatches while they
+ * load, so during loading a call is refused only if `isByUser` attributes its stack trace to the user's code.
+ */
 export function forbid(
   owner: object,
   ownerName: string,
@@ -69,6 +83,7 @@ export function forbid(
     );
 }
 
+/** Like `forbid`, for a getter. */
 export function forbidGetter(owner: object, ownerName: string, name: string, remedy: string): void {
   const original = Object.getOwnPropertyDescriptor(owner, name)?.get;
   if (original === undefined) return;
@@ -80,7 +95,7 @@ export function forbidGetter(owner: object, ownerName: string, name: string, rem
   });
 }
 
-/** Lets `inside` stand in for a method within a machine. Does nothing if this version of Node.js has no such method. */
+/** Replaces a method, so that `inside` runs in its place within a machine. Does nothing if the method does not exist. */
 export function replace(
   owner: object,
   name: string,
@@ -95,7 +110,7 @@ export function replace(
   Object.defineProperty(owner, name, { value: guarded, writable: true, configurable: true });
 }
 
-/** Lets a class get other arguments within a machine, whether it is called with `new` or without. */
+/** Wraps a class, so that within a machine its arguments pass through `convert`, in calls with or without `new`. */
 export function replaceConstructor(owner: object, name: string, convert: (given: unknown[]) => unknown[]): void {
   const guarded = new Proxy(Reflect.get(owner, name), {
     construct: (target, given, made) => Reflect.construct(target, scope === null ? given : convert(given), made),

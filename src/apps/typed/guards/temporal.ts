@@ -1,6 +1,9 @@
-/** Node's own `Temporal`, which only some versions and builds have, and the polyfills that install theirs. */
+/**
+ * Helps the determinism guards with the `Temporal` date API. Only some versions and builds of Node.js have it natively.
+ * A state machine may also bundle a polyfill, which installs itself on global objects.
+ */
 
-/** What the guards use of it. */
+/** The part of the native `Temporal` that the guards use. */
 interface NativeTemporal {
   readonly Now: object;
   readonly Instant: {
@@ -12,13 +15,14 @@ export type Zoned = Record<'toInstant' | 'toPlainDateTime' | 'toPlainDate' | 'to
 
 export const nativeTemporal = (): NativeTemporal | undefined => Reflect.get(globalThis, 'Temporal');
 
+/** Returns the prototypes of the native `Temporal` classes whose names match. Empty if Node.js has no `Temporal`. */
 export function temporalPrototypes(ofClasses: RegExp): object[] {
   const temporal = nativeTemporal() ?? {};
   const names = Object.getOwnPropertyNames(temporal).filter((name) => ofClasses.test(name));
   return names.flatMap((name) => Reflect.get(temporal, name).prototype ?? []);
 }
 
-/** Where a polyfill installs itself. These properties are not frozen. */
+/** The properties in which a polyfill installs itself, by their owner. They stay writable when built-ins are frozen. */
 export const POLYFILLED = new Map<object, string>([
   [globalThis, 'Temporal'],
   [Intl, 'DateTimeFormat'],
@@ -28,14 +32,14 @@ export const POLYFILLED = new Map<object, string>([
 let originals: (readonly [owner: object, key: string, value: unknown])[] | undefined;
 
 /**
- * Puts back what was there at the first call. Otherwise deployed code would find the polyfill of the code before it, which a worker
- * that starts later does not.
+ * Resets the `POLYFILLED` properties to the values that they had at the first call. Otherwise newly deployed code would
+ * see the polyfill of the previous code on a running worker, but not on a worker that starts later.
  */
 export function removePolyfill(): void {
   originals ??= Array.from(POLYFILLED, ([owner, key]) => [owner, key, Reflect.get(owner, key)]);
   for (const [owner, key, value] of originals) {
     if (owner === globalThis && value === undefined) Reflect.deleteProperty(owner, key);
-    // Even if undefined, since nothing can be added to a frozen object.
+    // The property is defined even if its value is undefined, because it cannot be added once its owner is frozen.
     else Object.defineProperty(owner, key, { value, writable: true, configurable: true });
   }
 }

@@ -1,10 +1,13 @@
-/** Hosts may be in different time zones, so inside a machine local time is UTC. */
+/**
+ * Makes UTC the local time zone inside a typed state machine. Workers may run on hosts in different time zones, and
+ * methods such as `getHours` and `Date.parse` must give the same result on all of them.
+ */
 import { types } from 'node:util';
 import { type Method, replace, replaceConstructor } from './scope.ts';
 import { temporalPrototypes } from './temporal.ts';
 
 const DATE_FIELDS = ['FullYear', 'Month', 'Date', 'Day', 'Hours', 'Minutes', 'Seconds', 'Milliseconds'];
-/** What `toUTCString` gives, and how the local texts are made of its parts. */
+/** Splits the result of `toUTCString` into parts. `DATE_TEXTS` rearranges them into the formats of the local methods. */
 const UTC_TEXT = /^(\w+), (\d+) (\w+) (\S+) (\S+) GMT$/;
 const DATE_TEXTS = {
   toString: '$1 $3 $2 $4 $5 GMT+0000 (Coordinated Universal Time)',
@@ -13,13 +16,17 @@ const DATE_TEXTS = {
 };
 const ISO_DATE = /^(\d{4}|[+-]\d{6})(-\d\d){0,2}$/;
 const ISO_TIME = /^(?:\d{4}|[+-]\d{6})(?:-\d\d){0,2}T[\d:.]+(Z|[+-][\d:]+)?$/i;
-/** In any other text: the name of a zone, an offset after that name, and an offset after the time. */
+/** For a date that is not in ISO format: matches the name of a zone, and an optional offset after that name. */
 const ZONE_NAME = /(?<![a-z])(Z|GMT|UTC?|[ECMP][SD]T)(?![a-z])\s*([+-]\d+(?::\d+)?)?/i;
+/** For a date that is not in ISO format: matches an offset after the time of day. */
 const OFFSET = /:\d[^+-]{0,64}([+-]\d+(?::\d+)?)/;
 
 const { parse, UTC } = Date;
 
-/** V8 is always told a zone at the end, where it wins. So a text that is misclassified here still means the same on all hosts. */
+/**
+ * Like `Date.parse`, but reads a text without a zone as UTC. The text that V8 gets always ends with a zone, and V8 uses
+ * the last zone that it finds. So even a text that the patterns here misjudge means the same on all hosts.
+ */
 function parseInUtc(given: string): number {
   const [text = ''] = given.split('\0', 1); // V8 reads no further.
   const iso = ISO_TIME.exec(text);
@@ -31,7 +38,7 @@ function parseInUtc(given: string): number {
   return parse(`${bare} ${name}${offset}`);
 }
 
-/** V8 skips what is in parentheses, even if they are never closed. */
+/** Replaces text in parentheses by spaces. V8's date parser skips such text, even if the parenthesis is never closed. */
 function withoutComments(text: string): string {
   let bare = '';
   let depth = 0;
@@ -43,21 +50,24 @@ function withoutComments(text: string): string {
   return bare;
 }
 
-/** What to give to `new Date` in place of these arguments. */
+/** Converts the arguments of `new Date(...)` into one argument that does not depend on the host's time zone. */
 export function timeInUtc(given: unknown[]): unknown {
   if (given.length > 1) return Reflect.apply(UTC, Date, given);
   const value = typeof given[0] === 'number' || types.isDate(given[0]) ? given[0] : primitiveOf(given[0]);
   return typeof value === 'string' ? parseInUtc(value) : value;
 }
 
-/** The language's own conversion, by which an array or an object of a library can turn out to be a text. */
+/** Converts a value to a primitive as `new Date(value)` does. An array or a library's object may become a date string. */
 function primitiveOf(value: unknown): unknown {
   if (Object(value) !== value) return value;
   const own: Method | undefined = Reflect.get(value as object, Symbol.toPrimitive);
   return own ? own.call(value, 'default') : Date.prototype[Symbol.toPrimitive].call(value, 'number');
 }
 
-/** The arguments of a function that formats a date. Options may be inherited, and `timeZone` may be there but undefined. */
+/**
+ * Adds `timeZone: 'UTC'` to the arguments of a function that formats a date, unless they name a zone. The new options
+ * inherit from the given ones, because a copy would lose inherited options.
+ */
 function inUtc([locale, options = {}]: unknown[]): unknown[] {
   if (options === null || Object(options).timeZone !== undefined) return [locale, options];
   return [locale, Object.create(Object(options), { timeZone: { value: 'UTC', enumerable: true } })];

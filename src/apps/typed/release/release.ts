@@ -2,8 +2,8 @@
  * Turns what an application or a test gives as its state machine into the code that workers run.
  *
  * Workers run a state machine in threads of their own, and a function cannot be sent to another thread. So they need the
- * module that the machine comes from. That may be given as a URL, as a module that was built beforehand, or as the value
- * that `defineMachine` has returned, which remembers its file. All three end in the same bundle, with the same checks.
+ * module that defines the machine. The application may give the module's URL, a built machine, or the value that
+ * `defineMachine` returned, which remembers its file. All three ways give the same bundle, with the same checks.
  */
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -15,6 +15,7 @@ import { bundleOfBuilt, isBuiltMachine } from '../../../node/machine/programs/bu
 import { wrongPlace } from '../../../node/machine/programs/own-module.ts';
 import { originOf, stampOf } from '../runtime/origin.ts';
 
+/** The code that workers run: the URL of the machine's module, and the bundle made from it. */
 export interface Release {
   readonly module: URL;
   readonly bundle: Bundle;
@@ -23,7 +24,8 @@ export interface Release {
 const BY_URL = "give the URL of its module, such as new URL('./machine.ts', import.meta.url)";
 
 /**
- * The settings are attached after bundling, so they need no bundler. Their schema runs later, wherever the code is loaded.
+ * Bundles `machine`, and attaches `settings` to the bundle. Attaching needs no bundler, so it also works for a built
+ * machine. The settings are checked against their schema later, when the code is loaded.
  * Rejects with BAD_OPTION, or with STATE_MACHINE_FAILED if a file of the module is missing or has an error.
  */
 export async function releaseOf(machine: unknown, settings?: unknown): Promise<Release> {
@@ -52,14 +54,15 @@ async function releaseOfDefinition(machine: object): Promise<Release> {
   const module = pathToFileURL(path);
   const bundle = await bundleModule(module);
   if (stampOf(path) !== stamp) refuse(`${path} has changed since this process loaded it; start the process again`);
-  // Workers take the machine that the module exports. Among several, that may not be the one that was given.
+  // Workers run the machine that the module exports. If the module defines several, that may not be `machine`.
   if (calls.size > 1) refuse(`${path} defines ${calls.size} state machines; give each a module of its own`);
   return { module, bundle };
 }
 
 /**
- * A built machine does not know where its sources were. Its native packages are looked for from the directory of the program,
- * or from the project around it if the program is a tool that lies in `node_modules`, as the server of Next.js does.
+ * Returns the directory from which the native packages of a built machine are resolved, since a built machine does not
+ * know where its sources were. This is the directory of the running program. If the program is a tool inside
+ * `node_modules`, such as the server of Next.js, it is the directory of the surrounding project.
  */
 function applicationDirectory(): string {
   const program = process.argv[1];

@@ -1,6 +1,12 @@
 /**
- * The states from before recent migrations, each with the runs that have followed it. They are part of the replicated state, so
- * they outlive whatever that does. In a snapshot, `HEAD` is followed by the pieces and then the runs of each state.
+ * Keeps what a typed state machine needs to roll back a migration.
+ *
+ * Before each migration, a snapshot of the user's state is kept here. Every command or timer that takes effect afterwards
+ * is recorded as a run (trace.ts). To roll back, the old code restores the kept state and replays the runs
+ * (runtime/roll-back-state.ts). Kept states expire after `rollback.keepMillis`, through a command that service.ts proposes.
+ *
+ * All of this is replicated state, so it survives restarts and failovers. In a snapshot of the machine, `HEAD` comes
+ * first. Then follow, for each kept state, the pieces of its own snapshot and its runs.
  */
 import { crc32 } from 'node:zlib';
 import type { Entry } from '../../../node/machine/entry.ts';
@@ -13,12 +19,12 @@ import { RUN, type Run, TEXT, Trace } from './trace.ts';
 
 const { ascii, bytes, list, nullable, struct, u8, u32, u64 } = codec;
 
-/** More than one, because the migration that is to fix a slip is written in a hurry. */
+/** Several states are kept, because a migration that fixes a faulty one is written in a hurry, and may be wrong too. */
 const MAX_STATES = 4;
 const BYTES_PER_RUN = 256;
-/** So that a small `maxCalls` leaves space for large inputs. */
+/** The smallest byte limit for the runs of one state, so that a small `maxCalls` still leaves space for large inputs. */
 const MIN_RUN_BYTES = 16 * 1024 * 1024;
-/** Whatever the old code's `keepMillis` is: the operator reads the report only after the rollback. */
+/** How long the report of a rollback is kept. `keepMillis` does not apply, because the operator needs time to read it. */
 const REPORT_MILLIS = 24 * 60 * 60 * 1000;
 
 const HEAD = struct({
@@ -39,7 +45,10 @@ const HEAD = struct({
 });
 
 interface Expiring {
-  /** A change of code has no clock, so this is null until the next command `expire`. */
+  /**
+   * When the keeping period began, by the log's clock. A code upgrade has no access to that clock, so this is null until
+   * the next `expire` command.
+   */
   sinceMillis: number | null;
 }
 
@@ -48,11 +57,11 @@ class KeptState implements Expiring {
   readonly fields: readonly string[];
   readonly code: KeptStateStats['code'];
   sinceMillis: number | null = null;
-  /** The snapshot of its store, which needs a fraction of the memory of the store. */
+  /** The state as the pieces of a snapshot, which need far less memory than a live `Store`. */
   readonly pieces: Uint8Array[] = [];
-  /** Up to the next migration. In Latin-1: a short string needs a fraction of the memory of a Uint8Array. */
+  /** The encoded runs until the next migration. They are Latin-1 strings, which need less memory than Uint8Arrays. */
   readonly runs: string[] = [];
-  /** How many runs of each name came after those. */
+  /** How many further runs were not recorded because of the limits, by the name of the command or timer. */
   readonly unrecorded = new Map<string, number>();
   pieceBytes = 0;
   runBytes = 0;
@@ -84,11 +93,11 @@ class KeptState implements Expiring {
 interface Versioned {
   readonly store: Store;
   readonly version: number;
-  /** The top-level fields that its code has declared. */
+  /** The top-level fields that `state()` had in the code of this version. */
   readonly fields: readonly string[];
 }
 
-/** A state from before a migration, and all that has followed it. */
+/** A state from before a migration, with all runs that have followed it. */
 export interface RollbackTarget extends Versioned {
   readonly runs: Iterable<Run>;
   readonly unrecorded: readonly (readonly [name: string, count: number])[];
@@ -96,9 +105,9 @@ export interface RollbackTarget extends Versioned {
 
 export class KeptStates {
   readonly #options: Required<RollbackBounds>;
-  /** The oldest first. */
+  /** The kept states, oldest first. */
   readonly #states: KeptState[] = [];
-  /** The report of the last rollback. Nothing else lists the lost calls, so it must outlive a failover. */
+  /** The encoded report of the last rollback. It is replicated, because it is the only list of the lost calls. */
   #last: (Expiring & { readonly report: Uint8Array }) | null = null;
 
   constructor(options: Required<RollbackBounds>) {
@@ -113,12 +122,12 @@ export class KeptStates {
     return this.#last && (decodeValue(this.#last.report) as RollbackReport<Uint8Array>);
   }
 
-  /** The rollback that has just been made, as on the copy on which old code is tried. */
+  /** The report of a rollback that has only just happened, with no `expire` since; otherwise null. Dry runs check it. */
   get fresh(): RollbackAnswer['last'] {
     return this.#last?.sinceMillis === null ? this.last : null;
   }
 
-  /** Called before the store is migrated. */
+  /** Keeps a snapshot of `store`, which is about to be migrated. `code` names the code that last ran on it. */
   keep({ version, fields, store }: Versioned, code: KeptStateStats['code']): void {
     this.#last = null;
     if (this.#options.keepMillis === 0) return;
@@ -127,12 +136,12 @@ export class KeptStates {
     if (this.#states.push(state) > MAX_STATES) this.#states.shift();
   }
 
-  /** Called before a run. Null unless it is to be recorded. */
+  /** Returns a trace for the run that is about to start, or null if runs are not being recorded. */
   trace(entry: Entry): Trace | null {
     return this.#isRecording ? new Trace(entry) : null;
   }
 
-  /** Called after a run that has taken effect. */
+  /** Records a run that has taken effect. If it has no trace, the run is only counted. */
   ran({ name, key, input }: Call, isTimer: boolean, entry: Entry, trace: Trace | null, result: Uint8Array): void {
     if (trace === null) {
       this.#states.at(-1)?.count(name);
@@ -149,14 +158,14 @@ export class KeptStates {
     else newest?.count(run.name);
   }
 
-  /** A copy of the state from before the last migration; null if it is not kept, or is larger. */
+  /** Returns a copy of the state from before the last migration; null if none is kept, or if it exceeds `maxBytes`. */
   newest(maxBytes: number): Versioned | null {
     const state = this.#states.at(-1);
     if (state === undefined || state.pieceBytes > maxBytes) return null;
     return { store: Store.restore(state.pieces), version: state.version, fields: state.fields };
   }
 
-  /** Removes the state of this version, and all newer ones. Null if it is not kept. */
+  /** Removes the kept state of `version` and all newer ones, and returns it with their runs. Null if it is not kept. */
   take(version: number): RollbackTarget | null {
     const position = this.#states.findIndex((state) => state.version === version);
     if (position < 0) return null;
@@ -171,20 +180,24 @@ export class KeptStates {
     };
   }
 
+  /** Stores the report of a rollback that has just happened. */
   wentBack(report: RollbackReport<Uint8Array>): void {
     this.#last = { sinceMillis: null, report: encodeValue(report) };
   }
 
-  /** Starts the time of what is new, and drops what has had its time, unless a restore holds it. */
+  /**
+   * Applies the `expire` command: starts the keeping period of new states and reports, and drops the expired ones.
+   * `isHeld` is true after a restore from an archive, until the operator releases that hold. Nothing is dropped then.
+   */
   expire(nowMillis: number, isHeld: boolean): void {
     for (const one of this.#expiring) one.sinceMillis ??= nowMillis;
     if (isHeld) return;
-    const isOver = (one?: Expiring | null): boolean => one != null && (this.#until(one) as number) <= nowMillis;
-    while (isOver(this.#states[0])) this.#states.shift();
-    if (isOver(this.#last)) this.#last = null;
+    const isExpired = (item?: Expiring | null): boolean => item != null && (this.#until(item) as number) <= nowMillis;
+    while (isExpired(this.#states[0])) this.#states.shift();
+    if (isExpired(this.#last)) this.#last = null;
   }
 
-  /** Null if there is nothing to tell. */
+  /** Returns the report for service.ts, or null if neither a state nor the report of a rollback is kept. */
   stats(isHeld: boolean): RollbackStats | null {
     if (this.isEmpty && this.#last === null) return null;
     const times = this.#expiring.map((one) => this.#until(one)).filter((until) => until === null || !isHeld);

@@ -1,4 +1,8 @@
-/** Shows which states are kept from before migrations, and brings the time into the log when one has had its own. */
+/**
+ * The worker's service for the states that a typed state machine keeps from before its migrations (kept-states.ts). It
+ * shows them in the status, and raises an alarm if a rollback would lose calls. A state machine has no clock of its own,
+ * so the leader also proposes an `expire` command when a kept state is due to be dropped.
+ */
 import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatCounted } from '../../../base/format.ts';
 import type { ServiceStatus } from '../../../net/status/services.ts';
@@ -31,7 +35,7 @@ const LOSSY_ROLLBACK: AlarmKind = {
   remedy: 'if the migration is wrong, roll it back now; if it is right, wait, or deploy a lower `rollback.keepMillis`',
 };
 
-/** All workers keep the same states, so only the one that `leads` raises the alarm. */
+/** Raises or clears the alarm `lossy-rollback`. All workers keep the same states, so only the leader raises it. */
 export function updateRollbackAlarm(alarms: Alarms, kept: readonly KeptStateStats[], leads: boolean): void {
   const lossy = leads ? totalsOf(kept).findLast(({ unrecorded }) => unrecorded > 0) : undefined;
   const message = lossy === undefined ? null : `more calls have followed version ${lossy.version} than are recorded`;
@@ -43,7 +47,7 @@ export const rollbackStatus = (kept: readonly KeptStateStats[]): ServiceStatus =
   lines: totalsOf(kept).map(describe),
 });
 
-/** The way back to a state leads through the calls of all later ones, so each state counts those too. */
+/** Adds to each state's counts the calls of all later states, because a rollback to that state must replay them too. */
 function totalsOf(kept: readonly KeptStateStats[]): readonly KeptStateStats[] {
   return kept.map((state, position) => {
     const sum = (field: 'recorded' | 'unrecorded') => kept.slice(position).reduce((all, one) => all + one[field], 0);

@@ -1,4 +1,10 @@
-/** What one run of a handler has taken from outside the state, and checksums of what it has shown there. */
+/**
+ * Records one run of a command or timer, so that a rollback can replay it with the code from before a migration.
+ *
+ * The record has everything that the handler got from outside the state: input, time, random seeds and the results of
+ * `cancel`. It also has checksums of the validated input, the result, the events and the timers. With these, the replay
+ * can tell whether the old code behaves differently.
+ */
 import { crc32 } from 'node:zlib';
 import type { Entry } from '../../../node/machine/entry.ts';
 import * as codec from '../../../wire/codec.ts';
@@ -13,11 +19,14 @@ export const TEXT = bytes(u32).convert(
   (text) => Buffer.from(text),
 );
 
-/** A command or timer that has taken effect. */
+/** The record of a command or timer that has taken effect. */
 export const RUN = struct({
   index: u64,
   timestampMillis: u64,
-  /** The entry's seed at the start, and after each `after` and `emit`: their schemas may draw numbers, and a replay runs none. */
+  /**
+   * The entry's random seed at the start, and after each call of `after` and `emit`. Those calls run schemas, which may
+   * draw random numbers. A replay skips the schemas, and takes the next seed from here.
+   */
   seeds: list(u32, u32),
   isTimer: flag,
   name: ascii(CALL_NAME),
@@ -40,7 +49,10 @@ export class Trace {
     this.seeds = [entry.seed];
   }
 
-  /** `input` is what the schema has made of it, so that a field which an older schema strips shows as a difference. */
+  /**
+   * Runs the handler with a context that records its calls. `input` is the output of the handler's schema. So if the old
+   * schema strips a field, the replay shows a different input checksum.
+   */
   run(handler: Handler, state: unknown, input: unknown, context: CommandContext): unknown {
     this.#add('input', input);
     const traced: CommandContext = {
@@ -81,7 +93,10 @@ export class Trace {
   }
 }
 
-/** A schema may make instances of classes, and an event may hold them. To be traced must not make such a command fail. */
+/**
+ * Returns bytes or text from which to compute the checksum of `value`. It never throws, because tracing must not make a
+ * command fail. An input or event may hold class instances, which `encodeValue` refuses.
+ */
 function comparable(value: unknown): Uint8Array | string {
   try {
     return encodeValue(value);

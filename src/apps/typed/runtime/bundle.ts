@@ -1,7 +1,9 @@
 /**
- * What is special about the bundle of a typed state machine. Its results depend on the runtime of this package, so a last
- * line names the version of that. A newer package makes another bundle of the same source, and an ordinary deploy then
- * changes the runtime, at one log entry.
+ * How workers bundle and load a typed state machine.
+ *
+ * The results of a typed machine depend on the user's code, and also on the typed runtime in this package. All workers
+ * must switch to a new runtime at the same log entry. So the last line of a bundle names the version of the runtime. A
+ * newer package makes a different bundle from the same source, and an ordinary deploy then performs the switch.
  */
 
 import type { MachineRuntime } from '../../../node/machine/code.ts';
@@ -10,13 +12,14 @@ import { outcomesOf, probesFor } from '../format/probes.ts';
 import { whileLoading } from './determinism.ts';
 
 /**
- * Stands for all that src/apps/typed and the named logs within it do with a log entry. It changes whenever the same entries could
- * give other results, another digest or another snapshot. test/golden/machines has a history for it.
+ * The version of the behaviour of src/apps/typed, including its named logs. Raise it whenever the same log entries could
+ * give other results, another digest or another snapshot. test/golden/machines has a recorded history to check this.
  */
 export const RUNTIME_VERSION = 4;
 /**
- * Bundles from this version on still run, and answer as they always did: whatever has changed since must depend on
- * `Parts.runtime`. It stays at or below the version of the last release, whose clusters could otherwise not be upgraded.
+ * The oldest runtime version whose bundles still run. They must behave as they always did, so every later change of
+ * behaviour must be conditional on `Parts.runtime`. This number must not exceed the runtime version of the last release,
+ * or clusters of that release could not be upgraded.
  */
 export const OLDEST_RUNTIME_VERSION = 4;
 
@@ -25,10 +28,13 @@ const markOf = (version: number): string => `// typed runtime ${version}\n`;
 
 let loaded = RUNTIME_VERSION;
 
-/** The version of the last bundle that this thread has loaded. Its state machine is made before another is loaded. */
+/**
+ * Returns the runtime version of the bundle that this thread loaded last. A thread always creates a bundle's state
+ * machine before it loads the next bundle, so one variable is enough.
+ */
 export const loadedVersion = (): number => loaded;
 
-/** Throws unless this package has that version of the runtime. `what` begins the message. */
+/** Throws unless this package supports that version of the runtime. `what` is the beginning of the error message. */
 export function checkRuntime(version: number, what: string): void {
   if (version >= OLDEST_RUNTIME_VERSION && version <= RUNTIME_VERSION) return;
   const known = `this scriptorium has versions ${OLDEST_RUNTIME_VERSION} to ${RUNTIME_VERSION}`;
@@ -37,7 +43,7 @@ export function checkRuntime(version: number, what: string): void {
   );
 }
 
-/** What a worker needs to bundle, load and deploy a typed state machine. It finds this by itself; programs have no use for it. */
+/** The hooks with which a worker bundles, loads and deploys a typed state machine. Applications do not need them. */
 export const MACHINE_RUNTIME: MachineRuntime = {
   recognizes: (text) => text.includes('defineMachine'),
   seal: (text) => text + markOf(RUNTIME_VERSION),

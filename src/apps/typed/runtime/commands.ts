@@ -1,4 +1,7 @@
-/** Runs the commands of a typed state machine. Each changes state, timers and events together, or none of them. */
+/**
+ * Runs the command calls and due timers of a log entry in a typed state machine. Each call is atomic: its changes to the
+ * state, its timers and its events all take effect, or none does. Idempotency keys are checked here too.
+ */
 
 import type { EntryContext } from '../../../node/machine/contract.ts';
 import type { Entry } from '../../../node/machine/entry.ts';
@@ -17,10 +20,17 @@ import type { ConfiguredDefinition } from './settings.ts';
 const FLUSH_LAGS = 'records of named logs wait to be packed; slow down and retry';
 
 const MAX_OUTCOME_BYTES = 1024 * 1024;
-/** With one more outcome of the largest size, the messages, and short outcomes for all other calls, a result stays below its bound. */
+/**
+ * Once the outcomes of an entry exceed this size, its remaining calls are deferred. The entry's result then stays below
+ * `MAX_RESULT_BYTES`, even with one more outcome of the largest size, all error messages, and the deferred outcomes.
+ */
 const ENOUGH_RESULT_BYTES = 2.5 * 1024 * 1024;
-/** Messages have a space of their own: their length differs between workers, so it must not decide which calls run. */
+/**
+ * Limits the error messages of one entry. They are counted apart from other outcomes, because their length may differ
+ * between workers, and so must not decide which calls run.
+ */
 const MAX_MESSAGE_BYTES = 256 * 1024;
+/** Replaces the error messages beyond `MAX_MESSAGE_BYTES`. */
 const UNTOLD = 'too many errors to tell';
 
 const DEFERRED = outcomeOf(OUTCOME.deferred, 'the results before it have filled the entry');
@@ -44,7 +54,7 @@ export class Commands {
   readonly #definition: ConfiguredDefinition;
   readonly #parts: Parts;
   readonly #context: CommandContext;
-  /** Null unless a handler runs. */
+  /** The log entry of the running handler; null while no handler runs. */
   #entry: EntryContext | null = null;
 
   constructor(definition: ConfiguredDefinition, parts: Parts) {
@@ -54,7 +64,7 @@ export class Commands {
       if (this.#entry === null) throw new Error('the context of a command is used after the command has ended');
       return this.#entry;
     };
-    // Arrow functions, so that a handler may destructure its context.
+    // The methods are arrow functions, so that a handler may destructure its context.
     this.#context = Object.freeze({
       settings: definition.context.settings,
       get now() {
@@ -71,6 +81,7 @@ export class Commands {
     });
   }
 
+  /** Runs the calls of one entry in order, and returns an outcome for each. */
   call(calls: readonly Call[], entry: Entry): CallOutcome[] {
     let bytes = 0;
     let messageBytes = 0;
@@ -86,6 +97,7 @@ export class Commands {
     });
   }
 
+  /** Runs the timers that are due at the time of `entry`. */
   fireDue(entry: Entry): void {
     const fire = ({ command, input }: Timer): void => {
       try {
@@ -97,7 +109,7 @@ export class Commands {
     this.#parts.timers.fireDue(entry.timestampMillis, fire);
   }
 
-  /** Gives the outcome that the call would have, and changes nothing. */
+  /** Returns the outcome that the call would have, and changes nothing. The dry run of a deploy uses this. */
   rehearse(handler: Handler, call: Call, entry: Entry, isTimer: boolean): CallOutcome {
     try {
       return this.#run(handler, call, entry, isTimer, true);
@@ -106,6 +118,7 @@ export class Commands {
     }
   }
 
+  /** Runs one call, unless its idempotency key is already known. */
   #call(call: Call, entry: Entry): CallOutcome {
     if (call.key === '') return this.#attempt(call, entry);
     const { keys } = this.#parts;
@@ -120,7 +133,7 @@ export class Commands {
     if (keys.isFull)
       return overloaded('no more idempotency keys can be remembered; retry later, or raise idempotency.maxKeys');
     const outcome = this.#attempt(call, entry);
-    // Other outcomes are no answer of the machine, so the call may be tried again, perhaps with fixed code.
+    // Only results and refusals are remembered. After any other outcome the call may be retried, perhaps with fixed code.
     if (outcome.status === OUTCOME.returned || outcome.status === OUTCOME.refused)
       keys.remember(call, outcome, entry.timestampMillis);
     return outcome;
@@ -138,7 +151,7 @@ export class Commands {
     }
   }
 
-  /** If it throws, nothing has changed. */
+  /** Runs a handler in a transaction, and commits its state, timers and events. If this throws, nothing has changed. */
   #run(handler: Handler, call: Call, entry: Entry, isTimer: boolean, isRehearsal = false): CallOutcome {
     const { store, timers, events, kept } = this.#parts;
     const { name } = call;
@@ -157,9 +170,9 @@ export class Commands {
         } catch (error) {
           throw isTimer && !isRehearsal ? error : new Ended(outcomeOfThrown(error, name, MAX_OUTCOME_BYTES));
         }
-        // A timer never gets here at the bound: it waits in its queue.
+        // Undo a command that emits events while flushing lags. A timer never fails here, because none fires meanwhile.
         if (events.mustWait) throw new Ended(overloaded(FLUSH_LAGS));
-        // Nobody gets a timer's result, so it must not fail for it: `(state) => state.free.add(seat)` returns the whole Set.
+        // A timer's result is dropped, so its size must not fail the timer: `state.free.add(seat)` returns the whole Set.
         return returned(isTimer && !(result instanceof Promise) ? undefined : result, MAX_OUTCOME_BYTES);
       };
       if (isRehearsal) throw new Ended(store.rehearse(change));
@@ -167,7 +180,7 @@ export class Commands {
     } catch (error) {
       timers.rollBack();
       events.discard();
-      // How much a handler has drawn before its stack overflowed depends on the host.
+      // If the handler overflowed the stack, how many random numbers it drew depends on the host. So reset the seed.
       entry.reseed();
       throw error;
     } finally {
@@ -184,7 +197,7 @@ export class Commands {
     try {
       checkInput(timerHandler(this.#definition, name), name, decodeValue(bytes));
     } catch (error) {
-      // The mistake is the machine's, not that of its caller's input.
+      // The machine's code passed a bad name or input. Do not report that as invalid input of the client's call.
       throw error instanceof Rejection ? new TypeError(`after: ${error.message}`) : error;
     }
     if (typeof options !== 'object' || Object.keys(options).some(isNotId))
@@ -196,7 +209,7 @@ export class Commands {
 const outcomeOfUndone = (error: unknown, name: string): CallOutcome =>
   error instanceof Ended ? error.outcome : outcomeOfThrown(error, name, MAX_OUTCOME_BYTES);
 
-/** Carries an outcome out of a transaction, which it undoes. It is no Error, because refusals are common and stacks are slow. */
+/** Thrown to undo a transaction and deliver an outcome. It is not an Error: refusals are common, and stack traces slow. */
 class Ended {
   readonly outcome: CallOutcome;
 

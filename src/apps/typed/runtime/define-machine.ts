@@ -1,4 +1,7 @@
-/** Checks the definition of a typed state machine. It changes nothing in the thread, so an app may import its machine. */
+/**
+ * `defineMachine`, which validates the definition of a typed state machine and returns a factory for it. Defining a
+ * machine installs no guards and freezes no built-ins, so an application can safely import its machine's module.
+ */
 import { types } from 'node:util';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { CALL_NAME, isTakenLogName } from '../format/calls.ts';
@@ -128,6 +131,7 @@ function boundsOf(section: keyof typeof BOUNDS, given: unknown = {}): object {
   return Object.fromEntries(bounds);
 }
 
+/** Calls the user's `commands`, `timers` or `queries` function with a builder, and validates the handlers that it returns. */
 function handlersOf(make: unknown, section: string, builder: string): Handlers {
   const example = `${builder}(Schema, (state, input) => …)`;
   checkFunction(make, `\`${section}\``, `${section}: (${builder}) => ({ name: ${example} })`);

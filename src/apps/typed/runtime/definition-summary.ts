@@ -1,6 +1,9 @@
 /**
- * Finds edits that need a new `version`, and have none. No migration runs for them, so they would silently miss the live state, and
- * no earlier state would be kept. In the dry run of a deploy, the running code makes a summary of its definition, and the new code checks it.
+ * Detects edits of a machine that need a new `version` and a migration, but are deployed under the old version. Examples
+ * are a new nested field in `state()`, and a corrected migration that has already run. Such an edit would silently never
+ * reach the live state, and no earlier state would be kept for a rollback.
+ *
+ * In the dry run of a deploy, the running code makes a summary of its definition, and the new code compares itself with it.
  */
 
 import { decodeSettings, encodeSettings } from '../../../base/machine-settings.ts';
@@ -11,23 +14,23 @@ import { type ConfiguredDefinition, configured } from './settings.ts';
 
 const MAX_SHAPE_FIELDS = 1000;
 const MAX_SHAPE_DEPTH = 16;
-/** A larger state is not migrated again: that must be far from the bounds of a copy's time and memory. */
+/** A larger kept state is not migrated again for the comparison, to stay far within the dry run's time and memory limits. */
 const MAX_KEPT_BYTES = 8 * 1024 * 1024;
 const OBJECT = 'an object';
 
 type Fields = Record<string, unknown>;
-/** The kind of a value, or the shapes of the fields of an object. */
+/** For an object, the shapes of its fields. For other values, the kind in words ("a Map"), or null if there is no value. */
 type Shape = string | null | Map<string, Shape>;
 
 export interface DefinitionSummary {
   readonly version: number;
-  /** What the schema has made of the settings, as from `encodeSettings`. */
+  /** The output of the settings schema, encoded by `encodeSettings`. */
   readonly settings: string | undefined;
-  /** Of `state()`. */
+  /** The shape of the value that `state()` returns. */
   readonly shape: Shape;
-  /** Digests of what the migrations make of the last kept state, by the path of each top-level field. */
+  /** The digest of each top-level field, by path, after the migrations have run again on the newest kept state. */
   readonly migrated: Map<string, string>;
-  /** The same of `state()`; empty if nothing was migrated. */
+  /** The digest of each top-level field of `state()`. Empty if `migrated` is empty. */
   readonly defaults: Map<string, string>;
 }
 
@@ -38,7 +41,7 @@ export const summarizeDefinition = (definition: ConfiguredDefinition, parts: Par
   ...digestsOf(definition, parts),
 });
 
-/** Throws, with the remedy, if this code differs from the `old` one in a way that only a migration could bring to the state. */
+/** Throws, with the remedy, if this code differs from the `old` code in a way that needs a migration. */
 export function checkDefinitionSummary(definition: ConfiguredDefinition, parts: Parts, old: DefinitionSummary): void {
   try {
     compare(definition, parts, old);
@@ -48,14 +51,15 @@ export function checkDefinitionSummary(definition: ConfiguredDefinition, parts: 
 }
 
 /**
- * A migration or `state()` that reads a setting gives another result when that setting changes. This is no edit of the code, and
- * must not keep the new settings from being deployed. So the new code is compared once more, with the old settings.
+ * Whether the difference comes only from changed settings. A migration or `state()` that reads a setting gives another
+ * result when the setting changes, and that must not block the deploy. So the new code is compared once more, this time
+ * with the old settings.
  */
 function isDueToSettings(definition: ConfiguredDefinition, parts: Parts, old: DefinitionSummary): boolean {
   const { settings } = definition.context;
   if (encodeSettings(settings) === old.settings) return false;
   const oldSettings = decodeSettings(old.settings);
-  // An optional setting may have been unset before, and a setting may be new to the code. Both readings are tried.
+  // A setting that the old settings lack may have been left unset, or may be new in this code. Try both possibilities.
   return [oldSettings, Object.freeze({ ...settings, ...oldSettings })].some((one) => {
     try {
       compare(configured(definition, one), parts, old);
@@ -73,7 +77,7 @@ function compare(definition: ConfiguredDefinition, parts: Parts, old: Definition
   const { migrated, defaults } = digestsOf(definition, parts);
   for (const [path, digest] of migrated) {
     const before = old.migrated.get(path) ?? digest;
-    // A default may change at any time, although a migration that begins with `...state()` passes it on.
+    // A migration that begins with `...state()` copies defaults into its result. A changed default is allowed.
     if (before === digest || (before === old.defaults.get(path) && digest === defaults.get(path))) continue;
     const advice = `first run \`scriptorium rollback ${parts.kept.kept.at(-1)?.version}\``;
     throw new Error(
@@ -85,8 +89,10 @@ function compare(definition: ConfiguredDefinition, parts: Parts, old: Definition
   if (missed !== null) throw new Error(`${missed}; ${raise}`);
 }
 
+/** Describes the first change from the `old` shape to the new `shape` that the `live` state lacks; null if there is none. */
 function findMissed(live: unknown, old: Shape, shape: Shape, path: string): string | null {
-  const [was, is] = [old, shape].map((one) => (one instanceof Map ? OBJECT : one));
+  const was = old instanceof Map ? OBJECT : old;
+  const is = shape instanceof Map ? OBJECT : shape;
   if (was === null || is === null || kindInWords(live) !== was) return null;
   if (was !== is) return `${path} is ${was}, and \`state()\` now has ${is} there`;
   if (!(old instanceof Map && shape instanceof Map)) return null;
@@ -99,7 +105,7 @@ function findMissed(live: unknown, old: Shape, shape: Shape, path: string): stri
   return null;
 }
 
-/** Also for drafts. Null for `null` and `undefined`, which hold the place of anything. */
+/** Names the kind of a value or draft. Returns null for `null` and `undefined`, which may be placeholders for any kind. */
 function kindInWords(value: unknown): string | null {
   if (value == null) return null;
   if (typeof value !== 'object') return `a ${typeof value}`;
@@ -131,7 +137,7 @@ function digestsOf(
   return { migrated: digestsByField(store), defaults: digestsByField(initialStore(definition)) };
 }
 
-/** By field, since a migration may also return those that were added later. */
+/** Digests each top-level field separately, because an edited migration may also return fields that were added later. */
 function digestsByField(store: Store): Map<string, string> {
   const state = store.copy() as Fields;
   if (kindInWords(state) !== OBJECT || Object.keys(state).length > MAX_SHAPE_FIELDS)

@@ -1,6 +1,9 @@
 /**
- * Enforces determinism: stands between a typed state machine and the clock, randomness, time zone and locale of its host. The globals
- * of a thread are replaced once, and only where such a machine runs. Outside of `within` they do what they always did.
+ * Installs the guards (see guards/scope.ts) that keep a typed state machine deterministic. They hide the host's clock,
+ * randomness, time zone and locale from the user's code, and forbid timers and network access.
+ *
+ * The guards replace global functions once, and only in threads that run such a machine. While no code of the machine
+ * is running, the replaced functions behave as usual.
  */
 import Module from 'node:module';
 import net from 'node:net';
@@ -22,14 +25,17 @@ export { refusalCount, refusalSince, within } from '../guards/scope.ts';
 let isInstalled = false;
 let lastBundle: string | null = null;
 
-/** Only for the thread of a state machine, whose built-in objects it freezes for good. */
+/**
+ * Runs `load`, which evaluates a machine's bundle, under the guards. This freezes the thread's built-in objects
+ * permanently, so call it only in a thread that is dedicated to state machines.
+ */
 export async function whileLoading<Result>(bundle: string, load: () => Promise<Result>): Promise<Result> {
   installDeterminismGuards();
   Error.stackTraceLimit = MAX_FRAMES;
-  // Instances of one bundle run side by side in `checkMachine`, and must agree on what `Temporal` is.
+  // `checkMachine` runs several instances of one bundle side by side, and they must share one `Temporal` polyfill.
   if (bundle !== lastBundle) removePolyfill();
   lastBundle = bundle;
-  // Before the first module, so that code finds the same thread whether it is started or deployed.
+  // Freeze before any module loads, so that code sees the same globals in a fresh worker as after a deploy.
   freezeBuiltIns();
   resetLoadingEntry();
   try {
@@ -51,11 +57,14 @@ export function installDeterminismGuards(): void {
   guardDeferring();
   guardListening();
   disguiseDrafts();
-  // Deno 2.8 lacks the named export, and could then not even import the client.
+  // Called through the default export, because Deno 2.8 lacks the named export, and would fail to import the client.
   Module.syncBuiltinESMExports();
 }
 
-/** The other ways to leave work for later than those of `forbidLateWork`. A module that is being loaded may wait. */
+/**
+ * Forbids `fetch` and the functions of `node:timers` inside a machine, except while its module loads. `forbidLateWork`
+ * in src/node/machine covers the other ways to schedule work for later.
+ */
 function guardDeferring(): void {
   const remedy = 'use context.after in a command, or emit an event and do the work outside';
   const guard = (owner: object, name: string): void =>
@@ -67,7 +76,7 @@ function guardDeferring(): void {
     for (const name of ['setTimeout', 'setInterval', 'setImmediate']) guard(owner, name);
 }
 
-/** A module that starts a server through a library, such as Express, shows nothing of that in its own imports. */
+/** Forbids starting a server. A check of the module's imports would miss one that a library such as Express starts. */
 function guardListening(): void {
   const remedy = 'start the server in the application, and keep the state machine in a module of its own';
   forbid(net.Server.prototype, 'server', ['listen'], remedy, isCausedByUser);
