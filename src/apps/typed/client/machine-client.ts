@@ -70,8 +70,8 @@ export interface MachineClient<Of extends MachineType> {
   /**
    * One method for each command. It resolves with the result once the command is durable and applied. Calls that wait
    * together with equal options share log entries. Rejects with a `Refusal`; INVALID_INPUT with `issues`;
-   * COMMAND_FAILED if the handler throws, which changes nothing; BAD_OPTION for an unknown name, a key that was used for
-   * another call, or a machine that is not typed; TOO_LARGE, MEMORY_FULL, ABORTED, NO_QUORUM, HALTED,
+   * COMMAND_FAILED if the handler throws, which changes nothing; BAD_OPTION for an unknown name, a key that was used
+   * for another call, or a machine that is not typed; TOO_LARGE, MEMORY_FULL, ABORTED, NO_QUORUM, HALTED,
    * STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   readonly commands: {
@@ -199,7 +199,8 @@ function byName<Options>(call: (name: string, input: unknown, options?: Options)
 
 /**
  * Wraps `items` in a generator that ends when `signal` is aborted, the service stops, or `return` is called. The
- * `return` of an ordinary generator waits for a pending `next`, which never settles if the watched answer stays the same.
+ * `return` of an ordinary generator waits for a pending `next`, which never settles if the watched answer stays the
+ * same.
  */
 function interruptible<Item>(
   service: LogService,

@@ -13,7 +13,9 @@ import { type ChangeRequest, type LongPoll, LongPolls, WAIT_MILLIS } from '../..
 import { ANY_CHANGE, asKey, NO_HASH, WATCH_REPLY, WATCH_REQUEST, type WatchReply } from '../format/watch.ts';
 import { readFailure } from './outcomes.ts';
 
-/** The most long polls that one client keeps open. This is a quarter of the queries that a connection allows at once. */
+/**
+ * The most long polls that one client keeps open. This is a quarter of the queries that a connection allows at once.
+ */
 export const MAX_WAITING_READS = 1024;
 
 interface Reply extends WatchReply {

@@ -2,8 +2,9 @@
  * The binary format of the commands and queries of a typed state machine, and of its answers. A call is one invocation
  * of a user's handler; one command in the log may hold many calls.
  *
- * Integers are little-endian. A name is a `u8 length` and ASCII. A value is a `u32 length` and bytes in the value format
- * (docs/internals/value-format.md). A command or query begins with a `u8 kind`. What follows depends on the kind:
+ * Integers are little-endian. A name is a `u8 length` and ASCII. A value is a `u32 length` and bytes in the value
+ * format (docs/internals/value-format.md). A command or query begins with a `u8 kind`. What follows depends on the
+ * kind:
  *
  *   calls:                     for each call its name, its idempotency key (`u8 length` and UTF-8; empty if there is
  *                              none), and its input as a value
@@ -64,8 +65,10 @@ export const OUTCOME = {
   deferred: 7,
 } as const;
 
-/** Whether an outcome with this status may quote an error of Node.js or a source line, and so differ between workers. */
-export const isWorded = (status: number): boolean => status === OUTCOME.failed || status === OUTCOME.invalid;
+/**
+ * Whether an outcome with this status may quote an error of Node.js or a source line, and so differ between workers.
+ */
+export const hasErrorMessage = (status: number): boolean => status === OUTCOME.failed || status === OUTCOME.invalid;
 
 /** Matches a valid name of a command or query: 1 to 200 printable ASCII characters, without spaces. */
 export const CALL_NAME = /^[!-~]{1,200}$/;
@@ -163,7 +166,7 @@ export function withoutMessages(answer: Uint8Array): Uint8Array {
     const status = reader.u8();
     const length = reader.u32();
     const start = reader.skip(length);
-    if (!isWorded(status)) continue;
+    if (!hasErrorMessage(status)) continue;
     kept.push(answer.subarray(from, start - 4));
     from = start + length;
   }

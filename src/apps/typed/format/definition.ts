@@ -82,8 +82,8 @@ export interface CommandContext<
   /** Removes the pending timer with this id. Returns whether there was one. */
   cancel(id: string): boolean;
   /**
-   * Appends an event of at most 1 MiB to one of the logs in `events`, as part of this log entry. The output of the log's
-   * schema is stored as JSON. Throws if the schema refuses the event, or if JSON would lose a part of it.
+   * Appends an event of at most 1 MiB to one of the logs in `events`, as part of this log entry. The output of the
+   * log's schema is stored as JSON. Throws if the schema refuses the event, or if JSON would lose a part of it.
    */
   emit<Log extends keyof Events & string>(log: Log, event: EventOf<Events[Log]>): void;
 }
@@ -213,8 +213,8 @@ export interface MachineDefinition<
   readonly version?: number;
   /**
    * The schema of the values that the machine is started with, such as a price. Its input and output must be plain
-   * objects of JSON values, and it must not strip a field. Settings are stored in the log with the code, so changing them
-   * is a deploy.
+   * objects of JSON values, and it must not strip a field. Settings are stored in the log with the code, so changing
+   * them is a deploy.
    * For instance: `settings: z.object({ priceCents: z.number().int().default(500) })`.
    * @defaultValue none: the machine refuses all settings
    */
@@ -222,9 +222,9 @@ export interface MachineDefinition<
   /** Makes the initial state: an object of plain data. */
   readonly state: (context: SettingsContext<SettingsIn<Schema>>) => State;
   /**
-   * Functions that convert the state, each under the version that it leads to. A migration declares the type of the state
-   * that it takes. It must return the input of the next migration, and the last one must return the type of `state`.
-   * A new top-level field needs no migration, because it gets its value from `state`.
+   * Functions that convert the state, each under the version that it leads to. A migration declares the type of the
+   * state that it takes. It must return the input of the next migration, and the last one must return the type of
+   * `state`. A new top-level field needs no migration, because it gets its value from `state`.
    * For instance: `migrations: { 2: (old: { cents: number }): State => ({ money: { cents: old.cents } }) }`.
    */
   readonly migrations?: {
@@ -275,8 +275,8 @@ export interface CheckedDefinition<
   /** The declared event logs, in an object without a prototype; null if the machine declares none. */
   readonly events: Events | null;
   /**
-   * The handlers that only timers run, by name. This object, `commands` and `queries` have no prototype, so looking up a
-   * name like "constructor" is safe.
+   * The handlers that only timers run, by name. This object, `commands` and `queries` have no prototype, so looking up
+   * a name like "constructor" is safe.
    */
   readonly timers: Handlers;
   /** The handlers that change the state, by name. */

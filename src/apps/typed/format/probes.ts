@@ -51,8 +51,8 @@ const queryOf = (probe: Probe): Uint8Array => Buffer.concat([Uint8Array.of(TYPED
 
 /**
  * Returns the queries with which the new code is to be checked. `read` queries the old code. The first query checks the
- * summary of the old definition. The others are probes, made from recent calls and pending timers, that the old code has
- * answered without failing.
+ * summary of the old definition. The others are probes, made from recent calls and pending timers, that the old code
+ * has answered without failing.
  */
 export const probesFor: MachineRuntime['probesFor'] = async (recent, read) => {
   const ask = async (query: Uint8Array) => decodeOutcomes(await read(query), 1)[0] as CallOutcome;
@@ -90,7 +90,9 @@ export const probesFor: MachineRuntime['probesFor'] = async (recent, read) => {
   return probes;
 };
 
-/** Reduces the answer to a probe or command to one failure message or checksum per call, for comparing old and new code. */
+/**
+ * Reduces the answer to a probe or command to one failure message or checksum per call, for comparing old and new code.
+ */
 export const outcomesOf: MachineRuntime['outcomesOf'] = (request, answer) => {
   const count = request[0] === TYPED_QUERY.probe ? 1 : callsIn(request, TYPED_COMMAND.calls).length;
   if (count === 0 || answer.length === 0) return [];

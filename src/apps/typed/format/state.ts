@@ -1,4 +1,6 @@
-/** The query that reads one page of a typed machine's state, for `readState` and `scriptorium state`, and its answer. */
+/**
+ * The query that reads one page of a typed machine's state, for `readState` and `scriptorium state`, and its answer.
+ */
 
 export const MAX_PAGE_ENTRIES = 10_000;
 

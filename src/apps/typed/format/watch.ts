@@ -8,7 +8,9 @@ import { TYPED_QUERY } from './calls.ts';
 
 const { custom, rest, struct, tagged, u32 } = codec;
 
-/** Answers are identified by SHA-256. Unlike a counter, a hash is valid on every worker and after a restart or deploy. */
+/**
+ * Answers are identified by SHA-256. Unlike a counter, a hash is valid on every worker and after a restart or deploy.
+ */
 const HASH_BYTES = 32;
 /** The hash that a client sends while it has no answer. Hashes are Latin-1 strings, so they can be keys of a Map. */
 export const NO_HASH = '\0'.repeat(HASH_BYTES);

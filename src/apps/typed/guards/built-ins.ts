@@ -12,7 +12,9 @@ type Key = string | symbol;
 
 /** Globals that are not frozen. Libraries keep registries on `globalThis`, and Node.js keeps state in `console`. */
 const OPEN_GLOBALS = ['globalThis', 'console'];
-/** Inherited properties that code commonly overrides on its own objects by assignment, as in `this.name = 'MyError'`. */
+/**
+ * Inherited properties that code commonly overrides on its own objects by assignment, as in `this.name = 'MyError'`.
+ */
 const OFTEN_OVERRIDDEN: readonly Key[] = ['name', 'message', 'toString', 'toLocaleString', 'toJSON', 'valueOf', 'bind'];
 
 const TypedArray: new () => object = Object.getPrototypeOf(Uint8Array);
@@ -34,7 +36,10 @@ export function freezeBuiltIns(): void {
   }
 }
 
-/** Returns every object that can be reached from the language's globals, from its iterators and functions, or from `Buffer`. */
+/**
+ * Returns every object that can be reached from the language's globals, from its iterators and functions, or from
+ * `Buffer`.
+ */
 function builtIns(): Set<object> {
   const names: string[] = runInNewContext('Object.getOwnPropertyNames(globalThis)');
   const globals = names.filter((name) => !OPEN_GLOBALS.includes(name)).map((name) => Reflect.get(globalThis, name));
@@ -107,6 +112,8 @@ function allowOverriding(object: object, key: Key): void {
   });
 }
 
-/** Whether `error` is V8's refusal to change a frozen object. Callers add a hint, because V8's message gives no reason. */
+/**
+ * Whether `error` is V8's refusal to change a frozen object. Callers add a hint, because V8's message gives no reason.
+ */
 export const isChangeOfFrozen = (error: unknown): error is TypeError =>
   error instanceof TypeError && /not extensible|read only property|Cannot redefine/.test(error.message);

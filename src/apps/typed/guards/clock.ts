@@ -65,7 +65,9 @@ interface MadeUpClock {
 
 let madeUp: MadeUpClock | null = null;
 let hostNow = Date.now;
-/** Supplies time and randomness to libraries that seed themselves while they load, so all workers get the same seeds. */
+/**
+ * Supplies time and randomness to libraries that seed themselves while they load, so all workers get the same seeds.
+ */
 let loadingEntry = new Entry(0, 0, 0);
 
 export function resetLoadingEntry(): void {
@@ -108,7 +110,10 @@ export function withoutClockOrRandomness<Result>(
 const describeRead = (trace: Error): string =>
   `${trace.message}${callerIn(trace) === 'library' ? ' in a library' : ''} (${placeOf(trace)})`;
 
-/** Records a use of the clock or randomness outside a command, and returns the made-up clock. Throws if it is not allowed. */
+/**
+ * Records a use of the clock or randomness outside a command, and returns the made-up clock. Throws if it is not
+ * allowed.
+ */
 function readMadeUp(what: string): MadeUpClock {
   if (madeUp === null) return refuse(what, NO_ENTRY);
   if (madeUp.reads < MAX_TRACED_READS) {

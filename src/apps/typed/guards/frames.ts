@@ -25,7 +25,9 @@ function framesOf({ stack }: Pick<Error, 'stack'>): Frame[] {
     .map(([, directory = '', place = '']) => ({ place, isLibrary: directory.includes('/node_modules/') }));
 }
 
-/** Returns `file:line` of the innermost frame in the user's files, or of the innermost library frame if there is none. */
+/**
+ * Returns `file:line` of the innermost frame in the user's files, or of the innermost library frame if there is none.
+ */
 export function placeOf(error: Error): string | undefined {
   const frames = framesOf(error);
   return (frames.find(({ isLibrary }) => !isLibrary) ?? frames[0])?.place;
@@ -43,8 +45,8 @@ export function callerIn(error: Error): 'user' | 'library' | 'host' {
 const IMPORT = /^ {4}at (?:__require|__init|.*node:internal\/modules\/)/m;
 
 /**
- * Whether a call in the user's files led to `error`, directly or through libraries. Frames beyond an import are ignored,
- * so what a library does while it loads is not blamed on the file that imports it.
+ * Whether a call in the user's files led to `error`, directly or through libraries. Frames beyond an import are
+ * ignored, so what a library does while it loads is not blamed on the file that imports it.
  */
 export const isCausedByUser = (error: Error): boolean =>
   framesOf({ stack: String(error.stack).split(IMPORT, 1).join() }).some(({ isLibrary }) => !isLibrary);

@@ -1,7 +1,7 @@
 /**
- * The basis of the determinism guards. A guard replaces a global function, such as `Date.now`, whose result would differ
- * between workers. This file tracks the scope, which says what part of the user's state machine is running. It also has
- * the helpers that install guards. A guard acts only inside a scope; outside, the original function runs.
+ * The basis of the determinism guards. A guard replaces a global function, such as `Date.now`, whose result would
+ * differ between workers. This file tracks the scope, which says what part of the user's state machine is running. It
+ * also has the helpers that install guards. A guard acts only inside a scope; outside, the original function runs.
  *
  * The other files of this folder guard the clock and randomness, the time zone and the locale, and freeze the built-in
  * objects. runtime/determinism.ts installs them all. In this folder, a refusal is the error that a guard throws. It is
@@ -95,7 +95,9 @@ export function forbidGetter(owner: object, ownerName: string, name: string, rem
   });
 }
 
-/** Replaces a method, so that `inside` runs in its place within a machine. Does nothing if the method does not exist. */
+/**
+ * Replaces a method, so that `inside` runs in its place within a machine. Does nothing if the method does not exist.
+ */
 export function replace(
   owner: object,
   name: string,

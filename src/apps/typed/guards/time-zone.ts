@@ -7,7 +7,9 @@ import { type Method, replace, replaceConstructor } from './scope.ts';
 import { temporalPrototypes } from './temporal.ts';
 
 const DATE_FIELDS = ['FullYear', 'Month', 'Date', 'Day', 'Hours', 'Minutes', 'Seconds', 'Milliseconds'];
-/** Splits the result of `toUTCString` into parts. `DATE_TEXTS` rearranges them into the formats of the local methods. */
+/**
+ * Splits the result of `toUTCString` into parts. `DATE_TEXTS` rearranges them into the formats of the local methods.
+ */
 const UTC_TEXT = /^(\w+), (\d+) (\w+) (\S+) (\S+) GMT$/;
 const DATE_TEXTS = {
   toString: '$1 $3 $2 $4 $5 GMT+0000 (Coordinated Universal Time)',
@@ -38,7 +40,9 @@ function parseInUtc(given: string): number {
   return parse(`${bare} ${name}${offset}`);
 }
 
-/** Replaces text in parentheses by spaces. V8's date parser skips such text, even if the parenthesis is never closed. */
+/**
+ * Replaces text in parentheses by spaces. V8's date parser skips such text, even if the parenthesis is never closed.
+ */
 function withoutComments(text: string): string {
   let bare = '';
   let depth = 0;
@@ -57,7 +61,9 @@ export function timeInUtc(given: unknown[]): unknown {
   return typeof value === 'string' ? parseInUtc(value) : value;
 }
 
-/** Converts a value to a primitive as `new Date(value)` does. An array or a library's object may become a date string. */
+/**
+ * Converts a value to a primitive as `new Date(value)` does. An array or a library's object may become a date string.
+ */
 function primitiveOf(value: unknown): unknown {
   if (Object(value) !== value) return value;
   const own: Method | undefined = Reflect.get(value as object, Symbol.toPrimitive);

@@ -1,8 +1,8 @@
 /**
  * Turns what an application or a test gives as its state machine into the code that workers run.
  *
- * Workers run a state machine in threads of their own, and a function cannot be sent to another thread. So they need the
- * module that defines the machine. The application may give the module's URL, a built machine, or the value that
+ * Workers run a state machine in threads of their own, and a function cannot be sent to another thread. So they need
+ * the module that defines the machine. The application may give the module's URL, a built machine, or the value that
  * `defineMachine` returned, which remembers its file. All three ways give the same bundle, with the same checks.
  */
 import { dirname, join } from 'node:path';

@@ -1,9 +1,10 @@
 /**
  * Keeps what a typed state machine needs to roll back a migration.
  *
- * Before each migration, a snapshot of the user's state is kept here. Every command or timer that takes effect afterwards
- * is recorded as a run (trace.ts). To roll back, the old code restores the kept state and replays the runs
- * (runtime/roll-back-state.ts). Kept states expire after `rollback.keepMillis`, through a command that service.ts proposes.
+ * Before each migration, a snapshot of the user's state is kept here. Every command or timer that takes effect
+ * afterwards is recorded as a run (trace.ts). To roll back, the old code restores the kept state and replays the runs
+ * (runtime/roll-back-state.ts). Kept states expire after `rollback.keepMillis`, through a command that service.ts
+ * proposes.
  *
  * All of this is replicated state, so it survives restarts and failovers. In a snapshot of the machine, `HEAD` comes
  * first. Then follow, for each kept state, the pieces of its own snapshot and its runs.
@@ -22,9 +23,13 @@ const { ascii, bytes, list, nullable, struct, u8, u32, u64 } = codec;
 /** Several states are kept, because a migration that fixes a faulty one is written in a hurry, and may be wrong too. */
 const MAX_STATES = 4;
 const BYTES_PER_RUN = 256;
-/** The smallest byte limit for the runs of one state, so that a small `maxCalls` still leaves space for large inputs. */
+/**
+ * The smallest byte limit for the runs of one state, so that a small `maxCalls` still leaves space for large inputs.
+ */
 const MIN_RUN_BYTES = 16 * 1024 * 1024;
-/** How long the report of a rollback is kept. `keepMillis` does not apply, because the operator needs time to read it. */
+/**
+ * How long the report of a rollback is kept. `keepMillis` does not apply, because the operator needs time to read it.
+ */
 const REPORT_MILLIS = 24 * 60 * 60 * 1000;
 
 const HEAD = struct({
@@ -46,8 +51,8 @@ const HEAD = struct({
 
 interface Expiring {
   /**
-   * When the keeping period began, by the log's clock. A code upgrade has no access to that clock, so this is null until
-   * the next `expire` command.
+   * When the keeping period began, by the log's clock. A code upgrade has no access to that clock, so this is null
+   * until the next `expire` command.
    */
   sinceMillis: number | null;
 }
@@ -122,7 +127,9 @@ export class KeptStates {
     return this.#last && (decodeValue(this.#last.report) as RollbackReport<Uint8Array>);
   }
 
-  /** The report of a rollback that has only just happened, with no `expire` since; otherwise null. Dry runs check it. */
+  /**
+   * The report of a rollback that has only just happened, with no `expire` since; otherwise null. Dry runs check it.
+   */
   get fresh(): RollbackAnswer['last'] {
     return this.#last?.sinceMillis === null ? this.last : null;
   }
@@ -181,7 +188,7 @@ export class KeptStates {
   }
 
   /** Stores the report of a rollback that has just happened. */
-  wentBack(report: RollbackReport<Uint8Array>): void {
+  recordRollback(report: RollbackReport<Uint8Array>): void {
     this.#last = { sinceMillis: null, report: encodeValue(report) };
   }
 

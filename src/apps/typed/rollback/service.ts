@@ -1,7 +1,7 @@
 /**
  * The worker's service for the states that a typed state machine keeps from before its migrations (kept-states.ts). It
- * shows them in the status, and raises an alarm if a rollback would lose calls. A state machine has no clock of its own,
- * so the leader also proposes an `expire` command when a kept state is due to be dropped.
+ * shows them in the status, and raises an alarm if a rollback would lose calls. A state machine has no clock of its
+ * own, so the leader also proposes an `expire` command when a kept state is due to be dropped.
  */
 import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatCounted } from '../../../base/format.ts';
@@ -31,7 +31,7 @@ const LOSSY_ROLLBACK: AlarmKind = {
   code: 'lossy-rollback',
   severity: 'warning',
   scope: 'cluster',
-  costs: 'a rollback would lose the later ones',
+  costs: 'a rollback would lose the calls that are not recorded',
   remedy: 'if the migration is wrong, roll it back now; if it is right, wait, or deploy a lower `rollback.keepMillis`',
 };
 

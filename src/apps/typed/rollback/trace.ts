@@ -50,8 +50,8 @@ export class Trace {
   }
 
   /**
-   * Runs the handler with a context that records its calls. `input` is the output of the handler's schema. So if the old
-   * schema strips a field, the replay shows a different input checksum.
+   * Runs the handler with a context that records its calls. `input` is the output of the handler's schema. So if the
+   * old schema strips a field, the replay shows a different input checksum.
    */
   run(handler: Handler, state: unknown, input: unknown, context: CommandContext): unknown {
     this.#add('input', input);

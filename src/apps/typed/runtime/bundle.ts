@@ -12,14 +12,15 @@ import { outcomesOf, probesFor } from '../format/probes.ts';
 import { whileLoading } from './determinism.ts';
 
 /**
- * The version of the behaviour of src/apps/typed, including its named logs. Raise it whenever the same log entries could
- * give other results, another digest or another snapshot. test/golden/machines has a recorded history to check this.
+ * The version of the behaviour of src/apps/typed, including its named logs. Raise it whenever the same log entries
+ * could give other results, another digest or another snapshot. test/golden/machines has a recorded history to check
+ * this.
  */
 export const RUNTIME_VERSION = 4;
 /**
  * The oldest runtime version whose bundles still run. They must behave as they always did, so every later change of
- * behaviour must be conditional on `Parts.runtime`. This number must not exceed the runtime version of the last release,
- * or clusters of that release could not be upgraded.
+ * behaviour must be conditional on `Parts.runtime`. This number must not exceed the runtime version of the last
+ * release, or clusters of that release could not be upgraded.
  */
 export const OLDEST_RUNTIME_VERSION = 4;
 
@@ -39,7 +40,7 @@ export function checkRuntime(version: number, what: string): void {
   if (version >= OLDEST_RUNTIME_VERSION && version <= RUNTIME_VERSION) return;
   const known = `this scriptorium has versions ${OLDEST_RUNTIME_VERSION} to ${RUNTIME_VERSION}`;
   throw new Error(
-    `${what} version ${version} of the typed runtime, and ${known}; run one that has it, and skip no release in an upgrade`,
+    `${what} version ${version} of the typed runtime, and ${known}; run a release that has that version, and skip no release in an upgrade`,
   );
 }
 
@@ -54,7 +55,7 @@ export const MACHINE_RUNTIME: MachineRuntime = {
     ),
   async load(text, evaluate) {
     const version = Number(MARK.exec(text.slice(text.lastIndexOf('\n', text.length - 2) + 1))?.[1]);
-    checkRuntime(version, 'it was bundled for');
+    checkRuntime(version, 'the state machine was bundled for');
     loaded = version;
     return await whileLoading(text, evaluate);
   },

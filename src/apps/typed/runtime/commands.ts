@@ -1,11 +1,11 @@
 /**
- * Runs the command calls and due timers of a log entry in a typed state machine. Each call is atomic: its changes to the
- * state, its timers and its events all take effect, or none does. Idempotency keys are checked here too.
+ * Runs the command calls and due timers of a log entry in a typed state machine. Each call is atomic: its changes to
+ * the state, its timers and its events all take effect, or none does. Idempotency keys are checked here too.
  */
 
 import type { EntryContext } from '../../../node/machine/contract.ts';
 import type { Entry } from '../../../node/machine/entry.ts';
-import { type Call, type CallOutcome, isWorded, OUTCOME } from '../format/calls.ts';
+import { type Call, type CallOutcome, hasErrorMessage, OUTCOME } from '../format/calls.ts';
 import type { CommandContext, Handler, TimerOptions } from '../format/definition.ts';
 import type { Timer } from '../timers/queue.ts';
 import { decodeValue, encodeValue } from '../values/index.ts';
@@ -31,11 +31,11 @@ const ENOUGH_RESULT_BYTES = 2.5 * 1024 * 1024;
  */
 const MAX_MESSAGE_BYTES = 256 * 1024;
 /** Replaces the error messages beyond `MAX_MESSAGE_BYTES`. */
-const UNTOLD = 'too many errors to tell';
+const MESSAGE_OMITTED = 'too many errors to tell';
 
 const DEFERRED = outcomeOf(OUTCOME.deferred, 'the results before it have filled the entry');
-const untold = (status: number): CallOutcome =>
-  outcomeOf(status, status === OUTCOME.invalid ? [{ message: UNTOLD, path: [] }] : UNTOLD);
+const withMessageOmitted = (status: number): CallOutcome =>
+  outcomeOf(status, status === OUTCOME.invalid ? [{ message: MESSAGE_OMITTED, path: [] }] : MESSAGE_OMITTED);
 const isNotId = (key: string): boolean => key !== 'id';
 const overloaded = (why: string): CallOutcome => outcomeOf(OUTCOME.overloaded, why);
 
@@ -88,9 +88,9 @@ export class Commands {
     return calls.map((call) => {
       if (bytes > ENOUGH_RESULT_BYTES) return DEFERRED;
       const outcome = this.#call(call, entry);
-      if (isWorded(outcome.status)) {
+      if (hasErrorMessage(outcome.status)) {
         messageBytes += outcome.value.length;
-        return messageBytes > MAX_MESSAGE_BYTES ? untold(outcome.status) : outcome;
+        return messageBytes > MAX_MESSAGE_BYTES ? withMessageOmitted(outcome.status) : outcome;
       }
       bytes += outcome.value.length;
       return outcome;
@@ -133,7 +133,8 @@ export class Commands {
     if (keys.isFull)
       return overloaded('no more idempotency keys can be remembered; retry later, or raise idempotency.maxKeys');
     const outcome = this.#attempt(call, entry);
-    // Only results and refusals are remembered. After any other outcome the call may be retried, perhaps with fixed code.
+    // Only results and refusals are remembered. After any other outcome the call may be retried, perhaps with fixed
+    // code.
     if (outcome.status === OUTCOME.returned || outcome.status === OUTCOME.refused)
       keys.remember(call, outcome, entry.timestampMillis);
     return outcome;
@@ -172,7 +173,8 @@ export class Commands {
         }
         // Undo a command that emits events while flushing lags. A timer never fails here, because none fires meanwhile.
         if (events.mustWait) throw new Ended(overloaded(FLUSH_LAGS));
-        // A timer's result is dropped, so its size must not fail the timer: `state.free.add(seat)` returns the whole Set.
+        // A timer's result is dropped, so its size must not fail the timer: `state.free.add(seat)` returns the whole
+        // Set.
         return returned(isTimer && !(result instanceof Promise) ? undefined : result, MAX_OUTCOME_BYTES);
       };
       if (isRehearsal) throw new Ended(store.rehearse(change));
@@ -180,7 +182,8 @@ export class Commands {
     } catch (error) {
       timers.rollBack();
       events.discard();
-      // If the handler overflowed the stack, how many random numbers it drew depends on the host. So reset the seed.
+      // If the handler overflowed the stack, how many random numbers it drew depends on the host. Reseeding makes the
+      // numbers of later calls independent of that.
       entry.reseed();
       throw error;
     } finally {
@@ -209,7 +212,9 @@ export class Commands {
 const outcomeOfUndone = (error: unknown, name: string): CallOutcome =>
   error instanceof Ended ? error.outcome : outcomeOfThrown(error, name, MAX_OUTCOME_BYTES);
 
-/** Thrown to undo a transaction and deliver an outcome. It is not an Error: refusals are common, and stack traces slow. */
+/**
+ * Thrown to undo a transaction and deliver an outcome. It is not an Error: refusals are common, and stack traces slow.
+ */
 class Ended {
   readonly outcome: CallOutcome;
 

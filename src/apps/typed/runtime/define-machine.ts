@@ -44,8 +44,8 @@ const BOUNDS = {
 const MAX_VERSION = 2 ** 31;
 
 /**
- * Makes a state machine of plain data and functions. Export it from a module of its own, import it in the application, and
- * give it to `startNode`.
+ * Makes a state machine of plain data and functions. Export it from a module of its own, import it in the application,
+ * and give it to `startNode`.
  * @throws BAD_OPTION, with what is wrong in the definition.
  * @example
  * export default defineMachine({
@@ -131,7 +131,10 @@ function boundsOf(section: keyof typeof BOUNDS, given: unknown = {}): object {
   return Object.fromEntries(bounds);
 }
 
-/** Calls the user's `commands`, `timers` or `queries` function with a builder, and validates the handlers that it returns. */
+/**
+ * Calls the user's `commands`, `timers` or `queries` function with a builder, and validates the handlers that it
+ * returns.
+ */
 function handlersOf(make: unknown, section: string, builder: string): Handlers {
   const example = `${builder}(Schema, (state, input) => …)`;
   checkFunction(make, `\`${section}\``, `${section}: (${builder}) => ({ name: ${example} })`);

@@ -1,9 +1,10 @@
 /**
- * Detects edits of a machine that need a new `version` and a migration, but are deployed under the old version. Examples
- * are a new nested field in `state()`, and a corrected migration that has already run. Such an edit would silently never
- * reach the live state, and no earlier state would be kept for a rollback.
+ * Detects edits of a machine that need a new `version` and a migration, but are deployed under the old version.
+ * Examples are a new nested field in `state()`, and a corrected migration that has already run. Such an edit would
+ * silently never reach the live state, and no earlier state would be kept for a rollback.
  *
- * In the dry run of a deploy, the running code makes a summary of its definition, and the new code compares itself with it.
+ * In the dry run of a deploy, the running code makes a summary of its definition, and the new code compares itself with
+ * it.
  */
 
 import { decodeSettings, encodeSettings } from '../../../base/machine-settings.ts';
@@ -14,12 +15,17 @@ import { type ConfiguredDefinition, configured } from './settings.ts';
 
 const MAX_SHAPE_FIELDS = 1000;
 const MAX_SHAPE_DEPTH = 16;
-/** A larger kept state is not migrated again for the comparison, to stay far within the dry run's time and memory limits. */
+/**
+ * A larger kept state is not migrated again for the comparison, to stay far within the dry run's time and memory
+ * limits.
+ */
 const MAX_KEPT_BYTES = 8 * 1024 * 1024;
 const OBJECT = 'an object';
 
 type Fields = Record<string, unknown>;
-/** For an object, the shapes of its fields. For other values, the kind in words ("a Map"), or null if there is no value. */
+/**
+ * For an object, the shapes of its fields. For other values, the kind in words ("a Map"), or null if there is no value.
+ */
 type Shape = string | null | Map<string, Shape>;
 
 export interface DefinitionSummary {
@@ -89,7 +95,10 @@ function compare(definition: ConfiguredDefinition, parts: Parts, old: Definition
   if (missed !== null) throw new Error(`${missed}; ${raise}`);
 }
 
-/** Describes the first change from the `old` shape to the new `shape` that the `live` state lacks; null if there is none. */
+/**
+ * Describes the first change from the `old` shape to the new `shape` that the `live` state lacks; null if there is
+ * none.
+ */
 function findMissed(live: unknown, old: Shape, shape: Shape, path: string): string | null {
   const was = old instanceof Map ? OBJECT : old;
   const is = shape instanceof Map ? OBJECT : shape;
@@ -105,7 +114,9 @@ function findMissed(live: unknown, old: Shape, shape: Shape, path: string): stri
   return null;
 }
 
-/** Names the kind of a value or draft. Returns null for `null` and `undefined`, which may be placeholders for any kind. */
+/**
+ * Names the kind of a value or draft. Returns null for `null` and `undefined`, which may be placeholders for any kind.
+ */
 function kindInWords(value: unknown): string | null {
   if (value == null) return null;
   if (typeof value !== 'object') return `a ${typeof value}`;
@@ -137,7 +148,9 @@ function digestsOf(
   return { migrated: digestsByField(store), defaults: digestsByField(initialStore(definition)) };
 }
 
-/** Digests each top-level field separately, because an edited migration may also return fields that were added later. */
+/**
+ * Digests each top-level field separately, because an edited migration may also return fields that were added later.
+ */
 function digestsByField(store: Store): Map<string, string> {
   const state = store.copy() as Fields;
   if (kindInWords(state) !== OBJECT || Object.keys(state).length > MAX_SHAPE_FIELDS)

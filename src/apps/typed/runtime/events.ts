@@ -1,4 +1,7 @@
-/** The events of the command that runs. All that could refuse one is checked when it is emitted, so that `commit` cannot fail. */
+/**
+ * Collects the events that the running command emits, and appends them to their named logs when the command commits.
+ * Everything that could reject an event is checked in `emit`, so that `commit` cannot fail.
+ */
 
 import { types } from 'node:util';
 import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
@@ -11,23 +14,24 @@ import { chained } from '../values/hash.ts';
 import { jsonOf } from '../values/json.ts';
 import { simpleJsonOf } from '../values/simple-json.ts';
 import { SmallMap } from '../values/small-map.ts';
-import { issuesOf, verdictOf, wordsOf } from './outcomes.ts';
+import { describeIssues, issuesOf, verdictOf } from './outcomes.ts';
 
 const MAX_BYTES_PER_COMMAND = 4 * MAX_ENTRY_BYTES;
 const MAX_EVENTS_PER_COMMAND = 65_536;
 
+/** The events that the running command has emitted to one log. */
 interface Pending {
   readonly records: Uint8Array[];
-  /** Whether all of them were given as values. */
+  /** Whether all records are JSON, and none was emitted as bytes. */
   isJson: boolean;
 }
 
 export class Events {
-  /** Of all events ever. The named logs have no digest, so this is what shows that workers emit alike. */
+  /** A checksum of all events ever emitted. Named logs have no digest, so this shows whether workers emit the same. */
   checksum = 0;
   readonly #table: LogTable;
   readonly #schemas: EventSchemas | null;
-  /** No part of the state: why a declared log should not have been taken over. */
+  /** Why one of the declared logs was not free for this machine to take; null if all were. This is not replicated. */
   #conflict: string | null = null;
   readonly #pending = new SmallMap<string, Pending>();
   #bytes = 0;
@@ -39,7 +43,7 @@ export class Events {
     this.declare();
   }
 
-  /** Makes the declared logs. It changes nothing in a state that this code has had before, so every restore may call it. */
+  /** Creates the logs that the machine declares. A second call changes nothing, so it is safe after every restore. */
   declare(): void {
     for (const [name, schema] of Object.entries(this.#schemas ?? {})) {
       this.#conflict ??= this.#conflictOf(name, schema !== 'bytes');
@@ -47,7 +51,7 @@ export class Events {
     }
   }
 
-  /** Asked of new code before it is deployed. Throws if it declares a log that has another use. */
+  /** Throws if the code declares a log that is already used for something else. The dry run of a deploy calls this. */
   checkLogs(): void {
     if (this.#conflict !== null) throw new Error(this.#conflict);
   }
@@ -64,7 +68,10 @@ export class Events {
     return null;
   }
 
-  /** The leader's throttle sees the size of a command, not that of its events. So they have the bound of other copies. */
+  /**
+   * Whether the running command must be refused, because it emits events while too many records wait to be flushed. The
+   * leader's throttle cannot prevent this: it sees the size of a command, but not the size of its events.
+   */
   get mustWait(): boolean {
     return this.#count > 0 && !this.#table.ledger.admitsCopies;
   }
@@ -107,7 +114,10 @@ export class Events {
     this.#count = 0;
   }
 
-  /** Null if the machine declares no events. */
+  /**
+   * Returns the schema of a log, or null if the machine declares no events. Throws if the name is invalid or
+   * undeclared.
+   */
   #schemaOf(log: string): EventSchemas[string] | null {
     const schema = typeof log === 'string' ? this.#schemas?.[log] : undefined;
     if (schema !== undefined) return schema;
@@ -133,7 +143,9 @@ export class Events {
 
 const areBytes = (value: unknown): boolean => types.isUint8Array(value) || value instanceof Uint8Array;
 
-/** The event as it is stored. A mismatch is the machine's mistake, so it is no INVALID_INPUT. */
+/**
+ * Validates an event, and returns the form to store. A mismatch is a bug in the machine, so it is not INVALID_INPUT.
+ */
 function checked(log: string, schema: EventSchemas[string], event: unknown): unknown {
   if (schema === 'bytes') {
     if (areBytes(event)) return event;
@@ -141,5 +153,5 @@ function checked(log: string, schema: EventSchemas[string], event: unknown): unk
   }
   const result = verdictOf(schema, `events.${log}`, event);
   if (result.issues === undefined) return result.value;
-  throw new TypeError(`emit: the event does not match events.${log}: ${wordsOf(issuesOf(result.issues))}`);
+  throw new TypeError(`emit: the event does not match events.${log}: ${describeIssues(issuesOf(result.issues))}`);
 }

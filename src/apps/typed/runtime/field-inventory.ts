@@ -1,32 +1,37 @@
 /**
- * Looks for the traces of a misspelt field. Reading one throws nothing: it gives `undefined`, and arithmetic makes `NaN` of
- * that. Fields count by their names, wherever they are, since a migration moves them about.
+ * Detects misspelt field names in a migration. Reading a misspelt field throws nothing: it gives `undefined`, and
+ * arithmetic turns that into `NaN`. So an inventory of the state before the migration is compared with one of the state
+ * after it. An inventory lists fields by name alone, whatever their path, because a migration may move them.
  */
 import { types } from 'node:util';
 import { type ContainerKind, stepTo } from '../values/kinds.ts';
 
-/** The keys of a larger object are data, like those of a Map. */
+/** An object with more keys than this is taken for a dictionary, whose keys are data and not field names. */
 const MAX_FIELDS = 100;
-/** Beyond this many names, most are data too, and no loss is told from them. */
+/** With this many distinct names, most must be data. The inventory then stops counting, and reports no lost fields. */
 const MAX_NAMES = 100_000;
 
 export class FieldInventory {
-  /** Says where the first NaN, invalid Date or undefined key is; null if there is none. */
+  /** Describes the first NaN, invalid Date or `undefined` key of a Map, with its path; null if there is none. */
   invalid: string | null = null;
-  /** The names that have a value somewhere. The items of `list` have the name `list[]`. */
+  /** The field names that have a value somewhere. The items of a container named `list` count under `list[]`. */
   readonly #filled = new Set<string>();
-  /** The names that are `undefined` somewhere, each with the first such path. */
+  /** The field names that are `undefined` somewhere, each with the first such path. */
   readonly #empty = new Map<string, string>();
   readonly #root: string;
   readonly #steps: (readonly [ContainerKind, unknown])[] = [];
 
-  /** `value` must be plain data in native objects. */
+  /** `value` must be plain data without drafts. `root` is the first part of the paths in messages. */
   constructor(value: unknown, root = 'state') {
     this.#root = root;
     this.#visit(value, '');
   }
 
-  /** Says what this state has lost of the one `before` it; null if nothing shows. `initial`: what a new cluster would have. */
+  /**
+   * Describes what this state seems to have lost in a migration, or returns null. `before` is the inventory from before
+   * the migration, and `initial` is the inventory of the new code's `state()`. A field is suspicious if it is
+   * `undefined` everywhere, although it was not so before and is not so in `state()`.
+   */
   findLoss(before: FieldInventory, initial: FieldInventory): string | null {
     const remedy = 'look for a misspelt field';
     if (this.invalid !== null && before.invalid === null && initial.invalid === null)
@@ -44,7 +49,7 @@ export class FieldInventory {
     return null;
   }
 
-  /** A name that had values in the state `before`, and has none in this one. */
+  /** Returns a field name that had values in the state `before`, and has none in this state. */
   goneSince(before: FieldInventory): string | undefined {
     return this.#isFull ? undefined : [...before.#filled].find((name) => !this.#filled.has(name));
   }
@@ -78,7 +83,7 @@ export class FieldInventory {
     else if (!this.#empty.has(name)) this.#empty.set(name, this.#path);
   }
 
-  /** `name`: that of all entries; null if each has its key as its name. */
+  /** Visits the entries of a container. All count under `name`; if `name` is null, each counts under its own key. */
   #visitAll(kind: ContainerKind, entries: Iterable<[unknown, unknown]>, name: string | null): void {
     for (const [key, value] of entries) {
       this.#steps.push([kind, key]);

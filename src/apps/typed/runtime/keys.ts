@@ -1,9 +1,15 @@
 /**
- * The idempotency keys that a machine remembers. None is forgotten before its time: when there are too many, new ones are refused.
+ * The idempotency keys that a typed state machine remembers, each with the outcome of its first call. A key is never
+ * forgotten early: when the table is full, calls with new keys are refused.
  *
- * They are records in a few large buffers, which cost the garbage collector nothing. A record's time is when it expires, so that
- * new code with a shorter `keepMillis` breaks no promise. It has the key as `u16 length` and UTF-8, the command's name, its
- * input as `u8 length` and bytes (or `u8 HASHED` and its fingerprint), the outcome's `u8 status`, and its value.
+ * Keys are stored as records in a few large buffers, which cost the garbage collector nothing. The timestamp of a
+ * record is its expiry time, so new code with a shorter `keepMillis` does not shorten the life of existing keys. A
+ * record has:
+ *
+ *   the key:             `u16 length` and UTF-8
+ *   the command's name:  `u8 length` and ASCII
+ *   the input:           `u8 length` and bytes, or for a long input `u8 HASHED` and its fingerprint
+ *   the outcome:         `u8 status`, and its value up to the end of the record
  */
 import { hash } from 'node:crypto';
 import { ByteReader } from '../../../wire/byte-reader.ts';
@@ -16,18 +22,20 @@ import { hashOfKey } from '../values/hash.ts';
 import { decodeValue, encodeValue } from '../values/index.ts';
 import { copyBytes, utf8At, utf8Length, writeUtf8 } from '../values/text.ts';
 
-/** Few calls are repeated, and it is far cheaper to keep a short input than to make its fingerprint. */
+/** Inputs up to this size are stored whole. That is far cheaper than hashing them, and few calls are ever repeated. */
 const MAX_KEPT_INPUT_BYTES = 160;
 const HASHED = 255;
 const FINGERPRINT_BYTES = 16;
 const OUTCOME_BYTES_PER_KEY = 256;
-/** So that a small `maxKeys` leaves space for large outcomes. */
+/** The smallest byte limit for all outcomes, so that a small `maxKeys` still leaves space for large outcomes. */
 const MIN_OUTCOME_BYTES = 16 * 1024 * 1024;
-/** So that the first command after a long pause does not pay for all of them. */
+/** Limits how many expired keys one call removes, so that the first call after a long pause is not slow. */
 const MAX_FORGOTTEN_AT_ONCE = 256;
 const ALL = Number.POSITIVE_INFINITY;
 
-/** Stands for an input. The order of an object's properties does not count: two processes may build the same input differently. */
+/**
+ * Hashes an input. The order of properties is ignored, because two processes may build the same input in another order.
+ */
 const fingerprintOf = (input: Uint8Array): Buffer =>
   hash('sha256', normalized(input), 'buffer').subarray(0, FINGERPRINT_BYTES);
 
@@ -35,7 +43,7 @@ function normalized(input: Uint8Array): Uint8Array {
   try {
     return encodeValue(sorted(decodeValue(input)));
   } catch {
-    return input; // The call itself fails, and says why.
+    return input; // The input is malformed. The call will fail when it is decoded, and report that.
   }
 }
 
@@ -54,6 +62,7 @@ export class IdempotencyKeys {
   /** The index of each key's record. */
   readonly #byKey = new Map<string, number>();
   #outcomeBytes = 0;
+  /** The sum of the hashes of all keys, for `digest`. */
   #sum = 0;
 
   constructor(options: Required<IdempotencyOptions>) {
@@ -70,7 +79,10 @@ export class IdempotencyKeys {
     return `${this.#byKey.size} ${this.#sum}`;
   }
 
-  /** The outcome of the first call with this key; 'other' if that had another name or input. */
+  /**
+   * Returns the outcome of the first call with this key. Returns 'other' if that call had another name or input, and
+   * null if the key is unknown.
+   */
   recall({ name, key, input }: Call): CallOutcome | 'other' | null {
     const index = this.#byKey.get(key);
     if (index === undefined) return null;
@@ -113,7 +125,7 @@ export class IdempotencyKeys {
     records.truncatePrefix(next - 1);
   }
 
-  /** Yields the number of pieces, and then those pieces of records, the oldest first. */
+  /** Yields one piece with the number of buffers, and then the buffers of records, oldest first. */
   *snapshot(): Generator<Uint8Array, void> {
     const writer = new ByteWriter(4);
     writer.u32(this.#records.chunkCount);

@@ -1,6 +1,21 @@
 /**
- * Adapts a typed state machine to the `StateMachine` interface, which knows only bytes. It passes commands and queries of
- * the lower kinds on to its named logs.
+ * The runtime of a typed state machine, which is a state machine made by `defineMachine`.
+ *
+ * A worker knows only the byte-level `StateMachine` interface. `TypedMachine` implements that interface on top of the
+ * user's definition, and runs in the worker's state machine thread. It decodes each command or query (format/calls.ts),
+ * runs the user's handlers under the determinism guards, and encodes their outcomes. Every typed machine also contains
+ * named logs for its events. Commands and queries of a kind below `FIRST_TYPED_KIND` are passed on to those logs.
+ *
+ * The other files of this folder:
+ * - parts.ts holds all replicated state, and writes and restores snapshots.
+ * - commands.ts and queries.ts run handlers, with the help of outcomes.ts, events.ts and keys.ts (idempotency keys).
+ * - migrations.ts and roll-back-state.ts convert the state when code with another `version` takes over.
+ * - probes.ts, definition-summary.ts and field-inventory.ts check new code in the dry run of a deploy.
+ * - define-machine.ts, settings.ts, origin.ts, bundle.ts and determinism.ts define, configure and load a machine.
+ *
+ * Nearby folders: ../values stores the user's state, ../timers the timers, and ../rollback the states from before
+ * migrations. ../guards hides the host from the user's code. ../server has the services in the worker's main thread,
+ * ../client the client, and ../format what all of them share.
  */
 
 import type { MachineSettings } from '../../../base/machine-settings.ts';
@@ -52,7 +67,7 @@ export class TypedMachine implements BuiltInStateMachine {
   readonly #commands: Commands;
   readonly #counts: CallCounts;
   readonly #logs: BuiltInStateMachine;
-  /** Since `report`. No part of the state. */
+  /** Whether the state may have changed since the last call of `report`. This is not replicated. */
   #hasApplied = false;
 
   constructor(checked: CheckedDefinition, given: unknown) {
@@ -73,7 +88,7 @@ export class TypedMachine implements BuiltInStateMachine {
 
   apply(command: Uint8Array, context: EntryContext): Uint8Array | undefined {
     const kind = command[0] ?? 0;
-    if (kind < FIRST_TYPED_KIND) return ofLogs('command', () => this.#logs.apply(command, context));
+    if (kind < FIRST_TYPED_KIND) return runInNamedLogs('command', () => this.#logs.apply(command, context));
     if (kind === TYPED_COMMAND.expire)
       return void this.#parts.kept.expire(context.timestampMillis, this.#parts.logs.isHeld);
     if (kind === TYPED_COMMAND.retryTimers || kind === TYPED_COMMAND.dropTimers) {
@@ -94,11 +109,15 @@ export class TypedMachine implements BuiltInStateMachine {
     });
   }
 
+  /** Called when the log opens a data blob. Stored bundles fix the name of this method; see `BuiltInStateMachine`. */
   packOpened(dataBlob: number, entry: EntryContext): void {
     this.#parts.logs.dataBlobOpened(dataBlob, entry);
   }
 
-  /** The named logs keep the hold, also for the timers, so that one release ends it for both. */
+  /**
+   * A restore from an archive may put the cluster on hold: nothing expires and no timer fires until an operator
+   * releases it. Only the named logs store that flag, so that one release ends the hold for both logs and timers.
+   */
   clusterRestored(mark: RestoreMark, entry: EntryContext): void {
     this.#parts.logs.clusterRestored(mark, entry);
   }
@@ -109,7 +128,7 @@ export class TypedMachine implements BuiltInStateMachine {
   }
 
   read(query: Uint8Array): Uint8Array {
-    if ((query[0] ?? 0) < FIRST_TYPED_KIND) return ofLogs('query', () => this.#logs.read(query));
+    if ((query[0] ?? 0) < FIRST_TYPED_KIND) return runInNamedLogs('query', () => this.#logs.read(query));
     if (query[0] === TYPED_QUERY.failedTimers) return this.#parts.timers.failedPage(FAILED_QUERY.decode(query));
     return encodeOutcomes(within('a query', () => this.#answer(query)));
   }
@@ -184,8 +203,11 @@ export class TypedMachine implements BuiltInStateMachine {
   }
 }
 
-/** Named logs throw only for bytes that are not theirs. Most likely these were meant for another kind of machine. */
-function ofLogs<Result>(what: string, run: () => Result): Result {
+/**
+ * Runs a command or query of the named logs. They throw only for bytes that they cannot decode. Such bytes were most
+ * likely meant for another kind of state machine, so the error is reworded to say that.
+ */
+function runInNamedLogs<Result>(what: string, run: () => Result): Result {
   try {
     return run();
   } catch (error) {

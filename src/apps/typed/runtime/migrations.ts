@@ -1,4 +1,8 @@
-/** Brings the state of other code into the shape of this code, and tells whether the result looks like a slip. */
+/**
+ * Converts a state that other code has written into the shape that this code expects: it runs the missing migrations,
+ * and adds new top-level fields. It also looks for signs of a mistake in a migration, such as a misspelt field. The dry
+ * run of a deploy refuses code that shows such a sign.
+ */
 import { Store } from '../values/index.ts';
 import { type ContainerKind, kindOf, sizeOf } from '../values/kinds.ts';
 import { withoutClockOrRandomness } from './determinism.ts';
@@ -17,28 +21,31 @@ const CONTAINERS: Readonly<Record<string, string>> = {
   set: 'a Set',
 };
 
-/** A state, and what the code that wrote it has declared. */
+/** A state that other code has written, with the version and fields that this other code declared. */
 interface Inherited {
   readonly store: Store;
   readonly version: number;
-  /** Of its `state()`. They tell a field that is new from one that a command has deleted. */
+  /** The top-level fields of the old `state()`. They distinguish a new field from one that a command has deleted. */
   readonly fields: readonly string[];
 }
 
 interface Adopted {
   readonly store: Store;
-  /** Why a deploy must not go on; null if it may. It is not thrown, so that a dry run can still show the state. */
+  /** Why the deploy must be refused, or null. This is returned and not thrown, so that a dry run can show the state. */
   readonly misfit: string | null;
 }
 
 export const initialStore = ({ state, context }: ConfiguredDefinition): Store =>
   made('the initial state', () => state(context as never)).store;
 
-/** The top-level fields; none if the state is an array, Map or Set. */
+/** Returns the names of the top-level fields; none if the state is an array, Map or Set. */
 export const fieldsOf = (store: Store): string[] =>
   store.view((state) => (Symbol.iterator in (state as object) ? [] : Object.keys(state as object)));
 
-/** Runs the missing migrations, and adds those `declared` fields that are new. Throws, with the remedy, if there is no result. */
+/**
+ * Runs the missing migrations, and gives new top-level fields their defaults. `declared` lists the fields of this
+ * code's `state()`. Throws if a migration is missing or fails.
+ */
 export function adopt(old: Inherited, definition: ConfiguredDefinition, declared: readonly string[]): Adopted {
   const known = new Set(old.fields);
   const added = declared.filter((field) => !known.has(field));
@@ -73,8 +80,9 @@ function migrate(old: Inherited, { version, migrations, context }: ConfiguredDef
     const declared = migrations[to];
     if (declared === undefined) throw new Error(`the state has version ${from}, and migrations.${to} is missing`);
     const migration: Migration = (before) => declared(before, context as never);
-    // A result may hold one object in two places. The next migration finds two, as it would in a deploy of its own.
     steps.push(migration);
+    // Each migration gets a fresh copy from the store. If the previous result held one object in two places, the next
+    // migration finds two objects, as it would in a separate deploy. The first run can use the copy made above.
     const unused = to === from + 1 ? [state] : [];
     ({ state, store } = made(`the migration to version ${to}`, () =>
       migration((unused.pop() ?? store.copy()) as never),
@@ -91,7 +99,7 @@ function migrate(old: Inherited, { version, migrations, context }: ConfiguredDef
   return { store, misfit: slip && `after the migration to version ${version}, ${slip}` };
 }
 
-/** What the migrations of this code would make of a state; null if one is missing or fails. */
+/** Returns what this code's migrations make of the `old` state, or null if a migration is missing or fails. */
 export function migratedAgain(old: Inherited, definition: ConfiguredDefinition): Store | null {
   try {
     return migrate(old, definition, {}).store;
@@ -100,7 +108,7 @@ export function migratedAgain(old: Inherited, definition: ConfiguredDefinition):
   }
 }
 
-/** Libraries look for these on any object. */
+/** Libraries probe any object for these properties, so reading one is no sign of a misspelt field. */
 const FEATURES = ['toJSON', 'length', 'then'];
 
 const emptyFieldsOf = (state: Fields): string[] =>
@@ -111,8 +119,9 @@ const emptyFieldsOf = (state: Fields): string[] =>
   );
 
 /**
- * `new Map(old.acounts)` is empty, like a Map that was cleared on purpose. To tell them apart, the migrations run once more, and
- * are watched. The run that counts gets no proxy, which not all code can take.
+ * Describes a read of a top-level field that the old state lacks, or returns null. A misspelt `new Map(old.acounts)`
+ * gives an empty Map, which looks like one that was cleared on purpose. To tell the two apart, the migrations run once
+ * more on a proxy that records reads. The real run gets no proxy, because some code cannot handle one.
  */
 function findMisread(old: Store, steps: readonly Migration[]): string | null {
   let absent: string | undefined;
@@ -127,7 +136,7 @@ function findMisread(old: Store, steps: readonly Migration[]): string | null {
       { isSame: () => true, isLogged: true },
     );
   } catch {
-    // It cannot be watched any further.
+    // The migration may have failed on the proxy. The reads that were recorded until then still count.
   }
   if (absent === undefined) return null;
   return `values have vanished, and it has read ${absent}, which the old state lacks; correct that name, or ask \`'${absent}' in old\` first`;
@@ -136,7 +145,10 @@ function findMisread(old: Store, steps: readonly Migration[]): string | null {
 const containerOf = (value: unknown): string | undefined =>
   typeof value === 'object' && value !== null ? CONTAINERS[kindOf(value)] : undefined;
 
-/** Only containers are compared: a field that begins as null or as a string may well become something else. */
+/**
+ * Describes a place where `value` has another kind of container than the `initial` state, or returns null. Only
+ * containers are compared, because a field that begins as null or as a string may well become something else.
+ */
 function findOtherKind(value: unknown, initial: unknown, path: string): string | null {
   const found = containerOf(value);
   const expected = containerOf(initial);
@@ -150,7 +162,10 @@ function findOtherKind(value: unknown, initial: unknown, path: string): string |
   return null;
 }
 
-/** Only the top level can be checked: below it, keys are data as often as they are fields. */
+/**
+ * Describes a top-level field that the migration has lost or invented, or returns null. Deeper levels cannot be
+ * checked, because there keys are often data.
+ */
 function findOtherField(state: Fields, defaults: Fields, old: Store): string | null {
   const declared = Object.keys(defaults);
   if (Array.isArray(defaults) || declared.length === 0) return null;
@@ -162,7 +177,9 @@ function findOtherField(state: Fields, defaults: Fields, old: Store): string | n
   return stray === undefined ? null : `the state has a new field ${stray}; correct its name, or add it to \`state()\``;
 }
 
-/** `make` may be called twice. */
+/**
+ * Builds a store from the state that `make` returns. `make` runs twice if a library in it uses the clock or randomness.
+ */
 function made(what: string, make: () => unknown): { state: Fields; store: Store } {
   const run = () => {
     const state = make();

@@ -1,6 +1,7 @@
 /**
- * Remembers which module has defined a state machine. An application imports its machine and gives the value to `startNode`,
- * but workers load modules, so the value must lead back to its file. The stack at the call of `defineMachine` names that file.
+ * Remembers which module has defined a state machine. An application imports its machine and gives the value to
+ * `startNode`, but workers load modules, so the value must lead back to its file. The stack at the call of
+ * `defineMachine` names that file.
  */
 import { statSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
@@ -10,18 +11,21 @@ import { DEFINED_MACHINE } from '../../../node/machine/programs/exported-machine
 const MAX_FRAMES = 64;
 
 export interface Origin {
-  /** The module whose top level has called `defineMachine`, directly or through helpers. Empty if the stack names no file. */
+  /**
+   * The module whose top level has called `defineMachine`, directly or through helpers. Empty if the stack names no
+   * file.
+   */
   readonly path: string;
-  /** The file's `stampOf` at that time. */
+  /** The `stampOf` the file when `defineMachine` was called. It shows whether the file has been edited since. */
   readonly stamp: string;
-  /** The places in that file at which machines have been defined. It grows while the module runs. */
+  /** The `line:column` of each call in that file that has defined a machine. The set grows while the module runs. */
   readonly calls: ReadonlySet<string>;
 }
 
-/** The newest of each path. A test runner may run a module several times, and the places then repeat. */
+/** The newest origin for each path. A test runner may run a module several times, which repeats the same calls. */
 const origins = new Map<string, Origin & { readonly calls: Set<string> }>();
 
-/** Notes on `machine` from where `define` has been called. */
+/** Attaches to `machine` the origin of the running call of `define`, which is `defineMachine`. */
 export function markOrigin<Machine extends object>(machine: Machine, define: (given: never) => unknown): Machine {
   const site = siteOfModule(stackBelow(define));
   const path = pathOf(site) ?? '';
@@ -33,10 +37,10 @@ export function markOrigin<Machine extends object>(machine: Machine, define: (gi
   return Object.defineProperty(machine, DEFINED_MACHINE, { value: origin });
 }
 
-/** Undefined unless `defineMachine` has made it. */
+/** Returns the origin of a machine, or undefined if `defineMachine` did not make it. */
 export const originOf = (machine: object): Origin | undefined => Reflect.get(machine, DEFINED_MACHINE);
 
-/** Changes when the file is written. Empty if it cannot be read. */
+/** Returns the modification time and size of a file as text, or an empty string if the file cannot be read. */
 export function stampOf(path: string): string {
   try {
     const { mtimeMs, size } = statSync(path);
@@ -47,8 +51,9 @@ export function stampOf(path: string): string {
 }
 
 /**
- * From the inside out, the stack has helpers, the top level of the module, and then whatever has loaded that: Node.js, or a test
- * runner in `node_modules`. So the module is the outermost of the user's files before the first frame of Node.js.
+ * Finds the stack frame of the module that defines the machine. From the inside out, the stack has helper functions,
+ * the top level of the module, and then its loader: Node.js, or a test runner in `node_modules`. So the module is the
+ * outermost of the user's files before the first frame of Node.js.
  */
 function siteOfModule(stack: readonly NodeJS.CallSite[]): NodeJS.CallSite | undefined {
   const end = stack.findIndex((site) => site.isAsync() || site.getFileName()?.startsWith('node:'));

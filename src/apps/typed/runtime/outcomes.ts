@@ -1,4 +1,7 @@
-/** Turns what a schema or handler does into an outcome. Outcomes are results in the log, so nothing in them may depend on the host. */
+/**
+ * Turns what a user's schema or handler returns or throws into an outcome: the status and encoded value that the client
+ * gets for its call. The outcomes of commands are replicated results, so they must not depend on the host.
+ */
 import { types } from 'node:util';
 import type { InputIssue } from '../../../base/errors.ts';
 import { MAX_ERROR_CHARACTERS, textOf } from '../../../node/machine/result-writer.ts';
@@ -12,7 +15,7 @@ const MAX_ISSUES = 20;
 const FROZEN_HINT =
   '; if a name like "constructor" has led to a built-in object, which is frozen, keep such names in a Map';
 
-/** Ends a call with an outcome that the runtime has chosen. */
+/** An error by which the runtime, and not the user's handler, ends a call: for example for invalid input. */
 export class Rejection extends Error {
   readonly outcome: CallOutcome;
 
@@ -24,11 +27,14 @@ export class Rejection extends Error {
 
 export const outcomeOf = (status: number, value: unknown): CallOutcome => ({ status, value: encodeValue(value) });
 
-/** The input as the handler gets it. A default is a constant of the module, which the handler must not be able to change. */
+/**
+ * Validates an input, and returns a deep copy of the schema's output. The copy is needed because a schema's default
+ * value is a constant of the user's module, which the handler must not be able to change.
+ */
 export const validated = (handler: Handler, name: string, input: unknown): unknown =>
   nativeCopy(checkInput(handler, name, input));
 
-/** Throws a `Rejection` if it is invalid. */
+/** Returns the output of the handler's schema for `input`. Throws a `Rejection` if the input is invalid. */
 export function checkInput({ schema }: Handler, name: string, input: unknown): unknown {
   if (schema === null) {
     if (input === undefined) return undefined;
@@ -39,7 +45,10 @@ export function checkInput({ schema }: Handler, name: string, input: unknown): u
   return result.value;
 }
 
-/** What a schema says of a value. What its checks throw is thrown, even if its library catches that. */
+/**
+ * Runs a schema on a value, and returns its output or its issues. Throws if the schema is async. Also throws if a check
+ * in the schema has thrown or was refused by a determinism guard, even if the schema library caught that error.
+ */
 export function verdictOf(schema: NonNullable<Handler['schema']>, name: string, value: unknown) {
   const refusals = refusalCount();
   const standard = schema['~standard'];
@@ -48,7 +57,7 @@ export function verdictOf(schema: NonNullable<Handler['schema']>, name: string, 
   const refusal = refusalSince(refusals);
   if (refusal !== null) throw refusal;
   if (!isPromise) return result;
-  // zod also answers with a promise when a check has thrown. Its own method lets the error through.
+  // zod also returns a promise when a check has thrown. Its own method `safeParse` lets that error through.
   try {
     if (standard.vendor === 'zod') (schema as { safeParse?(value: unknown): unknown }).safeParse?.(value);
   } catch (error) {
@@ -57,7 +66,7 @@ export function verdictOf(schema: NonNullable<Handler['schema']>, name: string, 
   throw new Error(`the schema of ${name} is async; a state machine cannot wait, so make such checks before the call`);
 }
 
-/** Must be called while `result` can still be read, which is within its transaction. */
+/** Encodes a handler's result as an outcome. Call this within the transaction, because `result` may contain drafts. */
 export function returned(result: unknown, maxBytes: number): CallOutcome {
   if (isAbandoned(result))
     throw new Error(
@@ -66,7 +75,9 @@ export function returned(result: unknown, maxBytes: number): CallOutcome {
   return { status: OUTCOME.returned, value: bounded(result, 'result', maxBytes) };
 }
 
-/** Must be called within the transaction, because the data of a refusal may be a part of the state. */
+/**
+ * Encodes a thrown value as an outcome. Call this within the transaction, because a refusal's data may contain drafts.
+ */
 export function outcomeOfThrown(thrown: unknown, name: string, maxBytes: number): CallOutcome {
   if (thrown instanceof Rejection) return thrown.outcome;
   try {
@@ -77,22 +88,24 @@ export function outcomeOfThrown(thrown: unknown, name: string, maxBytes: number)
   }
 }
 
-/** With file and line, if the stack has them. */
+/** Returns the text of a thrown value, with the user's file and line if the stack has them. */
 export function describeThrown(thrown: unknown): string {
   const text = textOf(thrown).slice(0, MAX_ERROR_CHARACTERS);
   try {
-    // Where the stack overflows depends on the host.
+    // A stack overflow gets no line, because the place where it happens depends on the host.
     if (!(types.isNativeError(thrown) || thrown instanceof DOMException) || text.includes('Maximum call stack'))
       return text;
     const place = placeOf(thrown);
-    const told = isChangeOfFrozen(thrown) ? text + FROZEN_HINT : text;
-    return place === undefined ? told : `${told} (${place})`;
+    const message = isChangeOfFrozen(thrown) ? text + FROZEN_HINT : text;
+    return place === undefined ? message : `${message} (${place})`;
   } catch {
     return text;
   }
 }
 
-/** Whether `value` is a promise. Nobody will wait for it, and its rejection must not end the thread. */
+/**
+ * Whether `value` is a promise. If so, its rejection is silenced: nobody will await it, and it must not end the thread.
+ */
 export function isAbandoned(value: unknown): value is Promise<unknown> {
   if (typeof value !== 'object' || !(value instanceof Promise)) return false;
   value.catch(() => {});
@@ -107,7 +120,7 @@ function bounded(value: unknown, what: string, maxBytes: number): Uint8Array {
 
 function invalid(name: string, found: readonly SchemaIssue[]): Rejection {
   const issues = issuesOf(found);
-  return new Rejection(OUTCOME.invalid, `the input of ${name} is invalid: ${wordsOf(issues)}`, issues);
+  return new Rejection(OUTCOME.invalid, `the input of ${name} is invalid: ${describeIssues(issues)}`, issues);
 }
 
 export function issuesOf(found: readonly SchemaIssue[]): InputIssue[] {
@@ -120,5 +133,5 @@ export function issuesOf(found: readonly SchemaIssue[]): InputIssue[] {
   }));
 }
 
-export const wordsOf = (issues: readonly InputIssue[]): string =>
+export const describeIssues = (issues: readonly InputIssue[]): string =>
   issues.map(({ message, path }) => (path.length === 0 ? message : `${path.join('.')}: ${message}`)).join('; ');

@@ -1,7 +1,12 @@
 /**
- * All that a typed state machine keeps, and its snapshot. The first piece is `u32 MAGIC, u8 version of the runtime`, the machine's
- * name, `u32 its version, u32 checksum of events`. The second is the top-level fields of its `state()`, as a JSON array.
- * The pieces of kept states, keys, timers, named logs and the store follow in this order.
+ * Holds all replicated state of a typed state machine: the user's state (`store`), timers, idempotency keys, named
+ * logs, and the states kept from before migrations. It computes their digest, and writes and restores their snapshot. A
+ * code upgrade restores the old code's snapshot into the new code, so migrations and rollbacks also start here.
+ *
+ * A snapshot is a sequence of byte arrays, called pieces:
+ * 1. `u32 MAGIC`, `u8` runtime version, the machine's name, `u32` version of the state, `u32` checksum of the events.
+ * 2. The top-level fields of `state()`, as a JSON array.
+ * 3. The pieces of the kept states, the keys, the timers, the named logs and the store, in this order.
  */
 import { hash } from 'node:crypto';
 import type { CodeChange } from '../../../node/machine/contract.ts';
@@ -29,7 +34,7 @@ export class Parts {
   readonly keys: IdempotencyKeys;
   readonly kept: KeptStates;
   store: Store;
-  /** Why the state that was restored does not suit this code; null if it does. No part of the state. */
+  /** Why the restored state does not suit this code, so that a deploy must be refused; or null. Not replicated. */
   misfit: string | null = null;
   /** The version of the runtime whose behaviour and formats this machine has. */
   readonly runtime = loadedVersion();
@@ -72,10 +77,13 @@ export class Parts {
     yield* this.store.snapshot();
   }
 
-  /** Throws, with the remedy, if this code cannot take the state. */
+  /**
+   * Restores a snapshot. A state of a lower version than this code's is migrated, and a state of a higher version is
+   * rolled back. Throws, with the remedy, if this code cannot take over the state.
+   */
   restore(pieces: Iterable<Uint8Array>, change?: CodeChange): void {
     const iterator = pieces[Symbol.iterator]();
-    // Without `return`, so that no part can end the pieces of the next.
+    // This iterator has no `return` method, so a loop that stops early cannot close the pieces for the next part.
     const rest = { [Symbol.iterator]: () => ({ next: () => iterator.next() }) };
     const next = (): Uint8Array => {
       const { done, value } = iterator.next();
@@ -91,7 +99,7 @@ export class Parts {
     this.logs.restore(rest);
     this.events.declare();
     const past = version > this.#definition.version ? rollbackTargetOf(this.#definition, version, this.kept) : null;
-    // The state that is given up is not built: its code may have filled the memory with it.
+    // In a rollback, skip the newer state without building it. The faulty code may have filled the memory with it.
     if (past !== null) for (const _ of rest);
     const found = past ?? { store: Store.restore(rest), version, fields };
     if (version < this.#definition.version) this.kept.keep(found, change?.from ?? null);
@@ -109,7 +117,7 @@ export class Parts {
     this.misfit = adopted.misfit;
   }
 
-  /** Returns the version of the state. */
+  /** Checks the first piece of a snapshot, restores the checksum of events, and returns the version of the state. */
   #readHead(piece: Uint8Array): number {
     if (piece.length < 4 || u32At(piece, 0) !== MAGIC)
       throw new Error(

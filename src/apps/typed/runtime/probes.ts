@@ -1,4 +1,8 @@
-/** The state machine's side of the dry run of a deploy. Only copies of the state are asked; see format/probes.ts. */
+/**
+ * Answers probes inside the state machine. A probe is a query that runs one handler and undoes its changes. The dry run
+ * of a deploy sends probes to copies of the old and the new machine, never to the live one. format/probes.ts chooses
+ * them.
+ */
 import { Entry } from '../../../node/machine/entry.ts';
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import { fewOfEach, type Probe } from '../format/probes.ts';
@@ -14,7 +18,7 @@ import type { ConfiguredDefinition } from './settings.ts';
 const MAX_TIMER_BYTES = 4096;
 const MAX_TIMERS = 256;
 
-/** Probes for the next few pending timers of each name. */
+/** Returns probes for the next few pending timers of each handler. */
 export function timerProbes({ timers }: Parts): CallOutcome {
   const small = timers.pending().filter(({ input }) => input.length <= MAX_TIMER_BYTES);
   const probes = fewOfEach(small, ({ command }) => command)
@@ -23,7 +27,10 @@ export function timerProbes({ timers }: Parts): CallOutcome {
   return outcomeOf(OUTCOME.returned, probes);
 }
 
-/** NaN in the result or the state counts as a failure: it is what arithmetic on a missing field gives in place of an error. */
+/**
+ * Runs a probe, and returns its outcome. NaN in the result or in the state counts as a failure, because arithmetic on a
+ * missing field gives NaN and does not throw.
+ */
 export function answerProbe(definition: ConfiguredDefinition, parts: Parts, probe: Probe): CallOutcome {
   const { of, name, input } = probe;
   const outcome =

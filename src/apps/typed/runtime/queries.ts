@@ -9,7 +9,7 @@ import { outcomeOf, outcomeOfThrown, returned, validated } from './outcomes.ts';
 import type { Parts } from './parts.ts';
 import type { ConfiguredDefinition } from './settings.ts';
 
-/** Leaves space for what is put around an answer. */
+/** The largest answer. It leaves space in a result for the status, the length and the header of a watch reply. */
 const MAX_ANSWER_BYTES = MAX_RESULT_BYTES - 1024;
 
 const ANSWERS = {
@@ -44,7 +44,7 @@ function runQuery({ queries, context }: ConfiguredDefinition, { store }: Parts, 
   }
 }
 
-/** Asked of new code before it is deployed. Throws if a pending timer could not run. */
+/** Throws if this code could not run one of the pending timers. The dry run of a deploy calls this. */
 export function checkTimers(definition: ConfiguredDefinition, { timers }: Parts): void {
   for (const { command, input } of timers.pending()) {
     try {
@@ -57,7 +57,10 @@ export function checkTimers(definition: ConfiguredDefinition, { timers }: Parts)
   }
 }
 
-/** Throws if the input does not match its schema, unless the schema needs the clock or randomness of an entry. */
+/**
+ * Throws if the input does not match its schema. A schema that uses the clock or randomness cannot run outside a log
+ * entry, so its input is accepted unchecked.
+ */
 function checkInput(handler: Handler, name: string, input: Uint8Array): void {
   const refusals = refusalCount();
   try {

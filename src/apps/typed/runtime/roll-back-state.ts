@@ -1,6 +1,10 @@
 /**
- * Old code takes the state from before a migration, and runs on it again what has taken effect since. It must change nothing
- * else: events, timers and idempotency keys are what others have seen, or were promised, so they stay as they are.
+ * Rolls back a migration. The old code takes the state that was kept from before the migration, and replays the
+ * commands and timers that have taken effect since (see rollback/kept-states.ts). The result is a report that gives
+ * each call a fate, such as replayed or lost (see format/rollback.ts).
+ *
+ * The replay changes only the user's state. Events, timers and idempotency keys stay as they are, because clients have
+ * already seen them or rely on them.
  */
 
 import { formatCounted } from '../../../base/format.ts';
@@ -25,14 +29,14 @@ import { outcomeOf, Rejection, returned, validated } from './outcomes.ts';
 import type { ConfiguredDefinition } from './settings.ts';
 
 const MAX_LISTED_BYTES = 1.5 * 1024 * 1024;
-/** What a listed call takes at most besides its name, key and input. */
+/** The most bytes that a call takes in the report, besides its name, key and input. */
 const CALL_BYTES = 160;
 const COMPARED = ['input', 'result', 'events', 'timers'] as const;
 
-/** A report is part of the state, so `why` never quotes an error: versions of Node.js word theirs differently. */
+/** The fate of one call. `why` never quotes an error: reports are replicated, and error texts vary with Node.js. */
 type Verdict = Pick<RollbackGroup, 'fate' | 'why'>;
 
-/** Throws, with the remedy, unless the state of this code's version is kept. */
+/** Takes the kept state of this code's version out of `kept`. Throws, with the remedy, if there is none. */
 export function rollbackTargetOf({ version }: ConfiguredDefinition, from: number, kept: KeptStates): RollbackTarget {
   const past = kept.take(version);
   if (past !== null) return past;
@@ -41,7 +45,7 @@ export function rollbackTargetOf({ version }: ConfiguredDefinition, from: number
   );
 }
 
-/** Brings `past.store` up to date, and leaves the report in `kept`. */
+/** Replays the recorded calls on `past.store`, checks the `pending` timers, and stores the report in `kept`. */
 export function rollBackState(
   definition: ConfiguredDefinition,
   from: number,
@@ -62,7 +66,7 @@ export function rollBackState(
     const verdict = replay(definition, past.store, run);
     tally(name, verdict);
     if (verdict.fate !== 'replayed') calls.push({ name, ...verdict, index, key, input: new Uint8Array(input) });
-    // A state from before an earlier migration needs it too.
+    // Record the call again for the state that is kept from an even earlier migration, if there is one.
     if (verdict.fate !== 'lost') kept.record(run);
   }
   for (const [name, count] of past.unrecorded)
@@ -76,13 +80,16 @@ export function rollBackState(
       tally(command, { fate: 'stranded', why: whyNot(error) });
     }
   }
-  kept.wentBack({ from, to: definition.version, groups: [...groups.values()], calls: listed(calls) });
+  kept.recordRollback({ from, to: definition.version, groups: [...groups.values()], calls: listed(calls) });
 }
 
 export const describeKept = ({ version }: ConfiguredDefinition, { kept, last }: KeptStates): CallOutcome =>
   outcomeOf(OUTCOME.returned, { version, kept, last } satisfies RollbackAnswer);
 
-/** Asked of code before an ordinary deploy. A worker that was started with a stale image must not undo what clients have done. */
+/**
+ * Throws if taking over the state has rolled back calls. The dry run of an ordinary deploy calls this, so that a worker
+ * that is started with outdated code cannot undo what clients have done.
+ */
 export function checkNothingUndone({ fresh }: KeptStates): void {
   if (fresh === null || fresh.groups.length === 0) return;
   throw new Error(
@@ -90,10 +97,13 @@ export function checkNothingUndone({ fresh }: KeptStates): void {
   );
 }
 
-/** Asked of old code before a rollback. Clients go on calling after it was planned, so groups may grow, but no loss may be new. */
+/**
+ * Throws unless the rollback that has just run in a dry run matches the plan that the operator approved. Clients keep
+ * calling after the plan was made, so the counts may have grown. But no new kind of loss or difference may appear.
+ */
 export function checkApprovedPlan({ fresh }: KeptStates, { from, to, groups }: ApprovedPlan): void {
   if (fresh?.from !== from || fresh.to !== to)
-    throw new Error(`it would not go back from version ${from} to ${to}; plan the rollback again`);
+    throw new Error(`this code would not go back from version ${from} to ${to}; plan the rollback again`);
   const planned = new Set(groups.map(groupKey));
   const other = fresh.groups.find((group) => group.fate !== 'replayed' && !planned.has(groupKey(group)));
   if (other === undefined) return;
@@ -102,10 +112,12 @@ export function checkApprovedPlan({ fresh }: KeptStates, { from, to, groups }: A
   );
 }
 
+/** Runs one recorded call with the old code, and compares its checksums with those of the original run. */
 function replay(definition: ConfiguredDefinition, store: Store, run: Run): Verdict {
   const entry = new Entry(run.index, 0, run.timestampMillis);
   entry.seed = run.seeds[0] ?? 0;
   const trace = new Trace(entry);
+  // `after` and `emit` have no effect in a replay. They only move the random seed to where the original run had it.
   const skip = (): void => {
     entry.seed = run.seeds[trace.seeds.length] ?? entry.seed;
   };
@@ -147,6 +159,7 @@ function whyNot(error: unknown): string {
   return error.outcome.status === OUTCOME.unknown ? 'the old code lacks it' : 'the old schema refuses its input';
 }
 
+/** Selects the calls that the report lists: the lost calls first, and as many as fit into `MAX_LISTED_BYTES`. */
 function listed(calls: readonly RollbackCall<Uint8Array>[]): RollbackCall<Uint8Array>[] {
   let bytes = 0;
   return calls

@@ -1,18 +1,18 @@
 /**
  * Checks the settings of a typed state machine against its schema.
  *
- * The log records the settings as they were given. Each thread that loads the code runs the schema on them again, so the defaults
- * and conversions of a schema are code like any other, and a replay comes to the same values.
+ * The log records the settings as they were given. Each thread that loads the code runs the schema on them again, so
+ * the defaults and conversions of a schema are code like any other, and a replay comes to the same values.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { decodeSettings, encodeSettings, isPlainObject, type MachineSettings } from '../../../base/machine-settings.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
-import { issuesOf, verdictOf, wordsOf } from './outcomes.ts';
+import { describeIssues, issuesOf, verdictOf } from './outcomes.ts';
 
 /** A definition together with the settings that it runs with. */
 export interface ConfiguredDefinition extends CheckedDefinition {
-  /** What `state`, migrations and queries are given. */
+  /** The context that `state`, migrations and queries receive. */
   readonly context: { readonly settings: MachineSettings };
 }
 
@@ -21,7 +21,9 @@ export const configured = (definition: CheckedDefinition, settings: MachineSetti
   context: Object.freeze({ settings }),
 });
 
-/** Returns what the schema makes of the `given` settings, frozen. Throws BAD_OPTION, which names each wrong or missing field. */
+/**
+ * Returns the schema's frozen output for the `given` settings. Throws BAD_OPTION, naming each wrong or missing field.
+ */
 export function checkSettings({ name, settings: schema }: CheckedDefinition, given: unknown): MachineSettings {
   const text = encodeSettings(given);
   if (schema === null) {
@@ -32,7 +34,7 @@ export function checkSettings({ name, settings: schema }: CheckedDefinition, giv
   const verdict = verdictOf(schema, 'the settings', JSON.parse(text ?? '{}'));
   if (verdict.issues !== undefined) {
     const problem = text === undefined ? 'needs settings, and none were given' : 'refuses its settings';
-    refuse(`the machine ${name} ${problem}: ${wordsOf(issuesOf(verdict.issues))}`);
+    refuse(`the machine ${name} ${problem}: ${describeIssues(issuesOf(verdict.issues))}`);
   }
   const settings = decodeSettings(encodeSettings(verdict.value, "the schema's output for settings"));
   const dropped = findDropped(decodeSettings(text), verdict.value, 'settings');
@@ -42,8 +44,8 @@ export function checkSettings({ name, settings: schema }: CheckedDefinition, giv
 }
 
 /**
- * Returns the path of a field that the schema has stripped. Most schemas strip unknown fields silently. A misspelt name would
- * then leave a default in force, and `{ ...process.env }` would write the whole environment to the log.
+ * Returns the path of a field that the schema has stripped. Most schemas strip unknown fields silently. A misspelt name
+ * would then leave a default in force, and `{ ...process.env }` would write the whole environment to the log.
  */
 function findDropped(given: unknown, kept: unknown, path: string): string | null {
   const areArrays = Array.isArray(given) && Array.isArray(kept) && given.length === kept.length;

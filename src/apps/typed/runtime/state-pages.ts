@@ -1,4 +1,8 @@
-/** Shows a part of the state in an answer of bounded size. It reads the store's nodes, since a draft lists all keys at once. */
+/**
+ * Answers the `state` query, which shows one page of the user's state to an operator. Large values are cut short, so
+ * that the answer has a bounded size. The code reads the store's nodes (values/nodes.ts) directly, because the draft of
+ * an object can only list all of its keys at once.
+ */
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
 import { MAX_PAGE_ENTRIES, type StatePage, type StateRequest } from '../format/state.ts';
@@ -8,9 +12,14 @@ import { unwrap } from '../values/walk.ts';
 import { outcomeOf } from './outcomes.ts';
 import type { Parts } from './parts.ts';
 
-/** A character or byte weighs 1, and any value this much more. So an entry also ends before the depth that an answer may have. */
+/**
+ * The size of a page is estimated as a weight: 1 for each character or byte, plus this much for each value. Since
+ * nested containers add weight too, an entry is cut short before it reaches the encoder's limit of depth.
+ */
 const VALUE_WEIGHT = 20;
+/** One entry of a page is cut short at this weight. */
 const ENTRY_WEIGHT = 4096;
+/** A page takes no further entries once it has this weight. */
 const PAGE_WEIGHT = 512 * 1024;
 const TEXT_PAGE_LENGTH = 65_536;
 
@@ -18,7 +27,8 @@ type Pair = [key: unknown, value: unknown];
 
 export function statePage({ version }: CheckedDefinition, { store }: Parts, request: StateRequest): CallOutcome {
   return store.view((state) => {
-    let [node, path]: [unknown, string] = [unwrap(state as object), 'state'];
+    let node: unknown = unwrap(state as object);
+    let path = 'state';
     for (const step of request.steps) {
       const found = node instanceof Container ? find(node, step) : undefined;
       if (found === undefined) return outcomeOf(OUTCOME.unknown, `${path} has no ${JSON.stringify(step)}`);
@@ -29,7 +39,7 @@ export function statePage({ version }: CheckedDefinition, { store }: Parts, requ
   });
 }
 
-/** A step is text, so it also stands for the number, bigint or other primitive that is written so. */
+/** Finds the entry that one step of a path names. A step is text, so "7" also matches the keys `7` and `7n`. */
 function find(node: Container, step: string): Pair | undefined {
   if (node instanceof List)
     return isIndex(step) && Number(step) < node.size ? [Number(step), node.slots[node.head + Number(step)]] : undefined;
@@ -81,7 +91,7 @@ class PageWriter {
     return [this.#copy(key, maxWeight), this.#copy(value, maxWeight)];
   }
 
-  /** Containers end where the page has reached `maxWeight`. */
+  /** Copies a node into plain data. Containers are cut short once the page's weight has reached `maxWeight`. */
   #copy(node: unknown, maxWeight: number): unknown {
     const value = node instanceof Leaf ? node.value : node;
     this.#weight += VALUE_WEIGHT + (isText(value) ? Math.min(value.length, ENTRY_WEIGHT) : 0);

@@ -1,10 +1,12 @@
-/** The service that shows which typed state machine runs, and what became of the calls of its commands. */
+/**
+ * The worker's service that shows, in the status, which typed state machine runs and how many calls each command got.
+ */
 import { formatCount } from '../../../base/format.ts';
 import type { ServiceStatus } from '../../../net/status/services.ts';
 import type { Service } from '../../../node/worker/service.ts';
 import { type CallsReport, commandStats } from '../format/call-counts.ts';
 
-/** Even with the longest names, so many fit the status of a service. */
+/** The most commands that are listed. This many fit into a service's status, even with the longest names. */
 const MAX_SHOWN = 50;
 
 export function commandsService(): Service {

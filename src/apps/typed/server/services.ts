@@ -1,4 +1,8 @@
-/** The services for the queries and the timers of a typed state machine. */
+/**
+ * Two services that run in a worker's main thread, beside a typed state machine. `queriesService` answers watched
+ * queries, by holding a request until its answer changes. `timersService` lets the leader propose a log entry when a
+ * timer is due. After applying entries, the state machine sends each service a report, which arrives in `applied`.
+ */
 
 import { createHash } from 'node:crypto';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -12,14 +16,20 @@ import { asKey, WATCH_REPLY, WATCH_REQUEST, type WatchRequest } from '../format/
 import { FIRE_TIMERS, FIRED } from '../timers/format.ts';
 import { type TimersReport, type TimersStatus, timersStatus, updateTimersAlarms } from '../timers/status.ts';
 
-/** Timers often free memory, so they fire when it is full. But they may also fill it, so they stop well before its end. */
+/**
+ * Timers fire until this share of the memory is used. They keep firing after commands are refused at `FULL_SHARE`,
+ * because they often free memory. They stop well before the end, because they may also fill it.
+ */
 const MAX_MEMORY_SHARE = FULL_SHARE + (1 - FULL_SHARE) / 3;
-/** Each entry fires a bounded number of timers, so a backlog gets many entries at once. */
+/** One entry fires a limited number of timers. When more are overdue, this many entries are proposed at once. */
 const ENTRIES_FOR_BACKLOG = 16;
 
 const FIRE = Uint8Array.of(FIRE_TIMERS);
 
-/** These run commands, migrations or the schemas of all timers, which on the state that serves only the log may do. */
+/**
+ * Queries that clients may not send. They run commands, migrations or the schemas of all timers. Only log entries may
+ * do that on the live state, so these queries are reserved for the copies in a dry run.
+ */
 const DRY_RUN_QUERIES: ReadonlySet<unknown> = new Set(
   (['fit', 'probe', 'timerProbes', 'definitionSummary', 'checkDefinitionSummary'] as const).map(
     (name) => TYPED_QUERY[name],
@@ -28,7 +38,9 @@ const DRY_RUN_QUERIES: ReadonlySet<unknown> = new Set(
 const isForDryRuns = (query: Uint8Array): boolean => DRY_RUN_QUERIES.has(query[0]);
 const onlyForDryRuns = (): Error => new ScriptoriumError('BAD_OPTION', 'only the dry run of a deploy asks this query');
 
-/** Answers watched queries. Its report says whether the state may have changed. */
+/**
+ * Answers watched queries, and refuses queries that are for dry runs. Its report is true if the state may have changed.
+ */
 export function queriesService(worker: Pick<WorkerContext, 'barrier' | 'readApplied'>): Service {
   const watched = new WatchedQueries(worker);
   return {
@@ -45,8 +57,9 @@ export function queriesService(worker: Pick<WorkerContext, 'barrier' | 'readAppl
 }
 
 /**
- * Brings the time into a quiet log when a timer is due. The state machine decides what fires, so a deposed leader, or two
- * entries for one timer, do no harm.
+ * Proposes a `FIRE_TIMERS` command when a timer is due. The state machine learns the time only from log entries, so in
+ * an idle cluster no timer would fire otherwise. The state machine decides which timers fire, so a duplicate command,
+ * or one from a deposed leader, does no harm.
  */
 export function timersService(worker: BuiltInContext): Service {
   let timers: TimersReport | undefined;
@@ -73,7 +86,7 @@ export function timersService(worker: BuiltInContext): Service {
   return {
     applied(report: TimersReport | undefined) {
       timers = report;
-      // The entry that commits a data blob brings the next report.
+      // While timers wait for a flush, no wake-up is needed: the entry that commits the data blob causes a new report.
       worker.wakeAt(timers?.mustWait === true ? null : (timers?.nextMillis ?? null));
     },
     wake: () =>
@@ -91,15 +104,17 @@ export function timersService(worker: BuiltInContext): Service {
 
 interface Evaluation {
   readonly hash: string;
-  /** Encoded once for all who wait. */
+  /** The `WATCH_REPLY`, encoded once for all waiting requests. */
   readonly reply: Uint8Array;
 }
 
 const hashOf = (bytes: Uint8Array): string => asKey(createHash('sha256').update(bytes).digest());
 
+/** One watched query, which is evaluated once for all requests that wait on it. */
 class SharedQuery {
+  /** How many open requests wait on this query. */
   requests = 0;
-  /** Shows all commands that were applied before it is read. */
+  /** The newest evaluation. It reflects all commands that were applied before this field was read. */
   latest: Promise<Evaluation>;
   readonly #read: () => Promise<Uint8Array>;
   readonly #wake: () => void;
@@ -112,7 +127,7 @@ class SharedQuery {
     this.latest = this.#evaluate();
   }
 
-  /** One evaluation runs and at most one waits, so a query that is slower than the commands skips states. */
+  /** Schedules a new evaluation. At most one runs and one is queued, so a slow query skips intermediate states. */
   invalidate(): void {
     if (this.#isQueued) return;
     this.#isQueued = true;
@@ -132,15 +147,17 @@ class SharedQuery {
 }
 
 /**
- * Long polling: lets requests wait until the answer to their query has changed. However many wait for one query, it is
- * evaluated once after commands were applied, and they wake only if its answer differs. Nothing runs while nothing is applied.
+ * Holds each watch request until the answer to its query has changed (long polling). A query is evaluated once after
+ * commands were applied, however many requests wait on it. The requests wake only if the answer differs.
  */
 class WatchedQueries {
   readonly #host: Pick<WorkerContext, 'barrier' | 'readApplied'>;
   readonly #waiters = new Waiters();
-  /** By the hash of the query. Only those for which a request is open. */
+  /** The queries that have an open request, by the hash of the query. */
   readonly #queries = new Map<string, SharedQuery>();
-  /** Together the answer to ANY_CHANGE. */
+  /**
+   * `#id` and `#changes` form the answer to the pseudo-query `ANY_CHANGE`, which changes with every applied command.
+   */
   readonly #id = randomHex(16);
   #changes = 0;
 
@@ -148,7 +165,7 @@ class WatchedQueries {
     this.#host = host;
   }
 
-  /** Linearizable, so a caller that asks one request after the other never goes back in time, whichever workers answer. */
+  /** Answers a watch request. The read is linearizable, so a later request never sees an older state, at any worker. */
   async read({ query, knownHash, waitMillis }: WatchRequest, caller: Caller): Promise<Uint8Array> {
     if (isForDryRuns(query)) throw onlyForDryRuns();
     const key = hashOf(query);
@@ -173,7 +190,7 @@ class WatchedQueries {
     }
   }
 
-  /** Called when commands were applied, or other code has taken over. */
+  /** Evaluates all watched queries again. Called after commands were applied, and after a code upgrade. */
   applied(): void {
     this.#changes++;
     for (const shared of this.#queries.values()) shared.invalidate();
@@ -186,7 +203,7 @@ class WatchedQueries {
   #join(key: string, query: Uint8Array): SharedQuery {
     let shared = this.#queries.get(key);
     if (shared === undefined) {
-      const copy = new Uint8Array(query); // it may outlive the request that has brought it
+      const copy = new Uint8Array(query); // The shared query may outlive the request that owns these bytes.
       shared = new SharedQuery(
         copy.length === 0
           ? async () => Buffer.from(`${this.#id} ${this.#changes}`)

@@ -1,18 +1,22 @@
-/** The bytes of timers: their commands and queries, and their part of a snapshot. */
+/** The binary formats for the timers of a typed state machine: their commands, queries and part of a snapshot. */
 import * as codec from '../../../wire/codec.ts';
 import { TYPED_QUERY } from '../format/calls.ts';
 import type { Timer } from './queue.ts';
 
 const { bytes, flag, nullable, repeated, struct, tagged, u32, u64 } = codec;
 
-/** The kind of a command that only brings the time into the log. It does no harm if it comes early or twice. */
+/**
+ * The kind of the command that the leader proposes when a timer is due. It has no content: its entry's timestamp makes
+ * the due timers fire. So it does no harm if it comes early or twice.
+ */
 export const FIRE_TIMERS = 201;
 
-/** The error of a timer that was given up without having thrown. */
+/** The error that is stored for a timer whose log entry an operator has skipped with `scriptorium skip`. */
 export const SKIPPED = 'it ended the state machine, and an operator had it skipped';
 
 const VERSION = 2;
 
+/** The result of a `FIRE_TIMERS` command. */
 export const FIRED = struct({
   /** The timestamp of the entry. */
   nowMillis: u64,
@@ -27,20 +31,25 @@ export const FIRED = struct({
   mustWait: flag,
 });
 
-/** UTF-16LE keeps every string as it is. */
+/** Text is stored as UTF-16LE, which unlike UTF-8 preserves lone surrogates. */
 const TEXT = bytes(u32).convert(
   (text) => Buffer.from(text).toString('utf16le'),
   (text) => Buffer.from(text, 'utf16le'),
 );
 
-/** The first piece in a snapshot: how many timers were ever set, attempts have failed, timers follow, and are suspected. */
+/**
+ * The first piece of the timers in a snapshot. `set` counts the timers that were ever set, `failed` the attempts that
+ * ever failed, and `count` the timers that follow. `suspects` is how many timers must fire one at a time; see table.ts.
+ */
 export const HEAD = tagged(
   VERSION,
   struct({ set: u64, failed: u64, count: u64, suspects: u64, lastFailure: nullable(TEXT) }),
   'the snapshot has timers of another format; upgrade scriptorium',
 );
 
-/** The further pieces hold the timers in firing order, and then those that were given up. */
+/**
+ * One timer. The pieces after `HEAD` hold the queued timers in firing order, and then the timers that were given up.
+ */
 export const TIMER: codec.Codec<Timer> = struct({
   dueMillis: u64,
   sequence: u64,
@@ -50,13 +59,14 @@ export const TIMER: codec.Codec<Timer> = struct({
   failure: nullable(struct({ attempts: u32, isGivenUp: flag, error: TEXT })),
 });
 
-/** Asks for the failed timers from this sequence on. In the answer, a long input is empty. */
+/** Asks for the failed timers from this sequence number on. The answer, a `FAILED_PAGE`, leaves long inputs empty. */
 export const FAILED_QUERY = tagged(TYPED_QUERY.failedTimers, u64);
 export const FAILED_PAGE = struct({
   lastFailure: nullable(TEXT),
   timers: repeated(TIMER.refuse('a timer that has not failed', ({ failure }) => failure === null)),
 });
 
-/** What follows the kind of `retryTimers` and `dropTimers`: sequences. The result says how many were those of failed timers. */
+/** The content of the commands `retryTimers` and `dropTimers`: the sequence numbers of timers. */
 export const NUMBERS = repeated(u64);
+/** The result of those commands: how many of the numbers belonged to failed timers. */
 export const RESOLVED = u32;

@@ -1,24 +1,27 @@
-/** Pending timers in the order in which they fire: by due time, then in the order in which they were set. */
+/** The priority queue of a typed machine's pending timers. They fire by due time, then in the order they were set. */
 import { latin1Of } from '../values/text.ts';
 
 export interface Timer {
   /** Null for a timer that cannot be cancelled. */
   readonly id: string | null;
   readonly dueMillis: number;
-  /** How many timers were set before it. */
+  /** The number of the timer, which is how many timers were set before it. */
   readonly sequence: number;
+  /** The name of the handler to run. */
   readonly command: string;
-  /** An encoded value. */
+  /** The handler's input, encoded in the value format. */
   readonly input: Uint8Array;
-  /** Null unless it has thrown. */
+  /** Null unless the timer's handler has thrown. */
   readonly failure: Failure | null;
 }
 
 interface Failure {
   readonly attempts: number;
-  /** It is in no queue, and waits for an operator. */
+  /** Whether automatic retries have ended. The timer is then in no queue, and waits for an operator. */
   readonly isGivenUp: boolean;
-  /** Snapshots keep it, but no digest or result may depend on it: versions of Node.js word their errors differently. */
+  /**
+   * The last error. Snapshots keep it, but digests and results must not use it, because its text varies with Node.js.
+   */
   readonly error: string;
 }
 
@@ -28,9 +31,9 @@ export class QueuedTimer implements Timer {
   readonly sequence: number;
   readonly command: string;
   readonly failure: Timer['failure'];
-  /** The input in Latin-1: a short string needs a fraction of the memory of a Uint8Array. */
+  /** The input as a Latin-1 string, which needs far less memory than a short Uint8Array. */
   readonly inputText: string;
-  /** In the heap, so that a cancelled timer leaves at once and takes no memory. */
+  /** The timer's index in the heap. With it, a cancelled timer can be removed at once, and takes no more memory. */
   position = 0;
 
   constructor(timer: Timer, dueMillis = timer.dueMillis, failure = timer.failure) {
@@ -62,7 +65,9 @@ export class TimerQueue {
     return this.#heap[0];
   }
 
-  /** The heap's own order depends on its history, which copies of the state do not share. */
+  /**
+   * Returns the timers in firing order. The heap's internal order depends on its history, and differs between workers.
+   */
   sorted(): Timer[] {
     return this.#heap.toSorted((one, other) => (isBefore(one, other) ? -1 : 1));
   }

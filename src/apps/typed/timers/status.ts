@@ -1,13 +1,19 @@
-/** What a worker reports of the timers of a typed state machine. It quotes errors of users' code. */
+/**
+ * The status lines, dashboard tile and alarms with which a worker reports on the timers of a typed state machine. They
+ * may quote error messages from the user's code.
+ */
 import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
 import { formatCount, formatCounted, formatSpan } from '../../../base/format.ts';
 import type { ServiceStatus, StatusTile } from '../../../net/status/services.ts';
 
 /** The timers of a typed state machine. */
 export interface TimerStats {
-  /** How many are set and have not fired yet. */
+  /** How many timers are set and have not fired yet. */
   readonly pending: number;
-  /** When the next one is due, in milliseconds since 1970 by the log's clock. Null also while a restore holds them. */
+  /**
+   * When the next timer is due, in milliseconds since 1970 by the log's clock. Null if none is pending, and also while
+   * timers are on hold after a restore from an archive.
+   */
   readonly nextMillis: number | null;
   /** How many attempts have ever failed. */
   readonly failed: number;
@@ -19,13 +25,16 @@ export interface TimerStats {
 
 /** What a worker reports of the timers of its state machine. */
 export interface TimersStatus extends TimerStats {
-  /** Only at the leader: for how many milliseconds the next timer has been due. */
+  /** For how many milliseconds the next timer has been overdue. Always 0 at a worker that does not lead. */
   readonly lateMillis: number;
-  /** Only at the leader: why the next timer could not be fired. Otherwise null. */
+  /** Why the leader could not fire an overdue timer. Otherwise null. */
   readonly firingError: string | null;
 }
 
-/** What the state machine tells its service. `mustWait`: no timer fires until records of named logs are flushed to a data blob. */
+/**
+ * What the state machine reports to the timers service. `mustWait` means that no timer fires until records of named
+ * logs have been flushed to a data blob.
+ */
 export type TimersReport = TimerStats & { readonly mustWait?: true };
 
 const LATE_MILLIS = 10_000;
@@ -34,19 +43,19 @@ const LATE_TIMERS: AlarmKind = {
   code: 'late-timers',
   severity: 'warning',
   scope: 'cluster',
-  costs: 'what timers should do has not happened yet; none is lost',
-  remedy: 'fix what the error names; without one, more timers are due than the workers can run',
+  costs: 'the work of the overdue timers is delayed; no timer is lost',
+  remedy: 'fix what the error names; if there is no error, more timers are due than the workers can run',
 };
 
 const FAILED_TIMERS: AlarmKind = {
   code: 'failed-timers',
   severity: 'warning',
   scope: 'cluster',
-  costs: 'their work is not done, and one that sets itself again stands still',
-  remedy: 'see them with `timers failed`, fix the cause, and run `timers retry`, or `timers drop`',
+  costs: 'the work of these timers is not done, and a repeating timer has stopped',
+  remedy: 'list the timers with `timers failed`, fix the cause, and run `timers retry`, or `timers drop`',
 };
 
-/** All workers have the same timers, so only the one that `leads` raises an alarm for those that have failed. */
+/** Raises or clears both alarms. All workers have the same timers, so only the leader reports the failed ones. */
 export function updateTimersAlarms(alarms: Alarms, timers: TimersStatus | undefined, leads: boolean): void {
   const lateMillis = timers?.lateMillis ?? 0;
   const late = lateMillis < LATE_MILLIS ? null : `a timer is late by ${formatSpan(lateMillis)}`;

@@ -1,4 +1,15 @@
-/** The timers of a typed state machine. They are part of its state: only log entries change them. */
+/**
+ * The timers of a typed state machine. They are replicated state, so only log entries change them, and the only clock
+ * is the timestamp of the entry that is being applied.
+ *
+ * A command sets and cancels timers with `after` and `cancel`, and these changes take effect when the command commits.
+ * Before the calls of an entry run, `fireDue` runs the timers that are due. A timer whose handler throws is retried
+ * with growing pauses. After `MAX_ATTEMPTS` it is given up: it stays in the table until an operator retries or drops
+ * it.
+ *
+ * queue.ts orders the timers, format.ts encodes them, and status.ts reports on them. When the log is idle,
+ * ../server/services.ts proposes an entry to make them fire.
+ */
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
 import { SmallMap } from '../values/small-map.ts';
@@ -6,39 +17,45 @@ import { FAILED_PAGE, FIRED, HEAD, SKIPPED, TIMER } from './format.ts';
 import { QueuedTimer, type Timer, TimerQueue } from './queue.ts';
 import type { TimerStats } from './status.ts';
 
-/** All that an entry fires shares the time limit of one command. */
+/**
+ * The most timers that one entry fires. The limit is needed because together they have the time limit of one command.
+ */
 export const MAX_FIRED_PER_ENTRY = 100;
 const MAX_DELAY_MILLIS = 100 * 366 * 24 * 3_600_000;
 const MAX_ID_LENGTH = 1024;
 const MAX_MESSAGE_LENGTH = 500;
-/** The pause doubles, so the last attempt comes 511 s after the first. */
+/** The pause between attempts doubles each time, so the last attempt comes 511 s after the first. */
 const MAX_ATTEMPTS = 10;
 const FIRST_PAUSE_MILLIS = 1000;
+/** The limits of one page of failed timers: their number, the size of one input, and the size of all inputs. */
 const LISTED = { timers: 400, inputBytes: 64 * 1024, bytes: 1024 * 1024 };
 const PIECE_BYTES = 256 * 1024;
 
 export class TimerTable {
   readonly #queue = new TimerQueue();
   readonly #byId = new Map<string, QueuedTimer>();
-  /** Those whose last attempt has failed, by their sequence. */
+  /** The timers whose last attempt has failed, by sequence number. */
   readonly #unresolved = new Map<number, QueuedTimer>();
   readonly #mayFire: () => boolean;
+  /** How many timers were ever set. This is also the next sequence number. */
   #set = 0;
+  /** How many attempts have ever failed. */
   #failed = 0;
-  /** So many of the next timers fire one to an entry, because an entry that fired several had to be skipped. */
+  /** How many of the next timers fire one per entry, to find the timer that stopped the machine; see `skipped`. */
   #suspects = 0;
-  /** Not in the digest: versions of Node.js word their errors differently. */
+  /** The handler and error of the last failure. It is not in the digest, because error texts vary with Node.js. */
   #lastFailure: string | null = null;
-  /** Of the hashes of all timers. */
+  /** The sum of the hashes of all timers, for `digest`. */
   #sum = 0;
   /**
-   * What the running command has set, or cancelled (null), by id or else by sequence. Only `commit` touches the queue, which
-   * a stack that overflows within the command could leave half sorted.
+   * The timers that the running command has set, or cancelled (null). The key is the timer's id, or its sequence number
+   * if it has no id. Only `commit` changes the queue, because a stack overflow inside the command could corrupt the
+   * heap.
    */
   readonly #changes = new SmallMap<string | number, QueuedTimer | null>();
   #setByCommand = 0;
 
-  /** No timer fires unless `mayFire`, which must depend on the state alone. */
+  /** Timers fire only while `mayFire` returns true. Its answer must depend on replicated state alone. */
   constructor(mayFire = () => true) {
     this.#mayFire = mayFire;
   }
@@ -54,7 +71,10 @@ export class TimerTable {
     return !this.#mayFire();
   }
 
-  /** Replaces a pending timer with the same id. A delay below 0 counts as 0, so that `deadline - now` is always right. */
+  /**
+   * Sets a timer, and replaces a pending timer with the same id. A negative delay counts as 0, so that a command can
+   * pass `deadline - now` even if the deadline has passed.
+   */
   after(nowMillis: number, millis: number, command: string, input: Uint8Array, id?: string): void {
     if (typeof millis !== 'number' || !(Math.abs(millis) <= MAX_DELAY_MILLIS))
       throw new RangeError(`the delay of a timer is ${String(millis)}; give milliseconds, for up to 100 years`);
@@ -67,7 +87,7 @@ export class TimerTable {
     );
   }
 
-  /** Returns whether such a timer was pending. */
+  /** Cancels the timer with this id. Returns whether such a timer was pending. */
   cancel(id: string): boolean {
     checkId(id);
     const changed = this.#changes.get(id);
@@ -76,7 +96,7 @@ export class TimerTable {
     return wasPending;
   }
 
-  /** Every command ends with this or `rollBack`. */
+  /** Applies the running command's changes. Every command ends with either `commit` or `rollBack`. */
   commit(): void {
     if (this.#changes.size === 0) return;
     this.#changes.forEach((timer, key) => {
@@ -94,8 +114,8 @@ export class TimerTable {
   }
 
   /**
-   * Called before the commands of an entry. `run` runs a timer's command, and throws what that throws; the timer is then
-   * tried again later. Timers that are set meanwhile wait for the next entry, so a chain without delays keeps nobody waiting.
+   * Fires the due timers by passing each to `run`. If `run` throws, the timer is tried again later. Timers that are set
+   * meanwhile wait for the next entry, so a timer that keeps setting itself with delay 0 cannot block other commands.
    */
   fireDue(nowMillis: number, run: (timer: Timer) => void): void {
     const setBefore = this.#set;
@@ -121,7 +141,10 @@ export class TimerTable {
     return timer;
   }
 
-  /** The timer keeps its id, so that a command which cancels or replaces it is never followed by a stale attempt. */
+  /**
+   * Records a failed attempt, and schedules the next one or gives the timer up. The timer keeps its id, so a command
+   * that cancels or replaces the timer also stops its retries.
+   */
   #fail(timer: Timer, why: string, nowMillis: number, maxAttempts = MAX_ATTEMPTS): void {
     const attempts = (timer.failure?.attempts ?? 0) + 1;
     const failure = { attempts, isGivenUp: attempts >= maxAttempts, error: why.slice(0, MAX_MESSAGE_LENGTH) };
@@ -131,7 +154,7 @@ export class TimerTable {
     this.#lastFailure = `${timer.command}: ${failure.error}`;
   }
 
-  /** Makes failed timers due at `dueMillis`, or drops them if that is null. Returns how many there were. */
+  /** Makes these failed timers due at `dueMillis`, or drops them if that is null. Returns how many were found. */
   resolve(sequences: readonly number[], dueMillis: number | null): number {
     const found = [...new Set(sequences)].flatMap((sequence) => this.#unresolved.get(sequence) ?? []);
     for (const timer of found) {
@@ -159,14 +182,15 @@ export class TimerTable {
     return timers.sort((one, other) => one.sequence - other.sequence);
   }
 
-  /** All that may yet fire: in the order in which they do, and then those that were given up. */
+  /** Returns all timers: the queued ones in firing order, and then the ones that were given up. */
   pending(): readonly Timer[] {
     return this.#queue.sorted().concat(this.#unresolvedFrom(0).filter(isGivenUp));
   }
 
   /**
-   * Called for an entry that has ended the state machine, and was skipped. If a timer did that, it would do it again in every
-   * later entry. So the due ones now fire one by one, and one whose entry is skipped too is given up.
+   * Called for an entry that an operator has skipped, because it hung or crashed the state machine. If a timer was the
+   * cause, it would do the same in every later entry. So the due timers now fire one per entry. If such an entry is
+   * skipped too, its timer is given up.
    */
   skipped(nowMillis: number): void {
     if (this.#suspects === 0) {
@@ -183,7 +207,7 @@ export class TimerTable {
     return FIRED.encode({ nowMillis, nextMillis, failed, mustWait: this.mustWait });
   }
 
-  /** 8 characters. */
+  /** Returns a hash of the timers as 8 hexadecimal digits. */
   digest(): string {
     return ([this.#set, this.#failed, this.#suspects].reduce(mix, this.#sum) >>> 0).toString(16).padStart(8, '0');
   }
@@ -202,7 +226,7 @@ export class TimerTable {
     if (writer.length > 0) yield writer.written();
   }
 
-  /** Takes from `pieces` only those that `snapshot` has yielded. */
+  /** Restores the timers. It consumes only the pieces that `snapshot` wrote, and leaves the rest in the iterator. */
   restore(pieces: Iterator<Uint8Array>): void {
     const next = (): Uint8Array => {
       const { done, value } = pieces.next();

@@ -1,10 +1,13 @@
-/** Converts plain values to the nodes of a store's tree. */
+/**
+ * Converts plain values into the nodes (nodes.ts) of the tree in which a `Store` keeps a machine's state. In this file,
+ * `depth` is the number of containers around a value.
+ */
 
 import { isPrimitive, kindOf, MAX_DEPTH, tooDeep } from './kinds.ts';
 import { Container, Leaf, List, type Stored, Table } from './nodes.ts';
 import { checkedSize, unwrap, visitContainer } from './walk.ts';
 
-/** A new node for `source`, which lies within `depth` containers. `convert` gives what is stored for its children. */
+/** Builds a new node for `source`, which is a native object or a node. `convert` converts each of its children. */
 export function build(source: object, depth: number, convert: typeof copy): Stored {
   const kind = source instanceof Container ? source.kind : kindOf(source);
   if (kind === 'date' || kind === 'bytes') return new Leaf(source as Date | Uint8Array);
@@ -15,13 +18,14 @@ export function build(source: object, depth: number, convert: typeof copy): Stor
   return node;
 }
 
-/** Returns what is stored for `value`, sharing nothing with it. */
+/** Returns a deep copy of `value` in its stored form. */
 export function copy(value: unknown, depth: number): Stored {
   if (isPrimitive(value)) return value;
   if (value instanceof Leaf) return new Leaf(value.lent ?? value.value);
   return build(unwrap(value as object), depth, copy);
 }
 
+/** Throws if the node `value`, placed at `depth`, would nest containers too deeply. */
 export function checkDepth(value: unknown, depth: number): void {
   if (!(value instanceof Container)) return;
   if (depth >= MAX_DEPTH) throw tooDeep();

@@ -1,3 +1,8 @@
+/**
+ * The decoder of the value format (docs/internals/value-format.md), in which a typed state machine's inputs, results
+ * and snapshots are written. The bytes may come from any client, so the decoder checks all limits. It accepts only the
+ * one encoding that encode.ts would write for a value.
+ */
 import { isUtf8 } from 'node:buffer';
 import { keepShape } from '../../../base/keep-shape.ts';
 import {
@@ -20,14 +25,14 @@ const CONTAINERS = new Map(
   (['array', 'object', 'dictionary', 'map', 'set'] as const).map((kind) => [TAG[kind] as number, kind]),
 );
 
-/** Reads the value format, and accepts only what the writer would have written. Nothing it returns shares memory with the input. */
+/** Reads values from bytes, or from the pieces of a snapshot. Nothing that it returns shares memory with the input. */
 export class ValueReader {
   #bytes: Uint8Array;
   #at = 0;
   #objectsLeft: number;
   readonly #more: Iterator<Uint8Array> | undefined;
 
-  /** `more` yields the pieces that follow `bytes`. A piece ends only before a tag. */
+  /** `more` yields the further pieces of a snapshot, after `bytes`. Each piece must begin with a tag. */
   constructor(bytes: Uint8Array, maxObjects: number, more?: Iterator<Uint8Array>) {
     this.#bytes = bytes;
     this.#objectsLeft = maxObjects;
@@ -59,7 +64,10 @@ export class ValueReader {
     return items;
   }
 
-  /** Like `value`, as the nodes of a store. A state that fills the memory leaves no space for a native copy of it. */
+  /**
+   * Reads one value directly into the nodes of a store. Decoding it into native objects first would need memory for a
+   * second copy of the state.
+   */
   stored(depth = 0): Stored {
     const kind = CONTAINERS.get(this.#tag());
     if (kind === undefined) {
@@ -81,7 +89,7 @@ export class ValueReader {
     const key = tag === TAG.utf8 ? this.#utf8(isName) : this.#primitive(tag);
     if (isName && typeof key !== 'string') throw malformed('a key that is no string');
     if (table.find(key) !== undefined || Object.is(key, -0)) throw malformed('a key twice, or the key -0');
-    // Through an object, so that all tables share one string for a name, as they did before the snapshot.
+    // Using the name as a property key makes V8 intern it. All tables then share one string for it, which saves memory.
     return isName && !isIndex(key as string) ? Object.keys({ __proto__: null, [key as string]: 0 })[0] : key;
   }
 
@@ -101,7 +109,8 @@ export class ValueReader {
       if (isIndex(key)) {
         if (Number(key) <= lastIndex) throw malformed('keys out of order');
         if (lastIndex < 0) {
-          // For the one key "1000", V8 would allocate 12 KB. After the highest index, it keeps a hash table instead.
+          // For the single key "1000", V8 would allocate a 12 KB array. Setting the highest index once makes V8 use a
+          // hash table for this object.
           object[MAX_INDEX] = undefined;
           delete object[MAX_INDEX];
         }
@@ -237,7 +246,7 @@ export class ValueReader {
 
 keepShape(new ValueReader(new Uint8Array(0), 0));
 
-/** The value that `encodeValue` was given, as new native objects. For any other bytes it throws `MalformedValue`. */
+/** Decodes the result of `encodeValue` into new native objects. Throws `MalformedValue` for any other bytes. */
 export function decodeValue(bytes: Uint8Array): unknown {
   if (bytes.length > MAX_VALUE_BYTES) throw malformed(`more than ${MAX_VALUE_BYTES} bytes`);
   const reader = new ValueReader(bytes, MAX_VALUE_OBJECTS);

@@ -1,7 +1,12 @@
 /**
- * A draft is what the user's code gets in place of a container: a proxy that changes the node at once, and tells the
- * transaction how to undo that. A slot that is written, or from which a draft is taken, is *opened*: its term leaves the
- * node's hash until the commit has settled what the slot holds by then.
+ * The base class of drafts. A draft is the proxy that the user's code gets in place of an object, array, Map or Set of
+ * the state. A write through the proxy changes the stored node (nodes.ts) at once, and the draft remembers how to undo
+ * it.
+ *
+ * Drafts also keep the hash of their node current. That hash is a sum with one term for each slot, where a slot is a
+ * property, an item or an entry. A slot is *opened* when it is written, or when an object in it is read and so might be
+ * changed: its old value is saved, and its term is subtracted from the hash. At the commit, each open slot is
+ * *settled*: its final value is converted into stored nodes, and its new term is added.
  */
 
 import { inspect, types } from 'node:util';
@@ -14,15 +19,20 @@ import { checkValue, unwrap } from './walk.ts';
 export interface Scope {
   readonly writable: boolean;
   readonly ended: boolean;
-  /** Called before an entry is linked or unlinked. */
+  /** Records that an entry is about to be added to or removed from a table, so that this can be undone. */
   willRelink(table: Table, entry: Entry): void;
-  /** What the user's code gets for the content of a slot. */
+  /**
+   * Returns what the user's code gets for the content of a slot: a draft for a container, a copy for a Date or bytes.
+   */
   lend(value: unknown, parent: Draft, key: unknown): unknown;
-  /** What is stored for the content of an open slot, which lies within `depth` containers. */
+  /** Converts the content of an open slot into its stored form. `depth` is the number of containers around it. */
   settle(value: unknown, depth: number): Stored;
 }
 
-/** A target for proxies. It stays empty, except that `console.log`, which bypasses traps, finds the content through it. */
+/**
+ * Prepares an empty object as the shared target of proxies. `console.log` bypasses the traps of a proxy and would print
+ * that empty target, so the target gets an inspect hook that shows the draft's content.
+ */
 export function emptyTarget<T extends object>(target: T): T {
   return Object.defineProperty(target, inspect.custom, {
     configurable: true,
@@ -34,21 +44,23 @@ export function emptyTarget<T extends object>(target: T): T {
   });
 }
 
+/** Returns the draft behind a proxy, or undefined for any other value. */
 export const draftOf = (value: unknown): Draft | undefined =>
   types.isProxy(value) ? (value as { [DRAFT]?: Draft })[DRAFT] : undefined;
 
 export abstract class Draft<Node extends Container = Container> implements ProxyHandler<object> {
   readonly proxy: object;
-  /** How many containers lay around it when the transaction began. */
+  /** How many containers were around the node when the draft was made. */
   readonly depth: number;
-  /** How far the commit has come with it. */
+  /** How far the commit has come with this draft. The commit uses it to detect cycles and nodes that occur twice. */
   phase: 'open' | 'settling' | 'settled' = 'open';
-  /** Whether `Object.freeze` was called on it, which holds until the transaction ends. */
+  /** Whether `Object.freeze` was called on the proxy. The draft then refuses writes until the transaction ends. */
   isFrozen = false;
   protected readonly scope: Scope;
   readonly #node: Node;
   readonly #parent: Draft | undefined;
   readonly #key: unknown;
+  /** With `#low`, the node's hash when the draft was made. A rollback restores it. */
   readonly #high: number;
   readonly #low: number;
 
@@ -66,7 +78,9 @@ export abstract class Draft<Node extends Container = Container> implements Proxy
   /** Settles the open slots, and puts their terms back into the hash. */
   abstract settle(depth: number): void;
 
-  /** Called when the transaction ends. After a rollback, it puts back the slots and the hash. */
+  /**
+   * Called when the transaction ends. Unless it has committed, this restores the node's hash, and subclasses its slots.
+   */
   release(committed: boolean): void {
     if (committed) return;
     this.#node.high = this.#high;
@@ -93,7 +107,10 @@ export abstract class Draft<Node extends Container = Container> implements Proxy
     throw readOnly(this.path);
   }
 
-  /** What a slot holds after `value` was assigned to it. A native object stays itself, so the command can go on changing it. */
+  /**
+   * Checks a value that is being assigned, and returns what the slot is to hold. A native object is not copied until
+   * the commit, so the command can go on changing it.
+   */
   protected admit(key: unknown, value: unknown): unknown {
     try {
       checkValue(value);
@@ -126,7 +143,10 @@ export abstract class Draft<Node extends Container = Container> implements Proxy
   }
 }
 
-/** An assignment to an object that inherits from a draft reaches the draft's trap, but must change only that object. */
+/**
+ * Handles an assignment to `heir`, an object that inherits from a draft. It reaches the trap, but must change only
+ * `heir`.
+ */
 export const setOnHeir = (heir: unknown, key: string | symbol, value: unknown): boolean =>
   Reflect.set(Object.create(null), key, value, heir);
 

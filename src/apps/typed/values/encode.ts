@@ -1,3 +1,7 @@
+/**
+ * The encoder of the value format (docs/internals/value-format.md), in which a typed state machine's inputs, results
+ * and snapshots are written. Every value has exactly one encoding, on every host and version of Node.js.
+ */
 import {
   FORMAT_VERSION,
   hasLoneSurrogate,
@@ -36,6 +40,7 @@ export class ValueWriter {
     this.#bytes[at] = byte;
   }
 
+  /** Writes a tag, followed by `count` as an unsigned LEB128. */
   head(tag: number, count: number): void {
     this.byte(tag);
     let rest = count;
@@ -66,12 +71,13 @@ export class ValueWriter {
   #float(tag: number, value: number): void {
     this.byte(tag);
     const at = this.#reserve(8);
-    // Processors differ in the bits of the NaN that they compute.
+    // Always write the same bits for NaN, because processors differ in the NaN that they compute.
     if (Number.isNaN(value)) this.#bytes.set(NAN, at);
     else this.#bytes.writeDoubleLE(value, at);
   }
 
   #text(text: string): void {
+    // Fast path for short ASCII text. It is undone if the text turns out to have another character.
     if (text.length <= SHORT_TEXT) {
       const start = this.#reserve(2 + text.length);
       const bytes = this.#bytes;
@@ -93,7 +99,7 @@ export class ValueWriter {
     this.#bytes.write(text, at, length, encoding);
   }
 
-  /** Returns where `count` more bytes go. It may replace the buffer. */
+  /** Reserves `count` more bytes, and returns their offset. It may replace `#bytes`, so read that field afterwards. */
   #reserve(count: number): number {
     const at = this.length;
     const end = at + count;
@@ -135,10 +141,11 @@ class Encoder extends ValueWriter {
   }
 }
 
+/** An encoder that is kept for reuse; undefined while it is in use. */
 let idleEncoder: Encoder | undefined;
 
 /**
- * Returns the one encoding of `value`, which may be or contain drafts of the running transaction. Throws
+ * Encodes `value`, which may be or contain drafts of the running transaction. Throws
  * `UnstorableValue`, with a path that begins with `name`, if it is not plain data or is too large.
  */
 export function encodeValue(value: unknown, name = 'value'): Uint8Array {
@@ -151,7 +158,7 @@ export function encodeValue(value: unknown, name = 'value'): Uint8Array {
   } catch (error) {
     throw UnstorableValue.under(name, error);
   }
-  // Only an emptied encoder is used again, and `take` may overflow the stack of a command.
+  // The encoder is kept for reuse only after `take` has emptied it, because even `take` may fail with a stack overflow.
   const bytes = encoder.take();
   if (bytes.length <= 65_536) idleEncoder = encoder;
   return bytes;

@@ -23,9 +23,12 @@ export const TAG = {
   buffer: 17,
 } as const;
 
-/** The size of one encoded value. A snapshot has no such limit. */
+/** The largest size of one encoded value. A snapshot has no such limit. */
 export const MAX_VALUE_BYTES = 16 * 1024 * 1024;
-/** Containers, Dates and byte arrays in one encoded value. Two bytes can stand for 200 of memory, so size is no bound. */
+/**
+ * The most containers, Dates and byte arrays in one encoded value. The limit on bytes is not enough, because two
+ * encoded bytes can decode to an object that takes 200 bytes of memory.
+ */
 export const MAX_VALUE_OBJECTS = 500_000;
 
 /** True for the numbers that are written as a count: 0 to 2 ** 32 - 1, but not -0. */
@@ -34,8 +37,12 @@ export const isCount = (value: number) => Object.is(value >>> 0, value);
 const LONE_SURROGATE = /\p{Surrogate}/u;
 export const hasLoneSurrogate = (text: string) => LONE_SURROGATE.test(text);
 
+/** Thrown for a value that is not plain data or exceeds a limit. The message begins with the path of the value. */
 export class UnstorableValue extends TypeError {
-  /** How many this thread has made. An outcome has only the message, and `checkMachine` must tell them from other errors. */
+  /**
+   * How many of these errors this thread has created. The test kit's `checkMachine` watches this count to recognize
+   * them, because the outcome of a failed command has only the message.
+   */
   static count = 0;
   override readonly name = 'UnstorableValue';
   readonly #reason: string;
@@ -47,7 +54,10 @@ export class UnstorableValue extends TypeError {
     UnstorableValue.count++;
   }
 
-  /** Puts `step` before the path. Paths are built while the error travels up, so a walk that succeeds pays nothing. */
+  /**
+   * Prepends `step` to the path of an `UnstorableValue`, and returns the error. Other errors are returned unchanged.
+   * The path is built while the error propagates, so valid values cost nothing.
+   */
   static under(step: string, error: unknown): unknown {
     if (!(error instanceof UnstorableValue)) return error;
     error.#path = step + error.#path;
@@ -57,7 +67,7 @@ export class UnstorableValue extends TypeError {
   }
 }
 
-/** Bytes that no `encodeValue` or `Store.snapshot` of this version has made. */
+/** Thrown for bytes that neither `encodeValue` nor `Store.snapshot` of this version could have written. */
 export class MalformedValue extends Error {
   override readonly name = 'MalformedValue';
 }

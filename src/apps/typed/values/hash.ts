@@ -1,11 +1,16 @@
 /**
- * The hash behind a store's digest: 64 bits of a value, and 32 of a key. It finds accidents, not attacks. It is part of the
- * format, since workers compare digests. Each half has its own multiplier, so a processor computes both at once.
+ * The hash functions behind the digest of a `Store`, by which workers compare their states.
+ *
+ * The hash of a container is a sum of terms, one for each entry. So a change updates the hash in constant time: it
+ * subtracts the old term (`sign` -1), and adds the new term (`sign` 1). A value is hashed to 64 bits, and a key to 32.
+ * The 64 bits are two independent halves, which a processor can compute in parallel.
+ *
+ * The hash detects accidents, not attacks. Digests are stored and compared, so these functions are part of the format.
  */
 
 import type { Primitive } from './kinds.ts';
 
-/** What a container or leaf stands for: two 32-bit halves. */
+/** A 64-bit hash as two 32-bit halves. Every node of a store has these fields. */
 export interface Hashed {
   high: number;
   low: number;
@@ -17,7 +22,7 @@ const SEED = { high: 0x243f_6a88, low: 0x1319_8a2e } as const;
 const TYPE = { string: 1, bigint: 2, number: 3, object: 4, other: 5, bytes: 6 } as const;
 const FLOAT = new DataView(new ArrayBuffer(8));
 
-/** The hash that was made last, so that hashing allocates nothing. */
+/** The `hash…` functions leave their result here, so that hashing allocates nothing. */
 const last: Hashed = { high: 0, low: 0 };
 
 function mix(hash: number, word: number, multiplier: number): number {
@@ -68,12 +73,13 @@ function hashValue(value: Primitive | Hashed): void {
   else hashText(TYPE.other, String(value));
 }
 
-/** A key is in several terms, and in new ones at each change of its value. So its entry keeps this. */
+/** Returns the 32-bit hash of a key. The key's entry caches it, because every term of that entry needs it. */
 export function hashOfKey(key: Primitive): number {
   hashValue(key);
   return last.low;
 }
 
+/** Mixes the hash in `last` with `word`, and adds the result to `sum` or subtracts it. */
 function addLast(sum: Hashed, sign: 1 | -1, word: number): void {
   const high = mix(mix(last.high, word, HIGH), last.low, HIGH);
   const low = mix(mix(last.low + word, 0, LOW), word, LOW);
@@ -81,13 +87,13 @@ function addLast(sum: Hashed, sign: 1 | -1, word: number): void {
   sum.low = (sum.low + Math.imul(sign, low)) | 0;
 }
 
-/** Adds to `sum` the term which says that a key has a value, or takes it away again. */
+/** Adds to `sum`, or subtracts, the term for a key with its value. */
 export function addValue(sum: Hashed, sign: 1 | -1, keyHash: number, value: Primitive | Hashed): void {
   hashValue(value);
   addLast(sum, sign, keyHash);
 }
 
-/** The same for the term which says that a key follows another. */
+/** Adds to `sum`, or subtracts, the term for two neighbouring keys. These terms make the hash depend on the order. */
 export function addOrder(sum: Hashed, sign: 1 | -1, earlierHash: number, laterHash: number): void {
   hashWords(0, earlierHash, laterHash);
   addLast(sum, sign, 0);
@@ -98,15 +104,16 @@ export function addBytes(sum: Hashed, keyHash: number, bytes: Uint8Array): void 
   addLast(sum, 1, keyHash);
 }
 
-/** A 32-bit checksum of all that `before` stands for, followed by `bytes`. */
+/** Extends the 32-bit running checksum `before` with `bytes`. */
 export function chained(before: number, bytes: Uint8Array): number {
   hashBytes(before | 0, bytes);
   return last.low >>> 0;
 }
 
 /**
- * An array's hash is two polynomials in its items, so that moving all of them by one place is one multiplication. The
- * prime is small enough for products to be exact, and both bases are primitive roots of it.
+ * Each half of an array's hash is a polynomial: the sum of hash(item) * base ** index, modulo this prime. So moving all
+ * items by one place, as `shift` does, is one multiplication. The prime is small enough for products to be exact in a
+ * double, and both bases are primitive roots of it.
  */
 const PRIME = 2 ** 26 - 5;
 const HIGH_BASE = 31_415_926;
@@ -125,14 +132,16 @@ function timesPower(factor: number, base: number, exponent: number): number {
 const HIGH_INVERSE = timesPower(1, HIGH_BASE, PRIME - 2);
 const LOW_INVERSE = timesPower(1, LOW_BASE, PRIME - 2);
 
-/** Adds the item at `index` to the hash of an array, or takes it away again. */
+/** Adds to the hash of an array, or subtracts, the term for the item at `index`. */
 export function addItem(sum: Hashed, sign: 1 | -1, index: number, item: Primitive | Hashed): void {
   hashValue(item);
   sum.high = reduced(sum.high + sign * timesPower(reduced(last.high), HIGH_BASE, index));
   sum.low = reduced(sum.low + sign * timesPower(reduced(last.low), LOW_BASE, index));
 }
 
-/** Moves all items of an array's hash one place to the front. The first must have been taken away. */
+/**
+ * Updates an array's hash for moving all items one place to the front. The first item's term must be subtracted first.
+ */
 export function shiftItems(sum: Hashed): void {
   sum.high = reduced(sum.high * HIGH_INVERSE);
   sum.low = reduced(sum.low * LOW_INVERSE);

@@ -1,9 +1,14 @@
-/** The JSON of an event. `JSON.stringify` alone would write a Map or an iterator as `{}`, and NaN as `null`. */
+/**
+ * Converts an event that a command emits into JSON, and refuses events that JSON would silently damage.
+ * `JSON.stringify` alone would write a Map or an iterator as `{}`, and NaN as `null`.
+ */
 import { stepTo } from './kinds.ts';
 
 const PLAIN: readonly unknown[] = [Object.prototype, Array.prototype, null];
 
-/** Throws, with the path, for what JSON would lose. An object with `toJSON` has chosen its own form. */
+/**
+ * Returns the JSON of `event`. Throws, with the path, for a part that JSON would lose. `toJSON` methods are respected.
+ */
 export function jsonOf(event: unknown): string {
   const holders = new Map<unknown, readonly [holder: object, key: string]>();
   const pathTo = (holder: object, key: string): string => {
@@ -22,7 +27,10 @@ export function jsonOf(event: unknown): string {
   return json;
 }
 
-/** `value` is what `toJSON` has made of the property, if it has that method. */
+/**
+ * Describes the property `key` of `holder` if JSON would lose it, and returns null otherwise. `value` is the property
+ * after its `toJSON` method has run, if it has one.
+ */
 function lostKindOf(holder: Record<string, unknown>, key: string, value: unknown): string | null {
   if (typeof value === 'string' || typeof value === 'boolean') return null;
   if (typeof value === 'number') return Number.isFinite(value) ? null : String(value);

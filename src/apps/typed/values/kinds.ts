@@ -1,4 +1,7 @@
-/** What plain data is. Encoder and store both ask here, so they accept the same values. */
+/**
+ * Defines plain data: the values that a typed state machine may have in its state, inputs and results. The encoder and
+ * the store both classify and walk values with these functions, so they accept exactly the same values.
+ */
 
 import { isDeepStrictEqual, types } from 'node:util';
 import { UnstorableValue } from './format.ts';
@@ -8,14 +11,18 @@ export type Primitive = undefined | null | boolean | number | bigint | string;
 export type ContainerKind = 'object' | 'dictionary' | 'array' | 'map' | 'set';
 export type Kind = ContainerKind | 'date' | 'bytes';
 
-/** Taken before a machine runs, within which these functions of Node.js also accept drafts. */
+/**
+ * The original functions of Node.js. Inside a machine, guards/drafts.ts replaces them by versions that accept drafts.
+ */
 const { isMap, isSet, isEqual } = { ...types, isEqual: isDeepStrictEqual };
 
 export const hasProperties = (kind: Kind): boolean => kind === 'object' || kind === 'dictionary';
 
-/** How many containers may lie within each other. */
+/** The deepest nesting of containers. */
 export const MAX_DEPTH = 128;
-/** Entries of one container. A table's index holds up to twice as many keys, and V8 ends a Map at 2 ** 24. */
+/**
+ * The most entries in one container. The Map that indexes it may hold twice as many keys, and V8's limit is 2 ** 24.
+ */
 export const MAX_ENTRIES = 8_000_000;
 
 export const tooDeep = () =>
@@ -27,14 +34,14 @@ export const notData = (what: string) =>
     `is ${what}, which cannot be stored: use primitives, plain objects, arrays, Map, Set, Date, Uint8Array or Buffer`,
   );
 
-/** False for an object. Throws for a function or symbol. */
+/** Whether `value` is a primitive. Throws for a function or a symbol, which are not plain data. */
 export function isPrimitive(value: unknown): value is Primitive {
   if (typeof value === 'object') return value === null;
   if (typeof value === 'function' || typeof value === 'symbol') throw notData(`a ${typeof value}`);
   return true;
 }
 
-/** Returns a key of a Map or a member of a Set as those keep it. */
+/** Validates a key of a Map or a member of a Set, and turns -0 into 0 as those classes do. */
 export function checkedKey(key: unknown): Primitive {
   if (isPrimitive(key)) return key === 0 ? 0 : key;
   throw new UnstorableValue(
@@ -42,13 +49,15 @@ export function checkedKey(key: unknown): Primitive {
   );
 }
 
-/** True for the keys that an object lists first and in ascending order, whenever they were added. */
+/** Whether `key` is an array index, like "7". An object lists such keys first, in ascending order. */
 export function isIndex(key: string): boolean {
   const first = key.charCodeAt(0);
   return first >= 48 && first <= 57 && String(Number(key) >>> 0) === key && key !== '4294967295';
 }
 
-/** Throws for an instance of another class, and for a Date or bytes with a property. */
+/**
+ * Classifies an object. Throws for an instance of another class, and for a Date or byte array with an extra property.
+ */
 export function kindOf(value: object): Kind {
   const prototype = Object.getPrototypeOf(value);
   if (prototype === Object.prototype) return 'object';
@@ -61,7 +70,8 @@ export function kindOf(value: object): Kind {
     return 'date';
   }
   if ((prototype === Uint8Array.prototype || prototype === Buffer.prototype) && types.isUint8Array(value)) {
-    // Listing the keys would make a string for each byte. Node's comparison looks at the other keys alone.
+    // Look for extra properties by comparing with a bare view of the same bytes. Listing the keys would be too slow,
+    // because it makes a string for each byte.
     const { buffer, byteOffset, length } = value;
     const bare = Buffer.isBuffer(value) ? Buffer.from(buffer, byteOffset, length) : value.subarray();
     if (!isEqual(value, bare)) refuseOtherProperties(value, 'bytes');
@@ -73,7 +83,7 @@ export function kindOf(value: object): Kind {
   );
 }
 
-/** How a path spells the step to `key`. */
+/** Returns one step of a path for error messages, such as `.name`, `[3]` or `.get("A1")`. */
 export function stepTo(kind: ContainerKind, key: unknown): string {
   if (hasProperties(kind) && typeof key === 'string' && /^[A-Za-z_$][\w$]*$/.test(key)) return `.${key}`;
   const isObject = (typeof key === 'object' && key !== null) || typeof key === 'function';
@@ -86,7 +96,7 @@ function dataAt(holder: object, key: string | number): unknown {
   if (property === undefined) throw hole();
   if (!('value' in property)) throw notData('a getter or setter');
   if (!property.enumerable) throw notData('a property that is not enumerable');
-  return (holder as Record<string, unknown>)[key]; // a proxy may give another value than it describes
+  return (holder as Record<string, unknown>)[key]; // A proxy may return another value than its descriptor has.
 }
 
 export function sizeOf(container: object, kind: ContainerKind): number {
@@ -96,7 +106,10 @@ export function sizeOf(container: object, kind: ContainerKind): number {
 
 export type Visitor = (key: Primitive, value: unknown) => void;
 
-/** Visits the entries of a native container in order; a Set's have no value. Extends the path of what is thrown. */
+/**
+ * Calls `visit` for each entry of a native container, in order. For a Set, the value is undefined. If an
+ * `UnstorableValue` is thrown, the entry's key is added to its path.
+ */
 export function visitEntries(container: object, kind: ContainerKind, visit: Visitor): void {
   let key: unknown;
   try {
@@ -119,7 +132,9 @@ export function visitEntries(container: object, kind: ContainerKind, visit: Visi
   refuseOtherProperties(container, kind);
 }
 
-/** What would be lost in silence: a symbol as key, or a property on anything but an object. */
+/**
+ * Throws for a property that storing would silently lose: one with a symbol as key, or one on an array, Map and so on.
+ */
 function refuseOtherProperties(value: object, kind: Kind): void {
   const key = otherKeyOf(value, kind);
   if (key !== undefined) throw UnstorableValue.under(stepTo('object', key), strayProperty(kind, key));
@@ -136,7 +151,10 @@ function otherKeyOf(value: object, kind: Kind): string | symbol | undefined {
 
 const MUTATORS: readonly unknown[] = ['set', 'add', 'delete', 'clear', 'getOrInsert', 'getOrInsertComputed'];
 
-/** Immer and its like freeze a Map or Set by covering the methods that change it. Being frozen is no part of a value. */
+/**
+ * Whether a property is one by which a library such as Immer freezes a Map or Set: a hidden function that shadows a
+ * mutating method. Such properties are ignored, because being frozen is not part of a stored value.
+ */
 export const isLock = (key: string | symbol, { value, enumerable }: PropertyDescriptor): boolean =>
   MUTATORS.includes(key) && typeof value === 'function' && !enumerable;
 

@@ -1,3 +1,7 @@
+/**
+ * The draft of an array: the proxy through which a handler reads and changes an array in the state. draft.ts explains
+ * drafts, and what it means to open and settle a slot.
+ */
 import { Draft, dataProperty, emptyTarget, type Scope, setOnHeir } from './draft.ts';
 import { UnstorableValue } from './format.ts';
 import { addItem, shiftItems } from './hash.ts';
@@ -8,16 +12,22 @@ const TARGET = emptyTarget([]);
 
 const indexOf = (key: string | symbol) => (typeof key === 'string' && isIndex(key) ? Number(key) : undefined);
 
-/** An array. The native methods work on it through the traps. They make holes on their way, so only the commit refuses those. */
+/**
+ * The native array methods work on the proxy through its traps. Only `shift` has its own version, which takes constant
+ * time. Native methods make temporary holes, so holes are refused only at the commit.
+ */
 export class ListDraft extends Draft<List> {
   static readonly #shiftMethod = Object.freeze(function shift(this: { [DRAFT]?: ListDraft }): unknown {
     const draft = this[DRAFT];
     return draft?.proxy === this ? draft.#shift() : Array.prototype.shift.call(this);
   });
 
+  /** The node's `head` and the length of its `slots` when the draft was made. */
   readonly #oldHead: number;
   readonly #oldEnd: number;
-  /** What the open slots before the old end held. All slots from the old end on are open. */
+  /**
+   * The old values of the open slots below `#oldEnd`, by slot. All slots from `#oldEnd` on are new, and count as open.
+   */
   #opened: Map<number, Stored> | undefined;
 
   constructor(scope: Scope, node: List, parent: Draft | undefined, key: unknown) {

@@ -1,10 +1,16 @@
+/**
+ * Makes ordinary copies of values that may contain drafts, the proxies through which handlers see the state. Such
+ * copies are needed for functions that cannot handle a proxy, such as `structuredClone`, and to isolate a handler's
+ * input.
+ */
 import { copyOf } from './nodes.ts';
 
 type Fields = Record<string | symbol, unknown>;
 
 /**
- * A deep copy of the plain data in `value`, with native objects in place of drafts. Unlike the encoder it refuses nothing:
- * cycles are kept, and so are functions and instances of classes, which are not copied.
+ * Returns a deep copy of `value`, with native objects in place of drafts. Unlike the encoder, it refuses nothing.
+ * Cycles are preserved. Functions and instances of classes are shared with the original. `copies` maps the objects that
+ * were already visited to their copies.
  */
 export function nativeCopy<Value>(value: Value, copies?: Map<unknown, unknown>): Value {
   if (typeof value !== 'object' || value === null) return value;
@@ -12,7 +18,7 @@ export function nativeCopy<Value>(value: Value, copies?: Map<unknown, unknown>):
   if (known !== undefined) return known as Value;
   const copy = shallowCopy(value);
   if (copy === value) return value;
-  // Flat objects are the rule, and need no Map.
+  // Most values are flat, so the Map of visited objects is created only when a nested object is found.
   let seen = copies?.set(value, copy);
   const copyChild = (child: unknown): unknown => {
     seen ??= new Map().set(value, copy);
@@ -29,7 +35,10 @@ export function nativeCopy<Value>(value: Value, copies?: Map<unknown, unknown>):
   return copy as Value;
 }
 
-/** That of a Map or Set is empty. */
+/**
+ * Copies one level of `value`, but leaves a Map or Set empty. Returns `value` itself if it is an instance of another
+ * class.
+ */
 function shallowCopy(value: object): object {
   switch (Object.getPrototypeOf(value)) {
     case Object.prototype:

@@ -1,24 +1,32 @@
 /**
- * The tree in which a store keeps its state. The user's code never holds a node, only drafts of it. Each node carries
- * a hash of its content: a sum with a term for each entry, so that one entry changes it in constant time.
+ * The nodes of the tree in which a `Store` keeps the state of a typed machine. A `List` is an array, a `Table` is an
+ * object, Map or Set, and a `Leaf` is a Date or byte array. A slot is a place in a list or table that holds one value.
+ *
+ * The user's code never holds a node, only a draft of it (draft.ts). Each node carries the hash of its content in
+ * `high` and `low`. The hash is a sum with one term for each entry (hash.ts), so changing an entry updates it in
+ * constant time.
  */
 
 import { TAG } from './format.ts';
 import { addBytes, addItem, addOrder, addValue, type Hashed, hashOfKey } from './hash.ts';
 import { type ContainerKind, hasProperties, isIndex, type Primitive } from './kinds.ts';
 
-/** What a slot holds between transactions. During one, it may also hold any object that the command has put there. */
+/**
+ * What a slot holds between transactions. During a transaction, it may also hold an object that the command assigned.
+ */
 export type Stored = Primitive | Leaf | List | Table;
 
-/** The property by which a proxy gives away its draft. */
+/** Reading this property of a draft's proxy returns the `Draft` behind it. */
 export const DRAFT = Symbol('draft');
 
-/** A Date or bytes. It never changes: a command gets a native copy, which is compared with it at the end. */
+/**
+ * A Date or byte array. A leaf is immutable: a command gets a copy, and the commit checks whether the copy was changed.
+ */
 export class Leaf implements Hashed {
   high = 0;
   low = 0;
   readonly value: Date | Uint8Array;
-  /** The copy that the running transaction has. */
+  /** The copy that was given to the running transaction, if any. */
   lent: Date | Uint8Array | undefined = undefined;
 
   constructor(value: Date | Uint8Array) {
@@ -38,7 +46,7 @@ export class Leaf implements Hashed {
 export function copyOf(value: Date | Uint8Array): Date | Uint8Array {
   if (!(value instanceof Uint8Array)) return new Date(value.getTime());
   const bytes = new Uint8Array(value);
-  // Not from Node's pool, whose other content would show through `buffer`.
+  // Avoid the pool of `Buffer`, whose other content would be visible through the `buffer` property.
   return Buffer.isBuffer(value) ? Buffer.from(bytes.buffer) : bytes;
 }
 
@@ -47,8 +55,8 @@ export abstract class Container implements Hashed {
   low = 0;
   readonly kind: ContainerKind;
   /**
-   * Where the last transaction that reached it kept its draft. A reference from a large old tree to a new object would
-   * cost the garbage collector more than the rest of a command.
+   * The index of this node's draft in the list of the last transaction that used the node. A direct reference from the
+   * large old tree to a new draft would cost the garbage collector more than the rest of the command.
    */
   draftIndex = 0;
 
@@ -64,7 +72,7 @@ export abstract class Container implements Hashed {
 /** An array. */
 export class List extends Container {
   readonly slots: unknown[] = [];
-  /** The slot of the first item. `shift` only moves this, so a long queue is as cheap as a short one. */
+  /** The slot of the first item. `shift` only advances this index, so it takes constant time even for a long array. */
   head = 0;
 
   constructor() {
@@ -79,7 +87,7 @@ export class List extends Container {
     for (let at = this.head; at < this.slots.length; at++) yield this.slots[at];
   }
 
-  /** Gives back the slots before the head, once they are the majority. */
+  /** Frees the unused slots before `head`, once they outnumber the items. */
   compact(): void {
     if (this.head <= this.size) return;
     this.slots.splice(0, this.head);
@@ -92,38 +100,42 @@ export class List extends Container {
   }
 }
 
-/** No class: V8 learns that the objects of a literal live long, and then makes them where it need not move them. */
+/**
+ * One entry of a `Table`. Entries are object literals and not class instances: V8 notices that the objects of a literal
+ * live long, and then allocates them directly in the old generation.
+ */
 export interface Entry {
   readonly key: Primitive;
   readonly keyHash: number;
   value: unknown;
   previous: Entry | undefined;
   next: Entry | undefined;
+  /** Whether the entry is in its table's list. It is false for a deleted entry. */
   linked: boolean;
-  /** True while the running transaction has taken its term out of the table's hash. */
+  /** True while the running transaction has subtracted this entry's term from the table's hash. */
   open: boolean;
 }
 
-/** Up to this size, a table is searched entry by entry, which saves most objects the memory of an index. */
+/** A table of up to this size is searched linearly, which saves most objects the memory of an index. */
 const MAX_WITHOUT_INDEX = 8;
 
 /**
- * An object, Map or Set. The entries form a doubly linked list: unlike in a native Map, a deleted one can be put back
- * in its place, and the hash can cover the order, by a term for each pair of neighbours.
+ * An object, Map or Set. The entries form a doubly linked list. Unlike with a native Map, a rollback can then put a
+ * deleted entry back in its place. The hash also covers the order, with one term for each pair of neighbours.
  */
 export class Table extends Container {
   first: Entry | undefined = undefined;
   #last: Entry | undefined = undefined;
   #size = 0;
   /**
-   * Deleted keys stay in it until they are the majority. In V8, deleting and adding the same key again and again takes
-   * time in proportion to the size of the Map.
+   * The entries by key, for larger tables. A deleted key stays here with the value undefined, until such keys are the
+   * majority. In V8, repeatedly deleting and adding one key of a Map takes time in proportion to the size of the Map.
    */
   #index: Map<unknown, Entry | undefined> | undefined = undefined;
 
   constructor(kind: ContainerKind) {
     super(kind);
-    this.low = -TAG[kind]; // negative, unlike the hash of any array
+    this.low = -TAG[kind]; // Negative, so that an empty table's hash differs from that of every array.
   }
 
   get size(): number {
@@ -144,7 +156,7 @@ export class Table extends Container {
     addValue(this, 1, entry.keyHash, value);
   }
 
-  /** A new entry for `link`, which leaves the term of its value to the caller. */
+  /** Creates an entry that is ready for `link`. The caller must add the term for its value to the hash. */
   entryFor(key: Primitive, value: unknown): Entry {
     const entry: Entry = {
       key,
@@ -161,8 +173,9 @@ export class Table extends Container {
   }
 
   /**
-   * Puts an entry between the neighbours that it names. A command's stack may overflow in here, so the deepest calls come
-   * first: a rollback restores the hash in any case, and `linked` tells it whether more was done.
+   * Inserts an entry between its `previous` and `next`. A command may overflow the stack in here, so the deepest calls
+   * come first, before the list is changed. A rollback always restores the hash, and reads `linked` to see whether the
+   * list must be restored too.
    */
   link(entry: Entry): void {
     this.#hashOrder(entry, 1);
@@ -174,7 +187,7 @@ export class Table extends Container {
     else if (this.#size > MAX_WITHOUT_INDEX) this.#buildIndex();
   }
 
-  /** The entry goes on naming its neighbours, for `link` and `after`. */
+  /** Removes an entry from the list. The entry keeps its `previous` and `next`, which `link` and `after` need. */
   unlink(entry: Entry): void {
     this.#hashOrder(entry, -1);
     this.#join(entry.previous, entry.next);
@@ -185,7 +198,10 @@ export class Table extends Container {
     if (this.#index.size > 2 * this.#size + MAX_WITHOUT_INDEX) this.#buildIndex();
   }
 
-  /** Where an iteration goes on that has last seen `entry`, which may have been deleted since. */
+  /**
+   * Returns the entry that an iterator visits after `entry`, even if `entry` was deleted since. Undefined gives the
+   * first.
+   */
   after(entry: Entry | undefined): Entry | undefined {
     let seen = entry;
     while (seen !== undefined && !seen.linked) seen = seen.previous;
@@ -201,7 +217,11 @@ export class Table extends Container {
     for (; entry !== undefined; entry = entry.next) yield entry;
   }
 
-  /** When an object got a key like "7" cannot be observed. Such entries are kept in front, and their order is not hashed. */
+  /**
+   * Whether the entry's place depends on when it was added. That is false for an object's keys like "7", which
+   * JavaScript always lists first and in ascending order. Such entries are kept at the front, and their order is not
+   * hashed.
+   */
   #isOrdered(entry: Entry): boolean {
     return !hasProperties(this.kind) || !isIndex(entry.key as string);
   }

@@ -1,9 +1,16 @@
-/** Writes the JSON of common events straight into bytes, which spares a replacer, a string and two calls into Node.js. */
+/**
+ * A fast path for converting small, simple events into JSON. It writes bytes directly, which avoids the replacer
+ * function of json.ts, an intermediate string and two calls into Node.js. For any other event, the caller falls back to
+ * json.ts.
+ */
 import { pooledCopy } from './text.ts';
 
 const MAX_DEPTH = 8;
 const MAX_BYTES = 1024;
-/** Each function takes the place where it writes, and returns the next. This one is beyond the end, so they all pass it on. */
+/**
+ * Each `write…` function takes an offset in `scratch`, and returns the offset after what it wrote, or this value to
+ * give up. The value lies beyond the end of `scratch`, so every later write gives up too.
+ */
 const NOT_SIMPLE = MAX_BYTES + 1;
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
@@ -11,11 +18,11 @@ const scratch = new Uint8Array(MAX_BYTES);
 let isBusy = false;
 
 /**
- * The bytes of `JSON.stringify(value)`, or undefined unless the value is small, and made of plain objects, arrays, null, booleans,
- * finite numbers and ASCII that needs no escapes. JSON loses nothing of such a value.
+ * Returns the bytes of `JSON.stringify(value)` if the value is simple, and undefined otherwise. A simple value is
+ * small, and made of plain objects, arrays, null, booleans, finite numbers and ASCII strings that need no escapes.
  */
 export function simpleJsonOf(value: unknown): Uint8Array | undefined {
-  if (isBusy) return undefined; // a getter has emitted an event of its own
+  if (isBusy) return undefined; // A getter in the value is emitting another event, and `scratch` is in use.
   isBusy = true;
   try {
     const length = writeValue(value, 0, 0);

@@ -1,4 +1,7 @@
-/** A Map for what one command does. It seldom gets a second key, and until then it allocates nothing. */
+/**
+ * A Map that allocates nothing until it gets a second key. It collects the timers or events of one command, which
+ * seldom has more than one.
+ */
 export class SmallMap<Key extends string | number, Value> {
   #firstKey: Key | undefined = undefined;
   #firstValue: Value | undefined = undefined;

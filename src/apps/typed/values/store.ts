@@ -1,3 +1,15 @@
+/**
+ * The store that holds the user's state of a typed state machine.
+ *
+ * Handlers change the state as if it were ordinary objects. The store adds three things: a command that throws is
+ * undone, a digest of the whole state is available in constant time, and the state can be written as a snapshot. A
+ * command costs time only for the parts of the state that it touches.
+ *
+ * The state is a tree of nodes (nodes.ts), each with an incrementally updated hash (hash.ts). A handler runs in a
+ * transaction (transaction.ts), and sees the nodes through proxies called drafts (draft.ts, list-draft.ts and
+ * table-drafts.ts). At the commit, the objects that the handler has put into the state are copied into nodes
+ * (build.ts). kinds.ts defines which values may be stored. encode.ts and decode.ts convert them to and from bytes.
+ */
 import { copy } from './build.ts';
 import { ValueReader } from './decode.ts';
 import { ValueWriter } from './encode.ts';
@@ -15,6 +27,10 @@ function asRoot(state: unknown, transaction?: Transaction): Stored {
   }
 }
 
+/**
+ * A transaction for the dry run of a deploy. It also refuses NaN, which usually comes from arithmetic on a missing
+ * field.
+ */
 class Rehearsal extends Transaction {
   override settle(value: unknown, depth: number): Stored {
     if (Number.isNaN(value)) throw new UnstorableValue('becomes NaN');
@@ -23,8 +39,8 @@ class Rehearsal extends Transaction {
 }
 
 /**
- * Plain data with transactions, a digest and snapshots. Between transactions it is a tree that shares nothing with
- * anybody, so it cannot be told from a store that was restored from its snapshot.
+ * Plain data with transactions, a digest and snapshots. Between transactions, no object occurs twice in the state or is
+ * shared with outside code. So a store behaves exactly like one that was restored from its snapshot.
  */
 export class Store<State = unknown> {
   #root: Stored;
@@ -36,7 +52,7 @@ export class Store<State = unknown> {
     this.#root = asRoot(initial);
   }
 
-  /** Throws `MalformedValue` unless `pieces` are those of one `snapshot()`. */
+  /** Rebuilds a store from the pieces that `snapshot()` yielded. Throws `MalformedValue` for any other bytes. */
   static restore<State = unknown>(pieces: Iterable<Uint8Array>): Store<State> {
     const { state, digest } = readSnapshot(pieces, 'stored');
     const store = new Store(undefined as State);
@@ -46,8 +62,9 @@ export class Store<State = unknown> {
   }
 
   /**
-   * Keeps all that `change` does to the state, or nothing if it throws or leaves something there that cannot be stored.
-   * Drafts are of no use afterwards, so `change` encodes what it wants to return of them.
+   * Runs `change` on the state, and commits its changes. Nothing is changed if it throws, or if it leaves a value in
+   * the state that cannot be stored. Drafts are invalid afterwards, so `change` must encode any part of the state that
+   * it returns.
    */
   transact<Result>(change: (state: State) => Result): Result {
     return this.#change(new Transaction(true), change, true);
@@ -72,18 +89,22 @@ export class Store<State = unknown> {
     }
   }
 
-  /** The whole state as new native objects, for code that rebuilds it, like a migration. */
+  /** Returns a copy of the whole state as native objects, for code that rebuilds the state, such as a migration. */
   copy(): State {
     return readSnapshot(this.snapshot(), 'value').state as State;
   }
 
-  /** 16 hexadecimal digits that depend on content and order alone, not on history. Takes constant time. */
+  /**
+   * Returns 16 hexadecimal digits that depend only on the content and its order, not on history. Takes constant time.
+   */
   digest(): string {
     this.#refuseIfBusy();
     return digestOf(this.#root);
   }
 
-  /** Yields the state in pieces of about 256 KiB. Views may run between them, transactions not. */
+  /**
+   * Yields the state in pieces of about 256 KiB. Until the last piece, `view` may be called, but `transact` may not.
+   */
   *snapshot(): Generator<Uint8Array> {
     this.#refuseIfBusy();
     const commits = this.#commits;
@@ -120,7 +141,7 @@ export class Store<State = unknown> {
   }
 }
 
-/** A piece ends with the first string, number or other part that takes it to this size. */
+/** A piece of a snapshot ends as soon as it has this size. A single string or byte array is never split. */
 const PIECE_BYTES = 256 * 1024;
 
 function* keysAndValues(table: Table): Generator<unknown> {
@@ -130,7 +151,7 @@ function* keysAndValues(table: Table): Generator<unknown> {
   }
 }
 
-/** A store as pieces: the format's version, the state in the value format, and the digest as a string. */
+/** Yields the pieces of a snapshot: the format's version, the state in the value format, and the digest as a string. */
 function* writeSnapshot(root: Stored): Generator<Uint8Array> {
   const writer = new ValueWriter(Infinity);
   writer.byte(FORMAT_VERSION);

@@ -1,4 +1,7 @@
-/** The drafts of objects, Maps and Sets. */
+/**
+ * The drafts of objects, Maps and Sets: the proxies through which a handler reads and changes such containers in the
+ * state. draft.ts explains drafts, and what it means to open and settle an entry.
+ */
 
 import { Draft, dataProperty, emptyTarget, type Scope, setOnHeir } from './draft.ts';
 import { UnstorableValue } from './format.ts';
@@ -9,15 +12,19 @@ import { DRAFT, type Entry, type Stored, type Table } from './nodes.ts';
 const TARGET = emptyTarget({});
 const DICTIONARY_TARGET = emptyTarget(Object.create(null));
 
+/** One element in a linked list of the entries that a draft has opened. */
 interface Opened {
   readonly entry: Entry;
-  /** What it held. */
+  /** The entry's value before it was opened. A rollback restores it. */
   readonly before: unknown;
   readonly earlier: Opened | undefined;
 }
 
 abstract class TableDraft extends Draft<Table> {
-  /** The entry that was opened last. Most drafts open one or two, for which an array is too large. */
+  /**
+   * The opened entries, newest first. Most drafts open one or two, and for those a linked list is smaller than an
+   * array.
+   */
   #opened: Opened | undefined = undefined;
 
   constructor(scope: Scope, node: Table, parent: Draft | undefined, key: unknown) {
@@ -90,7 +97,10 @@ abstract class TableDraft extends Draft<Table> {
   }
 }
 
-/** `__proto__` is a key like any other, so that `state.users[name].age = 3` can never write to `Object.prototype`. */
+/**
+ * Whether a key that the object lacks is looked up on `Object.prototype`. `__proto__` never is, so that
+ * `state.users[name].age = 3` cannot write to `Object.prototype`.
+ */
 const isInherited = ({ kind }: Table, key: string | symbol) =>
   kind === 'object' && key !== '__proto__' && key in Object.prototype;
 
@@ -128,7 +138,10 @@ export class ObjectDraft extends TableDraft {
   }
 }
 
-/** A Map or Set. It is a proxy, not a subclass, so that native code which would see it as empty throws instead. */
+/**
+ * The draft of a Map or Set. It is a proxy and not a subclass, because native code would silently see a subclass as
+ * empty. For a proxy, such code throws.
+ */
 export class CollectionDraft extends TableDraft {
   get(_target: object, key: string | symbol): unknown {
     if (key === DRAFT) return this;
@@ -180,7 +193,10 @@ export class CollectionDraft extends TableDraft {
     return this.node.kind === 'map' ? this.read(entry) : entry.key;
   }
 
-  /** Like a native iterator, it sees what is added on the way, skips what is deleted, and goes on after a `break`. */
+  /**
+   * Returns an iterator that behaves like a native one: it sees added entries, skips deleted ones, and survives
+   * `break`.
+   */
   iterate<T>(pick: (entry: Entry) => T): IterableIterator<T> {
     let seen: Entry | undefined;
     let done = false;
@@ -220,7 +236,7 @@ function getOrInsert(draft: CollectionDraft, key: unknown, make: (key: unknown) 
   return draft.read(draft.node.find(key));
 }
 
-/** Those of `methods` that the native class has in this version of Node.js. */
+/** Wraps `methods` for calls on a draft's proxy. Methods that the native class lacks in this Node.js are left out. */
 function methodsLike(prototype: object, methods: Record<string | symbol, Method>): Map<string | symbol, unknown> {
   const names = Reflect.ownKeys(methods).filter((name) => name in prototype);
   return new Map(

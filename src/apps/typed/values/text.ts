@@ -1,13 +1,19 @@
-/** Converts between text and bytes. Most texts are short and ASCII, and for those a loop is faster than a call into Node.js. */
+/**
+ * Converts between text and bytes. Most texts are short and ASCII, and for those a loop is faster than a call into
+ * Node.js.
+ */
 
 export const SHORT_TEXT = 64;
-/** Up to so many, a loop copies faster than a call. */
+/** Up to this many bytes, a loop copies faster than `Uint8Array.set`. */
 const FEW_BYTES = 16;
 
-/** An array for each length. One call of `fromCharCode` makes a flat string, where `+=` makes a string for each character. */
+/**
+ * One reusable array of character codes for each length. A single call of `fromCharCode` with such an array makes one
+ * string, whereas `+=` would make a string for each character.
+ */
 const CODES = Array.from({ length: SHORT_TEXT + 1 }, (_, length) => Array.from({ length }, () => 0));
 
-/** Undefined unless the bytes are few, and all ASCII. */
+/** Decodes short ASCII text. Returns undefined if the bytes are more than `SHORT_TEXT`, or not all ASCII. */
 export function shortAsciiAt(bytes: Uint8Array, start: number, length: number): string | undefined {
   if (length > SHORT_TEXT) return undefined;
   const codes = CODES[length]!;
@@ -31,7 +37,7 @@ export function utf8Length(text: string): number {
   return text.length;
 }
 
-/** There must be room for it. Returns where it ends. */
+/** Writes `text` into `target` at `start`, and returns the offset after it. The caller must make sure that it fits. */
 export function writeUtf8(text: string, target: Buffer, start: number): number {
   for (let at = 0; at < text.length; at++) {
     const code = text.charCodeAt(at);
@@ -41,7 +47,9 @@ export function writeUtf8(text: string, target: Buffer, start: number): number {
   return start + text.length;
 }
 
-/** There must be room for them. Returns where they end. */
+/**
+ * Copies `bytes` into `target` at `start`, and returns the offset after them. The caller must make sure that they fit.
+ */
 export function copyBytes(bytes: Uint8Array, target: Uint8Array, start: number): number {
   if (bytes.length > FEW_BYTES) target.set(bytes, start);
   else for (let at = 0; at < bytes.length; at++) target[start + at] = bytes[at]!;
@@ -55,7 +63,10 @@ export function isAsciiAt(text: string, bytes: Uint8Array, start: number): boole
 
 const recentNames = Array.from({ length: 1024 }, () => '');
 
-/** Like `shortAsciiAt`, for the names of properties. They recur, and V8 must look up each new string that is used as one. */
+/**
+ * Like `shortAsciiAt`, but with a cache, for the names of properties. The same names recur, and reusing their strings
+ * saves V8 from interning a new string each time.
+ */
 export function nameAt(bytes: Uint8Array, start: number, length: number): string | undefined {
   let hash = 0;
   for (let at = 0; at < length; at++) hash = (Math.imul(hash, 31) + bytes[start + at]!) | 0;
@@ -71,7 +82,10 @@ const POOL_BYTES = 16 * 1024;
 let pool = new ArrayBuffer(POOL_BYTES);
 let poolUsed = 0;
 
-/** The first `length` of `bytes`, for a short life. An `ArrayBuffer` of their own would cost more than to fill it. */
+/**
+ * Copies the first `length` bytes. Small copies share a pooled `ArrayBuffer`, because allocating one costs more than
+ * the copying. A copy keeps its whole pool alive, so it should not be kept for long.
+ */
 export function pooledCopy(bytes: Uint8Array, length: number): Uint8Array {
   if (length > POOL_BYTES / 8) return new Uint8Array(bytes.subarray(0, length));
   if (poolUsed + length > POOL_BYTES) {

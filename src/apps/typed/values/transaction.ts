@@ -1,3 +1,8 @@
+/**
+ * One transaction on a `Store`, which is one run of a command or query. It hands out the drafts (draft.ts) through
+ * which the handler sees the state. When the handler ends, it either turns the changes into stored nodes, or undoes
+ * them.
+ */
 import { keepShape } from '../../../base/keep-shape.ts';
 import { build, checkDepth, copy } from './build.ts';
 import { type Draft, readOnly, type Scope } from './draft.ts';
@@ -8,6 +13,7 @@ import { Container, copyOf, type Entry, Leaf, List, type Stored, type Table } fr
 import { CollectionDraft, ObjectDraft } from './table-drafts.ts';
 import { checkValue, unwrap } from './walk.ts';
 
+/** One element in the undo log of entries that were added to or removed from tables, newest first. */
 interface Relinked {
   readonly table: Table;
   readonly entry: Entry;
@@ -15,7 +21,7 @@ interface Relinked {
   readonly earlier: Relinked | undefined;
 }
 
-/** One call of `transact` or `view`: the drafts and copies that it has lent, and how to undo what was done to them. */
+/** Tracks the drafts, and the copies of Dates and byte arrays, that one call of `transact` or `view` has handed out. */
 export class Transaction implements Scope {
   readonly writable: boolean;
   ended = false;
@@ -42,9 +48,10 @@ export class Transaction implements Scope {
   }
 
   /**
-   * Makes a tree again of what the command has left behind. Native objects are copied. A node stays itself where it is
-   * met first, so moving one is cheap, and is copied wherever else it is met. No meeting is missed: a command can only
-   * have got a node by opening the slot that held it.
+   * Converts a value that the command has left in the state into its stored form, so that the state is a tree again.
+   * Native objects are copied into new nodes. An existing node is reused in the first place where it is found, so
+   * moving it is cheap, and is copied in every further place. All places are found, because a command can only get a
+   * node by reading the slot that held it, and the commit visits all such slots.
    */
   settle(value: unknown, depth: number): Stored {
     if (isPrimitive(value)) return value;
@@ -65,7 +72,7 @@ export class Transaction implements Scope {
     return node as List | Table;
   }
 
-  /** Dates and bytes are native objects, so a write to them can only be noticed afterwards. */
+  /** Throws if a query has changed a Date or byte array. These are no proxies, so a write shows only afterwards. */
   refuseChangedLeaves(): void {
     for (const { leaf, parent, key } of this.#leaves) if (leaf.changed) throw readOnly(parent?.pathTo(key) ?? 'state');
   }
@@ -84,7 +91,7 @@ export class Transaction implements Scope {
   #undoLinks(): void {
     for (let change = this.#relinked; change !== undefined; change = change.earlier) {
       const { table, entry, wasLinked } = change;
-      if (entry.linked === wasLinked) continue; // the stack has overflowed before the change
+      if (entry.linked === wasLinked) continue; // A stack overflow prevented the recorded change.
       if (wasLinked) table.link(entry);
       else table.unlink(entry);
     }
@@ -105,6 +112,7 @@ export class Transaction implements Scope {
   }
 }
 
+// Keep one transaction with each kind of draft alive, so that V8 does not discard the code it has optimized for them.
 const example = new Transaction(false);
 for (const container of [{}, [], new Map()]) example.lend(copy(container, 0));
 keepShape(example);

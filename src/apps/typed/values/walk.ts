@@ -1,4 +1,7 @@
-/** Reads a value that may be made of native objects, drafts and nodes, in any mixture. */
+/**
+ * Walks and validates values during a transaction. Such a value may mix native objects, drafts (the proxies that
+ * handlers see) and nodes (the stored form behind drafts). The functions here treat all three alike.
+ */
 
 import { UnstorableValue } from './format.ts';
 import {
@@ -17,13 +20,15 @@ import {
 } from './kinds.ts';
 import { Container, DRAFT, Leaf, List, type Table } from './nodes.ts';
 
-/** The node behind a draft; any other object is returned as it is, also one that inherits from a draft or wraps it. */
+/**
+ * Returns the node behind a draft. Any other object is returned unchanged, even if it inherits from or wraps a draft.
+ */
 export function unwrap(value: object): object {
   const draft = (value as { [DRAFT]?: { proxy: object; node: Container } })[DRAFT];
   return draft?.proxy === value ? draft.node : value;
 }
 
-/** Visits the entries of a native container or a node in order; a Set's have no value. */
+/** Calls `visit` for each entry of a native container or a node, in order. For a Set, the value is undefined. */
 export function visitContainer(container: object, kind: ContainerKind, visit: Visitor): void {
   if (!(container instanceof Container)) {
     visitEntries(container, kind, visit);
@@ -65,7 +70,9 @@ export function checkValue(value: unknown, depth = 0): void {
   checkEntries(object, kind, depth + 1);
 }
 
-/** Apart from `checkValue`, which would else allocate the scope of this closure for each primitive. */
+/**
+ * This is a separate function, because with the closure inside `checkValue`, V8 would allocate even for a primitive.
+ */
 function checkEntries(container: object, kind: ContainerKind, depth: number): void {
   visitEntries(container, kind, (_key, child) => checkValue(child, depth));
 }
