@@ -1,4 +1,4 @@
-/** Application errors: how a command or query refuses a call. */
+/** `Refusal`, the error with which a typed machine's command or query turns a call down on purpose. */
 
 /**
  * Marks refusals, so that they are recognized without comparing classes. The machine's thread, a bundled client and a

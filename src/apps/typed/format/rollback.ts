@@ -52,7 +52,7 @@ export interface RollbackReport<Input = unknown> {
 /** Describes one state that is kept from before a migration. */
 export interface KeptStateStats {
   readonly version: number;
-  /** The code that last ran on this state; null outside a cluster. */
+  /** The file and hash of the bundle that last ran on this state. Null if the machine does not run in a cluster. */
   readonly code: { readonly file: string; readonly hash: string } | null;
   /** When the state will be dropped, by the log's clock. Null until the first `expire` command after the migration. */
   readonly untilMillis: number | null;

@@ -31,7 +31,8 @@ export function freezeBuiltIns(): void {
     // After any change to `RegExp.prototype`, `replace` takes seven times as long. No value in a state leads to it.
     if (object === RegExp.prototype) continue;
     freeze(object);
-    // V8 keeps a changed prototype as a slow hash table, until an object that inherits from it is made and used.
+    // After a change, V8 keeps a prototype as a slow hash table. Making and enumerating an object that inherits from
+    // the prototype makes V8 optimize it again.
     if (Object.hasOwn(object, 'constructor')) for (const _ in Object.setPrototypeOf({}, object)) break;
   }
 }
@@ -78,7 +79,7 @@ function openKeysOf(object: object): readonly Key[] | null {
   // `Object.freeze` on any prototype of arrays or typed arrays makes storing an item ten times slower in V8. So these
   // prototypes are sealed, and their properties are made read-only one by one.
   if (object === Object.prototype) return [];
-  // Redefining these turns off V8's fast `map`, `slice` and spread.
+  // These two stay writable, because redefining them turns off V8's fast `map`, `slice` and spread.
   if (object === Array.prototype) return ['constructor', Symbol.iterator];
   if (object === TypedArray.prototype || object instanceof TypedArray) return ['constructor'];
   // Generators and subclasses that were compiled to ES5 assign these two properties. `allowOverriding` is no option,
@@ -86,7 +87,7 @@ function openKeysOf(object: object): readonly Key[] | null {
   if ([ITERATOR, Function.prototype, ...EXTENDED].includes(object)) return ['constructor', Symbol.iterator];
   if (object === Intl) return [];
   if (object === Error) return ['stackTraceLimit', 'prepareStackTrace'];
-  // @js-temporal/polyfill wraps these when it is merely imported.
+  // @js-temporal/polyfill replaces these two methods as soon as it is imported.
   if (object === Reflect.get(Intl, 'DurationFormat')?.prototype) return ['format', 'formatToParts'];
   // ES5-style error classes assign `constructor`, and Node.js recognizes an error only if that property is no accessor.
   return object === Error.prototype || object instanceof Error ? ['constructor'] : null;

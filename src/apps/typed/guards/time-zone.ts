@@ -35,7 +35,7 @@ function parseInUtc(given: string): number {
   const time = iso ? parse(iso[1] ? text : `${text}Z`) : ISO_DATE.test(text) ? parse(`${text}T00:00Z`) : Number.NaN;
   if (!Number.isNaN(time)) return time;
   const bare = withoutComments(text);
-  // Words before the first number mean nothing to V8.
+  // V8 ignores words before the first number, so the search for a zone skips them too.
   const [, name = 'UTC', offset = OFFSET.exec(bare)?.[1] ?? ''] = ZONE_NAME.exec(bare.replace(/^\D+/, '')) ?? [];
   return parse(`${bare} ${name}${offset}`);
 }

@@ -14,8 +14,8 @@ import type { Parts } from './parts.ts';
 import type { ConfiguredDefinition } from './settings.ts';
 
 /**
- * This text is part of a replicated result, so every version must spell it alike. "Packed" means flushed to a
- * data blob.
+ * The message for a command that emits events while too many records of named logs wait to be flushed to a data blob
+ * ("packed" is an older word for that). The text is a replicated result, so it must never change.
  */
 const FLUSH_LAGS = 'records of named logs wait to be packed; slow down and retry';
 

@@ -1,6 +1,6 @@
 /**
  * Installs the guards (see guards/scope.ts) that keep a typed state machine deterministic. They hide the host's clock,
- * randomness, time zone and locale from the user's code, and forbid timers and network access.
+ * randomness, time zone and locale from the user's code, and forbid timers, `fetch` and servers.
  *
  * The guards replace global functions once, and only in threads that run such a machine. While no code of the machine
  * is running, the replaced functions behave as usual.

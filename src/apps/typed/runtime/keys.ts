@@ -59,7 +59,7 @@ function sorted(value: unknown): unknown {
 export class IdempotencyKeys {
   readonly #options: Required<IdempotencyOptions>;
   readonly #records = new Tail();
-  /** The index of each key's record. */
+  /** For each key, the index of its record in `#records`. */
   readonly #byKey = new Map<string, number>();
   #outcomeBytes = 0;
   /** The sum of the hashes of all keys, for `digest`. */

@@ -24,7 +24,7 @@ import { adopt, fieldsOf, initialStore } from './migrations.ts';
 import { rollBackState, rollbackTargetOf } from './roll-back-state.ts';
 import type { ConfiguredDefinition } from './settings.ts';
 
-/** "STYP". */
+/** The first four bytes of a snapshot: "STYP" in ASCII. */
 const MAGIC = 0x5059_5453;
 
 export class Parts {
@@ -36,7 +36,7 @@ export class Parts {
   store: Store;
   /** Why the restored state does not suit this code, so that a deploy must be refused; or null. Not replicated. */
   misfit: string | null = null;
-  /** The version of the runtime whose behaviour and formats this machine has. */
+  /** The runtime version that the machine's bundle names. It selects behaviour and formats; see bundle.ts. */
   readonly runtime = loadedVersion();
   readonly #fields: readonly string[];
   readonly #definition: ConfiguredDefinition;

@@ -1,4 +1,8 @@
-/** Answers the queries of a typed state machine, from its state alone. */
+/**
+ * Runs the user's query handlers in a typed state machine. A query sees a read-only view of the state, and its answer
+ * must not depend on the clock or on randomness. This file also describes the machine to clients, and checks the
+ * pending timers in the dry run of a deploy.
+ */
 import { MAX_RESULT_BYTES } from '../../../core/limits.ts';
 import { type Call, type CallOutcome, type MachineDescription, OUTCOME } from '../format/calls.ts';
 import type { Handler } from '../format/definition.ts';

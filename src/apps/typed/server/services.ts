@@ -156,7 +156,7 @@ class WatchedQueries {
   /** The queries that have an open request, by the hash of the query. */
   readonly #queries = new Map<string, SharedQuery>();
   /**
-   * `#id` and `#changes` form the answer to the pseudo-query `ANY_CHANGE`, which changes with every applied command.
+   * `#id` and `#changes` form the answer to the pseudo-query `ANY_CHANGE`, which changes when commands are applied.
    */
   readonly #id = randomHex(16);
   #changes = 0;

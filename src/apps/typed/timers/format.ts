@@ -20,7 +20,7 @@ const VERSION = 2;
 export const FIRED = struct({
   /** The timestamp of the entry. */
   nowMillis: u64,
-  /** When the next timer is due; null without one. */
+  /** When the next timer is due; null if no timer is pending. */
   nextMillis: u64.convert(
     (millis) => millis || null,
     (millis) => millis ?? 0,

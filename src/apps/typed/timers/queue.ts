@@ -2,7 +2,7 @@
 import { latin1Of } from '../values/text.ts';
 
 export interface Timer {
-  /** Null for a timer that cannot be cancelled. */
+  /** The id that the command gave the timer. Null if it gave none; such a timer cannot be cancelled. */
   readonly id: string | null;
   readonly dueMillis: number;
   /** The number of the timer, which is how many timers were set before it. */
@@ -66,7 +66,8 @@ export class TimerQueue {
   }
 
   /**
-   * Returns the timers in firing order. The heap's internal order depends on its history, and differs between workers.
+   * Returns the timers in firing order. The heap's internal order depends on its history, so it may differ between
+   * workers.
    */
   sorted(): Timer[] {
     return this.#heap.toSorted((one, other) => (isBefore(one, other) ? -1 : 1));
@@ -85,7 +86,7 @@ export class TimerQueue {
     if (last !== timer) this.#settle(last, timer.position);
   }
 
-  /** Moves the gap at `start` to where `timer` belongs, and fills it. */
+  /** Places `timer` in the heap, sifting up or down from the vacant position `start`. */
   #settle(timer: QueuedTimer, start: number): void {
     const heap = this.#heap;
     let gap = start;

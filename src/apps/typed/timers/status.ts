@@ -6,7 +6,7 @@ import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
 import { formatCount, formatCounted, formatSpan } from '../../../base/format.ts';
 import type { ServiceStatus, StatusTile } from '../../../net/status/services.ts';
 
-/** The timers of a typed state machine. */
+/** Statistics about the timers of a typed state machine. */
 export interface TimerStats {
   /** How many timers are set and have not fired yet. */
   readonly pending: number;
@@ -17,9 +17,9 @@ export interface TimerStats {
   readonly nextMillis: number | null;
   /** How many attempts have ever failed. */
   readonly failed: number;
-  /** How many timers have thrown at their last attempt, whether they are still tried again or not; absent if none. */
+  /** How many timers threw at their last attempt, including those that are still being retried. Absent if none. */
   readonly unresolved?: number;
-  /** Command and error of the last failure; null if there was none. */
+  /** The handler's name and the error of the last failure; null if there was none. */
   readonly lastFailure: string | null;
 }
 

@@ -165,7 +165,7 @@ export class TimerTable {
     return found.length;
   }
 
-  /** The answer to a `FAILED_QUERY`. */
+  /** Answers a `FAILED_QUERY` with one page of the failed timers whose sequence number is at least `from`. */
   failedPage(from: number): Uint8Array {
     const timers: Timer[] = [];
     let bytes = 0;
@@ -265,7 +265,7 @@ function checkId(id: unknown): void {
 
 const isGivenUp = ({ failure }: Timer): boolean => failure?.isGivenUp === true;
 
-/** A step of FNV-1a, with the high bits folded back in because hashes are added up. */
+/** One step of the hash FNV-1a. The high bits are also mixed into the low ones, so that sums of hashes spread well. */
 function mix(hash: number, value: number): number {
   const product = Math.imul(hash ^ value, 0x0100_0193);
   return product ^ (product >>> 15);

@@ -28,7 +28,7 @@ export class ValueWriter {
     this.#maxBytes = maxBytes;
   }
 
-  /** Returns a copy of what was written, and starts anew. */
+  /** Returns a copy of what was written, and empties the writer. */
   take(): Uint8Array {
     const taken = pooledCopy(this.#bytes, this.length);
     this.length = 0;
@@ -145,8 +145,8 @@ class Encoder extends ValueWriter {
 let idleEncoder: Encoder | undefined;
 
 /**
- * Encodes `value`, which may be or contain drafts of the running transaction. Throws
- * `UnstorableValue`, with a path that begins with `name`, if it is not plain data or is too large.
+ * Encodes `value`, which may be or contain drafts of the running transaction. Throws `UnstorableValue` if it is
+ * not plain data or is too large. The path in the error's message begins with `name`.
  */
 export function encodeValue(value: unknown, name = 'value'): Uint8Array {
   const encoder = idleEncoder ?? new Encoder(MAX_VALUE_BYTES);

@@ -70,7 +70,7 @@ export class Store<State = unknown> {
     return this.#change(new Transaction(true), change, true);
   }
 
-  /** Like `transact`, but keeps nothing, and also throws if `change` stores NaN. */
+  /** Like `transact`, but always undoes the changes. It also throws if `change` stores NaN. */
   rehearse<Result>(change: (state: State) => Result): Result {
     return this.#change(new Rehearsal(true), change, false);
   }

@@ -59,7 +59,7 @@ export function checkedSize(container: object, kind: ContainerKind): number {
   return size;
 }
 
-/** Throws unless `value` is plain data. What is in the state already is not examined again. */
+/** Throws unless `value` is plain data. Parts that are already stored in the state are not checked again. */
 export function checkValue(value: unknown, depth = 0): void {
   if (isPrimitive(value)) return;
   const object = unwrap(value as object);
