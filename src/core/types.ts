@@ -86,7 +86,7 @@ export interface CodeUpgrade {
   readonly from: MachineCode;
   /** The code that applies the entries after it. */
   readonly to: MachineCode;
-  /** Set if `to` does not take over the state, but rebuilds it from the log. It gave the same results in a dry run. */
+  /** Set if `to` rebuilds the state from the log instead of taking it over. A replay has shown equal results. */
   readonly replays?: true;
 }
 

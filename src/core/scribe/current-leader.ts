@@ -188,7 +188,7 @@ export class CurrentLeader {
 
 /** Tells all workers that the leader is gone (R9). The message also gives each worker its turn for an election. */
 export function announceLeaderGone(peers: Peers, answer: ProbeReply): readonly Send[] {
-  // Workers stand for election one after another. Sort them, so that all scribes announce the same order.
+  // Workers start their elections one after another. Sort them, so that all scribes announce the same order.
   const workers = workersOf(peers).sort();
   return workers.map((to, turn) => ({ to, message: { kind: 'leaderGone', turn, answer } }));
 }

@@ -66,7 +66,7 @@ export class ElectionTiming {
     this.#told.set(from, gone);
     if (this.#quorumAt !== null || !this.#isQuorumTold()) return;
     this.#quorumAt = now;
-    this.#stood = false; // stand for election again: enough scribes now say that the leader is lost
+    this.#stood = false; // start another election: enough scribes now say that the leader is lost
     this.#miss(Math.max(...[...this.#told.values()].map(({ answer }) => answer.term)));
   }
 

@@ -1,6 +1,6 @@
 /**
  * Hands leadership to another worker (Raft thesis §3.10). The leader stops taking proposals, waits until the other
- * worker has the whole log, and tells it to stand for election. Scribes then vote for that worker although a leader
+ * worker has the whole log, and tells it to start an election. Scribes then vote for that worker although a leader
  * lives (R8). If the other worker is not elected within one election timeout, the leader takes proposals again (P38).
  * If it is elected later, the old leader can commit nothing more, because its term is lower.
  */
@@ -36,7 +36,7 @@ export class Transfer {
     return this.#pendingTransfer !== null;
   }
 
-  /** True once another worker was told to stand for election. It may win at any time, so no lease is valid (R22). */
+  /** True once another worker was told to start an election. It may win at any time, so no lease is valid (R22). */
   get wasOffered(): boolean {
     return this.#wasOffered;
   }
