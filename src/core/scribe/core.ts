@@ -56,17 +56,17 @@ import {
   type Index,
   type LoggedConfiguration,
   lastIndex,
+  type MembershipState,
   ORIGIN,
   type SnapshotBase,
-  type MembershipState,
   type Term,
   type WorkerIdentity,
 } from '../types.ts';
 import { decideVote } from '../vote-rule.ts';
+import { announceLeaderGone, CurrentLeader, type Leader } from './current-leader.ts';
 import { ScribeReads } from './donor.ts';
 import { ScribeFetch } from './fetch.ts';
 import { OwnHardState } from './hard-state.ts';
-import { CurrentLeader, type Leader, announceLeaderGone } from './current-leader.ts';
 import { ScribeLog } from './log.ts';
 import { OwnMembership } from './own-membership.ts';
 import { ScribeRepair } from './repair.ts';

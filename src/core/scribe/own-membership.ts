@@ -6,7 +6,7 @@
 
 import { type ConfigurationNotice, type PeerKey, scribeKey } from '../messages.ts';
 import { isMember, isNonVoter, isVoter, membersOf } from '../quorum.ts';
-import { compareIds, type LoggedConfiguration, ORIGIN, type MembershipState, type StorageUuid } from '../types.ts';
+import { compareIds, type LoggedConfiguration, type MembershipState, ORIGIN, type StorageUuid } from '../types.ts';
 import type { ScribeLog } from './log.ts';
 
 const NO_CONFIGURATION: LoggedConfiguration = { id: ORIGIN, configuration: { scribes: [] } };

@@ -44,13 +44,13 @@ import {
   sameId,
   type Term,
 } from '../types.ts';
-import { ForwardedReads } from './forwarded-reads.ts';
 import { Election, type ElectionResult } from './election.ts';
+import { ElectionTiming, lagShare, NO_REPLIES } from './election-timing.ts';
 import { Following } from './following.ts';
+import { ForwardedReads } from './forwarded-reads.ts';
 import { Leadership } from './leadership.ts';
 import type { Resumption } from './resumption.ts';
 import { type KnownLeader, WorkerState } from './state.ts';
-import { lagShare, NO_REPLIES, ElectionTiming } from './election-timing.ts';
 
 /** When this worker last heard a leader, how long that leader may be silent, and the highest known commit index. */
 export interface LeaderContact {

@@ -27,8 +27,8 @@ import {
 } from '../types.ts';
 import { couldVote } from '../vote-rule.ts';
 import { CatchUp, type CatchUpResult, type Donor } from './catch-up.ts';
-import type { WorkerState } from './state.ts';
 import type { ProbeResults } from './election-timing.ts';
+import type { WorkerState } from './state.ts';
 
 export type ElectionResult =
   | { readonly kind: 'going' }
@@ -201,7 +201,8 @@ export class Election {
     };
     const mayElect = says((answer) => couldVote(answer, this.isTransfer));
     const hasWaitedEnough =
-      !this.#awaitsAllVoters || votersOf(configuration).every(({ storageUuid }) => this.#probes.has(scribeKey(storageUuid)));
+      !this.#awaitsAllVoters ||
+      votersOf(configuration).every(({ storageUuid }) => this.#probes.has(scribeKey(storageUuid)));
     if (isVoteQuorum(configuration, mayElect)) return hasWaitedEnough ? this.#fetchMissing() : GOING;
     // If a commit quorum reports a live leader, the other scribes are too few for a vote quorum.
     const leaderIsAlive =

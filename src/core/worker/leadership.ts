@@ -15,7 +15,7 @@ import { assert } from '../assert.ts';
 import type { Peer } from '../effects.ts';
 import { MAX_SCRIBES } from '../limits.ts';
 import { isStable, type MembershipChange } from '../membership.ts';
-import type { AppendReply, Follow, CommitConflict, PeerKey, ProbeReply } from '../messages.ts';
+import type { AppendReply, CommitConflict, Follow, PeerKey, ProbeReply } from '../messages.ts';
 import { commitValue, isCommitQuorum, isMember } from '../quorum.ts';
 import type { Batch, Configuration, Incarnation, Index, ScribeMember, StorageUuid } from '../types.ts';
 import { DiskWatch } from './disk-watch.ts';
@@ -265,7 +265,10 @@ export class Leadership {
     assert(commit >= this.#firstOfTerm, 'the configuration changes only after an entry of this term is committed');
     assert(commit >= configuration.id.index, 'a configuration is committed before the next one is appended');
     assert(!this.#isHalted, 'a halted leader does not change the configuration');
-    assert(next.scribes.length > 0 && next.scribes.length <= MAX_SCRIBES, 'a configuration has 1 to MAX_SCRIBES voters');
+    assert(
+      next.scribes.length > 0 && next.scribes.length <= MAX_SCRIBES,
+      'a configuration has 1 to MAX_SCRIBES voters',
+    );
     assert(next.outgoing === undefined || next.target === undefined, 'a change is in one phase at a time');
     const place = { term, firstIndex: log.tail.index + 1, atLeastMillis: log.timestampMillis };
     this.#state.append(encodeConfiguration(place, next));
