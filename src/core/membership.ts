@@ -162,7 +162,7 @@ function planVoters(configuration: Configuration, change: VotersChange): Plan {
     const keeps = decidesBy(now, change);
     return keeps
       ? { kind: 'append', configuration: now }
-      : refused('who is still joining leaves without other quorums');
+      : refused('a scribe that is still joining must be removed without other quorums in the same change');
   }
   if (outgoing !== undefined || target !== undefined) {
     return isGoal(target ?? now) ? { kind: 'same' } : refused('another change of the members is under way');
@@ -220,7 +220,10 @@ function goalOf(from: Voters, change: VotersChange): Voters | string {
   const said = change.kind === 'replace' ? undefined : change.quorums;
   if (said === undefined && from.quorums !== undefined && scribes.length !== from.scribes.length) {
     const { commit, vote } = from.quorums;
-    return `a commit quorum of ${commit} and a vote quorum of ${vote} were chosen for ${from.scribes.length} scribes: say with this change which are to hold for ${scribes.length}, or that majorities decide`;
+    return (
+      `a commit quorum of ${commit} and a vote quorum of ${vote} were chosen for ${from.scribes.length} scribes: ` +
+      `say with this change which quorums apply for ${scribes.length}, or let majorities decide`
+    );
   }
   const quorums = said === undefined ? from.quorums : numbersOf(said);
   return (quorums && whyNotQuorums(quorums, scribes.length)) ?? voters(scribes, quorums);

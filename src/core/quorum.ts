@@ -15,13 +15,16 @@ export const quorumsOf = (voters: Voters): Quorums => ({ commit: commitQuorumOf(
 /** Says why these quorum sizes are unsafe for `size` scribes, and which would be safe. Null if they are safe. */
 export function whyNotQuorums({ commit, vote }: Quorums, size: number): string | null {
   const isPart = (count: number): boolean => Number.isInteger(count) && count >= 1 && count <= size;
-  if (!isPart(commit) || !isPart(vote)) return `a quorum of ${size} scribes is 1 to ${size} of them`;
+  if (!isPart(commit) || !isPart(vote)) return `with ${size} scribes, a quorum is 1 to ${size} of them`;
   // If a vote quorum can miss a commit quorum, a new leader may lack a committed entry.
   if (vote + commit <= size)
-    return `a vote quorum of ${vote} and a commit quorum of ${commit} can miss each other among ${size} scribes: it takes a vote quorum of at least ${size + 1 - commit}`;
+    return (
+      `a vote quorum of ${vote} and a commit quorum of ${commit} can miss each other among ${size} scribes: ` +
+      `it takes a vote quorum of at least ${size + 1 - commit}`
+    );
   // A vote quorum smaller than a commit quorum may be a minority. Then two candidates could win the same election.
   if (vote < commit)
-    return `who is elected by ${vote} scribes must be able to commit: it takes a vote quorum of at least ${commit}`;
+    return `a leader elected by ${vote} scribes must be able to commit: it takes a vote quorum of at least ${commit}`;
   return null;
 }
 

@@ -38,7 +38,8 @@ export function describeRisk(voters: Voters, { zone, scribes, commitsAlone }: Zo
   const left = voters.scribes.length - scribes.length;
   const stops = `it takes ${commit} to commit and ${vote} to elect`;
   const loses = commitsAlone ? ', and acknowledged entries may be in that zone only' : '';
-  return `without zone ${zone} (${scribes.join(', ')}), ${left} of ${voters.scribes.length} scribes are left: ${stops}${loses}`;
+  const remaining = `${left} of ${voters.scribes.length} scribes are left`;
+  return `without zone ${zone} (${scribes.join(', ')}), ${remaining}: ${stops}${loses}`;
 }
 
 /**

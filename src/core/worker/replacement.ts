@@ -113,7 +113,7 @@ export class Replacement {
       return wait(`${stays} before it has been dead for ${this.#afterMillis / 1000} s`);
     if (unwell.length > 0)
       return wait(`${stays}: ${names(unwell)} must have been well for a while; it may be a partition`);
-    if (!seen.hasAllWorkerAnswers) return wait(`${stays}: a worker does not tell whether it reaches it`);
+    if (!seen.hasAllWorkerAnswers) return wait(`${stays}: a worker has not reported whether it reaches that scribe`);
     let why = 'no spare has been ready for long enough';
     for (const member of seen.spares.filter((it) => this.#ready.hasLasted(it, this.#calmMillis, now))) {
       const change = { kind: 'replace', scribeId: dead.scribeId, member } as const;
