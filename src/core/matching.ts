@@ -1,6 +1,6 @@
 /**
- * Compares the batches of a leader's append with a follower's log, and says what to truncate and what to append (Raft
- * §5.3, AppendEntries steps 2–4). Scribes and learners both use it. It does not change the log.
+ * Compares the batches of a leader's append with a follower's log, and says what to truncate and what to append
+ * (Raft §5.3, AppendEntries steps 2–4). Scribes and learners both use it. It does not change the log.
  */
 import { assert } from './assert.ts';
 import type { TermMap } from './term-map.ts';

@@ -1,5 +1,5 @@
 /**
- * Decides whether a scribe votes for a candidate (Raft §5.2 and §5.4.1). A scribe votes at most once in a term, and
+ * Decides whether a scribe votes for a candidate (Raft §5.4.1). A scribe votes at most once in a term, and
  * only for a candidate whose log is at least as up to date as its own. So each term has at most one leader, and that
  * leader has every committed entry.
  */
