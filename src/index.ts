@@ -1,5 +1,6 @@
 /**
- * {@link startNode} makes your program an {@link EmbeddedNode} of a cluster, and a {@link Client} calls one from outside.
+ * The main entry point. {@link startNode} runs an {@link EmbeddedNode} of a cluster inside your program, and a {@link
+ * Client} calls a cluster from outside.
  * @packageDocumentation
  */
 

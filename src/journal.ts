@@ -1,5 +1,6 @@
 /**
- * The storage engine as a durable log for any program, without a cluster. Loads no code for network, threads or logging.
+ * The storage engine as a durable log for any program, without a cluster. Loads no code for network, threads or
+ * logging.
  * @packageDocumentation
  */
 export type {

@@ -1,5 +1,6 @@
 /**
- * State machines: {@link defineMachine} for those of plain data and functions, and the byte contract that lies beneath it.
+ * The API for writing state machines: {@link defineMachine} for a typed state machine made of plain data and functions,
+ * and {@link StateMachine} for a state machine that works on raw bytes.
  * @packageDocumentation
  */
 

@@ -1,4 +1,11 @@
-/** Where an operator's change of code meets the states that a typed state machine keeps from before its migrations. */
+/**
+ * Rolls a typed state machine back to an earlier version after a bad migration.
+ *
+ * A typed state machine can keep its state from before a migration. A rollback is a code upgrade back to the old code,
+ * which starts from that kept state and replays the calls made since. Some calls may be lost or give other results, so
+ * there are two steps: `planRollback` reports the losses in a dry run, and `rollBack` carries out that plan. This file
+ * is at the top level because it joins the operator's tools (src/ops) with typed machines (src/apps).
+ */
 
 import type { RollbackAnswer, RollbackReport } from './apps/typed/format/rollback.ts';
 import { isScriptoriumError, ScriptoriumError } from './base/errors.ts';
@@ -22,7 +29,8 @@ export interface RollbackOptions {
    */
   readonly tls?: string | undefined;
   /**
-   * The module of the old version. Unless the scribes have its bundle, it must also lie beside each worker's own module.
+   * The module of the old version. Unless the scribes store its bundle, the file must also be in the directory of each
+   * worker's own module.
    * @defaultValue the code that ran before the migration
    */
   readonly module?: URL | undefined;
@@ -33,7 +41,7 @@ export interface RollbackOptions {
   readonly settings?: object | undefined;
 }
 
-/** The old code, if the operator names it. */
+/** The module and settings of the old version, if the operator gives them. */
 type OldSource = Pick<RollbackOptions, 'module' | 'settings'>;
 
 const checkOptions = optionsCheck<RollbackOptions>({
@@ -43,17 +51,18 @@ const checkOptions = optionsCheck<RollbackOptions>({
   settings: OBJECT,
 });
 const PLAN = rule('what planRollback has resolved with', (plan) => Array.isArray(Object(plan).groups));
-/** The root of the package loads no application unasked. */
+/** Loaded on demand, because importing the package's root must not load any code from src/apps. */
 const typed = () => import('./apps/typed/client/rollback.ts');
 /** Long enough for a failover. */
 const DEADLINE_MILLIS = 30_000;
 
 /**
- * Tells what it would do to take a typed state machine back to `version`: the leader has the old code replay the later calls on a
- * copy. It changes nothing. If the cluster has gone back to that version already, it tells what that has done.
+ * Reports what a rollback of a typed state machine to `version` would do, without changing anything. The leader runs
+ * the old code on a copy of the old state, and replays the later calls. If the cluster has already rolled back to that
+ * version, resolves with the report of that rollback.
  * @example const { groups } = await planRollback(1, { workers: ['127.0.0.1:7120'] });
- * @throws CHANGE_REFUSED if that state is not kept, or the old code cannot take it; CODE_MISSING, SNAPSHOT_REFUSED, NO_LEADER,
- * UNREACHABLE, FORBIDDEN, BAD_OPTION, BAD_CERTIFICATE.
+ * @throws CHANGE_REFUSED if the state of that version is not kept, or the old code cannot load it; CODE_MISSING,
+ * SNAPSHOT_REFUSED, NO_LEADER, UNREACHABLE, FORBIDDEN, BAD_OPTION, BAD_CERTIFICATE.
  */
 export async function planRollback(version: number, options: RollbackOptions): Promise<RollbackReport> {
   checkArgument('version', version, integer(1));
@@ -61,18 +70,21 @@ export async function planRollback(version: number, options: RollbackOptions): P
 }
 
 /**
- * Carries out a plan, with the losses that it shows, and resolves with what was done. Calls that have come since may add to its
- * groups. After an error with the outcome `unknown`, call it again: it goes back only once.
+ * Carries out a plan from `planRollback`, accepting the losses that the plan shows, and resolves with a report of what
+ * was done. Calls made since the plan may add to the report's `groups`. After an error with the outcome `unknown`, call
+ * this function again: the rollback happens only once.
  * @example
  *   const where = { workers: ['127.0.0.1:7120'] };
  *   await rollBack(await planRollback(1, where), where);
- * @throws CHANGE_REFUSED if there would be a kind of loss that the plan lacks; and what `planRollback` throws.
+ * @throws CHANGE_REFUSED if the rollback would cause a kind of loss that the plan does not show; any error of
+ * `planRollback`.
  */
 export async function rollBack(plan: RollbackReport, options: RollbackOptions): Promise<RollbackReport> {
   checkArgument('plan', plan, PLAN);
   return await withContacts(options, (contacts) => carryOut(contacts, plan, options));
 }
 
+/** Implements `planRollback` for a known cluster. `isDone` is true if the rollback has already happened. */
 export async function planFor(
   contacts: Contacts,
   version: number,
@@ -89,6 +101,7 @@ export async function planFor(
   throw refused((after === null && refusal) || `${code.file} is not version ${version}; name the module that is`);
 }
 
+/** Implements `rollBack` for a known cluster. */
 export async function carryOut(
   contacts: Contacts,
   plan: RollbackReport,
@@ -104,6 +117,7 @@ export async function carryOut(
   throw new ScriptoriumError('UNREACHABLE', message, { outcome: 'executed' });
 }
 
+/** Finds the cluster's id and scribes through its leader, and calls `use` with them. */
 async function withContacts<T>(options: RollbackOptions, use: (contacts: Contacts) => Promise<T>): Promise<T> {
   checkOptions(options);
   const { security, release } = await openSecurity(options.tls);
@@ -117,6 +131,7 @@ async function withContacts<T>(options: RollbackOptions, use: (contacts: Contact
   }
 }
 
+/** Asks the leader for the current version, the earlier states that are kept, and the report of the last rollback. */
 async function askLeader(contacts: Contacts): Promise<RollbackAnswer<unknown>> {
   const { KEPT_QUERY, keptIn, readFailure } = await typed();
   const { address, status } = await findLeader(contacts);
@@ -130,6 +145,7 @@ async function askLeader(contacts: Contacts): Promise<RollbackAnswer<unknown>> {
     .then(keptIn, (error) => Promise.reject(readFailure(error)));
 }
 
+/** Returns the code for version `to`: the operator's module if one is given, or else the code that last ran it. */
 async function oldCode(
   { version, kept }: RollbackAnswer<unknown>,
   to: number,
@@ -151,7 +167,10 @@ async function oldCode(
   return state.code;
 }
 
-/** The old module has the name of the new one, so the worker's own remedy, to put it beside that, is not enough. */
+/**
+ * Rethrows an error, with a better remedy for CODE_MISSING. The worker's message says to put the missing module beside
+ * its own module. That is not enough here, because the old module usually has the same file name as the new one.
+ */
 function explainMissing(cause: unknown): never {
   if (!isScriptoriumError(cause) || cause.code !== 'CODE_MISSING') throw cause;
   const remedy =

@@ -1,6 +1,6 @@
 /**
- * What you need to write a service, which runs beside the state machine on each worker and does its I/O, or an engine, which
- * holds the state in place of a state machine. Begin with {@link ServiceFactory} or {@link Engine}.
+ * The API for writing a service or an engine. A service runs beside the state machine on each worker, and does I/O for
+ * it. An engine holds the state in place of a state machine. Begin with {@link ServiceFactory} or {@link Engine}.
  * @packageDocumentation
  */
 
@@ -9,7 +9,7 @@
 export { onAbort } from './base/abort.ts';
 export type { Caller, Service, ServiceFactory, WorkerContext } from './node/worker/service.ts';
 
-// What a service reports of itself
+// Alarms, metrics and status of a service
 
 export type { Alarm, AlarmKind, AlarmOptions, Alarms, Severity } from './base/alarms/alarms.ts';
 export { FAILING_JOB } from './base/alarms/kinds.ts';

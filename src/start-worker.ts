@@ -1,4 +1,8 @@
-/** Where the kernel's worker meets the services that come with this package. It must load none of them unasked. */
+/**
+ * Starts a worker together with the services that come with this package, such as named logs, timers and the archive.
+ * The worker itself (src/node) does not depend on those services, so they are plugged in here. Each is imported
+ * dynamically, so that a program loads only the services that it uses.
+ */
 
 import { hostname } from 'node:os';
 import { BOOLEAN, checkArgument, integer, nested, OBJECT, optionsCheck, rule, TEXT } from './base/options.ts';
@@ -17,7 +21,7 @@ const BUILT_IN_SERVICES: Readonly<Record<string, LazyService>> = {
   commands: { load: async () => (await import('./apps/typed/server/commands.ts')).commandsService },
 };
 
-/** All options of a worker: those of the kernel, and those of the services that come with this package. */
+/** All options of a worker, including the options of the built-in services. */
 export interface WorkerNodeOptions extends BareWorkerOptions {
   /**
    * A copy of the cluster's history in an S3 bucket or a folder, which the leader keeps up to date about once a second.
@@ -43,27 +47,36 @@ const checkArchive = optionsCheck<ArchiveOptions>({
 export const ARCHIVE = nested(checkArchive);
 const checkOptions = optionsCheck<WorkerNodeOptions>({ ...WORKER_RULES, archive: ARCHIVE, flushing: OBJECT });
 
-/** What this package may give to a worker, which is more than a program can. */
+/** The options of `launchWorker`: the public options, and internal settings that only this package may pass. */
 export type LaunchOptions = WorkerSettings & Omit<WorkerNodeOptions, keyof WorkerSettings>;
 
-/** @internal For a worker that starts only once its peers answer: rejects now with the BAD_OPTION that would come then. */
+/**
+ * @internal Rejects with BAD_OPTION if the archive options are wrong. A worker that waits for its peers before it
+ * starts calls this first, so that the user sees the mistake at once.
+ */
 export async function checkArchiveOptions(options: ArchiveOptions | undefined): Promise<void> {
   await archiveService(options);
 }
 
-/** Options are read at once, so that a wrong one ends the start. Without any, the service runs while the log names an archive. */
+/**
+ * Returns the archive service. If there are options, the service is loaded now, so that a wrong option fails the start.
+ * Otherwise it is loaded on demand, and runs only while the cluster's configuration names an archive.
+ */
 async function archiveService(options: ArchiveOptions = {}): Promise<BuiltInServiceFactory | LazyService> {
   const load = async () => await (await import('./ops/archive/service/archiver.ts')).archiverWith(options);
   if (Object.values(options).some((value) => value !== undefined)) return await load();
   return { load, isWanted: ({ archive }) => archive !== undefined };
 }
 
-/** Starts a worker with the built-in services: for `startWorker`, the command line, an embedded node and a test cluster. */
+/**
+ * Starts a worker with the built-in services: for `startWorker`, the command line, an embedded node and a test cluster.
+ */
 export async function launchWorker(options: LaunchOptions, overrides?: WorkerOverrides): Promise<WorkerNode> {
   checkOptions(options);
   const logs = { load: async () => (await import('./apps/logs/server/server.ts')).logsServiceWith(options.flushing) };
   const services = { logs, ...BUILT_IN_SERVICES, archive: await archiveService(options.archive) };
-  // Clients import this file too, through the package's root. The worker's thread pool fails to load in their bundles.
+  // Imported on demand, because clients import this file through the package's root, and the worker's thread pool
+  // cannot load inside a client's bundle.
   const { WorkerNode } = await import('./node/worker/node.ts');
   return await WorkerNode.launch(services, options, overrides);
 }
@@ -108,17 +121,18 @@ async function contactsFor(cluster: string | ClusterContacts): Promise<ClusterCo
   return { clusterId: file.clusterId, scribes: contactsOf(file) };
 }
 
-/** Leaves room for the port in an id. */
+/** The default worker id is the host name followed by the port. This limit leaves room for the port. */
 const MAX_HOST_CHARACTERS = MAX_ID_LENGTH - ':65535'.length;
 
 /**
- * Starts a worker in the calling thread, for a cluster whose scribes run elsewhere. It shares your event loop, and so it can run
- * your own `services` or an engine. For all else prefer `startNode`, which has a thread of its own and also forms the cluster.
+ * Starts a worker in the calling thread, for a cluster whose scribes run elsewhere. The worker shares your event loop,
+ * so it can run your own `services` or an engine. If you need neither, prefer `startNode`, which has its own thread and
+ * also forms the cluster.
  *
- * It resolves when the state machine is loaded and the port listens. It does not wait for scribes: `ready` does, and calls do
- * until their deadline.
- * @param cluster - The path of a file that `scriptorium init` or `dev` has written, which is read once; or the cluster's id and
- * the addresses of its scribes.
+ * Resolves when the state machine is loaded and the port is listening, without waiting for the scribes. Use the
+ * worker's `ready` to wait for them. Calls made earlier wait until their deadline.
+ * @param cluster - The path of a file that `scriptorium init` or `dev` has written, which is read once; or the
+ * cluster's id and the addresses of its scribes.
  * @example
  *   const machine = { module: new URL('./seats.js', import.meta.url) };
  *   await startWorker('data/cluster.json', { port: 7120, machine });

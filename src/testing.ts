@@ -1,5 +1,5 @@
 /**
- * Tests of a state machine: a cluster in the test's own process, and a check with random commands.
+ * Tools for testing a state machine: a cluster inside the test's process, and a check that runs random commands.
  * @packageDocumentation
  */
 

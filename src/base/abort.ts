@@ -1,9 +1,13 @@
-/** Listens to abort signals that thousands share. A signal takes as long to add a listener as it has listeners, and warns of many. */
+/**
+ * Lets thousands of callers wait for one `AbortSignal`. Adding a listener to a signal takes time in proportion to the
+ * listeners that it already has, and Node.js warns if there are many. So each signal gets a single listener here, which
+ * calls a set of callbacks.
+ */
 
 const callbacksOf = new WeakMap<AbortSignal, Set<() => void>>();
 
 /**
- * Calls `callback` when `signal` is aborted from now on. Returns a function that cancels this.
+ * Calls `callback` when `signal` is aborted, unless it is aborted already. Returns a function that cancels the call.
  * @example const cancel = onAbort(signal, () => console.log('the caller is gone'));
  */
 export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {

@@ -1,26 +1,27 @@
 /**
- * Buffers for reuse. V8 counts the memory of every new buffer that outlives a scavenge towards its next full garbage
- * collection, so a hot path that makes one for each batch causes several such collections a second.
+ * A pool of reusable buffers. V8 counts every new buffer that survives a minor garbage collection towards starting the
+ * next full collection. A hot path that allocated a buffer for each batch would therefore cause several full
+ * collections per second.
  */
 
 /** Smaller buffers come from Node's own pool, and are not worth keeping. */
 const MIN_POOLED_BYTES = 4096;
 
-/** The exponent of the lowest power of two that is at least `bytes`. */
+/** Returns the exponent of the smallest power of two that is at least `bytes`. */
 const sizeClassOf = (bytes: number): number => 32 - Math.clz32(bytes - 1);
 
-/** Large buffers for reuse. A new one for each batch would cause several full garbage collections a second. */
+/** Keeps returned buffers for reuse, in one list for each power-of-two size. */
 export class BufferPool {
   readonly #maxIdleBytes: number;
   readonly #idle: Buffer[][] = Array.from({ length: 32 }, () => []);
   #idleBytes = 0;
 
-  /** `maxIdleBytes`: the most memory that waits for reuse. */
+  /** The pool keeps at most `maxIdleBytes` of unused buffers, and leaves the rest to the garbage collector. */
   constructor(maxIdleBytes: number) {
     this.#maxIdleBytes = maxIdleBytes;
   }
 
-  /** A buffer of at least `bytes` and less than twice as many. It holds whatever its last user has left in it. */
+  /** Returns a buffer of at least `bytes` bytes and less than twice that size. The buffer is not zeroed. */
   take(bytes: number): Buffer {
     if (bytes < MIN_POOLED_BYTES) return Buffer.allocUnsafe(bytes);
     const sizeClass = sizeClassOf(bytes);
@@ -30,7 +31,7 @@ export class BufferPool {
     return buffer;
   }
 
-  /** Takes back a buffer of `take`. Nobody may use it, or a view of it, afterwards. */
+  /** Returns a buffer that came from `take` to the pool. The buffer and its views must not be used afterwards. */
   give(buffer: Buffer): void {
     if (buffer.length < MIN_POOLED_BYTES || this.#idleBytes + buffer.length > this.#maxIdleBytes) return;
     this.#idleBytes += buffer.length;

@@ -1,12 +1,16 @@
-/** Tells whoever watches the servers of this thread that their leader, their members, their code or their alarms may have changed. */
+/**
+ * A notification, within one thread, that a server's leader, members, code or alarms may have changed. It carries no
+ * details: a listener reads the server's state itself. This saves listeners from polling.
+ */
 import { channel } from 'node:diagnostics_channel';
 import { systemClock } from './clock.ts';
 
 const changes = channel('scriptorium:change');
 
+/** Notifies all listeners in this thread, synchronously. */
 export const announceChange = (): void => changes.publish(null);
 
-/** `listener` is called in the middle of a server's work, so it should look later. */
+/** Calls `listener` at each change. The server is in the middle of its work then, so read its state only later. */
 export const onChange = (listener: () => void): void => changes.subscribe(listener);
 
 /** Resolves with true after the next change, or with false after `millis`. */
@@ -17,7 +21,7 @@ export const nextChange = (millis: number): Promise<boolean> =>
       changes.unsubscribe(changed);
       resolve(hasChanged);
     };
-    // Not at once: the channel is going through its listeners.
+    // Defer `end`, because it unsubscribes, and the channel is still iterating over its listeners.
     const changed = (): void => systemClock.afterThis(() => end(true));
     const cancel = systemClock.setTimer(millis, () => end(false));
     changes.subscribe(changed);

@@ -3,7 +3,7 @@ import { bootMillis } from './addon/addon.ts';
 
 /** Time and timers, which a test or a simulator can replace. */
 export interface Clock {
-  /** Milliseconds since boot, with fractions. Suspended time counts, because leases rely on that (R22). */
+  /** Milliseconds since boot, with fractions. It includes suspended time, so a lease expires during a suspend (R22). */
   now(): number;
   /** Whole milliseconds since 1970 on the system clock, which may jump. Use it for timestamps, never for timeouts. */
   wallMillis(): number;
@@ -15,7 +15,7 @@ export interface Clock {
   soon(callback: () => void): () => void;
 }
 
-/** Its timers do not keep the process running. */
+/** The system clock, with timers that do not keep the process alive. */
 export const idleClock: Pick<Clock, 'now' | 'setTimer'> = {
   now: bootMillis,
   setTimer(millis, callback) {
@@ -39,10 +39,14 @@ export const systemClock: Clock = {
   },
 };
 
-/** A busy process reads no answers. So a busy period, however long, uses up at most this much of a peer's timeout. */
+/** The length of one step of `setStallAwareTimeout`. A stall of any length uses up only one step of the timeout. */
 const LONGEST_TURN_MILLIS = 50;
 
-/** Timeout for a peer's answer. It is extended while this process is too busy to read an answer that has arrived. */
+/**
+ * Calls `callback` after `millis`, not counting time in which this process's event loop was stalled. Use it to wait for
+ * a peer's answer: a stalled process reads no answers, and must not blame the peer for that. Returns a function that
+ * cancels the timeout.
+ */
 export function setStallAwareTimeout(
   clock: Pick<Clock, 'setTimer' | 'soon'>,
   millis: number,
@@ -59,6 +63,6 @@ export function setStallAwareTimeout(
   return () => cancel();
 }
 
-/** Resolves after so many milliseconds. */
+/** Resolves after `millis` milliseconds. */
 export const pause = (millis: number): Promise<void> =>
   new Promise((resolve) => void systemClock.setTimer(millis, resolve));

@@ -1,4 +1,4 @@
-/** Work that runs side by side: none of it may outlive a failure, and only so much may be under way at a time. */
+/** Helpers for concurrent asynchronous work: waiting until all of it has ended, and limiting how much runs at once. */
 import { onAbort } from './abort.ts';
 
 /** Waits until all promises have settled. Resolves with their values, or rejects with the first failure in the list. */
@@ -8,8 +8,8 @@ export async function allEnded<T>(promises: readonly Promise<T>[]): Promise<T[]>
 }
 
 /**
- * Bounds the work that is under way. It begins in the order in which it was asked for.
- * @throws What the work throws.
+ * A weighted semaphore, which limits how much work runs at once. Waiting work starts in the order of the calls.
+ * @throws `run` rethrows the error of its work.
  */
 export class Semaphore {
   #free: number;
@@ -19,14 +19,15 @@ export class Semaphore {
     this.#free = permits;
   }
 
-  /** Whether work would begin at once. */
+  /** True if `run` would start its work without waiting. */
   get isFree(): boolean {
     return this.#free > 0;
   }
 
   /**
-   * Runs `work` once any permit is free, so the bound may be exceeded by less than one `weight`. If `signal` is aborted before
-   * its turn, it never runs.
+   * Runs `work`, and holds `weight` permits until it ends. The work starts as soon as at least one permit is free, so
+   * the limit may be exceeded by less than `weight`. If `signal` is aborted before then, the call rejects and the work
+   * never runs.
    */
   async run<T>(weight: number, work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     signal?.throwIfAborted();

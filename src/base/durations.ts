@@ -6,20 +6,20 @@ const STEPS = 2 ** STEP_BITS;
 const MAX_MICROS = 2 ** 31 - 1;
 const LENGTH = (31 - STEP_BITS + 1) * STEPS;
 
-/** Place of a duration in the counts. Durations below 16 µs have a place each. */
-function placeOf(micros: number): number {
+/** Returns the number of the bucket that counts this duration. Below 16 µs, each microsecond has its own bucket. */
+function bucketOf(micros: number): number {
   const power = 31 - Math.clz32(micros);
   return power < STEP_BITS ? micros : (power - STEP_BITS + 1) * STEPS + ((micros >> (power - STEP_BITS)) & (STEPS - 1));
 }
 
-/** The smallest duration that is counted at `place`. */
-function startOf(place: number): number {
-  if (place < STEPS) return place;
-  const power = Math.floor(place / STEPS) - 1;
-  return (STEPS + (place % STEPS)) * 2 ** power;
+/** Returns the smallest duration, in microseconds, that this bucket counts. */
+function startOf(bucket: number): number {
+  if (bucket < STEPS) return bucket;
+  const power = Math.floor(bucket / STEPS) - 1;
+  return (STEPS + (bucket % STEPS)) * 2 ** power;
 }
 
-const middleOf = (place: number): number => Math.floor((startOf(place) + startOf(place + 1)) / 2);
+const middleOf = (bucket: number): number => Math.floor((startOf(bucket) + startOf(bucket + 1)) / 2);
 
 export class Durations {
   #counts = new Float64Array(LENGTH);
@@ -27,10 +27,10 @@ export class Durations {
   #sumMicros = 0;
   #maxMicros = 0;
 
-  /** Count a duration. Negative ones count as 0, those above 35 minutes as 35 minutes. */
+  /** Counts a duration. A negative duration counts as 0, and a duration above 35 minutes counts as 35 minutes. */
   record(micros: number): void {
     const whole = Math.min(MAX_MICROS, Math.max(0, Math.round(micros)));
-    this.#counts[placeOf(whole)]! += 1;
+    this.#counts[bucketOf(whole)]! += 1;
     this.#count += 1;
     this.#sumMicros += whole;
     if (whole > this.#maxMicros) this.#maxMicros = whole;
@@ -51,38 +51,38 @@ export class Durations {
   /** Number of durations below `micros`, which must be a power of two. */
   below(micros: number): number {
     let sum = 0;
-    for (let place = placeOf(micros) - 1; place >= 0; place -= 1) sum += this.#counts[place]!;
+    for (let bucket = bucketOf(micros) - 1; bucket >= 0; bucket -= 1) sum += this.#counts[bucket]!;
     return sum;
   }
 
   /** The duration that `percent` of all durations do not exceed, in microseconds; 0 if there are none. */
   percentile(percent: number): number {
     let left = Math.max(1, (this.#count * percent) / 100);
-    for (let place = 0; place < LENGTH; place += 1) {
-      left -= this.#counts[place]!;
-      if (left <= 0) return Math.min(this.#maxMicros, middleOf(place));
+    for (let bucket = 0; bucket < LENGTH; bucket += 1) {
+      left -= this.#counts[bucket]!;
+      if (left <= 0) return Math.min(this.#maxMicros, middleOf(bucket));
     }
     return 0;
   }
 
-  /** The durations that were counted after `earlier`, which is a copy of these ones. */
+  /** Returns a histogram of the durations recorded since `earlier` was made by calling `copy` on this histogram. */
   since(earlier: Durations): Durations {
     const recent = new Durations();
-    for (let place = 0; place < LENGTH; place += 1) {
-      const count = this.#counts[place]! - earlier.#counts[place]!;
-      recent.#counts[place] = count;
-      if (count > 0) recent.#maxMicros = Math.min(this.#maxMicros, startOf(place + 1) - 1);
+    for (let bucket = 0; bucket < LENGTH; bucket += 1) {
+      const count = this.#counts[bucket]! - earlier.#counts[bucket]!;
+      recent.#counts[bucket] = count;
+      if (count > 0) recent.#maxMicros = Math.min(this.#maxMicros, startOf(bucket + 1) - 1);
     }
     recent.#count = this.#count - earlier.#count;
     recent.#sumMicros = this.#sumMicros - earlier.#sumMicros;
     return recent;
   }
 
-  /** How many durations there are of about each length in microseconds, for a reader in another process. */
+  /** Returns the non-empty buckets as plain data, which maps each bucket's middle in microseconds to its count. */
   histogram(): Record<number, number> {
     const counts: Record<number, number> = {};
-    for (let place = 0; place < LENGTH; place += 1)
-      if (this.#counts[place]! > 0) counts[middleOf(place)] = this.#counts[place]!;
+    for (let bucket = 0; bucket < LENGTH; bucket += 1)
+      if (this.#counts[bucket]! > 0) counts[middleOf(bucket)] = this.#counts[bucket]!;
     return counts;
   }
 

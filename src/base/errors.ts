@@ -1,6 +1,7 @@
 /**
  * All errors of this package. Every failure that a caller can see is a `ScriptoriumError` with a `code` from this
- * table. Match on `code`, never on `instanceof` or the message. A test compares docs/reference/errors.md with this table.
+ * table. Match on `code`, never on `instanceof` or the message. A test compares docs/reference/errors.md with this
+ * table.
  */
 
 /** Whether the failed operation took effect. `unknown`: it may have taken effect, or may still do so. */
@@ -12,7 +13,7 @@ export interface ErrorEntry {
   readonly outcome: Outcome;
   /** True if the same call may succeed when it is repeated later, without any other change. */
   readonly retriable: boolean;
-  /** One sentence that says what the error means and what to do. Printed in docs/reference/errors.md. */
+  /** What the error means and what to do about it. docs/reference/errors.md has the same text. */
   readonly meaning: string;
 }
 
@@ -21,28 +22,32 @@ const row = (outcome: Outcome, retriable: boolean, meaning: string): ErrorEntry 
 /** Every error code, with its usual outcome and its meaning. */
 export const ERRORS = {
   // Errors of proposals and reads
-  NOT_LEADER: row('not-executed', true, 'This worker does not lead; the client follows the hint to the leader.'),
-  NO_LEADER: row('not-executed', true, 'No worker leads at the moment; retry after a moment.'),
+  NOT_LEADER: row(
+    'not-executed',
+    true,
+    'This worker is not the leader. A client follows the hint to the leader by itself.',
+  ),
+  NO_LEADER: row('not-executed', true, 'The cluster has no leader at the moment. Retry shortly.'),
   NO_QUORUM: row(
     'not-executed',
     true,
-    'Too few scribes can be reached to elect a leader; bring them back, see `unsafe-recover` if they are lost for ever.',
+    'Too few scribes are reachable to elect a leader. Bring them back, or see `unsafe-recover` if they are lost for good.',
   ),
   HALTED: row(
     'not-executed',
     true,
-    'A committed entry cannot be read or is missing, or it ends every state machine; the message names it and the remedy.',
+    'A committed entry is unreadable or missing, or crashes every state machine. The message names the entry and the remedy.',
   ),
   OVERLOADED: row('not-executed', true, 'A bounded queue is full; slow down and retry.'),
   MEMORY_FULL: row(
     'not-executed',
     false,
-    'The state needs most of the memory of the leading worker; remove data with `evenIfFull`, or give workers more memory.',
+    'The state fills most of the memory of the leader. Delete data with commands that set `evenIfFull`, or give the workers more memory.',
   ),
   TOO_LARGE: row(
     'not-executed',
     false,
-    'A command, a batch, a query or what is answered is beyond its bound; the message names it. Ask for less at a time.',
+    'A command, batch, query or result exceeds the size limit that the message names. Send or request less at a time.',
   ),
   DEADLINE_EXCEEDED: row(
     'unknown',
@@ -63,19 +68,19 @@ export const ERRORS = {
   SUPERSEDED: row(
     'not-executed',
     true,
-    'Another leader put a different entry at this index; the command never took effect.',
+    'A new leader replaced the log entry of this command with another entry, so the command never took effect.',
   ),
   CONNECTION_LOST: row('unknown', false, 'The connection broke after the command was sent; it may still take effect.'),
   SESSION_EXPIRED: row(
     'unknown',
     false,
-    'The workers have forgotten the session of the call; the command may have taken effect. Check with a read.',
+    'The session of the client has expired, so the workers cannot tell whether the command took effect. Check with a read.',
   ),
-  UNREACHABLE: row('not-executed', true, 'Nobody answers; check the addresses, and that the servers run.'),
+  UNREACHABLE: row('not-executed', true, 'No server answers. Check the addresses, and that the servers are running.'),
   COMMAND_FAILED: row(
     'executed',
     false,
-    'The state machine threw a deterministic error; that is the result of this entry.',
+    'The state machine threw an error while applying the command. That error is the result of the command.',
   ),
   INVALID_INPUT: row(
     'not-executed',
@@ -86,9 +91,9 @@ export const ERRORS = {
   CHANGE_REFUSED: row(
     'not-executed',
     false,
-    'The members cannot be changed like that, or another change is under way; the message says which.',
+    'The requested change of members or code is not allowed, or another change is in progress. The message says which.',
   ),
-  SNAPSHOT_REFUSED: row('not-executed', false, 'A snapshot cannot be taken, stored or given; the message says why.'),
+  SNAPSHOT_REFUSED: row('not-executed', false, 'A snapshot cannot be taken, stored or sent. The message says why.'),
   CODE_MISSING: row(
     'not-executed',
     false,
@@ -97,141 +102,173 @@ export const ERRORS = {
   BAD_SNAPSHOT: row(
     'not-executed',
     false,
-    'The blocks of a snapshot are not those that its manifest describes; it is neither stored nor loaded.',
+    'The content of a snapshot does not match its manifest, so the snapshot is neither stored nor loaded.',
   ),
-  CLOSED: row('not-executed', false, 'The object was closed.'),
+  CLOSED: row('not-executed', false, 'The client, log or server was closed before this call.'),
   // Errors of configuration and command line
   NOT_BUILT: row(
     'not-executed',
     false,
-    'The native journal is not there or was built for another system; the message says how to build it.',
+    'The native addon is missing or was built for another system. The message says how to build it.',
   ),
   BAD_OPTION: row(
     'not-executed',
     false,
     'An option is unknown, malformed or out of bounds; the message names it and the rule.',
   ),
-  PORT_IN_USE: row('not-executed', false, 'Another process listens on this address; choose another port or stop it.'),
+  PORT_IN_USE: row(
+    'not-executed',
+    false,
+    'Another process listens on this address. Stop that process, or choose another port.',
+  ),
   ADDRESS_UNAVAILABLE: row(
     'not-executed',
     true,
-    'This machine has no such address, or the name does not resolve; wait for the network, or correct it.',
+    'This machine does not have the address to listen on, or the host name does not resolve. Wait for the network, or correct the address.',
   ),
   // Errors of the network protocol
-  BAD_FRAME: row('not-executed', false, 'A peer sent bytes that do not decode; the link is closed.'),
+  BAD_FRAME: row('not-executed', false, 'A peer sent a message that cannot be decoded, so the connection is closed.'),
   BAD_BATCH: row(
     'not-executed',
     false,
-    'A batch failed its checksum or its shape; it is never stored, sent on or applied.',
+    'A batch of log entries is malformed or fails its checksum. It is never stored, forwarded or applied.',
   ),
   WRONG_CLUSTER: row('not-executed', false, 'The other side belongs to another cluster; check the addresses.'),
-  WRONG_PROTOCOL: row('not-executed', false, 'No protocol version is spoken by both sides; upgrade the older one.'),
+  WRONG_PROTOCOL: row(
+    'not-executed',
+    false,
+    'The two sides have no protocol version in common. Upgrade the older side.',
+  ),
   HANDSHAKE_FAILED: row('not-executed', false, 'The other side refused the handshake; the message carries its reason.'),
   BAD_CERTIFICATE: row(
     'not-executed',
     false,
-    'A certificate, its key or its authority is missing, malformed, withdrawn or for somebody else; the message says which.',
+    'A certificate, its key or its authority is missing, malformed, revoked or issued for another identity. The message says which.',
   ),
-  FORBIDDEN: row('not-executed', false, 'The certificate of the caller does not allow this; use one of role admin.'),
+  FORBIDDEN: row(
+    'not-executed',
+    false,
+    'The certificate of the caller does not allow this operation. Use a certificate with the role admin.',
+  ),
   // Errors of the storage engine
   NOT_FORMATTED: row(
     'not-executed',
     false,
     'The directory is not a journal; create it with `scriptorium init` or the option `create`.',
   ),
-  NOT_EMPTY: row('not-executed', false, 'The directory is not empty; nothing is ever formatted over.'),
-  WRONG_IDENTITY: row('not-executed', false, 'The directory belongs to another cluster or scribe; both are named.'),
+  NOT_EMPTY: row(
+    'not-executed',
+    false,
+    'The directory is not empty, and existing files are never overwritten. Choose an empty directory.',
+  ),
+  WRONG_IDENTITY: row(
+    'not-executed',
+    false,
+    'The directory belongs to another cluster or scribe. The message names the actual and the expected owner.',
+  ),
   LOCKED: row(
     'not-executed',
     false,
-    'Another process has this directory open, named by pid, or a killed one still writes to it after two minutes.',
+    'Another process has this directory open, and the message gives its pid. Or the disk writes of a killed process are still unfinished after two minutes.',
   ),
   UNSUPPORTED_FORMAT: row(
     'not-executed',
     false,
     'This version does not read the format of the files; use the version that wrote them.',
   ),
-  CORRUPT: row('not-executed', false, 'A record that was durable fails its checksum; file and offset are named.'),
+  CORRUPT: row(
+    'not-executed',
+    false,
+    'Data that was stored durably fails its checksum. The message names the file and offset.',
+  ),
   UNCERTAIN_TAIL: row(
     'not-executed',
     false,
-    'The last block fails its checksum and could have been acknowledged; file and offset are named.',
+    'The last block of the journal fails its checksum, and may hold acknowledged writes. The message names the file and offset.',
   ),
   NO_DIRECT_IO: row(
     'not-executed',
     false,
-    'The file system has no O_DIRECT, or keeps nothing through a power cut; use a disk, or allow buffered writes.',
+    'The file system lacks O_DIRECT, or loses its data in a power cut. Use a real disk, or allow buffered writes.',
   ),
-  NO_SPACE: row('not-executed', true, 'The disk is full; free space. What is running goes on by itself.'),
+  NO_SPACE: row(
+    'not-executed',
+    true,
+    'The disk is full. Free some space; a running server or log then resumes by itself.',
+  ),
   INDEX_TAKEN: row(
     'not-executed',
     false,
-    'Another entry has the index that was asked for, or will have it; read the log and decide again.',
+    'A conditional append asked for an index that is not the next index of the log. Read the log and decide again.',
   ),
   FENCED: row(
     'not-executed',
     false,
-    'Another writer or the state machine has the named log, or the call carries no fence; stop writing, or acquire it again.',
+    'The named log belongs to another writer or to the state machine, or the call lacks the fence of the current writer. Stop writing, or acquire the log again.',
   ),
-  LOG_CLOSED: row('not-executed', false, 'The named log was closed for good; append to another one, or to a fork.'),
+  LOG_CLOSED: row(
+    'not-executed',
+    false,
+    'The named log was closed for good. Append to another log, or to a fork of this log.',
+  ),
   CURSOR_MOVED: row(
     'not-executed',
     false,
-    'The cursor of the append is not where it was expected, so the work may be done; read the cursor and go on from there.',
+    'The cursor that the append should move is not at the expected position, so the work may already be done. Read the cursor and continue from there.',
   ),
   GROUP_GONE: row(
     'not-executed',
     false,
-    'The consumer group or its log was deleted; to begin anew, call `group` again.',
+    'The consumer group or its log was deleted. To start over, call `group` again.',
   ),
   FULL: row(
     'not-executed',
     true,
-    'There are as many named logs, or a log has as many cursors or groups, as are allowed; delete some.',
+    'The limit on the number of named logs, or on the cursors or groups of one log, is reached. Delete some of them.',
   ),
   TOO_MANY_LOGS: row(
     'not-executed',
     false,
-    'The directory has 65,536 logs, emptied ones among them; append to an emptied one, or use another directory.',
+    'The directory has reached its limit of 65,536 logs, which includes emptied logs. Reuse an emptied log, or use another directory.',
   ),
   RESOURCE_EXHAUSTED: row(
     'not-executed',
     true,
-    'The process or the machine has no file descriptor, memory or thread left; raise its limits. What is running goes on by itself.',
+    'The process or the machine has run out of file descriptors, memory or threads. Raise the limits; a running server or log then resumes by itself.',
   ),
   READ_ONLY: row('not-executed', false, 'The directory cannot be written; check the mount and the permissions.'),
   IO_ERROR: row(
     'not-executed',
     false,
-    'The operating system reported an I/O error; nothing more is acknowledged from this directory.',
+    'The operating system reported an I/O error. No further write to this directory is acknowledged.',
   ),
   JOURNAL_FAILED: row(
     'unknown',
     false,
-    'An earlier write or fsync failed; this directory acknowledges nothing more until reopened.',
+    'An earlier write or fsync failed. No further write is acknowledged until the directory is reopened.',
   ),
   RANGE_GONE: row(
     'not-executed',
     false,
-    'The entries asked for were dropped, or a stored object is missing; begin with what is left.',
+    'The requested entries were dropped, or a stored object is missing. Continue from the oldest entry that remains.',
   ),
   LOG_DELETED: row(
     'not-executed',
     false,
-    'The named log was deleted, or a restore has lost what was read of it; read it anew.',
+    'The named log was deleted, or a restore has lost records that the caller had read. Read the log again from its start.',
   ),
-  BEYOND_TAIL: row('not-executed', true, 'The entries asked for do not exist yet.'),
+  BEYOND_TAIL: row('not-executed', true, 'The requested entries do not exist yet.'),
 
   // Errors of the archive
   STORE_FAILED: row(
     'not-executed',
     true,
-    'The bucket or folder of the archive refused or did not answer; the message says why. Check the URL and the credentials.',
+    'The bucket or folder of the archive refused a request or did not answer. The message says why. Check the URL and the credentials.',
   ),
   WRONG_KEY: row(
     'not-executed',
     false,
-    'The archive was written with another key, or with none; give the one that is named.',
+    'The archive was written with another encryption key, or without a key. Use the key that the message names.',
   ),
 } as const satisfies Record<string, ErrorEntry>;
 
@@ -240,7 +277,7 @@ export type ErrorCode = keyof typeof ERRORS;
 
 /** One reason why an input does not match its schema. */
 export interface InputIssue {
-  /** In the words of the schema's library. */
+  /** The message of the schema library. */
   readonly message: string;
   /** The keys that lead to the wrong part of the input. */
   readonly path: readonly (string | number)[];
@@ -248,15 +285,18 @@ export interface InputIssue {
 
 /** The only error class of this package. `cause` holds the original error of the operating system or a peer. */
 export class ScriptoriumError extends Error {
-  /** What has gone wrong. Test this, since messages may change. */
+  /** Identifies the kind of failure. Match on this field, because messages may change. */
   readonly code: ErrorCode;
   /** Whether the command took effect. */
   readonly outcome: Outcome;
   /** True if the same call may succeed later, without any other change. */
   readonly retriable: boolean;
-  /** With INDEX_TAKEN: the index that the next entry or record gets. With RANGE_GONE after `truncateSuffix`: where it cut. */
+  /**
+   * With INDEX_TAKEN, the index that the next entry or record will get. With a RANGE_GONE that `truncateSuffix` caused,
+   * the first index that was removed.
+   */
   declare readonly nextIndex?: number;
-  /** Only with INVALID_INPUT: what the schema has found. */
+  /** With INVALID_INPUT, the reasons why the input does not match its schema. */
   declare readonly issues?: readonly InputIssue[];
 
   /**
@@ -277,7 +317,8 @@ export class ScriptoriumError extends Error {
     if (options?.issues !== undefined) this.issues = options.issues;
   }
 }
-// An application's bundle has its own copy of the class, and its node throws that of the installed package.
+// A process may hold two copies of this class: one in an application's bundle, and one in the installed package. This
+// shared symbol makes `instanceof` recognize errors from either copy.
 const BRAND = Symbol.for('scriptorium.ScriptoriumError');
 Object.defineProperty(ScriptoriumError.prototype, BRAND, { value: true });
 Object.defineProperty(ScriptoriumError, Symbol.hasInstance, {
@@ -293,7 +334,7 @@ Object.defineProperty(ScriptoriumError, Symbol.hasInstance, {
  * @example if (isScriptoriumError(error) && error.outcome === 'unknown') console.log('read before you repeat it');
  */
 export function isScriptoriumError(value: unknown): value is ScriptoriumError {
-  // The codes of a `Refusal` are the user's own, and may well be FULL or CLOSED.
+  // A `Refusal` is thrown by a user's state machine with a code of the user's choice, which may equal one of ours.
   return (
     value instanceof Error &&
     value.name !== 'Refusal' &&

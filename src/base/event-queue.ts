@@ -1,4 +1,7 @@
-/** Hands events to a state machine one at a time. An event that arrives while another one is handled has to wait. */
+/**
+ * Passes events to a handler one at a time, so that the handler is never re-entered. If handling an event causes
+ * another event, the new event waits until the handler has returned.
+ */
 export class EventQueue<Event> {
   readonly #handle: (event: Event) => void;
   #events: Event[] = [];
@@ -17,7 +20,7 @@ export class EventQueue<Event> {
     this.#handling = true;
     try {
       if (this.#events.length === 0) this.#handle(event);
-      else this.#events.push(event); // behind those that a handler has left by throwing
+      else this.#events.push(event); // A handler threw earlier and left events in the queue. Those go first.
       while (this.#events.length > 0) this.#handle(this.#events.shift() as Event);
     } finally {
       this.#handling = false;

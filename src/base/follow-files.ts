@@ -1,40 +1,41 @@
 /**
- * Notices when files change. It compares their times instead of waiting for events, because whoever deploys files may replace
- * the whole directory.
+ * Detects changes to files by polling their metadata. File system events would not work, because a deployment may
+ * replace the whole directory that is being watched.
  */
 import { stat } from 'node:fs/promises';
 
 const POLL_MILLIS = 500;
 
-/** A text that changes whenever one of the files does, and when one comes or goes. */
+/** Returns a fingerprint of the files, which changes when any of them is modified, created or deleted. */
 export async function timesOf(paths: readonly string[]): Promise<string> {
   const files = await Promise.all(paths.map((path) => stat(path).catch(() => null)));
   return files.map((file) => `${file?.ino} ${file?.size} ${file?.mtimeMs}`).join(' ');
 }
 
 /**
- * Calls `changed` when the files are no longer as `seen` says, which is from `timesOf`. If it rejects, it is called again after
- * half a second. Returns a function that ends this. The process may end meanwhile.
+ * Calls `changed` whenever the files change. `seen` is their fingerprint from `timesOf` when the caller last read them.
+ * If `changed` rejects, it is called again after half a second. Returns a function that stops the polling. The polling
+ * does not keep the process alive.
  */
 export function followFiles(paths: readonly string[], seen: string, changed: () => Promise<void>): () => void {
   let last = seen;
-  let isOver = false;
+  let isStopped = false;
   let timer: NodeJS.Timeout;
   const poll = async (): Promise<void> => {
     const now = await timesOf(paths);
-    if (now !== last && !isOver)
+    if (now !== last && !isStopped)
       await changed().then(
         () => (last = now),
-        () => (last = ''), // also files that are put back as they were are a change then
+        () => (last = ''), // Forces another call, even if the files are restored to their previous state.
       );
-    if (!isOver) later();
+    if (!isStopped) later();
   };
   const later = (): void => {
     timer = setTimeout(() => void poll(), POLL_MILLIS).unref();
   };
   later();
   return () => {
-    isOver = true;
+    isStopped = true;
     clearTimeout(timer);
   };
 }

@@ -1,8 +1,8 @@
-/** Writes numbers the way people read them. */
+/** Formats numbers, sizes and durations for people to read. */
 
 /** A number, rounded and with commas between thousands: `1,200`. */
 export function formatCount(value: number): string {
-  // Workers call this for their status, and the first `toLocaleString` would hold up their writes while it loads the locale.
+  // Avoid `toLocaleString`: its first call loads locale data, which would stall a worker that is serving writes.
   return String(Math.round(value)).replace(/\B(?=(\d{3})+$)/g, ',');
 }
 
@@ -11,7 +11,7 @@ export function formatCounted(count: number, noun: string): string {
   return `${formatCount(count)} ${noun}${Math.round(count) === 1 ? '' : 's'}`;
 }
 
-/** `share`: 1 is 100 %. */
+/** A fraction as a whole percentage: 0.25 becomes `25 %`. */
 export const formatShare = (share: number): string => `${Math.round(100 * share)} %`;
 
 /** A size in KiB, MiB or GiB: `1.5 MiB`. */
@@ -28,6 +28,7 @@ export function formatMicros(micros: number): string {
   return `${(micros / 1_000_000).toFixed(2)} s`;
 }
 
+/** Counts of errors by code: `3 × NO_LEADER, 1 × CLOSED`, or `none`. */
 export const formatFailures = (counts: Readonly<Record<string, number>>): string =>
   Object.entries(counts)
     .map(([code, count]) => `${formatCount(count)} × ${code}`)
@@ -53,12 +54,12 @@ export function formatSpan(millis: number): string {
   return parts.join(' ').trim();
 }
 
-/** Always in MiB/s, so that speeds are easy to compare. */
+/** A speed, always in MiB/s so that speeds are easy to compare. */
 export function formatSpeed(bytesPerSecond: number): string {
   const mebibytes = bytesPerSecond / 2 ** 20;
   return `${mebibytes < 10 ? mebibytes.toPrecision(2) : formatCount(mebibytes)} MiB/s`;
 }
 
-/** Unlike `formatBytes`, it never rounds: for a size that somebody has chosen. */
+/** An exact size in KiB or bytes, for configured values. Unlike `formatBytes`, it never rounds. */
 export const formatSize = (bytes: number): string =>
   bytes % 1024 === 0 ? `${formatCount(bytes / 1024)} KiB` : `${formatCount(bytes)} B`;

@@ -1,10 +1,11 @@
 /**
- * V8 forgets the shape of a class when a full garbage collection finds no instance, and with it all optimized code that uses
- * one. For a class whose instances live for a moment only, that is each full collection. One lasting instance prevents it.
+ * Works around a cause of deoptimization in V8. When a full garbage collection finds no instance of a class, V8
+ * discards the class's hidden class (its "shape") and all optimized code that depends on it. For a class whose
+ * instances are short-lived, this happens at every full collection. Keeping one instance alive prevents it.
  */
 const kept: object[] = [];
 
-/** Keeps one instance of a class of short-lived objects for ever, so that V8 keeps the code that it has optimized for them. */
+/** Keeps `instance` alive for ever, so that V8 keeps the optimized code for its class. */
 export function keepShape(instance: object): void {
   kept.push(instance);
 }

@@ -1,4 +1,7 @@
-/** Writes lines to standard output or error. A full pipe or disk costs lines, but never blocks the server (O06). */
+/**
+ * Writes log lines to standard output or standard error without ever blocking the server (O06). If the output is a full
+ * pipe or disk, up to 1 MiB of lines waits in memory, and further lines are dropped.
+ */
 import { constants, fstatSync, openSync, write, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 
@@ -90,14 +93,17 @@ function makeNonBlocking(descriptor: number): void {
 }
 
 /**
- * Call this after starting a child process that inherits an output, as esbuild 0.28 does with standard error. Node.js makes
- * such a descriptor blocking, also for this process.
+ * Makes the outputs non-blocking again. Call it after starting a child process that inherits an output, as esbuild 0.28
+ * does with standard error. Node.js switches an inherited descriptor to blocking mode, which affects this process too.
  */
 export function restoreNonBlocking(): void {
   for (const descriptor of new Set(sockets.map((it) => it.descriptor))) makeNonBlocking(descriptor);
 }
 
-/** Opens a pipe or terminal again to make writes non-blocking: the shell expects the original descriptor to block. */
+/**
+ * Returns a non-blocking descriptor for the same output. A pipe or terminal is opened a second time for this, because
+ * the shell shares the original descriptor and expects it to block. A regular file is returned unchanged.
+ */
 function withoutBlocking(descriptor: number): number {
   if (fstatSync(descriptor).isFile()) return descriptor;
   const { O_WRONLY, O_APPEND, O_NONBLOCK, O_NOCTTY } = constants;
@@ -112,6 +118,7 @@ function withoutBlocking(descriptor: number): number {
 
 const outputs = new Map<1 | 2, LineOutput>();
 
+/** Returns the one `LineOutput` for standard output (1) or standard error (2). It is flushed when the process exits. */
 export function lineOutput(descriptor: 1 | 2): LineOutput {
   let output = outputs.get(descriptor);
   if (output === undefined) {

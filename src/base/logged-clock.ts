@@ -1,33 +1,45 @@
 /**
- * The clock for the timestamps of log entries. It runs by elapsed time, and only a majority of the scribes' clocks sets it:
- * a jump fires timers and expires data, which cannot be undone. Timestamps never go back; while they are ahead, they run slower.
+ * The clock from which a leader takes the timestamps of log entries.
+ *
+ * Timestamps fire timers and expire data, which cannot be undone, so one machine's wrong clock must not decide them.
+ * This clock therefore advances by elapsed (monotonic) time, and is corrected only by what a majority of the scribes
+ * report as their time of day. Timestamps never decrease. If the log's timestamps are ahead of the true time, they
+ * advance 10 % more slowly until the true time has caught up.
  */
 import type { Clock } from './clock.ts';
 
-/** What scribes tell is late by its way here. So this machine's clock gives the exact time, while it is so near to theirs. */
+/**
+ * The scribes' reports are slightly old when they arrive. So this machine's own clock is used as the more precise
+ * source, as long as it is within this distance of the time that the scribes agree on.
+ */
 const NEAR_MILLIS = 1000;
-/** A time that seems to have gone back by less than this may only have been long on its way. */
+/** If the scribes' time appears to go back by at most this much, their reports may only have been delayed. */
 export const MAX_DELAY_MILLIS = 10_000;
-/** A clock that is ahead loses this share of the elapsed time. */
+/** A clock that is ahead runs slower by this fraction. */
 const SLEW = 0.1;
 
-/** A majority of clocks has reached `earliest`, and a majority has not passed `latest`. Infinite if too few are heard. */
+/**
+ * The range of the true time, in milliseconds since 1970. A majority of the scribes' clocks has reached `earliest`, and
+ * a majority has not passed `latest`. The bounds are infinite if too few scribes have reported.
+ */
 interface TimeBounds {
   readonly earliest: number;
   readonly latest: number;
 }
 
-/** An offset is a time of day less `Clock.now`, so it stays the same while time passes. */
 export class LoggedClock {
   readonly #clock: Clock;
-  /** If true, `clock` alone decides. For tests that move the time. */
+  /** True if `clock` alone decides the time and the scribes are ignored. Tests that move the time set this. */
   readonly isOverridden: boolean;
+  /** The agreed time of day minus the monotonic time `Clock.now`. This difference is constant as time passes. */
   #offset = Number.NEGATIVE_INFINITY;
+  /** The highest `#offset` that the scribes' last reports allow. */
   #latestOffset = Number.POSITIVE_INFINITY;
+  /** The `Clock.now` of the last call of `bound`. */
   #boundedAt = 0;
-  /** False until a majority was heard or an entry was stamped. */
+  /** False until a majority of the scribes has reported its time, or an entry was stamped. */
   #isSet = false;
-  /** The latest timestamp in the log, and the `Clock.now` at which it came. */
+  /** The latest timestamp in the log. `#loggedAt` is the `Clock.now` at which this worker created or received it. */
   #loggedMillis = Number.NEGATIVE_INFINITY;
   #loggedAt = 0;
 
@@ -36,19 +48,24 @@ export class LoggedClock {
     this.isOverridden = isOverridden;
   }
 
-  /** The timestamp that a new entry would get now, in whole milliseconds since 1970. A guess until the clock is set. */
+  /**
+   * Returns the timestamp that a new entry would get now, in whole milliseconds since 1970. Until the scribes have
+   * reported their time, the result relies on this machine's clock.
+   */
   now(): number {
     return Math.floor(this.#read(this.#clock.now()));
   }
 
-  /** A timer for whoever waits for a logged time. If a test moves the time, it fires early. */
+  /** Sets a timer for code that waits until this clock reaches some time. It fires early if a test moves the time. */
   readonly setTimer: Clock['setTimer'] = (millis, callback) => this.#clock.setTimer(millis, callback);
 
-  /** Returns the timestamp for a new entry. `atLeastMillis` is the latest timestamp in the log, or 0 if it has none yet. */
+  /**
+   * Returns the timestamp for a new entry. `atLeastMillis` is the latest timestamp in the log, or 0 if it has none yet.
+   */
   stamp(atLeastMillis: number): number {
-    // A new cluster whose scribes tell no time has only this clock to begin with.
-    if (atLeastMillis === 0 && !this.#isSet) this.heard(this.#clock.wallMillis());
-    if (atLeastMillis > this.#loggedMillis) this.heard(atLeastMillis);
+    // In a new cluster whose scribes have not reported their time, this machine's clock is the only source.
+    if (atLeastMillis === 0 && !this.#isSet) this.observeTimestamp(this.#clock.wallMillis());
+    if (atLeastMillis > this.#loggedMillis) this.observeTimestamp(atLeastMillis);
     const at = this.#clock.now();
     this.#isSet = true;
     this.#loggedMillis = this.#read(at);
@@ -56,8 +73,8 @@ export class LoggedClock {
     return Math.floor(this.#loggedMillis);
   }
 
-  /** Takes in the timestamp of another worker's entry. The entry may be old, so it is at least that late now. */
-  heard(timestampMillis: number): void {
+  /** Takes the timestamp of a logged entry into account. The entry may be old, so it is only a lower bound. */
+  observeTimestamp(timestampMillis: number): void {
     const at = this.#clock.now();
     this.#offset = Math.max(this.#offset, Math.min(timestampMillis - at, this.#latestOffset));
     if (timestampMillis <= this.#loggedMillis) return;
@@ -65,7 +82,10 @@ export class LoggedClock {
     this.#loggedAt = at;
   }
 
-  /** Moves this clock as little as it takes to lie within what the scribes say now. */
+  /**
+   * Moves this clock into the range that the scribes report, by as little as possible. A small step back is spread over
+   * time, because the reports may only have been delayed.
+   */
   bound({ earliest, latest }: TimeBounds): void {
     const at = this.#clock.now();
     this.#latestOffset = latest - at;

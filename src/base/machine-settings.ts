@@ -1,28 +1,29 @@
 /**
  * The settings of a state machine, such as a price or a limit, as the text that is stored with its code.
  *
- * A state machine must answer alike on every worker and in every replay, so it cannot read values from its host. Its settings
- * are therefore a part of its code's identity, and workers compare that identity by a hash. Two programs that mean the same
- * settings must come to the same hash, or each restart would be a deploy. This file gives settings their one spelling: JSON
- * without white space, with the keys of each object in order. It refuses every value that JSON would change or lose.
+ * A state machine must give the same results on every worker and in every replay, so it cannot read values from its
+ * host. Its settings are therefore part of the identity of its code, which workers compare by a hash. Equal settings
+ * must always have the same hash, or else every restart would look like a deploy of new code. This file gives settings
+ * a canonical form: JSON without white space, with the keys of each object sorted. It refuses every value that JSON
+ * would change or lose.
  */
 import { ScriptoriumError } from './errors.ts';
 
 /**
  * The settings of a state machine: an object of strings, finite numbers, booleans, `null`, arrays and further objects.
- * A field that is `undefined` counts as absent. As JSON they have at most 16 KiB. They are stored with the log, so they must
- * hold no secret.
+ * A field that is `undefined` counts as absent. As JSON they have at most 16 KiB. They are stored with the log, so they
+ * must hold no secret.
  */
 export type MachineSettings = Readonly<Record<string, unknown>>;
 
-/** Each status of a worker carries the settings, and workers ask each other for their status all the time. */
+/** The limit is small because every status of a worker includes the settings, and workers poll each other's status. */
 export const MAX_SETTINGS_BYTES = 16 * 1024;
 const MAX_DEPTH = 32;
 const NONE = '{}';
 
 /**
- * Returns the one text that stands for these settings, or undefined if there are none or they are empty. Throws BAD_OPTION with
- * the path of a value that is not allowed. `name` begins that path.
+ * Returns the canonical JSON of the settings, or undefined if they are absent or empty. Throws BAD_OPTION for a value
+ * that is not allowed. The message gives the path to that value, beginning with `name`.
  */
 export function encodeSettings(settings: unknown, name = 'settings'): string | undefined {
   if (settings === undefined) return undefined;
@@ -31,7 +32,7 @@ export function encodeSettings(settings: unknown, name = 'settings'): string | u
   const tooLarge = (): never =>
     refuse(`${name} may have at most ${MAX_SETTINGS_BYTES} bytes as JSON; keep larger tables in the state`);
   const write = (value: unknown, path: string, depth: number): string => {
-    // Every value takes at least one character, so this ends the walk early through an object that is far too large.
+    // Every value takes at least one character. Counting values stops the walk early if the object is far too large.
     if (--charactersLeft < 0) tooLarge();
     if (isScalar(value)) return JSON.stringify(value);
     if (depth === MAX_DEPTH) refuse(`${path} is nested more than ${MAX_DEPTH} levels deep, or contains itself`);
@@ -54,13 +55,14 @@ export const decodeSettings = (text: string | undefined): MachineSettings =>
   JSON.parse(text ?? NONE, (_key, value) => Object.freeze(value));
 
 /**
- * Returns the argument of a state machine's factory. Without settings that is undefined and not `{}`, so that a default of its
- * parameter applies. Code that is in a log already was called so, and must answer as it did then.
+ * Returns the argument to pass to a state machine's factory. Without settings it is undefined rather than `{}`, so that
+ * the factory's default parameter applies. Code in existing logs was called that way, and must replay with the same
+ * results.
  */
 export const factoryArgumentOf = (text: string | undefined): MachineSettings | undefined =>
   text === undefined ? undefined : decodeSettings(text);
 
-/** Whether `encodeSettings` could have written this. Ask it of everything that comes from a peer, a client or a disk. */
+/** Returns true if `text` is in the canonical form. Use it to validate settings from a peer, a client or a disk. */
 export function isEncodedSettings(text: unknown): text is string {
   try {
     return typeof text === 'string' && text.length <= MAX_SETTINGS_BYTES && encodeSettings(JSON.parse(text)) === text;
@@ -72,7 +74,10 @@ export function isEncodedSettings(text: unknown): text is string {
 const isScalar = (value: unknown): boolean =>
   value === null || typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value);
 
-/** A test runner may have its own `Object.prototype`, so the prototype is known by having no prototype itself. */
+/**
+ * Returns true for an object literal or an object without a prototype. It does not compare with `Object.prototype`,
+ * because a test runner may run code in a realm that has its own.
+ */
 export function isPlainObject(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null) return false;
   const prototype = Object.getPrototypeOf(value);

@@ -1,27 +1,31 @@
 /**
- * Checks what programs pass to the public API, because JavaScript callers have no compiler to do it. A check that passes
- * allocates nothing, so `propose` and `append` can afford it. Bounds that depend on other options are checked where the
- * option is used.
+ * Validates the arguments and options of the public API at run time, because JavaScript callers have no compiler to do
+ * it. A `Rule` describes the allowed values of one option, and `optionsCheck` combines rules into a check of a whole
+ * options object. A check that passes allocates nothing, so hot calls such as `propose` and `append` can afford it.
+ * Limits that depend on other options are checked where the option is used.
  */
 import { inspect } from 'node:util';
 import { ScriptoriumError } from './errors.ts';
 
 /** Which values an option or an argument may have. */
 export interface Rule {
-  /** Completes the sentence "give …". */
+  /** Describes the allowed values, such as "a number". The error message ends with "give" and this text. */
   readonly expected: string;
   /** True if the value is allowed. */
   accepts(value: unknown): boolean;
   /** True if the option must be given. */
   readonly isRequired?: boolean;
-  /** Checks the options inside this one. */
+  /** If the value is itself an object of options, the check for that object. */
   readonly inner?: OptionsCheck;
 }
 
-/** Throws BAD_OPTION for an unknown, missing or malformed option. `path` names options that are inside another one. */
+/**
+ * Throws BAD_OPTION for an unknown, missing or malformed option. For nested options, `path` is the name of the
+ * enclosing option, which error messages put before each name.
+ */
 export type OptionsCheck = (options: unknown, path?: string) => void;
 
-/** A rule for each option, so that the compiler notices one that was forgotten. */
+/** One rule for each field of `Options`. The compiler reports an option that has no rule. */
 export type Rules<Options> = { readonly [Name in keyof Options]-?: Rule };
 
 export const rule = (expected: string, accepts: (value: unknown) => boolean): Rule => ({ expected, accepts });
@@ -46,7 +50,10 @@ export const matching = (expected: string, pattern: RegExp): Rule =>
 export const oneOf = (...choices: readonly unknown[]): Rule =>
   rule(`one of ${choices.join(', ')}`, (value) => choices.includes(value));
 
-/** Recognizes an object by its methods, because `instanceof` fails for one from another realm, as in some test runners. */
+/**
+ * Accepts any object that has these methods. `instanceof` would reject objects from another realm, which some test
+ * runners create.
+ */
 export const withMethods = (expected: string, ...methods: readonly string[]): Rule =>
   rule(expected, (value) => {
     for (const method of methods) if (typeof (value as Record<string, unknown>)?.[method] !== 'function') return false;
@@ -80,9 +87,7 @@ export function checkArgument(name: string, value: unknown, wanted: Rule): void 
   wanted.inner?.(value, name);
 }
 
-/**
- * Makes the check of one kind of options. An option that is `undefined` counts as not given. The check throws BAD_OPTION.
- */
+/** Builds the check for an options object from a rule for each option. An `undefined` option counts as not given. */
 export function optionsCheck<Options>(byName: Rules<Options>): OptionsCheck {
   const known = new Map(Object.entries<Rule>(byName));
   const needed = [...known].filter(([, { isRequired }]) => isRequired);

@@ -1,7 +1,7 @@
-/** Runs a task periodically. The next run comes some time after the last one has ended. */
+/** Runs an asynchronous task periodically. The pause starts when a run has ended, so runs never overlap. */
 import { systemClock } from './clock.ts';
 
-/** Calls a function again and again until `stop`, with a pause after each call has ended. */
+/** Calls a function repeatedly until `stop` is called. */
 export class PeriodicTask {
   readonly #millis: number;
   readonly #task: () => Promise<void>;
@@ -9,7 +9,7 @@ export class PeriodicTask {
   #cancel: () => void = () => {};
   #isStopped = false;
 
-  /** The first look comes after `millis`. If one rejects, `failed` is called, and the looks go on. */
+  /** The first run starts after `millis`. If a run rejects, `failed` gets the error, and the runs continue. */
   constructor(millis: number, task: () => Promise<void>, failed: (error: unknown) => void) {
     this.#millis = millis;
     this.#task = task;
@@ -17,7 +17,7 @@ export class PeriodicTask {
     this.#later();
   }
 
-  /** Starts no further call. One that is running goes on. */
+  /** Prevents further runs. A run in progress is not interrupted. */
   stop(): void {
     this.#isStopped = true;
     this.#cancel();

@@ -4,5 +4,5 @@ import { randomBytes } from 'node:crypto';
 /** Returns a random number in [0, 1). Use it to spread timeouts, never for secrets. */
 export const random = (): number => Math.random();
 
-/** So many cryptographically random bytes, as twice as many hex digits. */
+/** Returns `bytes` cryptographically random bytes, encoded as hex. */
 export const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex');

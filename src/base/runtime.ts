@@ -1,12 +1,12 @@
-/** Runtime detection: what this code may do in Node.js, Bun, Deno or a bundle. */
+/** Checks that the JavaScript runtime can run a server. Bun, Deno and bundles can only run a client. */
 import { addon, RUNTIME } from './addon/addon.ts';
 import { ScriptoriumError } from './errors.ts';
 
 export { RUNTIME };
 
 /**
- * Throws unless a scribe or a worker can keep its promises here. Leases need the clock of the native binary, which counts
- * suspended time, and the limits on a state machine's memory need Node's threads.
+ * Throws unless this process is Node.js with the native addon, which scribes and workers need. Leases need the addon's
+ * clock, which counts suspended time. Limiting a state machine's memory needs Node's worker threads.
  */
 export function checkServerRuntime(): void {
   if (RUNTIME !== 'Node.js')

@@ -1,2 +1,2 @@
-/** The version of this package. It is spelt out, since a bundle has no package.json. A test compares the two. */
+/** The version of this package. It is repeated here because a bundle has no package.json. A test compares the two. */
 export const VERSION: string = '0.2.0';

@@ -1,6 +1,11 @@
-/** A timer for the protocol logic (Raft) of a server. After each event, the logic says when it must be called again. */
+/**
+ * The timer that drives a server's Raft core. The core has no timers of its own: after each event, it says when it must
+ * be called next. That time changes constantly, so the timer is only ever moved earlier. Waking the core too early is
+ * harmless, because the core then asks for a new time.
+ */
 import type { Clock } from './clock.ts';
 
+/** A timer that fires at least this late indicates that the process was stalled. */
 const LATE_MILLIS = 20;
 
 export class WakeTimer {
@@ -14,6 +19,7 @@ export class WakeTimer {
     this.#wake = wake;
   }
 
+  /** Ensures that `wake` is called at the time `at` on `Clock.now`, or earlier. */
   want(at: number): void {
     if (at >= this.#armedFor) return;
     this.#cancel();
@@ -30,6 +36,7 @@ export class WakeTimer {
     this.#wake();
   }
 
+  /** Cancels the timer for good. Later calls of `want` do nothing. */
   stop(): void {
     this.#cancel();
     this.#armedFor = Number.NEGATIVE_INFINITY;

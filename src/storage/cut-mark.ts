@@ -1,4 +1,7 @@
-/** Marks the directory of a scribe whose log was cut. It has forgotten entries or votes, so it must never vote again (R26). */
+/**
+ * A marker file in the directory of a scribe whose damaged log was cut off by a repair. That scribe may have forgotten
+ * entries that it acknowledged or votes that it cast, so it must never vote again (R26).
+ */
 import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,7 +13,10 @@ const markIn = (directory: string): string => join(directory, 'log-was-cut');
 
 export const wasCut = (directory: string): boolean => existsSync(markIn(directory));
 
-/** The mark is durable before `cut` begins. */
+/**
+ * Writes the marker durably, and then runs `cut`. If `cut` fails with LOCKED, nothing was cut, so a marker that this
+ * call created is removed again.
+ */
 export async function withCutMark<T>(directory: string, cut: () => Promise<T>): Promise<T> {
   const path = markIn(directory);
   const isNew = !wasCut(directory);
@@ -26,7 +32,10 @@ export async function withCutMark<T>(directory: string, cut: () => Promise<T>): 
   });
 }
 
-/** Throws CORRUPT if the directory is marked. Even a scribe that seems alone may have lost the entry that added others. */
+/**
+ * Throws CORRUPT if the directory is marked. This applies even to a scribe that appears to be the only member, because
+ * the cut may have removed the entry that added other members.
+ */
 export function assertUncut(directory: string): void {
   if (!wasCut(directory)) return;
   throw new ScriptoriumError(

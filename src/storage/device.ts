@@ -1,4 +1,4 @@
-/** What the system tells of the disk under a directory: its name, and its free space. */
+/** Asks the operating system for the name and the free space of the disk that holds a directory. */
 import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
@@ -24,15 +24,20 @@ export function deviceOf(directory: string): string | null {
     return null;
   }
   const disk = readLine(join(device, 'partition')) === '' ? device : dirname(device);
-  const told = (name: string): string => readLine(join(disk, name));
-  // Without FUA, a durable write to a disk with a volatile cache needs a flush of the whole cache.
-  const details = [told('device/model'), told('queue/write_cache'), { 0: 'no FUA', 1: 'FUA' }[told('queue/fua')] ?? ''];
+  const attribute = (name: string): string => readLine(join(disk, name));
+  // FUA (force unit access) makes a single write durable. Without it, each durable write flushes the disk's whole
+  // cache.
+  const details = [
+    attribute('device/model'),
+    attribute('queue/write_cache'),
+    { 0: 'no FUA', 1: 'FUA' }[attribute('queue/fua')] ?? '',
+  ];
   return `${basename(device)} (${details.filter((detail) => detail !== '').join(', ')})`;
 }
 
 /**
- * The only place where a server asks for the free space of a disk. Bytes that this process may still use in the file
- * system of `directory`; null if the system does not tell.
+ * Returns how many bytes this process may still use in the file system of `directory`, or null if that is unknown.
+ * Servers get their free space only through this function.
  */
 export async function freeBytes(directory: string): Promise<number | null> {
   const disk = await statfs(directory).catch(() => null);

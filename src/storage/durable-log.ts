@@ -1,4 +1,16 @@
-/** Opens and closes the journal that the numbered logs of one directory share. */
+/**
+ * `DurableLog`, the storage engine as a library for one process, without a cluster.
+ *
+ * All storage in this folder rests on the native journal (journal.ts), which keeps many numbered logs in one directory
+ * and writes them in shared group commits. A scribe uses the journal directly, and stores its blobs beside it (blobs/).
+ * `DurableLog` adds an API with promises on top of the journal:
+ *
+ * - This file opens and closes the journal.
+ * - sublog.ts changes one log, and log-reader.ts reads it. They share the state in log-state.ts.
+ * - tick-commit.ts batches the appends to all logs, and resolves their promises when they are durable.
+ * - log-snapshots.ts stores the snapshot of a log in a second, hidden log.
+ * - read-only-log.ts reads a directory that another process writes. journal-tools.ts inspects and repairs one.
+ */
 import { mkdir, realpath } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
@@ -103,11 +115,11 @@ export class DurableLog extends Sublog {
   }
 
   /**
-   * Reads a directory, also while another process writes there. Takes no lock and changes no byte. The result has all that was
-   * acknowledged before this call, and only what is durable.
+   * Opens a directory for reading, even while another process writes there. Takes no lock and writes nothing. The
+   * result has every entry that was acknowledged before this call, and no entry that is not durable.
    * @example await using log = await DurableLog.openReadOnly({ directory: './orders' });
-   * @throws BAD_OPTION, NOT_FORMATTED, WRONG_IDENTITY, CORRUPT, UNCERTAIN_TAIL, UNSUPPORTED_FORMAT, IO_ERROR; OVERLOADED if the
-   * writer replaces segments faster than they can be read.
+   * @throws BAD_OPTION, NOT_FORMATTED, WRONG_IDENTITY, CORRUPT, UNCERTAIN_TAIL, UNSUPPORTED_FORMAT, IO_ERROR;
+   * OVERLOADED if the writer replaces segments faster than they can be read.
    */
   static async openReadOnly(options: Pick<DurableLogOptions, 'directory'>): Promise<ReadOnlyLog> {
     checkReadOnlyOptions(options);
@@ -115,8 +127,8 @@ export class DurableLog extends Sublog {
   }
 
   /**
-   * The log with this number, from 0 to 2^52 - 1. Its first append creates it. An emptied log still counts towards the limit
-   * of 65,536, so reuse emptied logs. A log with a snapshot counts twice.
+   * Returns the log with this number, from 0 to 2^52 - 1. The first append creates the log. An emptied log still counts
+   * towards the limit of 65,536, so reuse emptied logs. A log with a snapshot counts twice.
    * @example await log.sublog(7).append(Buffer.from('order 1'));
    * @throws BAD_OPTION.
    */
@@ -138,7 +150,7 @@ export class DurableLog extends Sublog {
   }
 
   /**
-   * Counts since the directory was opened, for all of its logs together.
+   * Returns statistics for all logs of the directory together, since it was opened.
    * @example const { syncs, pendingBytes } = log.stats();
    */
   stats(): DurableLogStats {
@@ -169,7 +181,10 @@ export class DurableLog extends Sublog {
   }
 }
 
-/** Syncs all parents, not only new ones: a process may have made them, and ended before it synced them. */
+/**
+ * Creates the parents of `directory` and makes them durable. Existing parents are synced too, because an earlier
+ * process may have created them and crashed before syncing them.
+ */
 async function makeParents(directory: string): Promise<void> {
   await mkdir(dirname(directory), { recursive: true, mode: 0o750 });
   for (let path = await realpath(dirname(directory)); path !== dirname(path); path = dirname(path)) {

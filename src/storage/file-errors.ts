@@ -15,13 +15,14 @@ const MEANINGS: Readonly<Record<string, readonly [ErrorCode, string]>> = {
   ENOMEM: ['RESOURCE_EXHAUSTED', 'no memory left'],
 };
 
+/** Converts the system error `cause`, from an attempt to create `path`, to a ScriptoriumError. */
 export function cannotMake(path: string, cause: unknown): ScriptoriumError {
   const { code = '', message } = cause as NodeJS.ErrnoException;
   const [meaning, reason] = MEANINGS[code] ?? (['IO_ERROR', message] as const);
   return new ScriptoriumError(meaning, `cannot make ${path}: ${reason}`, { cause });
 }
 
-/** Waits for `work`, which makes `path`. Rejects with NO_SPACE, READ_ONLY, IO_ERROR or another error of the file system. */
+/** Awaits `work`, which creates `path`, and converts its error with `cannotMake`. */
 export const making = <T>(path: string, work: Promise<T>): Promise<T> =>
   work.catch((cause: unknown) => Promise.reject(cannotMake(path, cause)));
 
@@ -30,12 +31,12 @@ export const cannotRead = (what: string, cause: unknown): ScriptoriumError =>
     ? cause
     : new ScriptoriumError('IO_ERROR', `cannot read ${what}: ${(cause as Error).message}`, { cause });
 
-/** The code of an error of the system, or of a ScriptoriumError. */
+/** Returns the `code` of a system error or a ScriptoriumError, or an empty string if the error has none. */
 export const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
 
-/** Resolves with null if `work` finds no such file. */
+/** Resolves with the result of `work`, or with null if it fails because a file does not exist. */
 export const unlessAbsent = <T>(work: Promise<T>): Promise<T | null> =>
   work.catch((error: unknown) => (codeOf(error) === 'ENOENT' ? null : Promise.reject(error)));
 
-/** Whether a call has failed because the file system does not have it, as happens on FAT, SMB shares and FUSE. */
+/** Returns true if the file system does not support the failed operation, as happens on FAT, SMB shares and FUSE. */
 export const isUnsupported = (error: unknown): boolean => ['EINVAL', 'ENOTSUP', 'ENOSYS'].includes(codeOf(error));

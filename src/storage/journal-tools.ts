@@ -1,4 +1,7 @@
-/** Inspects and repairs the journal directory of a stopped process, and probes disks. The log is cut off only if the caller asks for the cut. */
+/**
+ * Offline tools: inspects and repairs the journal of a stopped process, and measures the speed of a disk. A repair
+ * removes log data only if the caller explicitly passes a cut.
+ */
 
 import { addon, type NativeDiskProbe, type NativeInspection } from '../base/addon/addon.ts';
 import type { Cut, CutPlace, Repaired } from '../base/addon/values.ts';
@@ -41,7 +44,7 @@ export interface InspectReport {
  * Inspects the directory of a closed `DurableLog` or a stopped scribe, and lists its newest `maxBlocks` blocks. Writes
  * nothing and takes no lock, so in an open directory, a write in progress looks like damage.
  * @example const { verdict, failure } = await inspectDirectory('./orders');
- * @throws BAD_OPTION. Why the directory cannot be opened is not thrown: it is the report's `failure`.
+ * @throws BAD_OPTION. If the directory cannot be opened, the reason is in the report's `failure` and is not thrown.
  */
 export function inspectDirectory(directory: string, maxBlocks = 100): Promise<InspectReport> {
   return translateErrorsAsync(async () => toReport(await addon().inspect(directory, maxBlocks)));
@@ -49,6 +52,7 @@ export function inspectDirectory(directory: string, maxBlocks = 100): Promise<In
 
 const NO_ENTRY = { index: 0, term: 0 };
 
+/** Lists the user's logs. A hidden log, which stores a snapshot (log-snapshots.ts), appears only as `snapshotBytes`. */
 function toLogs(logs: NativeInspection['logs']): InspectedLog[] {
   const byNumber = new Map(logs.map((log) => [log.sublog, log]));
   return visibleLogs([...byNumber.keys()]).map((sublog) => {
@@ -59,9 +63,11 @@ function toLogs(logs: NativeInspection['logs']): InspectedLog[] {
   });
 }
 
+/** Rewrites a cut so that losses in hidden logs appear as losses in the snapshots of the user's logs. */
 function toCut({ keeps, loses, ...place }: Cut): Cut {
   const visible = (sublogs: readonly number[]): number[] => sublogs.filter((sublog) => !isHidden(sublog));
-  // A snapshot is also lost if all its pieces stay, and only the value that made it valid goes.
+  // The value of a hidden log marks its snapshot as complete. Losing that value loses the snapshot, even if no piece is
+  // lost.
   const unswitched = loses.values
     .filter((sublog) => isHidden(sublog) && !loses.batches.some((range) => range.sublog === sublog))
     .map((sublog) => ({ sublog, from: 0, to: 0 }));
@@ -95,7 +101,7 @@ export interface RepairPlan extends InspectReport {
 /**
  * Plans the repair of a damaged directory, and reports which data the repair would lose. Writes nothing.
  * @example const { cut } = await planRepair('./orders');
- * @throws BAD_OPTION, NOT_FORMATTED. Damage is not thrown: it is the plan's `failure`.
+ * @throws BAD_OPTION, NOT_FORMATTED. Damage is reported in the plan's `failure` and is not thrown.
  */
 export function planRepair(directory: string): Promise<RepairPlan> {
   return translateErrorsAsync(async () => {
@@ -109,7 +115,8 @@ export function planRepair(directory: string): Promise<RepairPlan> {
  * acknowledged entries: see `loses` in the plan first. The removed data is kept in files named
  * `….log.corrupt`.
  * @example const { setAside } = await repairDirectory('./orders', (await planRepair('./orders')).cut);
- * @throws BAD_OPTION, NOT_FORMATTED, LOCKED, READ_ONLY, IO_ERROR; WRONG_IDENTITY for a cut in the directory of a scribe.
+ * @throws BAD_OPTION, NOT_FORMATTED, LOCKED, READ_ONLY, IO_ERROR; WRONG_IDENTITY for a cut in the directory of a
+ * scribe.
  */
 export async function repairDirectory(directory: string, cut: CutPlace | null): Promise<Repaired> {
   const owner = cut === null ? undefined : (await inspectDirectory(directory, 1)).identity?.scribeId;
@@ -121,20 +128,20 @@ export async function repairDirectory(directory: string, cut: CutPlace | null): 
   );
 }
 
-/** Also cuts the log of a scribe. That is for an operator to decide, who has seen the plan. */
+/** Like `repairDirectory`, but also cuts a scribe's log. Call it only after an operator has approved the plan. */
 export function repairAnyDirectory(directory: string, cut: CutPlace | null): Promise<Repaired> {
   return translateErrorsAsync(() => afterLateWrites(() => addon().repair(directory, cut)));
 }
 
-/** Each row is the result of one speed test: `inFlight` parallel writes of `bytes` bytes. `failure`: why it failed. */
+/** The results of `probeDisk`. Each row is one test, with `inFlight` parallel writes of `bytes` bytes each. */
 export type DiskProbe = NativeDiskProbe;
 
-/** A probe that takes a second or two on a fast disk, and only a few on a slow one. */
+/** The arguments `writes` and `millis` for a `probeDisk` that takes a second or two, or a few on a slow disk. */
 export const QUICK_PROBE = [200, 50] as const;
 
 /**
- * Tests the disk of directory `parent`: 10 to 100,000 `writes` per test, which ends soon after `millis` unless that is 0.
- * Errors: BAD_OPTION, READ_ONLY, NO_SPACE.
+ * Measures durable writes in a temporary directory inside `parent`. Each test makes `writes` writes (10 to 100,000). If
+ * `millis` is not 0, a test stops early after about that time. Throws BAD_OPTION, READ_ONLY or NO_SPACE.
  */
 export async function probeDisk(parent: string, writes = 500, millis = 0): Promise<DiskProbe> {
   await using directory = await makeScratchDirectory(parent, 'probe-disk');

@@ -9,7 +9,7 @@ export type * from '../base/addon/values.ts';
 /** Number of the cluster's replicated log. A journal can hold several logs, called sublogs, each with a number. */
 export const CLUSTER_SUBLOG = 0;
 
-/** The Raft term in every entry of a local log. Always 1, because a local log has a single writer and no elections. */
+/** The Raft term of every entry of a `DurableLog`. It is constant, because such a log has no elections. */
 export const TERM = 1;
 /** Owner name stored in the files of a `DurableLog`. Files of another owner, such as a scribe, are refused. */
 export const DURABLE_LOG_OWNER = 'durable-log';
@@ -21,7 +21,10 @@ export interface FormatOptions {
   readonly identity: Pick<JournalIdentity, 'scribeId'> & Partial<JournalIdentity>;
   /** Size of a segment file in bytes: a multiple of 64 KiB from 16 MiB to 1 GiB. Default 64 MiB. */
   readonly segmentBytes?: number;
-  /** Make the first segment smaller than 1 MiB. It then has little space for votes on a full disk. Default false. */
+  /**
+   * Makes the first segment smaller than 1 MiB, at the cost of less reserved space for votes when the disk is full.
+   * Default false.
+   */
   readonly startsSmall?: boolean;
   /** Allow file systems without direct I/O (O_DIRECT), such as tmpfs. If false (default), they cause NO_DIRECT_IO. */
   readonly allowBuffered?: boolean;
@@ -59,14 +62,14 @@ export interface WriteOptions {
    */
   readonly lingerBytes?: number;
   /**
-   * Bytes of recent blocks that stay in memory for fast reads: up to 1 GiB. If so many are written without a read, no
-   * further block is kept until the next one.
+   * Bytes of recent blocks that are cached in memory for fast reads: up to 1 GiB. If this many bytes are written
+   * without any read, caching pauses until the next read.
    * @defaultValue 8 MiB
    */
   readonly windowBytes?: number;
 }
 
-/** The addon checks the bounds of the numbers. */
+/** Checks the types of `WriteOptions`. The native addon checks the ranges of the numbers. */
 export const WRITE_RULES: Rules<WriteOptions> = {
   maxBlockBytes: NUMBER,
   writeMode: oneOf('auto', 'io_uring', 'dsync', 'fdatasync'),
@@ -81,7 +84,8 @@ export interface DurableLogOptions extends WriteOptions {
   /** The directory of the log. */
   readonly directory: string;
   /**
-   * Create the log, and any missing parents, if the directory is absent or empty, instead of rejecting with NOT_FORMATTED.
+   * Create the log, and any missing parents, if the directory is absent or empty, instead of rejecting with
+   * NOT_FORMATTED.
    * @defaultValue false
    */
   readonly create?: boolean;
@@ -91,8 +95,8 @@ export interface DurableLogOptions extends WriteOptions {
    */
   readonly segmentBytes?: number;
   /**
-   * Maximum number of old segment files that are kept for reuse: 0 to 64. A reused file needs no zeros, so keep as many
-   * as one truncation frees.
+   * Maximum number of old segment files that are kept for reuse: 0 to 64. A new file must first be filled with zeros,
+   * which reuse avoids. So keep as many files as one truncation typically frees.
    * @defaultValue 6 files
    */
   readonly freeSegments?: number;
@@ -126,11 +130,11 @@ export interface DurableLogOptions extends WriteOptions {
 export interface JournalOptions extends Omit<DurableLogOptions, 'create' | 'maxPendingBytes'> {
   /** Expected identity of the journal. Opening rejects with WRONG_IDENTITY if the journal has a different identity. */
   readonly identity?: Partial<JournalIdentity>;
-  /** Raise the directory to the format that `apply` needs. Default false. */
+  /** Upgrades the directory to the on-disk format that `Journal.apply` needs. Default false. */
   readonly isExtended?: boolean;
   /** Maximum bytes that wait for the disk. Further appends throw OVERLOADED. Default 64 MiB, from 8 MiB to 1 GiB. */
   readonly maxPendingBytes?: number;
-  /** Called when all records up to number `writeSequence` are durable. `micros`: duration of the newest disk write. */
+  /** Called when all records up to `writeSequence` are durable. The newest disk write took `micros` microseconds. */
   readonly onDurable: (writeSequence: number, micros: number) => void;
   /** Called once if the journal fails. After that, no further record becomes durable (R30). */
   readonly onFailure: (error: ScriptoriumError) => void;

@@ -1,6 +1,10 @@
 /**
- * Durable storage of all logs in one directory. An append returns a write sequence number. Acknowledge a record
- * only when `onDurable` reports its write sequence number or a higher one. After a write or fsync error, every append throws (R30).
+ * The TypeScript face of the native journal (native/journal), which stores all logs of one directory durably. Scribes
+ * and `DurableLog` use it.
+ *
+ * Every method that writes returns at once with a write sequence number. The write is durable only when `onDurable`
+ * reports that number or a higher one, so it must not be acknowledged earlier. The writes of one event loop tick go to
+ * the disk together. After a write or fsync error, the state of the disk is unknown, so every later write throws (R30).
  */
 import {
   addon,
@@ -110,19 +114,21 @@ export class Journal {
   }
 
   /**
-   * Appends the encoded batches in the first `length` bytes of `batches`, after writing their checksums there. Returns the
-   * write sequence number of the last batch. Throws BAD_OPTION, BAD_BATCH, OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED. After
-   * OVERLOADED or NO_SPACE, no batch was appended.
+   * Appends the encoded batches in the first `length` bytes of `batches`, after writing their checksums there. Returns
+   * the write sequence number of the last batch. Throws BAD_OPTION, BAD_BATCH, OVERLOADED, NO_SPACE, JOURNAL_FAILED or
+   * CLOSED. After OVERLOADED or NO_SPACE, no batch was appended.
    */
   finishAndAppend(batches: Uint8Array, length = batches.length): number {
     return this.#written(translateErrors(() => this.#native.finishAndAppend(batches, length)));
   }
 
   /**
-   * Lets a native thread store and answer the appends that come over `link`, for `validMillis`, and as long as they leave
-   * `headroomBytes` free. Returns false if the link cannot be lent now. Until the grant is revoked, the cluster's log must not
-   * be changed, and `onDurable` may leave out the thread's records. `onHandedBack` asks for the revocation. Throws
-   * RESOURCE_EXHAUSTED if the thread cannot start.
+   * Starts the fast path: a native thread stores and answers the leader's appends from `link`, without JavaScript. The
+   * grant lasts for `validMillis`, and only while the appends leave `headroomBytes` free. Returns false if the thread
+   * cannot take over the link now. Throws RESOURCE_EXHAUSTED if the thread cannot start.
+   *
+   * Until `revokeFastPath`, the caller must not change the cluster's log, and `onDurable` may not be called for the
+   * thread's records. When the thread cannot continue, it calls `onHandedBack`, and the caller must revoke the grant.
    */
   grantFastPath(
     { links, id }: NativeLink,
@@ -136,12 +142,18 @@ export class Journal {
     );
   }
 
-  /** Extends the grant from now on. Returns what the thread has done since it last told; null without a grant. */
+  /**
+   * Extends the grant to `validMillis` from now. Returns the thread's progress since its last report, or null if there
+   * is no grant.
+   */
   renewFastPath(validMillis: number, headroomBytes: number): FastPathProgress | null {
     return translateErrors(() => this.#native.renewFastPath(validMillis, headroomBytes) as FastPathProgress | null);
   }
 
-  /** Nothing more is stored or answered once this returns. Does not wait for the disk. Null without a grant. */
+  /**
+   * Ends the fast path, and returns the thread's last progress, or null if there is no grant. After this call the
+   * thread stores and answers nothing more. Does not wait for the disk.
+   */
   revokeFastPath(): FastPathProgress | null {
     return translateErrors(() => this.#native.revokeFastPath() as FastPathProgress | null);
   }
@@ -159,7 +171,10 @@ export class Journal {
     return this.#written(translateErrors(() => this.#native.saveHardState(sublog, state.term, state.votedFor)));
   }
 
-  /** `fromIndex` must be the first entry of a batch. Throws RANGE_GONE if `truncatePrefix` has dropped this entry. */
+  /**
+   * Removes the entry `fromIndex` and all later entries. `fromIndex` must be the first entry of a batch. Throws
+   * RANGE_GONE if `truncatePrefix` has dropped this entry.
+   */
   truncateSuffix(sublog: number, fromIndex: number): number {
     return this.#written(translateErrors(() => this.#native.truncateSuffix(sublog, fromIndex)));
   }
@@ -169,7 +184,10 @@ export class Journal {
     return this.#written(translateErrors(() => this.#native.truncatePrefix(sublog, index, term)));
   }
 
-  /** Makes all changes or none, also across a crash. Each is for another log. At most one has a batch, and one a value. */
+  /**
+   * Applies the changes atomically, even across a crash. Each change must be for a different log. At most one change
+   * may have a `batch`, and at most one may have a `value`.
+   */
   apply(...changes: Change[]): number {
     return this.#written(translateErrors(() => this.#native.apply(...changes)));
   }
@@ -188,17 +206,23 @@ export class Journal {
     return translateErrorsAsync(() => this.#native.read(sublog, fromIndex, maxBytes, memory));
   }
 
-  /** Like `read`, but the last batch holds `lastIndex`, and earlier ones come before it if they fit. */
+  /**
+   * Like `read`, but backwards: the result ends with the batch that holds `lastIndex`, and begins with as many earlier
+   * batches as fit in `maxBytes`.
+   */
   readThrough(sublog: number, lastIndex: number, maxBytes: number): Promise<Uint8Array> {
     return translateErrorsAsync(() => this.#native.readThrough(sublog, lastIndex, maxBytes));
   }
 
-  /** Like `read`, with the stub of each bulk batch in its place. The disk reads no more than that. */
+  /** Like `read`, but returns each bulk batch (wire/batch/bulk.ts) as a stub, without reading its large content. */
   readStubs(sublog: number, fromIndex: number, maxBytes: number): Promise<Uint8Array> {
     return translateErrorsAsync(() => this.#native.read(sublog, fromIndex, maxBytes, undefined, true));
   }
 
-  /** Where the first bulk batch between these entries lies now, durable or not. */
+  /**
+   * Returns the location of the first bulk batch (wire/batch/bulk.ts) in this range of entries, even if that batch is
+   * not durable yet.
+   */
   findBulk(sublog: number, fromIndex: number, toIndex: number): BatchLocation | undefined {
     return translateErrors(() => this.#native.findBulk(sublog, fromIndex, toIndex));
   }
@@ -208,7 +232,7 @@ export class Journal {
     translateErrors(() => this.#native.giveUpFreeSegments());
   }
 
-  /** Frees in the background what it can in the segments that are full now, however much it must copy for that. */
+  /** Compacts the segments that are full now, in the background, regardless of how many live batches must be copied. */
   reclaim(): void {
     translateErrors(() => this.#native.reclaim());
   }
@@ -224,18 +248,23 @@ export class Journal {
   }
 
   /**
-   * Replaces a damaged batch by another scribe's copy, which can be read once the returned write sequence number is durable. Throws
-   * BAD_OPTION if the copy is not of a damaged batch. Also throws BAD_BATCH, OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED.
+   * Replaces a damaged batch by another scribe's copy, which can be read once the returned write sequence number is
+   * durable. Throws BAD_OPTION if the copy is not of a damaged batch. Also throws BAD_BATCH, OVERLOADED, NO_SPACE,
+   * JOURNAL_FAILED or CLOSED.
    */
   repair(batch: Uint8Array): number {
     return this.#written(translateErrors(() => this.#native.repair(batch)));
   }
 
-  /** Holds for later blocks. A limit that is left out is as it was opened. Returns those in force. Throws BAD_OPTION. */
+  /**
+   * Changes the limits for future blocks, and returns the limits now in force. An omitted limit reverts to its value
+   * from `open`. Throws BAD_OPTION.
+   */
   limitBlocks(limits: Partial<BlockLimits>): BlockLimits {
     return translateErrors(() => this.#native.limitBlocks(limits));
   }
 
+  /** Schedules a flush for the end of this tick, and passes `writeSequence` through. */
   #written(writeSequence: number): number {
     if (!this.#flushing) {
       this.#flushing = true;
@@ -259,7 +288,10 @@ export class Journal {
   }
 }
 
-/** A ring's completions are awaited with libuv's handles. Bun aborts at those, and Deno never calls an idle handle. */
+/**
+ * Returns the write mode to use in this runtime. Only Node.js can use io_uring, because the addon waits for completions
+ * with libuv handles. Bun aborts on those handles, and Deno never runs an idle handle.
+ */
 function writeModeHere(wanted: JournalOptions['writeMode']): JournalOptions['writeMode'] {
   if (RUNTIME === 'Node.js') return wanted;
   if (wanted === 'io_uring')

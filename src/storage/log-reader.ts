@@ -1,4 +1,8 @@
-/** Reads one log: by index, forwards, backwards, and its snapshot. */
+/**
+ * Reads one log of a `DurableLog` or a `ReadOnlyLog`: single entries, ranges in either direction, and its snapshot.
+ * Reads are asynchronous, so `truncateSuffix` may cut off the log's tail during a read. Each reader detects this with a
+ * `CutWatch` (log-state.ts), and never returns a mix of entries from before and after the cut.
+ */
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, INDEX, integer, optionsCheck } from '../base/options.ts';
 import { BatchCursor } from '../wire/batch/batch.ts';
@@ -33,33 +37,39 @@ export interface LogEntry {
 }
 
 /**
- * What `saveSnapshot` has stored. Iterate over it for its pieces, each checked before it is yielded. That throws CORRUPT,
- * IO_ERROR, CLOSED, or RANGE_GONE if a newer snapshot has replaced this one.
+ * A snapshot that `saveSnapshot` has stored. Iterate over it to get its pieces, each verified against its checksum. The
+ * iteration throws CORRUPT, IO_ERROR, CLOSED, or RANGE_GONE if a newer snapshot has replaced this snapshot.
  */
 export interface LogSnapshot extends AsyncIterable<Uint8Array> {
-  /** The last entry that it stands for. Read on `from` the next: if a newer snapshot has dropped that, you are told. */
+  /**
+   * Index of the last entry that the snapshot covers. Continue with `read({ from: index + 1 })`, which throws
+   * RANGE_GONE if a newer snapshot has dropped that entry meanwhile.
+   */
   readonly index: number;
-  /** Size of all pieces together. */
+  /** Total size of all pieces in bytes. */
   readonly byteLength: number;
 }
 
-/** How a reader waits at the end of the log. */
+/** Lets `follow` wait at the end of the log. `changed` resolves when the log changes, and `isStopped` ends the loop. */
 interface Following {
-  isOver(): boolean;
+  isStopped(): boolean;
   changed(): Promise<void>;
 }
 
 const checkReadOptions = optionsCheck<ReadOptions>({ from: INDEX, limit: integer(1), reverse: BOOLEAN });
 const ANY_INDEX = integer(0);
 
-/** Reads grow from one size to the other: one entry is read quickly, and so is a whole log. */
+/**
+ * A reader starts with a small read and doubles the size, so that reading one entry and reading a whole log are both
+ * fast.
+ */
 const FIRST_CHUNK_BYTES = 64 * 1024;
 const MAX_CHUNK_BYTES = 1024 * 1024;
 const grown = (chunkBytes: number): number => Math.min(chunkBytes * 2, MAX_CHUNK_BYTES);
 
 /**
- * Reads the batches from the entry `index` on. A truncation may take away some of them meanwhile, and leave that entry: then
- * the cursor is empty, and the caller decides again.
+ * Reads batches, beginning with the batch that holds the entry `index`. If the read fails and the tail was cut
+ * meanwhile, the cut may be the cause. The result is then an empty cursor, and the caller checks the cut and retries.
  */
 async function readChunk(log: LogState, cuts: CutWatch, index: number, maxBytes: number): Promise<BatchCursor> {
   try {
@@ -70,6 +80,7 @@ async function readChunk(log: LogState, cuts: CutWatch, index: number, maxBytes:
   }
 }
 
+/** Yields the entries `from` to `to`. With `following`, waits at the end of the log for further entries. */
 export async function* readForwards(
   log: LogState,
   cuts: CutWatch,
@@ -80,7 +91,7 @@ export async function* readForwards(
   let next = from;
   let last = to;
   let chunkBytes = FIRST_CHUNK_BYTES;
-  while (next <= last && !following?.isOver()) {
+  while (next <= last && !following?.isStopped()) {
     if (cuts.isBehind) {
       const kept = cuts.catchUp(next - 1);
       if (following === undefined) last = Math.min(last, kept);
@@ -91,8 +102,8 @@ export async function* readForwards(
       chunkBytes = grown(chunkBytes);
       for (let bytes = cursor.next(); bytes !== null && !cuts.isBehind; bytes = cursor.next()) {
         if (cursor.index < next) continue;
-        if (cursor.index > last || following?.isOver()) return;
-        // The journal knows a little earlier than the log what is durable. Nobody gets an entry above `lastIndex`.
+        if (cursor.index > last || following?.isStopped()) return;
+        // The journal may return an entry just before the log is notified that it is durable. Hold such an entry back.
         if (cursor.index > log.lastIndex) break;
         yield { index: cursor.index, bytes };
         next = cursor.index + 1;
@@ -101,6 +112,7 @@ export async function* readForwards(
   }
 }
 
+/** Yields the entries from `from` down to `to`. Throws RANGE_GONE if a cut removes the entry `from` meanwhile. */
 async function* readBackwards(
   log: LogState,
   cuts: CutWatch,
@@ -128,14 +140,15 @@ async function* readPieces(log: LogState, { firstPiece, lastPiece }: StoredSnaps
     throw new ScriptoriumError(cause.code, `the snapshot of log ${log.sublog} cannot be read: ${why}`, { cause });
   };
   for (let next = firstPiece; next <= lastPiece; ) {
-    // One batch at a time, so that no read reaches into an unfinished snapshot, which may go at any time.
+    // Read one batch at a time. A larger read could reach into an unfinished snapshot, which may be dropped at any
+    // time.
     const cursor = new BatchCursor(await log.source.read(snapshotSublog(log.sublog), next, 0).catch(explain));
     for (let bytes = cursor.next(); bytes !== null; bytes = cursor.next()) yield bytes;
     next = cursor.index + 1;
   }
 }
 
-/** The calls that read one log. Indexes start at 1 and have no gaps. An entry is visible once it is durable. */
+/** The methods that read one log. Indexes start at 1 and have no gaps. An entry is visible once it is durable. */
 export class LogReader {
   readonly #log: LogState;
 
@@ -144,7 +157,7 @@ export class LogReader {
     this.#log = log;
   }
 
-  /** Index of the oldest entry that was not dropped; if there is none, of the next one. */
+  /** Index of the oldest entry. In an empty log, the index that the next entry will get. */
   get firstIndex(): number {
     return this.#log.firstIndex;
   }
@@ -154,7 +167,10 @@ export class LogReader {
     return this.#log.lastIndex;
   }
 
-  /** A copy of the last durable value, or null. Truncations and snapshots leave it as it is. */
+  /**
+   * A copy of the small value stored beside the log (see `setValue`), or null if there is none. Only a durable value is
+   * returned. Truncations and snapshots do not remove it.
+   */
   get value(): Uint8Array | null {
     return this.#log.value?.length ? Buffer.from(this.#log.value) : null;
   }
@@ -174,7 +190,8 @@ export class LogReader {
   /**
    * Resolves with the bytes of one entry, or with null if `index` is not between `firstIndex` and `lastIndex`.
    * @example const newest = await log.get(log.lastIndex);
-   * @throws RANGE_GONE if the entry's segment is released meanwhile; CORRUPT, IO_ERROR, BAD_OPTION, CLOSED.
+   * @throws RANGE_GONE if the entry is dropped and its segment freed during the read; CORRUPT, IO_ERROR, BAD_OPTION,
+   * CLOSED.
    */
   async get(index: number): Promise<Uint8Array | null> {
     checkArgument('index', index, ANY_INDEX);
@@ -191,8 +208,8 @@ export class LogReader {
   /**
    * Yields the entries that the log has at the time of the call, in order or in reverse.
    * @example for await (const { index, bytes } of log.read({ reverse: true, limit: 10 })) console.log(index, bytes);
-   * @throws RANGE_GONE if the next entry was dropped, or, with `nextIndex`, if one that the reader has passed was cut off;
-   * CORRUPT, IO_ERROR, BAD_OPTION, CLOSED.
+   * @throws RANGE_GONE if the next entry was dropped, or if `truncateSuffix` removed an entry that was already yielded
+   * (the error then has `nextIndex`); CORRUPT, IO_ERROR, BAD_OPTION, CLOSED.
    */
   read(options: ReadOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
     checkReadOptions(options);

@@ -1,6 +1,10 @@
 /**
- * A log's snapshot is the entries of a hidden log beside it, so the journal checks, scrubs, moves and repairs it like all
- * else. The hidden log's value says where the snapshot ends. Entries after that belong to an unfinished one.
+ * Stores the snapshots of a `DurableLog`'s logs.
+ *
+ * The snapshot of log N is stored in a hidden log with the number 2^52 + N, with one entry for each piece. The journal
+ * therefore checks, moves and repairs snapshots like any other entries. Every log can have a small value beside its
+ * entries. The hidden log's value names the last piece of the valid snapshot, so writing that value switches to a new
+ * snapshot atomically. Any entries after that piece belong to an unfinished snapshot.
  */
 import { types } from 'node:util';
 import { ScriptoriumError } from '../base/errors.ts';
@@ -10,9 +14,9 @@ import { BatchStage } from '../wire/batch/batch-stage.ts';
 import { type Change, type DamagedRange, type SublogState, TERM } from './journal-types.ts';
 
 const FIRST_HIDDEN_SUBLOG = 2 ** 52;
-/** Appends to other logs wait behind at most one such batch. */
+/** A snapshot is written in batches of about this size, so that appends to other logs never wait long behind it. */
 const BATCH_BYTES = 256 * 1024;
-/** The value: u8 version, u64 number of the last piece, u64 bytes of all pieces. */
+/** Size of a hidden log's value: u8 version, u64 index of the last piece, u64 total bytes of all pieces. */
 const VALUE_BYTES = 17;
 const VERSION = 1;
 
@@ -20,21 +24,22 @@ export const LOG_NUMBER = integer(0, FIRST_HIDDEN_SUBLOG - 1);
 export const snapshotSublog = (sublog: number): number => FIRST_HIDDEN_SUBLOG + sublog;
 export const isHidden = (sublog: number): boolean => sublog >= FIRST_HIDDEN_SUBLOG;
 
-/** The logs that a user has among these. One may have nothing but a snapshot. */
+/** Maps the journal's log numbers to the user's, sorted. A log that has only a snapshot is included. */
 export const visibleLogs = (sublogs: readonly number[]): number[] =>
   [...new Set(sublogs.map((sublog) => sublog % FIRST_HIDDEN_SUBLOG))].sort((one, other) => one - other);
 
-/** Names a range of a hidden log by the log that it belongs to. */
+/** Translates a range in a hidden log to the user's log number, with `inSnapshot` set. Other ranges are unchanged. */
 export const asUserSees = <Range extends Pick<DamagedRange, 'sublog' | 'inSnapshot'>>(range: Range): Range =>
   isHidden(range.sublog) ? { ...range, sublog: range.sublog - FIRST_HIDDEN_SUBLOG, inSnapshot: true } : range;
 
-/** Pieces are numbered as entries of the hidden log. */
+/** Where a snapshot is stored. `firstPiece` and `lastPiece` are indexes of entries in the hidden log. */
 export interface StoredSnapshot {
   readonly firstPiece: number;
   readonly lastPiece: number;
   readonly bytes: number;
 }
 
+/** Decodes the location of the valid snapshot from the state of a hidden log. Returns null if there is no snapshot. */
 export function storedSnapshot({ logStart, value }: Pick<SublogState, 'logStart' | 'value'>): StoredSnapshot | null {
   if (value === undefined) return null;
   if (value.length !== VALUE_BYTES || value[0] !== VERSION)
@@ -48,7 +53,7 @@ export const dropThrough = (sublog: number, index: number): Change => ({
   truncateThrough: { index, term: index === 0 ? 0 : TERM },
 });
 
-/** The change to a hidden log that makes `snapshot` the valid one, and drops the one before. */
+/** Returns the change to a hidden log that makes `snapshot` the valid snapshot, and drops all earlier pieces. */
 export function switchTo(hidden: number, snapshot: StoredSnapshot): Change {
   const value = Buffer.alloc(VALUE_BYTES);
   value[0] = VERSION;
@@ -57,13 +62,17 @@ export function switchTo(hidden: number, snapshot: StoredSnapshot): Change {
   return { ...dropThrough(hidden, snapshot.firstPiece - 1), value };
 }
 
-/** The change to a hidden log that drops the pieces of an unfinished snapshot; null if there are none. */
+/** Returns the change to a hidden log that drops the pieces of an unfinished snapshot, or null if there are none. */
 export function dropUnfinished(hidden: number, state: SublogState): Change | null {
   const lastPiece = storedSnapshot(state)?.lastPiece ?? 0;
   return state.tail.index > lastPiece ? { sublog: hidden, truncateFrom: lastPiece + 1 } : null;
 }
 
-/** Writes one batch while it fills the next. `write` must copy its batch, and resolve when that is durable. */
+/**
+ * Appends `pieces` to the hidden log, beginning at the index `firstPiece`, and resolves when all are durable. The next
+ * batch is filled while the previous batch is being written. So `write` must copy its batch before it returns, and must
+ * resolve when the batch is durable.
+ */
 export async function writePieces(
   hidden: number,
   firstPiece: number,

@@ -1,4 +1,7 @@
-/** What the readers of one log see of it, and how they learn that its tail was cut. */
+/**
+ * The in-memory state of one log, which its writer (sublog.ts) updates and its readers (log-reader.ts) consult. It also
+ * lets readers detect cuts. A cut is a call of `truncateSuffix`, which removes the newest entries.
+ */
 import { ScriptoriumError } from '../base/errors.ts';
 import type { Journal, SublogState } from './journal.ts';
 import { type StoredSnapshot, snapshotSublog, storedSnapshot } from './log-snapshots.ts';
@@ -8,7 +11,11 @@ export interface LogSource extends Pick<Journal, 'read' | 'readThrough'> {
   sublog(sublog: number): Pick<SublogState, 'logStart' | 'tail' | 'value'>;
 }
 
-/** Cuts form a list, of which a log holds only the end. So no reader registers, and an abandoned one leaves nothing behind. */
+/**
+ * One cut, which removed the entries from the index `from` on. Cuts form a linked list from older to newer. The log
+ * refers only to the newest cut, and each reader to the last cut that it has seen. Readers therefore need not register,
+ * and the garbage collector frees the cuts that no reader needs.
+ */
 interface TailCut {
   readonly from: number;
   next: TailCut | null;
@@ -18,9 +25,11 @@ export class LogState {
   readonly source: LogSource;
   readonly sublog: number;
   firstIndex: number;
+  /** Index of the last durable entry. */
   lastIndex: number;
   value: Uint8Array | null;
   newestCut: TailCut = { from: 0, next: null };
+  /** Undefined until it is first read from `source`. Null if the log has no snapshot. */
   #snapshot: StoredSnapshot | null | undefined;
 
   constructor(source: LogSource, sublog: number) {
@@ -41,6 +50,7 @@ export class LogState {
     this.#snapshot = snapshot;
   }
 
+  /** Records that the entries from the index `from` on were removed. */
   cut(from: number): void {
     this.lastIndex = Math.min(this.lastIndex, from - 1);
     this.newestCut.next = { from, next: null };
@@ -48,7 +58,10 @@ export class LogState {
   }
 }
 
-/** Tells of the cuts since it was made. After a cut an index may name another entry, and nobody may get a mix of both. */
+/**
+ * Lets one reader detect the cuts made since this object was created. After a cut, the same index may name a different
+ * entry, and a reader must not return a mix of old and new entries.
+ */
 export class CutWatch {
   #seen: TailCut;
 
@@ -56,11 +69,15 @@ export class CutWatch {
     this.#seen = log.newestCut;
   }
 
+  /** True if there are cuts that `catchUp` has not processed yet. */
   get isBehind(): boolean {
     return this.#seen.next !== null;
   }
 
-  /** Returns the highest index that no new cut has reached. Throws RANGE_GONE if that is below `needed`. */
+  /**
+   * Processes the new cuts, and returns the highest index that survived them all (Infinity if there were no cuts).
+   * Throws RANGE_GONE if they removed the entry `needed`.
+   */
   catchUp(needed: number): number {
     let from = Number.POSITIVE_INFINITY;
     for (; this.#seen.next !== null; this.#seen = this.#seen.next) from = Math.min(from, this.#seen.next.from);

@@ -1,4 +1,4 @@
-/** The logs of a directory as they were at one time, read beside their writer. */
+/** A read-only view of a directory's logs at one moment. Another process may write to the directory meanwhile. */
 import { resolve } from 'node:path';
 import { addon, type NativeView } from '../base/addon/addon.ts';
 import { checkArgument } from '../base/options.ts';
@@ -11,8 +11,9 @@ import { type LogSource, LogState } from './log-state.ts';
 const UNUSED = { logStart: { index: 0, term: 0 }, tail: { index: 0, term: 0 } };
 
 /**
- * What `DurableLog.openReadOnly` gives: log 0 as it was then. Open it again for newer entries. The writer keeps nothing for
- * it, so a read fails with RANGE_GONE if the writer has dropped or moved the entries since, and released their segment.
+ * The result of `DurableLog.openReadOnly`: log 0 as it was when it was opened. Open the directory again to see newer
+ * entries. The writer does not know about this reader. So a read fails with RANGE_GONE if the writer has since dropped
+ * or moved the entries, and freed their segment file.
  */
 export class ReadOnlyLog extends LogReader {
   readonly #view: NativeView;
@@ -39,7 +40,7 @@ export class ReadOnlyLog extends LogReader {
   }
 
   /**
-   * The log with this number, as it was at the same time.
+   * Returns the log with this number, as it was when the directory was opened.
    * @example const first = await log.sublog(7).get(1);
    * @throws BAD_OPTION.
    */
@@ -57,7 +58,7 @@ export class ReadOnlyLog extends LogReader {
   }
 
   /**
-   * Frees the memory of the index. Later reads reject with CLOSED.
+   * Frees the memory of this view. Later reads reject with CLOSED.
    * @example await log.close();
    */
   async close(): Promise<void> {

@@ -1,4 +1,7 @@
-/** Retries calls that lacked descriptors, memory or threads. They changed nothing, and the shortage often ends soon. */
+/**
+ * Retries calls that failed for lack of file descriptors, memory or threads. Such a call has changed nothing, and the
+ * shortage often ends soon.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import { isScriptoriumError } from '../base/errors.ts';
 

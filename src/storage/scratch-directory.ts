@@ -3,7 +3,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { making } from './file-errors.ts';
 
-/** Creates a directory, which `await using` or `remove` removes. Errors: READ_ONLY, NO_SPACE, BAD_OPTION (`parent` is missing). */
+/**
+ * Creates a temporary directory in `parent`. Delete it with `remove`, or declare it with `await using`. Throws
+ * READ_ONLY, NO_SPACE, or BAD_OPTION if `parent` does not exist.
+ */
 export async function makeScratchDirectory(parent: string, name = 'scriptorium') {
   const prefix = join(parent, `${name}-`);
   const path = await making(`${prefix}…`, mkdtemp(prefix));
@@ -11,7 +14,10 @@ export async function makeScratchDirectory(parent: string, name = 'scriptorium')
   return { path, remove, [Symbol.asyncDispose]: remove };
 }
 
-/** Calls `open` with a new directory below `parent`. It is removed if that fails, or else when the result is closed. */
+/**
+ * Calls `open` with a new temporary directory in `parent`. The directory is deleted when the result is closed, or at
+ * once if `open` fails.
+ */
 export async function openInScratchDirectory<Opened extends { close(): Promise<void> }>(
   parent: string,
   open: (directory: string) => Promise<Opened>,

@@ -1,6 +1,7 @@
 /**
- * Keeps a snapshot that is too large from filling the disk for good. Segments are freed oldest first, so its space comes back
- * only when all that is older has been copied behind it. It must therefore give up while there is room for copying.
+ * Prevents an oversized snapshot from filling the disk permanently. The journal frees segments oldest first. So the
+ * space of an abandoned snapshot comes back only after all older live entries have been copied to new segments, and
+ * this copying needs free space. A snapshot must therefore be abandoned while that space is still there.
  */
 import { statfs } from 'node:fs/promises';
 import { resolve } from 'node:path';
@@ -12,6 +13,7 @@ const SEGMENTS_FOR_COPYING = 2;
 export class SnapshotHeadroom {
   readonly #journal: Journal;
   readonly #directory: string;
+  /** True if the last check of the disk found too little space. */
   #wasShort = false;
 
   constructor(journal: Journal, directory: string) {
@@ -19,24 +21,28 @@ export class SnapshotHeadroom {
     this.#directory = resolve(directory);
   }
 
-  /** The last process may have ended while it was copying, when it had only a little of the space back. */
+  /**
+   * Call this after opening the journal. If space is short, it restarts the compaction, because the previous process
+   * may have ended before it had reclaimed the space of an abandoned snapshot.
+   */
   async resume(): Promise<void> {
     if (await this.#hasLessThan(2 * SEGMENTS_FOR_COPYING)) this.#journal.reclaim();
   }
 
-  /** False also if the file system does not tell. */
+  /** Returns true if there is room for fewer than `segments` segments. Returns false if the free space is unknown. */
   async #hasLessThan(segments: number): Promise<boolean> {
     const disk = await statfs(this.#directory).catch(() => null);
     if (disk === null || disk.blocks === 0) return false;
     const { segmentBytes, freeSegments } = this.#journal.stats();
-    // Only root may use the blocks that a file system keeps back.
+    // `bfree` includes the blocks that the file system reserves for root, and `bavail` does not.
     const freeBytes = (process.geteuid?.() === 0 ? disk.bfree : disk.bavail) * disk.bsize;
     return freeBytes / segmentBytes + freeSegments < segments;
   }
 
   /**
-   * Throws NO_SPACE if a snapshot that has written so much must give up. A small one may use the last room, because it is
-   * the way to free more. Attempts that follow a refusal may not.
+   * Throws NO_SPACE if a snapshot that has written `writtenBytes` so far must be abandoned. A snapshot of at most one
+   * segment may use the last free space, because saving a snapshot is how the user frees space. After a refusal, this
+   * exception no longer applies until there is enough space again.
    */
   async check(writtenBytes: number): Promise<void> {
     if (writtenBytes <= (this.#wasShort ? 0 : this.#journal.stats().segmentBytes)) return;

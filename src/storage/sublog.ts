@@ -1,7 +1,12 @@
-/** Changes one numbered log of a directory, and follows it. */
+/**
+ * The methods that change one numbered log of a `DurableLog`, and `follow`, which waits for new entries. This file
+ * validates each call, and passes it to the `TickCommit` that all logs of the directory share. Readers see a new entry
+ * only once it is durable, but they see a truncation at once.
+ */
 import { types } from 'node:util';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, INDEX, integer, optionsCheck, rule, SIGNAL } from '../base/options.ts';
+import { assert } from '../core/assert.ts';
 import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { BATCH_HEADER_BYTES } from '../wire/batch/batch.ts';
 import { checkEncodedSize, countEncoded } from '../wire/batch/encoded-records.ts';
@@ -23,8 +28,8 @@ import type { Appender, AttachedValue, TickCommit } from './tick-commit.ts';
 /** Options of `truncateSuffix`, and of appends. */
 export interface ValueOptions {
   /**
-   * Replaces the log's value in the same step: after a crash both have happened, or neither. See `setValue` for the limits.
-   * @defaultValue the value stays
+   * Also replaces the small value stored beside the log, atomically with this call. See `setValue` for the limits.
+   * @defaultValue the value is not changed
    */
   readonly value?: Uint8Array;
 }
@@ -32,8 +37,9 @@ export interface ValueOptions {
 /** Options of `append`, `appendBatch` and `appendEncoded`. */
 export interface AppendOptions extends ValueOptions {
   /**
-   * Appends only if the entry, or the first of a batch, gets this index. Otherwise rejects with INDEX_TAKEN and
-   * `nextIndex` in the error. So of several callers that decide by what they have read, only the first one succeeds.
+   * Appends only if the first new entry would get this index. Otherwise the call rejects with INDEX_TAKEN, and the
+   * error has `nextIndex`. Use it for optimistic concurrency: if several callers read the log and then append at the
+   * same index, only the first succeeds.
    * @defaultValue any index
    */
   readonly at?: number;
@@ -44,8 +50,8 @@ export interface AppendOptions extends ValueOptions {
 /** Options of `saveSnapshot`. */
 export interface SnapshotOptions {
   /**
-   * Allows an index above `lastIndex`, as for a snapshot from a Raft leader. All entries are dropped, and the log goes on after
-   * that index. No append may be under way, or be made meanwhile.
+   * Allows an index above `lastIndex`, as for a snapshot from a Raft leader. All entries are dropped, and the next
+   * entry gets the index after the snapshot's. No append may be pending or be made until the snapshot is saved.
    * @defaultValue false
    */
   readonly skipAhead?: boolean;
@@ -92,6 +98,7 @@ export class LogCountLimit {
     this.#taken = new Set(taken);
   }
 
+  /** Counts `sublog` towards the limit, unless it is counted already. Throws TOO_MANY_LOGS. */
   take(sublog: number): void {
     if (this.#taken.size >= MAX_LOGS && !this.#taken.has(sublog)) {
       throw new ScriptoriumError(
@@ -126,7 +133,7 @@ class WaitingReaders {
   }
 }
 
-/** An abort signal ends the wait, but does not undo an append. */
+/** Settles like `promise`, but rejects with ABORTED if `signal` is aborted first. This does not undo the append. */
 function orAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return promise;
   return new Promise((resolve, reject) => {
@@ -139,7 +146,9 @@ function orAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Pro
   });
 }
 
-/** One numbered log of a `DurableLog`. Changes take effect in the order of the calls, whether or not they are awaited. */
+/**
+ * One numbered log of a `DurableLog`. Changes take effect in the order of the calls, whether or not they are awaited.
+ */
 export class Sublog extends LogReader {
   readonly #log: LogState;
   readonly #journal: Journal;
@@ -148,10 +157,15 @@ export class Sublog extends LogReader {
   readonly #headroom: SnapshotHeadroom;
   readonly #readers = new WaitingReaders();
   readonly #appender: Appender;
-  /** For each cut that is not durable yet, oldest first: the last index that it and all later cuts have left. */
+  /**
+   * One element for each `truncateSuffix` that is not durable yet, oldest first: the highest index that survives this
+   * truncation and all later ones.
+   */
   readonly #keptByCuts: number[] = [];
+  /** The `firstIndex` that would be recovered after a crash. `firstIndex` itself advances before it is durable. */
   #durableFirstIndex: number;
-  #placed = false;
+  /** True once this log counts towards the directory's limit on the number of logs. */
+  #isCounted = false;
   #isSavingSnapshot = false;
 
   /** @internal */
@@ -174,8 +188,9 @@ export class Sublog extends LogReader {
       sublog,
       nextIndex: log.lastIndex + 1,
       durableThrough: (index) => {
-        // An append that was cut off on its way to the disk must not become visible.
+        // An entry that `truncateSuffix` removed while it was still being written must not become visible.
         const kept = this.#keptByCuts.length === 0 ? index : Math.min(index, this.#keptByCuts[0]!);
+        assert(kept < this.#appender.nextIndex, 'an entry that becomes visible was appended and was not cut off');
         if (kept > log.lastIndex) log.lastIndex = kept;
         this.#readers.wake();
       },
@@ -183,7 +198,8 @@ export class Sublog extends LogReader {
   }
 
   /**
-   * Appends one entry of at most 1 MiB, and resolves with its index once it is durable. Copies it before returning.
+   * Appends one entry of at most 1 MiB, and resolves with its index once it is durable. The bytes are copied before the
+   * call returns.
    * @example const index = await log.append(Buffer.from('order 1'));
    * @throws INDEX_TAKEN, TOO_LARGE, OVERLOADED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, DEADLINE_BEFORE_SEND, ABORTED,
    * BAD_OPTION, CLOSED. The error's `outcome` says whether the entry may still become durable.
@@ -193,16 +209,16 @@ export class Sublog extends LogReader {
       if (Array.isArray(bytes)) throw new ScriptoriumError('BAD_OPTION', 'append takes one entry; use appendBatch');
       checkEntry(bytes);
       this.#checkConditions(options);
-      this.#takePlace();
+      this.#countTowardsLimit();
     } catch (refusal) {
-      return Promise.reject(refusal); // not an async function, which would cost every append a second promise
+      return Promise.reject(refusal); // This method is not `async`, because that would cost a second promise.
     }
     return orAborted(this.#commit.append(this.#appender, bytes, this.#attach(options)), options?.signal);
   }
 
   /**
-   * Appends several entries, all or none, and resolves with the index of the first one. They must fit in 4 MiB,
-   * together with a header of 56 bytes and 4 bytes for each.
+   * Appends several entries atomically, and resolves with the index of the first. The entries must fit in 4 MiB,
+   * including 56 bytes for the batch's header and 4 bytes for each entry.
    * @example const first = await log.appendBatch([Buffer.from('created'), Buffer.from('paid')], { at: 1 });
    * @throws BAD_OPTION for an empty array; INDEX_TAKEN, TOO_LARGE, OVERLOADED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED,
    * DEADLINE_BEFORE_SEND, ABORTED, CLOSED.
@@ -215,7 +231,7 @@ export class Sublog extends LogReader {
     let bytes = 0;
     for (const entry of entries) bytes += ENTRY_HEADER_BYTES + entry.length;
     if (bytes > MAX_BATCH_BYTES - BATCH_HEADER_BYTES) throw tooLarge('a batch', bytes, MAX_BATCH_BYTES);
-    this.#takePlace();
+    this.#countTowardsLimit();
     const count = entries.length; // The caller may reuse the array at once.
     const last = await orAborted(
       this.#commit.appendBatch(this.#appender, entries, bytes, this.#attach(options)),
@@ -225,8 +241,8 @@ export class Sublog extends LogReader {
   }
 
   /**
-   * Appends all entries in one buffer or none, and resolves with the first index. The buffer has each as a u32 length
-   * (little-endian) and its bytes. This is the fastest way for small entries.
+   * Appends several entries from one buffer atomically, and resolves with the index of the first. The buffer holds each
+   * entry as a little-endian u32 length followed by its bytes. This is the fastest way to append small entries.
    * @example const first = await log.appendEncoded(Buffer.from('\x02\0\0\0hi\x03\0\0\0you'));
    * @throws BAD_OPTION if an entry is empty or the lengths do not add up to the buffer's; INDEX_TAKEN, TOO_LARGE,
    * OVERLOADED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, DEADLINE_BEFORE_SEND, ABORTED, CLOSED.
@@ -235,7 +251,7 @@ export class Sublog extends LogReader {
     checkEncodedSize(records, MAX_BATCH_BYTES - BATCH_HEADER_BYTES);
     const count = countEncoded(records);
     this.#checkConditions(options);
-    this.#takePlace();
+    this.#countTowardsLimit();
     const last = await orAborted(
       this.#commit.appendSection(this.#appender, records, count, this.#attach(options)),
       options?.signal,
@@ -244,29 +260,30 @@ export class Sublog extends LogReader {
   }
 
   /**
-   * Replaces the log's value without an append, and resolves when that is durable. A value has at most 1 KiB, and those of
-   * a directory 2 MiB together. An empty one removes it.
+   * Replaces the log's value, and resolves when that is durable. The value is a small piece of metadata stored beside
+   * the entries, such as a Raft term. It may have at most 1 KiB, and all values of a directory at most 2 MiB together.
+   * An empty array removes the value.
    * @example await log.setValue(Buffer.from('term 3'));
    * @throws TOO_LARGE, OVERLOADED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
    */
   async setValue(value: Uint8Array): Promise<void> {
     checkArgument('value', value, BYTES);
-    this.#takePlace();
+    this.#countTowardsLimit();
     await this.#commit.apply([{ sublog: this.#log.sublog, value }], this.#attach({ value })?.onDurable);
   }
 
   /**
    * Yields entries in order and waits for new ones, until `signal` is aborted or the log is closed.
    * @example for await (const { index, bytes } of log.follow({ from: 2, signal })) console.log(index, bytes);
-   * @throws RANGE_GONE if the next entry was dropped, or, with `nextIndex`, if an earlier one was cut off; CORRUPT, IO_ERROR,
-   * JOURNAL_FAILED, BAD_OPTION.
+   * @throws RANGE_GONE if the next entry was dropped, or if `truncateSuffix` removed an earlier entry (the error then
+   * has `nextIndex`); CORRUPT, IO_ERROR, JOURNAL_FAILED, BAD_OPTION.
    */
   follow(options: FollowOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
     checkFollowOptions(options);
     const { from = this.firstIndex, signal } = options;
     const commit = this.#commit;
     return readForwards(this.#log, new CutWatch(this.#log), from, Number.POSITIVE_INFINITY, {
-      isOver: () => signal?.aborted === true || commit.refusal?.code === 'CLOSED',
+      isStopped: () => signal?.aborted === true || commit.refusal?.code === 'CLOSED',
       changed: () => (commit.refusal === null ? this.#readers.wait(signal) : Promise.reject(commit.refusal)),
     });
   }
@@ -291,11 +308,12 @@ export class Sublog extends LogReader {
   }
 
   /**
-   * Cuts off the entry `index` and all later ones, even inside a batch, and resolves when that is durable. The next append
-   * gets `index`, and need not wait. Earlier appends that are still on their way are cut too, and resolve all the same.
+   * Removes the entry `index` and all later entries, even inside a batch, and resolves when that is durable. The next
+   * append gets `index`, and need not wait for this call. Earlier appends from `index` on that are not durable yet are
+   * removed too, but their promises still resolve.
    * @example await log.truncateSuffix(101); // lastIndex is now 100
-   * @throws RANGE_GONE if `index` is below `firstIndex`; BEYOND_TAIL if it is above that of the next append; TOO_LARGE,
-   * NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
+   * @throws RANGE_GONE if `index` is below `firstIndex`; BEYOND_TAIL if it is above the index of the next append;
+   * TOO_LARGE, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
    */
   async truncateSuffix(index: number, options: ValueOptions = {}): Promise<void> {
     checkArgument('index', index, INDEX);
@@ -303,10 +321,11 @@ export class Sublog extends LogReader {
     this.#commit.submit();
     const { sublog, nextIndex } = this.#appender;
     if (index > nextIndex) throw beyondTail(index, nextIndex - 1);
-    this.#takePlace();
+    this.#countTowardsLimit();
     const attached = this.#attach(options);
     const kept = this.#keptByCuts;
     const durable = this.#commit.apply([{ sublog, truncateFrom: index, value: attached?.value }], () => {
+      assert(kept.length > 0, 'a truncation that becomes durable was recorded as pending');
       kept.shift();
       attached?.onDurable();
     });
@@ -319,12 +338,13 @@ export class Sublog extends LogReader {
   }
 
   /**
-   * Streams `pieces`, the state after the entry `index`, to the disk while appends go on. Then it replaces the former
-   * snapshot and drops the entries through `index` in one atomic step, and resolves when that is durable. The pieces are read
-   * back as they were given, but one above 1 MiB in parts.
+   * Saves a snapshot. `pieces` must hold your state after the entry `index`, and is streamed to the disk while appends
+   * continue. One atomic step then replaces the previous snapshot and drops the entries through `index`. Resolves when
+   * that step is durable. The pieces are read back as they were given, except that a piece above 1 MiB is split.
    * @example await log.saveSnapshot(log.lastIndex, [Buffer.from('3 orders')]);
-   * @throws What `pieces` throws; BEYOND_TAIL if `index` is above `lastIndex`; RANGE_GONE if that entry is cut off or the next
-   * one dropped; OVERLOADED while this log saves another; NO_SPACE, TOO_LARGE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
+   * @throws Any error of `pieces`; BEYOND_TAIL if `index` is above `lastIndex`; RANGE_GONE if `truncateSuffix` removes
+   * the entry `index`, or the entry after it was dropped; OVERLOADED while this log saves another snapshot; NO_SPACE,
+   * TOO_LARGE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
    */
   async saveSnapshot(
     index: number,
@@ -339,7 +359,7 @@ export class Sublog extends LogReader {
     const hidden = snapshotSublog(this.#log.sublog);
     const check = this.#snapshotCheck(index, options);
     check();
-    this.#takePlace();
+    this.#countTowardsLimit();
     this.#logLimit.take(hidden);
     this.#isSavingSnapshot = true;
     try {
@@ -365,7 +385,10 @@ export class Sublog extends LogReader {
     }
   }
 
-  /** Returns a function that throws unless a snapshot that begins now may still stand for the entries through `index`. */
+  /**
+   * Returns a function that throws if a snapshot at `index` does not fit the log. The caller repeats this check while
+   * it writes the snapshot, because the log may be truncated meanwhile.
+   */
   #snapshotCheck(index: number, { skipAhead = false }: SnapshotOptions): () => void {
     const log = this.#log;
     const { lastIndex } = log;
@@ -380,8 +403,10 @@ export class Sublog extends LogReader {
     };
   }
 
+  /** Drops the entries through `index`. With `snapshot`, makes that the valid snapshot in the same atomic step. */
   #dropThrough(index: number, snapshot?: StoredSnapshot): Promise<void> {
     const log = this.#log;
+    assert(index >= log.firstIndex - 1, 'the start of a log never moves backwards');
     const changes = [dropThrough(log.sublog, index)];
     if (snapshot !== undefined) changes.push(switchTo(snapshotSublog(log.sublog), snapshot));
     const durable = this.#commit.apply(changes, () => {
@@ -394,9 +419,11 @@ export class Sublog extends LogReader {
       this.#appender.nextIndex = index + 1;
       this.#readers.wake();
     }
+    assert(log.lastIndex < this.#appender.nextIndex, 'the next append follows the last visible entry');
     return durable;
   }
 
+  /** Copies the option `value`, if it is given, and pairs it with a callback that makes it visible to readers. */
   #attach(options: ValueOptions | undefined): AttachedValue | undefined {
     if (options?.value === undefined) return undefined;
     const value = new Uint8Array(options.value);
@@ -406,9 +433,11 @@ export class Sublog extends LogReader {
     return { value, onDurable };
   }
 
+  /** Validates the options of an append, and throws if `at` does not match or the signal is aborted. */
   #checkConditions(options: AppendOptions | undefined): void {
     if (options === undefined) return;
     checkAppendOptions(options);
+    // An append with a value needs a batch of its own, so submit the appends that are already collected.
     if (options.value !== undefined) this.#commit.submit();
     const { nextIndex } = this.#appender;
     const { at = nextIndex, signal } = options;
@@ -418,10 +447,11 @@ export class Sublog extends LogReader {
       throw new ScriptoriumError('DEADLINE_BEFORE_SEND', 'the call was aborted before anything was appended');
   }
 
-  #takePlace(): void {
-    if (this.#placed) return;
+  /** Counts this log towards the directory's limit at its first write. Throws TOO_MANY_LOGS. */
+  #countTowardsLimit(): void {
+    if (this.#isCounted) return;
     this.#logLimit.take(this.#log.sublog);
-    this.#placed = true;
+    this.#isCounted = true;
   }
 
   /**
@@ -433,7 +463,10 @@ export class Sublog extends LogReader {
   }
 }
 
-/** Frees the space of an unfinished snapshot. If the journal cannot do that now, the next snapshot or opening does. */
+/**
+ * Drops the pieces of an unfinished snapshot from the hidden log that stores them. If the journal refuses, the pieces
+ * stay until the next snapshot is saved or the directory is reopened.
+ */
 export async function discardUnfinished(journal: Journal, commit: TickCommit, hidden: number): Promise<void> {
   try {
     const change = dropUnfinished(hidden, journal.sublog(hidden));

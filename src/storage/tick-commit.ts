@@ -1,9 +1,17 @@
 /**
- * Group commit: collects the appends to all logs of a directory and passes them to the journal together, so that they share disk
- * writes. This happens at the end of each event loop tick, or earlier when 32 KiB are collected.
+ * Group commit for a `DurableLog`. A native call and a disk write for each append would be slow, so `TickCommit`
+ * collects the appends to all logs of a directory. An append goes through three states:
+ *
+ * 1. Staged: it is copied into a buffer, where consecutive appends to one log form one batch.
+ * 2. Submitted: the buffer is passed to the journal, at the end of the event loop tick or when it holds 32 KiB.
+ * 3. Durable: the journal reports the write sequence number of the submission, and the append's promise resolves.
+ *
+ * Promises resolve in the order of the calls. Other changes, such as truncations, first submit the staged appends, so
+ * they keep their place in that order.
  */
 
 import { ScriptoriumError } from '../base/errors.ts';
+import { assert } from '../core/assert.ts';
 import { MAX_BATCH_BYTES } from '../core/limits.ts';
 import { BatchStage } from '../wire/batch/batch-stage.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
@@ -12,16 +20,20 @@ import { TERM } from './journal-types.ts';
 
 type Resolve = (index: number | Promise<never>) => void;
 
+/** The log that an append belongs to. `durableThrough` is called just before the append's promise resolves. */
 export interface AppendOwner {
   durableThrough(index: number): void;
 }
 
 const INITIAL_SLOTS = 64;
 
-let handedOut: Resolve;
-/** All promises share this function, because creating one function per promise would cost as much as the promise. */
-const handOut = (resolve: Resolve): void => {
-  handedOut = resolve;
+let capturedResolve: Resolve;
+/**
+ * A promise executor that leaves `resolve` in `capturedResolve`. All appends share it, because creating a closure for
+ * each promise would cost as much as the promise itself.
+ */
+const captureResolve = (resolve: Resolve): void => {
+  capturedResolve = resolve;
 };
 
 /** Returns a rejected promise. An empty handler prevents an `unhandledRejection` event if no caller awaits it. */
@@ -45,18 +57,21 @@ export class PendingAppends {
     return this.#tail;
   }
 
+  /** Queues an append, and returns its promise, which will resolve with `index`. */
   add(owner: AppendOwner, index: number): Promise<number> {
     if (this.#tail - this.#head === this.#indexes.length) this.#grow();
-    const promise = new Promise<number>(handOut);
+    const promise = new Promise<number>(captureResolve);
     const slot = this.#tail & (this.#indexes.length - 1);
-    this.#resolvers[slot] = handedOut;
+    this.#resolvers[slot] = capturedResolve;
     this.#owners[slot] = owner;
     this.#indexes[slot] = index;
     this.#tail += 1;
     return promise;
   }
 
+  /** Resolves and removes the appends before the queue position `place`, which have become durable. */
   resolveBefore(place: number): void {
+    assert(place <= this.#tail, 'only appends that are queued become durable');
     const mask = this.#indexes.length - 1;
     for (; this.#head < place; this.#head += 1) {
       const slot = this.#head & mask;
@@ -68,8 +83,12 @@ export class PendingAppends {
     }
   }
 
-  /** Rejects the promises of appends before queue position `place`. The entries may still become durable. */
+  /**
+   * Rejects the promises of the appends before the queue position `place`. The appends stay in the queue, because their
+   * entries may still become durable.
+   */
   abandonBefore(place: number, error: Error): void {
+    assert(place <= this.#tail, 'only appends that are queued are abandoned');
     if (place <= this.#head) return;
     const mask = this.#indexes.length - 1;
     const rejection = rejected(error);
@@ -79,6 +98,7 @@ export class PendingAppends {
     }
   }
 
+  /** Rejects and removes the appends from the queue position `place` on. */
   rejectFrom(place: number, error: Error): void {
     const mask = this.#indexes.length - 1;
     const first = Math.max(place, this.#head);
@@ -110,31 +130,38 @@ export class PendingAppends {
   }
 }
 
+/** One log as `TickCommit` sees it. `TickCommit` advances `nextIndex` as soon as it has staged an append. */
 export interface Appender extends AppendOwner {
   readonly sublog: number;
   nextIndex: number;
 }
 
 /** Records that were passed to the journal in one call. `writeSequence` is the journal's number for the last record. */
-interface Handed {
+interface Submission {
   readonly writeSequence: number;
   /** All appends before this queue position are durable once the journal record numbered `writeSequence` is durable. */
   readonly place: number;
   readonly bytes: number;
-  /** Callback for records other than appends. It receives null when the record is durable, or an error on failure. */
+  /** Settles the promise of a change that is not an append: with null when it is durable, or with an error. */
   settle: ((error: ScriptoriumError | null) => void) | null;
-  /** Called when the records are durable, before any later append resolves, and even if their caller got an error. */
+  /**
+   * Called when the records are durable, before any later append resolves. It is called even if `rejectBlocked` has
+   * already rejected the caller's promise.
+   */
   readonly onDurable: (() => void) | undefined;
-  next: Handed | null;
+  next: Submission | null;
 }
 
-/** A collected batch that is not in the journal yet. If the journal refuses it, later entries get its indexes. */
+/** A staged batch. If the journal refuses it, the log's `nextIndex` is reset to `firstIndex`. */
 interface Staged {
   readonly appender: Appender;
   readonly firstIndex: number;
 }
 
-/** A value that is stored atomically with an append. Call `submit` first: such an append needs a batch of its own. */
+/**
+ * A log's new value (see `Sublog.setValue`), to be stored atomically with an append. Such an append needs a batch of
+ * its own, so call `submit` before it.
+ */
 export interface AttachedValue {
   readonly value: Uint8Array;
   readonly onDurable: () => void;
@@ -149,14 +176,21 @@ export class TickCommit {
   readonly #stage = new BatchStage();
   readonly #pending = new PendingAppends();
   #staged: Staged[] = [];
+  /** Size of the staged entries, without the headers of their batches. */
   #stagedBytes = 0;
+  /** The queue position in `#pending` of the first staged append. */
   #stagedPlace = 0;
+  /** The log whose batch is open in `#stage`, or null if nothing is staged. */
   #current: Appender | null = null;
-  #turnEnds = false;
+  /** True while a submission is scheduled for the end of this tick. */
+  #isSubmitScheduled = false;
+  /** The error for all further changes, once the journal has failed or was closed. */
   #refusal: ScriptoriumError | null = null;
+  /** Size of all entries that are staged or submitted, and not durable yet. */
   #pendingBytes = 0;
-  #oldest: Handed | null = null;
-  #newest: Handed | null = null;
+  /** The two ends of a linked list of the submissions that are not durable yet. */
+  #oldest: Submission | null = null;
+  #newest: Submission | null = null;
 
   /** `journal` is a function that returns the journal, because the journal is opened after this object is created. */
   constructor(journal: () => Journal, maxPendingBytes: number) {
@@ -172,9 +206,10 @@ export class TickCommit {
     return this.#refusal;
   }
 
+  /** Stages one entry. Resolves with its index once it is durable. */
   append(appender: Appender, entry: Uint8Array, attached?: AttachedValue): Promise<number> {
     const bytes = ENTRY_HEADER_BYTES + entry.length;
-    if (!this.#admits(bytes)) return Promise.reject(this.#whyNot());
+    if (!this.#admits(bytes)) return Promise.reject(this.#admissionError());
     this.#prepare(appender, bytes);
     this.#stage.add(entry);
     return this.#added(appender, 1, bytes, attached);
@@ -187,7 +222,7 @@ export class TickCommit {
     bytes: number,
     attached?: AttachedValue,
   ): Promise<number> {
-    if (!this.#admits(bytes)) return Promise.reject(this.#whyNot());
+    if (!this.#admits(bytes)) return Promise.reject(this.#admissionError());
     this.#prepare(appender, bytes);
     for (const entry of entries) this.#stage.add(entry);
     return this.#added(appender, entries.length, bytes, attached);
@@ -195,13 +230,16 @@ export class TickCommit {
 
   /** Appends `count` encoded entries to one batch. Resolves with the index of the last. */
   appendSection(appender: Appender, section: Uint8Array, count: number, attached?: AttachedValue): Promise<number> {
-    if (!this.#admits(section.length)) return Promise.reject(this.#whyNot());
+    if (!this.#admits(section.length)) return Promise.reject(this.#admissionError());
     this.#prepare(appender, section.length);
     this.#stage.addSection(section, count);
     return this.#added(appender, count, section.length, attached);
   }
 
-  /** Passes `changes` to the journal, behind all earlier appends. Throws at once if they are refused. */
+  /**
+   * Passes `changes` to the journal after all earlier appends, and resolves when they are durable. Throws synchronously
+   * if they are refused.
+   */
   apply(changes: readonly Change[], onDurable?: () => void): Promise<void> {
     if (this.#refusal !== null) throw this.#refusal;
     this.submit();
@@ -212,6 +250,7 @@ export class TickCommit {
     }
   }
 
+  /** Resolves when the journal's record `writeSequence` is durable. */
   whenDurable(writeSequence: number, onDurable?: () => void): Promise<void> {
     return new Promise((resolve, reject) => {
       const settle = (error: ScriptoriumError | null): void => (error === null ? resolve() : reject(error));
@@ -219,8 +258,10 @@ export class TickCommit {
     });
   }
 
+  /** Passes the staged batches to the journal. If the journal refuses them, their appends are rejected. */
   submit(attached?: AttachedValue): void {
     if (this.#staged.length === 0) return;
+    assert(this.#current !== null, 'staged batches end with an open batch');
     const place = this.#pending.place;
     this.#stage.close();
     try {
@@ -229,7 +270,7 @@ export class TickCommit {
         attached === undefined
           ? this.#journal().finishAndAppend(bytes, byteLength)
           : this.#journal().apply({
-              sublog: this.#current!.sublog,
+              sublog: this.#current.sublog,
               batch: bytes.subarray(0, byteLength),
               value: attached.value,
             });
@@ -242,7 +283,7 @@ export class TickCommit {
         next: null,
       });
     } catch (error) {
-      this.#takeBack(error);
+      this.#rejectStaged(error);
     }
     this.#stage.clear();
     this.#staged = [];
@@ -251,25 +292,30 @@ export class TickCommit {
     this.#current = null;
   }
 
+  /** Called by the journal when all records through `writeSequence` are durable. Resolves their promises in order. */
   durable(writeSequence: number): void {
-    let handed = this.#oldest;
-    for (; handed !== null && handed.writeSequence <= writeSequence; handed = handed.next) {
-      this.#pendingBytes -= handed.bytes;
-      this.#pending.resolveBefore(handed.place);
-      handed.onDurable?.();
-      handed.settle?.(null);
+    let submission = this.#oldest;
+    for (; submission !== null && submission.writeSequence <= writeSequence; submission = submission.next) {
+      this.#pendingBytes -= submission.bytes;
+      this.#pending.resolveBefore(submission.place);
+      submission.onDurable?.();
+      submission.settle?.(null);
     }
-    this.#oldest = handed;
-    if (handed === null) this.#newest = null;
+    this.#oldest = submission;
+    assert(this.#pendingBytes >= this.#stagedBytes, 'the pending bytes include the staged bytes');
+    if (submission === null) this.#newest = null;
   }
 
-  /** Called when appended records wait for disk space. Their callers should not wait so long: they get an error now. */
+  /**
+   * Called when submitted records wait for disk space. That could take arbitrarily long, so their promises reject now.
+   * The outcome is `unknown`, because the records still become durable if space is freed.
+   */
   rejectBlocked(shortage: ScriptoriumError): void {
     const unknown = new ScriptoriumError(shortage.code, shortage.message, { cause: shortage, outcome: 'unknown' });
-    for (let handed = this.#oldest; handed !== null; handed = handed.next) {
-      this.#pending.abandonBefore(handed.place, unknown);
-      handed.settle?.(unknown);
-      handed.settle = null;
+    for (let submission = this.#oldest; submission !== null; submission = submission.next) {
+      this.#pending.abandonBefore(submission.place, unknown);
+      submission.settle?.(unknown);
+      submission.settle = null;
     }
   }
 
@@ -278,11 +324,12 @@ export class TickCommit {
     this.stop(new ScriptoriumError(error.code, error.message, { cause: error, outcome: 'not-executed' }));
     const unknown = new ScriptoriumError(error.code, error.message, { cause: error, outcome: 'unknown' });
     this.#pending.rejectFrom(0, unknown);
-    for (let handed = this.#oldest; handed !== null; handed = handed.next) handed.settle?.(unknown);
+    for (let submission = this.#oldest; submission !== null; submission = submission.next) submission.settle?.(unknown);
     this.#oldest = null;
     this.#newest = null;
   }
 
+  /** Submits the staged appends, and refuses all later changes with `refusal`. */
   stop(refusal: ScriptoriumError): void {
     this.submit();
     this.#refusal ??= refusal;
@@ -292,21 +339,24 @@ export class TickCommit {
     return this.#refusal === null && this.#pendingBytes + bytes <= this.#maxPendingBytes;
   }
 
-  #whyNot(): ScriptoriumError {
+  #admissionError(): ScriptoriumError {
     return this.#refusal ?? new ScriptoriumError('OVERLOADED', 'more than maxPendingBytes wait for the disk');
   }
 
+  /** Ensures that the open batch belongs to `appender` and has room for `bytes`, and that it will be submitted. */
   #prepare(appender: Appender, bytes: number): void {
+    assert(this.#refusal === null, 'nothing is staged after the journal has failed or was closed');
     if (this.#stage.batchBytes + bytes > MAX_BATCH_BYTES) this.submit();
     if (this.#current === appender) return;
     this.#stage.begin(appender.sublog, TERM, appender.nextIndex);
     this.#staged.push({ appender, firstIndex: appender.nextIndex });
     this.#current = appender;
-    if (this.#turnEnds) return;
-    this.#turnEnds = true;
-    process.nextTick(this.#endOfTurn);
+    if (this.#isSubmitScheduled) return;
+    this.#isSubmitScheduled = true;
+    process.nextTick(this.#onEndOfTick);
   }
 
+  /** Accounts for `count` entries that were just staged, and returns the promise of their append. */
   #added(appender: Appender, count: number, bytes: number, attached: AttachedValue | undefined): Promise<number> {
     appender.nextIndex += count;
     this.#pendingBytes += bytes;
@@ -318,20 +368,22 @@ export class TickCommit {
     return promise;
   }
 
-  readonly #endOfTurn = (): void => {
-    this.#turnEnds = false;
+  readonly #onEndOfTick = (): void => {
+    this.#isSubmitScheduled = false;
     this.submit();
   };
 
-  #track(handed: Handed): void {
-    if (this.#newest === null) this.#oldest = handed;
-    else this.#newest.next = handed;
-    this.#newest = handed;
+  #track(submission: Submission): void {
+    assert(submission.place <= this.#pending.place, 'a submission covers only appends that are queued');
+    if (this.#newest === null) this.#oldest = submission;
+    else this.#newest.next = submission;
+    this.#newest = submission;
   }
 
   /** Rejects the collected appends, because the journal refused them. Later appends reuse their indexes. */
-  #takeBack(error: unknown): void {
+  #rejectStaged(error: unknown): void {
     for (const { appender, firstIndex } of this.#staged.reverse()) appender.nextIndex = firstIndex;
+    assert(this.#pendingBytes >= this.#stagedBytes, 'refused appends were counted as pending');
     this.#pendingBytes -= this.#stagedBytes;
     this.#pending.rejectFrom(this.#stagedPlace, notExecuted(error));
   }

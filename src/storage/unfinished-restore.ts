@@ -1,4 +1,7 @@
-/** Marks the directory of a scribe while a log is copied into it. A copy that was killed halfway must never pass for the whole. */
+/**
+ * A marker file that exists in a scribe's directory while a restore copies a log into it. If the restore is killed, the
+ * marker stays, so that no scribe starts from the incomplete log.
+ */
 import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -8,6 +11,7 @@ import { cannotMake } from './file-errors.ts';
 
 const MARK = 'restore-unfinished';
 
+/** Durably creates the marker, or removes it if `isUnfinished` is false. */
 export async function markUnfinished(directory: string, isUnfinished: boolean): Promise<void> {
   const path = join(directory, MARK);
   try {

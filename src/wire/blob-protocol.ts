@@ -1,4 +1,8 @@
-/** The requests with which blobs are stored on a scribe and read from it, and their replies. */
+/**
+ * The requests that store blobs on a scribe and read them back, and their replies. They are part of the client protocol
+ * (client-protocol.ts). A blob is a data blob or an *object*, which is a snapshot or a bundle of code (objects.ts).
+ * Blobs are sent in *pieces*: runs of blocks with their checksums (blob.ts).
+ */
 
 import { BLOB_ID, MAX_PIECE_BLOCKS } from './blob.ts';
 import { badFrame } from './byte-reader.ts';
@@ -39,9 +43,9 @@ export interface ListedObject {
   readonly id: ObjectId;
   /** False if the scribe knows of damage in it. */
   readonly isWhole: boolean;
-  /** See `codeHashOf`. */
+  /** For a bundle, the hash by which workers look up its code. Null for a snapshot. */
   readonly codeHash: string | null;
-  /** Null for a bundle. */
+  /** For a snapshot, its manifest and the record of its verification. Null for a bundle. */
   readonly verified: { readonly snapshot: Snapshot; readonly verification: Verification } | null;
 }
 
@@ -72,16 +76,19 @@ const LISTED_OBJECT = struct({
   }),
 );
 
+/** Free bytes needed in front of a piece to send it without copying: a frame header and a request number. */
 export const PIECE_HEADROOM_BYTES = FRAME_HEADER_BYTES + 8;
 
+/** A codec that reads and writes nothing. It only adds a field to the message's type. */
 const notInHead = <Value>() =>
   custom(
     () => undefined as Value,
     () => {},
   );
 /**
- * An encoded piece follows the head of its frame, since it has checksums of its own. `hasHeadroom` is not sent: it says that the
- * memory in front of the piece is free for that head.
+ * The fields of a message that carries a piece. The piece is sent after the frame's head, outside the frame's checksum,
+ * because it has its own checksums. `hasHeadroom` is never sent. It tells the encoder that it may write the head into
+ * the memory in front of the piece, which avoids a copy.
  */
 export const PIECE = { piece: notInHead<Uint8Array>(), hasHeadroom: notInHead<true | undefined>() };
 
@@ -93,36 +100,53 @@ const NEW_BLOB = union(choice(['dataBlob', 'snapshot', 'bundle']), {
   snapshot: struct({}),
   bundle: struct({}),
 });
-/** `isWhole`: the scribe knows of no damage and no gap in its copy. `lastIndex`: the last log entry that has added to it, or 0. */
+/**
+ * A data blob that a scribe has. `isWhole` is true if the scribe knows of no damage and no gap in its copy. `lastIndex`
+ * is the last log entry that added to the data blob, or 0.
+ */
 const LISTED_DATA_BLOB = struct({ id: u64, size: u32, isWhole: flag, lastIndex: u64 });
-/** What a worker tells the scribes of the archive at `url`: it is whole through log entry `index`, with the data blobs that these entries need. */
+/**
+ * A worker's report to the scribes that the archive at `url` has the log through the entry `index`, and all data blobs
+ * that these entries need.
+ */
 const ARCHIVE_REPORT = struct({ url: ARCHIVE_URL, index: u64 });
 const PIECE_BLOCKS = u32.refuse('a piece beyond its limits', (blocks) => blocks === 0 || blocks > MAX_PIECE_BLOCKS);
 
 export const BLOB_CALLS = {
-  /** The calls of one upload come in order on one link. The last is answered when the blob is durable. */
+  /**
+   * Starts an upload, which continues with `writeBlob` and ends with `completeBlob`, in order and on one link. The
+   * scribe answers `completeBlob` when the blob is durable.
+   */
   beginBlob: struct({ upload: u64, blob: NEW_BLOB }),
   writeBlob: struct({ upload: u64, block: u32, ...PIECE }),
   completeBlob: struct({ upload: u64, descriptor: nullable(DESCRIPTOR) }),
   readBlob: struct({ id: BLOB_ID, block: u32, blocks: PIECE_BLOCKS }),
+  /** Asks for the key with which a worker signs read tokens for this scribe (read-token.ts). */
   askReadTokenKey: struct({}),
+  /** Reads ranges of data blobs with a read token. */
   readRanges: struct({ ranges: RANGES, mac: MAC }),
   markObjectVerified: struct({ id: HASH, verification: VERIFICATION }),
   discardObject: struct({ id: HASH }),
   listObjects: struct({}),
   describeObject: struct({ id: HASH }),
-  /** Answered when the data blob is durable that the committed entry `plan` describes. */
+  /** Waits until the scribe has durably assembled the data blob that the committed log entry `plan` describes. */
   awaitDataBlob: struct({ dataBlob: u64, plan: ENTRY_ID }),
-  /** Answered when the out-of-line values up to this committed entry no longer need the log. */
+  /** Waits until the scribe can serve the out-of-line values through this committed entry without the log. */
   keepOutOfLineValues: struct({ through: ENTRY_ID }),
-  /** A leader has an out-of-line value of so many bytes, and asks how much room there is. */
+  /** Asks how much space the scribe has. A leader asks this before it logs an out-of-line value of `bytes` bytes. */
   askSpace: struct({ bytes: u32 }),
+  /** Says which data blobs are still needed, so that the scribe can delete the others. */
   retainDataBlobs: struct({ catalog: DATA_BLOB_CATALOG }),
   archived: struct({ report: ARCHIVE_REPORT }),
   listDataBlobs: struct({}),
-  /** The scribe deletes no data blob for a minute, unless this link ends or its disk is full. */
+  /**
+   * Asks the scribe to delete no data blob for a minute. The hold ends early if this link closes or the disk is full.
+   */
   holdDataBlobs: struct({}),
-  /** The archive's copies of these cold data blobs were verified just now. The scribe deletes its own for as long as it needs the space. */
+  /**
+   * Reports that the archive's copies of these cold data blobs were just verified. The scribe deletes its own copies of
+   * them while it is short of space.
+   */
   releaseDataBlobs: struct({ ids: DATA_BLOB_IDS }),
 };
 
@@ -133,7 +157,7 @@ export const BLOB_ANSWERS = {
   objectList: struct({ objects: list(u16, LISTED_OBJECT) }),
   objectDescription: struct({ descriptor: DESCRIPTOR }),
   space: struct({ bytes: u64 }),
-  /** `catalog` is the newest by which the scribe has deleted. */
+  /** `catalog` is the newest catalog from `retainDataBlobs` that the scribe has acted on. */
   dataBlobList: struct({ catalog: DATA_BLOB_CATALOG, dataBlobs: list(u32, LISTED_DATA_BLOB, MAX_DATA_BLOBS) }),
 };
 

@@ -1,7 +1,11 @@
 /**
- * A blob is a string of blocks that scribes store beside the log: a data blob (data-blob.ts) or an object (objects.ts). A block never
- * changes, and the last one is filled up with zeros. Blobs travel in pieces: some blocks, and then the u32 CRC32C of each. The
- * writer's checksums are stored, and checked by the reader, so they cover the whole way.
+ * How blobs are divided and checksummed for transfer. A blob is a sequence of 4 KiB blocks that scribes store beside
+ * the log. It is either a data blob (data-blob.ts), or a snapshot or bundle (objects.ts). A block never changes, and
+ * the last block is padded with zeros.
+ *
+ * Blobs are sent in *pieces*. An encoded piece is a run of blocks followed by the u32 CRC32C of each block. The
+ * original writer computes these checksums, scribes store them, and the final reader verifies them, so they protect the
+ * data from end to end.
  */
 import { sumBlocks } from '../base/addon/addon.ts';
 import { ScriptoriumError } from '../base/errors.ts';
@@ -13,12 +17,15 @@ import { HASH } from './fields.ts';
 /** Scribes store, check and send data blobs in blocks of this size: 4 KiB. */
 export const BLOB_BLOCK_BYTES = 4096;
 export const SUM_BYTES = 4;
-/** 3 MiB. */
+/** The most blocks in one piece, which makes 3 MiB. */
 export const MAX_PIECE_BLOCKS = 768;
-/** What is written or copied at a time. The log's own messages and writes wait behind each piece. */
+/**
+ * The usual size of a piece when a blob is written or copied. It is small because the log's own messages and disk
+ * writes have to wait behind each piece.
+ */
 export const STEP_BYTES = 128 * BLOB_BLOCK_BYTES;
 
-/** The number of a data blob, or the hash of an object. */
+/** The number of a data blob, or the hash of a snapshot or a bundle. */
 export type BlobId = number | string;
 export const BLOB_ID = custom<BlobId>(
   (reader) => (reader.flag() ? HASH : u64).read(reader),
@@ -37,6 +44,7 @@ export interface BlockRange {
   readonly blocks: number;
 }
 
+/** Whole blocks in `data`, and the u32 checksum of each block in `sums`. */
 export interface Piece {
   readonly data: Uint8Array;
   readonly sums: Uint8Array;
@@ -49,7 +57,10 @@ export const blocksOfAll = (ranges: readonly BlockRange[]): number => ranges.red
 export const sizeOf = (parts: readonly Uint8Array[]): number => parts.reduce((sum, { length }) => sum + length, 0);
 export const encodePiece = ({ data, sums }: Piece): Uint8Array => Buffer.concat([data, sums]);
 
-/** Views of an encoded piece, unchecked. Throws CORRUPT unless it has the length for `blocks`. */
+/**
+ * Splits an encoded piece into views of its blocks and checksums, without verifying them. Throws CORRUPT if its length
+ * does not match the number of `blocks`.
+ */
 export function pieceIn(bytes: Uint8Array, blocks = Math.ceil(bytes.length / pieceBytesOf(1))): Piece {
   if (bytes.length !== pieceBytesOf(blocks)) throw new ScriptoriumError('CORRUPT', 'a piece has the wrong length');
   return { data: bytes.subarray(0, blocks * BLOB_BLOCK_BYTES), sums: bytes.subarray(blocks * BLOB_BLOCK_BYTES) };
@@ -60,7 +71,7 @@ export const partOf = ({ data, sums }: Piece, block: number, blocks: number): Pi
   sums: sums.subarray(block * SUM_BYTES, (block + blocks) * SUM_BYTES),
 });
 
-/** `data` consists of whole blocks, and is not copied. */
+/** Computes the checksums of `data`, which must consist of whole blocks. The result refers to `data` without a copy. */
 export function summed(data: Uint8Array): Piece {
   const sums = Buffer.allocUnsafe(SUM_BYTES * blocksIn(data.length));
   sumBlocks(data, sums);
@@ -73,7 +84,7 @@ export function checked(piece: Piece, what: string): Piece {
   throw new ScriptoriumError('CORRUPT', `a block of ${what} does not match its checksum`);
 }
 
-/** Copies `parts`, one after the other, into encoded pieces of `stepBytes`. */
+/** Treats `parts` as one sequence of bytes, and yields it as encoded pieces with at most `stepBytes` of data each. */
 export function* encodePieces(
   parts: readonly Uint8Array[],
   stepBytes = STEP_BYTES,
@@ -95,8 +106,10 @@ export function* piecesOf(bytes: Uint8Array): Generator<Piece, void> {
 }
 
 /**
- * On a disk, checksums are tied to their place, so that a block which stands in another's does not pass. A second call unties
- * them. `sums` begin with that of `block`. The log names no cluster, since a restore copies it to another.
+ * Salts checksums for storage, or removes the salt again: the operation is an XOR, so it is its own inverse. The salt
+ * depends on the blob and the block's number, so a block that is stored in the wrong place fails its check. `block` is
+ * the number of the block that the first checksum belongs to. Omit `clusterId` for checksums that go into the log,
+ * because a restore copies the log to another cluster.
  */
 export function toggleSalt(sums: Uint8Array, id: BlobId, block: number, clusterId?: string): void {
   const name = new ByteWriter(64);

@@ -5,22 +5,30 @@ import { keepShape } from '../base/keep-shape.ts';
 
 const TWO_32 = 2 ** 32;
 const MAX_HIGH_WORD = 2 ** 21;
-/** V8 keeps texts up to this length flat, and joining their characters is cheaper than a view and a call of `toString`. */
+/**
+ * Text up to this length is built character by character, which is faster than `Buffer.toString`. V8 would represent a
+ * longer concatenation as a tree of strings, which is slow to use.
+ */
 const MAX_JOINED = 12;
 
 /** The error BAD_FRAME, for bytes that do not follow their format. */
 export const badFrame = (why: string): ScriptoriumError => new ScriptoriumError('BAD_FRAME', `bad frame: ${why}`);
 
-/** Reads a little-endian u32 that lies within `bytes`. For loops over many entries, where a ByteReader costs too much. */
+/**
+ * Reads a little-endian u32 that lies within `bytes`. For loops over many entries, where a ByteReader costs too much.
+ */
 export const u32At = (bytes: Uint8Array, offset: number): number =>
   (bytes[offset]! | (bytes[offset + 1]! << 8) | (bytes[offset + 2]! << 16) | (bytes[offset + 3]! << 24)) >>> 0;
 
-/** The last id that was read. Message after message names the same leader, and comparing is cheaper than converting. */
+/**
+ * Caches the last id that `hex128` read. Most messages name the same leader, and comparing bytes is faster than
+ * converting them to hex.
+ */
 const lastId = { bytes: Buffer.alloc(16), hex: '0'.repeat(32) };
 
 /**
- * Texts that were read lately, by a hash of their bytes. The same names come again and again, and a `Map` finds a string that it
- * has seen before without hashing or comparing it.
+ * A cache of recently read names, indexed by a hash of their bytes. The same names recur constantly. Returning the same
+ * string object makes later `Map` lookups fast, because V8 need not hash or compare the string again.
  */
 const RECENT_TEXTS = 4096;
 const recentTexts = new Array<string>(RECENT_TEXTS).fill('');
@@ -72,7 +80,7 @@ export class ByteReader {
     const offset = this.#advance(8);
     const low = u32At(this.#bytes, offset);
     const high = u32At(this.#bytes, offset + 4);
-    if (high === 0) return low; // V8 would keep the sum below as a double on the heap, however small it is
+    if (high === 0) return low; // V8 would allocate the result of the sum below as a double, even if it is small.
     if (high >= MAX_HIGH_WORD) throw badFrame('an integer of 2^53 or more');
     return high * TWO_32 + low;
   }
@@ -118,7 +126,7 @@ export class ByteReader {
     return this.#buffer(length);
   }
 
-  /** Returns the offset of the bytes that it has passed. */
+  /** Skips `length` bytes, and returns the offset of the first of them. */
   skip(length: number): number {
     return this.#advance(length);
   }
@@ -145,6 +153,7 @@ export class ByteReader {
   }
 }
 
+/** Decodes Latin-1 text, through the cache `recentTexts`. */
 function textAt(bytes: Uint8Array, start: number, length: number): string {
   let hash = 0;
   for (let at = 0; at < length; at++) hash = (Math.imul(hash, 31) + bytes[start + at]!) | 0;

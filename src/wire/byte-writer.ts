@@ -22,7 +22,9 @@ export function putU64(bytes: Uint8Array, offset: number, value: number): void {
   putU32(bytes, offset + 4, value < TWO_32 ? 0 : Math.floor(value / TWO_32));
 }
 
-/** The last id that was written. Message after message names the same leader, so it is converted once. */
+/**
+ * Caches the last id that `hex128` wrote. Most messages name the same leader, so this saves converting it each time.
+ */
 const lastId = { bytes: Buffer.alloc(16), hex: '0'.repeat(32) };
 
 /**
@@ -33,7 +35,7 @@ export class ByteWriter {
   #bytes: Buffer;
   #length = 0;
 
-  /** `memory`: the buffer to begin with, or its size. */
+  /** `memory` is the initial buffer, or the size of the initial buffer to allocate. */
   constructor(memory: number | Buffer) {
     this.#bytes = typeof memory === 'number' ? Buffer.allocUnsafe(memory) : memory;
   }
@@ -88,7 +90,7 @@ export class ByteWriter {
     this.raw(encoded.subarray(0, end));
   }
 
-  /** Up to 255 characters, after one byte for their number. */
+  /** Writes an 8-bit length, then up to 255 ASCII characters. */
   ascii(value: string): void {
     this.u8(value.length);
     const offset = this.#advance(value.length);
@@ -96,7 +98,7 @@ export class ByteWriter {
     for (let at = 0; at < value.length; at++) this.#bytes[offset + at] = value.charCodeAt(at);
   }
 
-  /** The bytes alone, without their length. */
+  /** Writes the bytes without a length before them. */
   raw(bytes: Uint8Array): void {
     const offset = this.#advance(bytes.length);
     this.#bytes.set(bytes, offset);
@@ -117,7 +119,9 @@ export class ByteWriter {
     return this.#bytes.subarray(0, this.#length);
   }
 
-  /** Reserves `count` bytes and returns their offset. This may replace `#bytes`, so use `#bytes` only after the call. */
+  /**
+   * Reserves `count` bytes and returns their offset. This may replace `#bytes`, so use `#bytes` only after the call.
+   */
   #advance(count: number): number {
     const offset = this.#length;
     const needed = offset + count;

@@ -1,16 +1,21 @@
-/** Adds up the blocks of an object, and checks that those of a snapshot are the ones that its manifest describes. */
+/**
+ * Computes and verifies the digest of an object, which is a snapshot or a bundle (objects.ts). The content is hashed in
+ * blocks of 256 KiB (SNAPSHOT_BLOCK_BYTES), and the digest is the SHA-256 of the SHA-256s of these blocks. They are not
+ * the 4 KiB blocks in which scribes store a blob (blob.ts).
+ */
 import { createHash } from 'node:crypto';
 import { ScriptoriumError } from '../base/errors.ts';
 import { encodePieces, type Piece } from './blob.ts';
 import { isSameContent, MAX_BLOCKS, sha256, type Totals } from './objects.ts';
 import { SNAPSHOT_BLOCK_BYTES, type Snapshot } from './snapshot.ts';
 
+/** Accumulates the number, the total size and the digest of an object's blocks. */
 export class BlockSums {
   readonly #digest = createHash('sha256');
   #blocks = 0;
   #bytes = 0;
 
-  /** Throws TOO_LARGE for a block, or a number of blocks, beyond the limit. */
+  /** Adds the next block. Throws TOO_LARGE if the block is too large, or if there are too many blocks. */
   add(block: Uint8Array): void {
     if (block.length > SNAPSHOT_BLOCK_BYTES || this.#blocks >= MAX_BLOCKS)
       throw new ScriptoriumError('TOO_LARGE', `the limit is ${MAX_BLOCKS} blocks of ${SNAPSHOT_BLOCK_BYTES} bytes`);
@@ -26,7 +31,9 @@ export class BlockSums {
 
 export type Blocks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 
-/** Cuts bytes anew into blocks of SNAPSHOT_BLOCK_BYTES, adds these up, and yields each as an encoded piece. */
+/**
+ * Regroups `parts` into blocks of SNAPSHOT_BLOCK_BYTES, adds each block to `sums`, and yields it as an encoded piece.
+ */
 export async function* encodeObject(parts: Blocks, sums: BlockSums): AsyncGenerator<Uint8Array, void> {
   const partial = Buffer.allocUnsafe(SNAPSHOT_BLOCK_BYTES);
   let filled = 0;
@@ -45,15 +52,18 @@ export async function* encodeObject(parts: Blocks, sums: BlockSums): AsyncGenera
   if (filled > 0) yield* encode(partial.subarray(0, filled));
 }
 
-/** A snapshot that can be read. `blocks` may be called again, and throws BAD_SNAPSHOT unless they are all of it. */
+/**
+ * A readable snapshot. Each call of `blocks` starts from the beginning. The iteration throws BAD_SNAPSHOT if the blocks
+ * do not match the manifest.
+ */
 export interface SnapshotSource {
   readonly snapshot: Snapshot;
   blocks(): AsyncGenerator<Uint8Array, void>;
 }
 
 /**
- * Yields the blocks as they come. Do not use them before the generator has ended: it throws BAD_SNAPSHOT at the end, or
- * before, if they are not the whole snapshot. `source` names where they come from.
+ * Passes `blocks` through, and throws BAD_SNAPSHOT at the end if they do not match `expected`. So do not trust the
+ * blocks until the generator has finished. `source` names their origin in the error message.
  */
 export async function* checkedBlocks(
   expected: Totals,
@@ -76,8 +86,10 @@ export class WrongHash extends ScriptoriumError {
 }
 
 /**
- * Like `checkedBlocks`, for the pieces of a stored object, which must end where blocks do. Their checksums show damage, but only the hash shows
- * that they are this object. Throws CORRUPT in place of the last piece, so nobody takes wrong bytes for complete.
+ * Like `checkedBlocks`, but for the pieces of a stored object. Every piece except the last must end at a multiple of
+ * SNAPSHOT_BLOCK_BYTES. The pieces' own checksums detect damage, but only the digest shows that they belong to this
+ * object. On a mismatch, throws CORRUPT instead of yielding the last piece, so that no consumer gets a complete but
+ * wrong object.
  */
 export async function* checkedPieces(expected: Totals, pieces: AsyncIterable<Piece>): AsyncGenerator<Piece, void> {
   const sums = new BlockSums();

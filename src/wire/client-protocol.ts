@@ -1,6 +1,7 @@
 /**
- * Messages between clients and servers. Commands are sent as log entries, so the leader need not encode them. Scribes
- * serve only the status and blobs (blob-protocol.ts); workers serve everything except blobs.
+ * The requests that clients send to servers, and their replies. Each request has a number, which its reply repeats. A
+ * client sends commands already encoded as log entries, so the leader need not encode them. Scribes serve blobs
+ * (blob-protocol.ts), their status and measurements. Workers serve everything except blobs.
  */
 
 import { MAX_SETTINGS_BYTES } from '../base/machine-settings.ts';
@@ -48,7 +49,7 @@ const MAX_MESSAGE_BYTES = 1024;
 const MAX_STATUS_BYTES = 256 * 1024;
 const HEAD_CAPACITY = 64;
 /** Maximum number of addresses in a `workers` reply. More would be useless, as clients remember only this many. */
-export const MAX_WORKERS_TOLD = 32;
+export const MAX_WORKERS_REPORTED = 32;
 
 export const MAX_QUERY_BYTES = MAX_FRAME_BYTES / 2;
 export const MAX_RESULTS_BYTES = MAX_FRAME_BYTES - HEAD_CAPACITY;
@@ -69,7 +70,10 @@ export interface ProposeRequest {
   readonly section: Uint8Array;
 }
 
-/** Proposes entries that no state machine sees. With `evenIfFull`, also if the log cannot be compacted. */
+/**
+ * Proposes benchmark load, which no state machine sees. With `evenIfFull`, the leader accepts it even if the log cannot
+ * be compacted.
+ */
 interface SyntheticRequest extends Omit<ProposeRequest, 'kind'> {
   readonly kind: 'proposeSynthetic';
 }
@@ -96,15 +100,18 @@ interface QueryReply {
   readonly result: Uint8Array;
 }
 
-/** Limits that `tune` changes on running servers. Workers have the first two (`BatchLimits`), scribes the others (`WriteOptions`). */
+/**
+ * Limits that the command `tune` changes on running servers. The first two apply to workers (`BatchLimits`), and the
+ * last two to scribes (`WriteOptions`).
+ */
 export interface Settings {
-  /** Absent while the leader chooses the size by the load. */
+  /** The maximum size of a batch in bytes. Absent while the leader adapts the size to the load. */
   readonly maxBatchBytes?: number;
   /** How many batches the leader sends before the first of them is committed. */
   readonly maxBatchesInFlight?: number;
   /** The size up to which a scribe gathers records for one group commit. */
   readonly maxBlockBytes?: number;
-  /** Always 1 without io_uring. */
+  /** How many group commits a scribe writes at the same time. Always 1 without io_uring. */
   readonly blocksInFlight?: number;
 }
 
@@ -115,12 +122,19 @@ const SETTINGS: Codec<Settings> = struct({
   blocksInFlight: unlessZero(u32),
 });
 
-/** `try`: on a copy of the state, and only on the worker that is asked. `replay`: see `CodeUpgrade.replays`. */
+/**
+ * What a `codeUpgrade` request asks for. `order` logs the upgrade for all workers. `try` tests the new code on a copy
+ * of the state, only on the worker that gets the request. `replay` is for new code that rebuilds the state from the log
+ * instead of taking it over (`CodeUpgrade.replays`).
+ */
 export const CODE_UPGRADE_STEPS = ['order', 'try', 'replay'] as const;
 export type CodeUpgradeStep = (typeof CODE_UPGRADE_STEPS)[number];
 
 export const MAX_DRY_RUN_ANSWER_BYTES = 3 * 1024 * 1024;
-/** What a copy of the state has answered with the old code and the new, if it came so far, and why the dry run has refused. */
+/**
+ * The result of a dry run. `before` and `after` are the answers to the request's query from the old and the new code,
+ * or null if the dry run did not get that far. `refusal` says why the new code was refused, or is null.
+ */
 const DRY_RUN_RESULT = struct({
   before: nullable(bytes(u32, MAX_DRY_RUN_ANSWER_BYTES)),
   after: nullable(bytes(u32, MAX_DRY_RUN_ANSWER_BYTES)),
@@ -130,50 +144,72 @@ export type DryRunResult = ValueOf<typeof DRY_RUN_RESULT>;
 
 export const PADDING_BYTES = 256 * 1024;
 
-/** What follows the number of a request. Proposals and queries are written by hand, since they are sent for every call. */
+/**
+ * The fields of each request, which follow the request's number. Proposals and queries are missing here: they are on
+ * the hot path, so `encodeRequest` encodes them by hand.
+ */
 const CALLS = {
   status: struct({}),
   /** To a scribe: measure how long its disk takes for a write. The reply is a `statusReply` with `DiskTimes`. */
   measureDisk: struct({}),
-  /** To a scribe: try sizes and depths of writes on its disk. The reply is a `statusReply` with a `DiskProbe`. */
+  /**
+   * To a scribe: test its disk with various sizes and numbers of parallel writes. The reply is a `statusReply` with a
+   * `DiskProbe`.
+   */
   probeDisk: struct({}),
-  /** To any server: bytes that only measure the link. The reply is `noted`. */
+  /** To any server: filler bytes, for measuring the link's throughput. The reply is `noted`. */
   padding: struct({ padding: bytes(u32, PADDING_BYTES) }),
   /** To a worker: measure its links to the scribes. The reply is a `statusReply` with `LinkStats` by address. */
   measureLinks: struct({}),
   /** To any server. The reply is a `statusReply` with its `Usage`. */
   usage: struct({}),
-  /** To any server: use these settings for a while. The reply is a `statusReply` with the `Settings` in force. */
+  /** To any server: use these settings for `leaseMillis`. The reply is a `statusReply` with the `Settings` in force. */
   override: struct({ leaseMillis: u32, settings: SETTINGS }),
-  /** To any server: use these settings too, until it ends. None: drop all that were kept. The reply is that of `override`. */
+  /**
+   * To any server: add these settings to those that it keeps until it exits. Empty settings drop all kept settings. The
+   * reply is the same as for `override`.
+   */
   keepSettings: struct({ settings: SETTINGS }),
   changeMembers: struct({ change: CHANGE }),
   /** Report the addresses of the other workers, at once and after every change. */
   watchWorkers: struct({}),
-  /** Has no reply. While this worker leads, pass on to it what only a leader can do. Null ends that. */
+  /**
+   * Asks a worker to forward this link's requests to `leader`, if only a leader can serve them. This lasts while that
+   * worker leads, or until a `relay` with null. There is no reply.
+   */
   relay: struct({ leader: nullable(SERVER_ADDRESS) }),
-  /** Have all workers skip a log entry that ends their state machines. */
+  /** Makes all workers skip a poison entry, which is a log entry that crashes their state machines. */
   skip: struct({ index: u64 }),
-  /** Replace the state machine by the one in this module, on all workers. */
+  /** Replaces the code of the state machine, or tests the replacement. See CODE_UPGRADE_STEPS. */
   codeUpgrade: struct({
     step: choice(CODE_UPGRADE_STEPS),
     code: MACHINE_CODE,
     /**
-     * Makes `try` a dry run, which stores nothing: the reply has the answers of the copy to this query. An `order` is refused if the
-     * new code throws at it on the last state; it takes the place of the runtime's `dryRunQuery`.
+     * A query for the new code. With `try`, it makes the request a dry run that stores nothing, and the reply has the
+     * answers to the query. With `order`, the upgrade is refused if the new code throws on this query against the
+     * latest state. The query then replaces the runtime's default, `dryRunQuery`.
      */
     query: trailing(bytes(u32), undefined),
-    /** The settings that the hash of `code` covers, as JSON. They need a `query` before them; an empty one then means none. */
+    /**
+     * The state machine's settings as JSON, which the hash of `code` covers. This field can only be encoded after a
+     * `query`. To send settings without a query, send an empty query.
+     */
     settings: trailing(bytes(u16, MAX_SETTINGS_BYTES), undefined),
   }),
   /** To a worker: take a snapshot and store it on the scribes. The reply is a `snapshotDescription`. */
   takeSnapshot: struct({
-    /** From a leader: recent queries, for the verification. Without them, a leader may pass the request on. */
+    /**
+     * Recent queries with which to verify the snapshot. A leader sets this when it delegates the snapshot to a learner.
+     * If the field is absent, a leader that gets the request may delegate it.
+     */
     queries: trailing(list(u8, bytes(u16)), undefined),
   }),
-  /** Has no reply. The pieces of an out-of-line value but the last come just before its proposal, with the same number. */
+  /**
+   * Carries a piece of an out-of-line value, and has no reply. All pieces except the last are sent like this, just
+   * before the `proposeOutOfLine` with the same request number, which carries the last piece.
+   */
   outOfLinePiece: struct(PIECE),
-  /** Proposes one command with an out-of-line value. The reply is that to `propose`. */
+  /** Proposes one command with an out-of-line value. The reply is `proposed`. */
   proposeOutOfLine: struct({
     deadlineMillis: u32,
     evenIfFull: flag,
@@ -184,7 +220,10 @@ const CALLS = {
     section: rest.refuse('an out-of-line value for other than one command', (section) => countEntries(section) !== 1),
     ...PIECE,
   }),
-  /** To a worker, from a client that reaches no scribe: read with this read token. The reply is the scribe's. */
+  /**
+   * Asks a worker to read from a scribe with this read token, for a client that cannot reach any scribe itself. The
+   * worker forwards the scribe's reply.
+   */
   passReadToken: struct({ readToken: rest }),
   ...BLOB_CALLS,
 };
@@ -193,7 +232,7 @@ const THROWN_CODE = prose(MAX_CODE_BYTES)
   .convert(parseCode, (code) => JSON.stringify(code))
   .refuse('no code of an error', (code) => code === undefined);
 
-/** What follows the number of the request in a reply. Results of proposals and queries are written by hand. */
+/** The fields of each reply, which follow the request's number. `encodeReply` encodes the two hot replies by hand. */
 const ANSWERS = {
   failure: struct({
     code: ERROR_CODE,
@@ -207,10 +246,10 @@ const ANSWERS = {
   statusReply: struct({ status: rest.convert(parseStatus, (status) => Buffer.from(JSON.stringify(status))) }),
   membersChanged: struct({}),
   /** Answers `watchWorkers`, and again after each change. The newest worker is last. */
-  workers: struct({ addresses: list(u8, SERVER_ADDRESS, MAX_WORKERS_TOLD) }),
-  /** The order to skip is committed. */
+  workers: struct({ addresses: list(u8, SERVER_ADDRESS, MAX_WORKERS_REPORTED) }),
+  /** Answers `skip`, once the entry that orders the skip is committed. */
   skipped: struct({}),
-  /** The new state machine has taken over the state, or its copy. */
+  /** Answers `codeUpgrade`, once the new code has taken over the state, or for `try` a copy of the state. */
   codeUpgraded: struct({ dryRunResult: trailing(DRY_RUN_RESULT, undefined) }),
   snapshotDescription: struct({ snapshot: MANIFEST }),
   ...BLOB_ANSWERS,
@@ -223,7 +262,10 @@ export type ClientRequest = Numbered<ClientCall> | ProposeRequest | SyntheticReq
 export type ClientReply = Numbered<ClientAnswer>;
 export type Failure = Extract<ClientReply, { kind: 'failure' }>;
 
-/** `memory`: where to write the frame. The entries of a proposal may be in their place there already. */
+/**
+ * Encodes a request as a frame. A proposal or query is written into `memory`, if that is given. A proposal's entries
+ * may already lie in `memory`, at PROPOSAL_HEAD_BYTES.
+ */
 export function encodeRequest(message: ClientRequest, memory?: Buffer): Uint8Array {
   switch (message.kind) {
     case 'propose':
@@ -246,7 +288,10 @@ export function encodeRequest(message: ClientRequest, memory?: Buffer): Uint8Arr
   }
 }
 
-/** The frames of a proposal of one command with an out-of-line value. `hasHeadroom`: before each piece, there is room for the whole proposal. */
+/**
+ * Encodes the proposal of one command with an out-of-line value, as one frame for each piece. Set `hasHeadroom` if the
+ * memory in front of each piece has room for the proposal's whole head, so that the pieces need not be copied.
+ */
 export function encodeWithOutOfLineValue(
   { request, deadlineMillis, evenIfFull, section }: Omit<ProposeRequest, 'kind' | 'count'>,
   { length, pieces }: OutOfLineValue,
@@ -340,7 +385,7 @@ function start(type: number, request: number, payloadBytes: number, memory?: Buf
 const { outOfLinePiece, proposeOutOfLine, writeBlob, blobPiece } = FRAME_TYPES;
 const WITH_PIECE: readonly number[] = [outOfLinePiece, proposeOutOfLine, writeBlob, blobPiece];
 
-/** `after` has the piece that follows the head, if any. Whoever takes it must check it. */
+/** Opens a frame. `after` holds the piece that follows the head, or is null. The piece's checksums are not verified. */
 function openClientFrame(frame: Uint8Array): { type: number; head: ByteReader; after: object | null } {
   const { type, head, batches: piece } = openFrame(frame);
   if (piece.length > 0 !== WITH_PIECE.includes(type))

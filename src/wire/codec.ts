@@ -1,7 +1,9 @@
 /**
- * Binary formats by declaration: the fields of a message and their bounds are named once, and its writer, reader and type follow
- * from that. Integers are little-endian. A reader throws BAD_FRAME, and never allocates by a length whose bytes have not arrived.
- * Each field costs an indirect call, so what is sent for every command is written by hand.
+ * A small library for declaring binary formats. A message's fields and their limits are declared once, and its writer,
+ * its reader and its TypeScript type are derived from that declaration. Integers are little-endian.
+ *
+ * Readers are safe for untrusted input: they throw BAD_FRAME, and never allocate memory based on a length field alone.
+ * Each field costs an indirect call, so messages on the hot path are encoded by hand instead.
  * @module
  */
 import { ByteReader, badFrame } from './byte-reader.ts';
@@ -23,19 +25,21 @@ export interface Codec<Value> {
   encode(value: Value, capacityBytes?: number): Uint8Array;
   /** Throws BAD_FRAME unless the bytes are exactly one value. */
   decode(bytes: Uint8Array): Value;
-  /** The same format, whose reader throws BAD_FRAME with the text `what` for a value that `isWrong`. */
+  /** Adds validation: the returned codec's reader throws BAD_FRAME with the text `what` if `isWrong` returns true. */
   refuse(what: string, isWrong: (value: Value) => boolean): Codec<Value>;
-  /** The same bytes for another type. `afterRead` may throw BAD_FRAME. */
+  /**
+   * Returns a codec with the same bytes, whose values are converted to another type. `afterRead` may throw BAD_FRAME.
+   */
   convert<Other>(afterRead: (value: Value) => Other, beforeWrite: (other: Other) => Value): Codec<Other>;
 }
 
 /** The type of a codec's values. */
 export type ValueOf<Of> = Of extends { read(reader: ByteReader): infer Value } ? Value : never;
 
-/** Codecs by the name of their field, or by their kind. */
+/** Codecs by name: the fields of a `struct`, or the kinds of a `union`. */
 export type Table = Readonly<Record<string, Pick<Codec<unknown>, 'read' | 'write'>>>;
 
-/** An object with these fields. One that may be undefined is optional. */
+/** The type of the values of `struct(fields)`. A field whose value may be undefined is optional. */
 export type StructOf<Fields> = {
   readonly [Name in keyof Fields as undefined extends ValueOf<Fields[Name]> ? never : Name]: ValueOf<Fields[Name]>;
 } & {
@@ -45,10 +49,10 @@ export type StructOf<Fields> = {
   >;
 };
 
-/** A value of any of these codecs, with its key as `kind`. */
+/** The type of the values of `union(tag, kinds)`: a value of one of the codecs, with that codec's key as `kind`. */
 export type UnionOf<Kinds> = { [Kind in keyof Kinds]: { readonly kind: Kind } & ValueOf<Kinds[Kind]> }[keyof Kinds];
 
-/** A format that is read and written by hand. */
+/** Creates a codec from a hand-written reader and writer. */
 export function custom<Value>(
   read: (reader: ByteReader) => Value,
   write: (writer: ByteWriter, value: Value) => void,
@@ -93,7 +97,7 @@ export const u8 = unsigned('u8');
 export const u16 = unsigned('u16');
 /** An unsigned integer in four bytes. */
 export const u32 = unsigned('u32');
-/** At most 2^53 - 1. */
+/** An unsigned integer in eight bytes, at most 2^53 - 1. */
 export const u64 = unsigned('u64');
 
 /** One byte, 0 or 1. */
@@ -115,14 +119,17 @@ export const ascii = (pattern: RegExp): Codec<string> =>
     (writer, value) => writer.ascii(value),
   );
 
-/** A `u16` length and UTF-8, for people: the writer cuts it at `maxBytes`, and the reader turns control characters into spaces. */
+/**
+ * Text for people, as a `u16` length and UTF-8. The writer cuts the text at `maxBytes`, and the reader turns control
+ * characters into spaces.
+ */
 export const prose = (maxBytes: number): Codec<string> =>
   custom(
     (reader) => reader.prose(maxBytes),
     (writer, value) => writer.prose(value, maxBytes),
   );
 
-/** A length, and so many bytes. */
+/** A byte string, preceded by its length in the format `length`. */
 export const bytes = (length: Codec<number>, maxBytes = Infinity): Codec<Uint8Array> =>
   custom(
     (reader) => reader.raw(within(length.read(reader), maxBytes)),
@@ -132,7 +139,7 @@ export const bytes = (length: Codec<number>, maxBytes = Infinity): Codec<Uint8Ar
     },
   );
 
-/** One byte: the position in `values`. Add new values only at the end. */
+/** One of `values`, stored as its position in one byte. So add new values only at the end. */
 export const choice = <const Value extends string>(values: readonly Value[]): Codec<Value> =>
   u8
     .refuse('an unknown choice', (position) => position >= values.length)
@@ -141,14 +148,14 @@ export const choice = <const Value extends string>(values: readonly Value[]): Co
       (value) => values.indexOf(value),
     );
 
-/** A number of which 0 means that it is not given. */
+/** An optional number, where undefined is stored as 0. */
 export const unlessZero = (number: Codec<number>): Codec<number | undefined> =>
   number.convert(
     (value) => value || undefined,
     (value) => value ?? 0,
   );
 
-/** A flag, and the value unless it is null. */
+/** A value or null, stored as a flag followed by the value if there is one. */
 export const nullable = <Value>(codec: Codec<Value>): Codec<Value | null> =>
   custom(
     (reader) => (reader.flag() ? codec.read(reader) : null),
@@ -158,7 +165,7 @@ export const nullable = <Value>(codec: Codec<Value>): Codec<Value | null> =>
     },
   );
 
-/** A last field, which takes no bytes if its value is `absent`. */
+/** An optional field at the end of a message. The value `absent` is stored by omitting the field. */
 export const trailing = <Value, Absent extends null | undefined>(
   codec: Codec<Value>,
   absent: Absent,
@@ -170,7 +177,7 @@ export const trailing = <Value, Absent extends null | undefined>(
     },
   );
 
-/** A count, and so many items, each of at least one byte. */
+/** A list, preceded by its length in the format `count`. Each item must take at least one byte. */
 export const list = <Item>(count: Codec<number>, item: Codec<Item>, maxItems = Infinity): Codec<readonly Item[]> =>
   custom<readonly Item[]>(
     (reader) => {
@@ -184,7 +191,7 @@ export const list = <Item>(count: Codec<number>, item: Codec<Item>, maxItems = I
     },
   );
 
-/** Items up to the end of the bytes, each of at least one byte. */
+/** A list without a count, which extends to the end of the input. Each item must take at least one byte. */
 export const repeated = <Item>(item: Codec<Item>, maxItems = Infinity): Codec<readonly Item[]> =>
   custom<readonly Item[]>(
     (reader) => {
@@ -197,7 +204,7 @@ export const repeated = <Item>(item: Codec<Item>, maxItems = Infinity): Codec<re
     },
   );
 
-/** The fields in the order of their declaration, with nothing between them. One that is read as undefined is left out. */
+/** An object, stored as its fields in the order of declaration. A field that is read as undefined is omitted. */
 export function struct<Fields extends Table>(fields: Fields): Codec<StructOf<Fields>> {
   const all = Object.entries(fields).map(([name, codec]) => ({ name, codec }));
   return custom(
@@ -215,7 +222,7 @@ export function struct<Fields extends Table>(fields: Fields): Codec<StructOf<Fie
   );
 }
 
-/** The `kind` of an object, and then its other fields in the format that `kinds` has for it. */
+/** One of several kinds of objects, stored as its `kind` in the format `tag`, followed by the fields of that kind. */
 export const union = <Kinds extends Table>(tag: Codec<string | number>, kinds: Kinds): Codec<UnionOf<Kinds>> =>
   custom(
     (reader) => {
@@ -229,7 +236,7 @@ export const union = <Kinds extends Table>(tag: Codec<string | number>, kinds: K
     },
   );
 
-/** One fixed byte, such as a version or the kind of a query, and the value. `other` names bytes that begin otherwise. */
+/** A value preceded by the fixed byte `tag`, such as a version. `other` is the error text for any other first byte. */
 export const tagged = <Value>(tag: number, codec: Codec<Value>, other = 'a message of another kind'): Codec<Value> =>
   custom(
     (reader) => {
@@ -247,7 +254,7 @@ function within(length: number, max: number): number {
   return length;
 }
 
-/** Items without bytes would let a short input fill the memory. */
+/** Reads one item of a list. An item of zero bytes is refused, because a short input could then fill the memory. */
 function readItem<Item>(reader: ByteReader, codec: Codec<Item>): Item {
   const { offset } = reader;
   const item = codec.read(reader);

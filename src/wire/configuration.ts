@@ -6,7 +6,9 @@
  *    version 2, during a membership change:   u8 2; a set; u8 1 = outgoing, 2 = target; second set
  *    version 3, with explicit quorum sizes:   u8 3; a set; u8 commit, u8 vote, both 0 = majorities;
  *               u8 0 = no change, 1 = outgoing, 2 = target; unless 0, second set and its two quorum sizes
- *    version 4, once there has been an archive:  u8 4; as version 3; an archive; unless none, u64 last cold data blob, 0 = none
+ *    version 4, with an archive or after a restore:  u8 4; the fields of version 3; u8 1 = has an archive, 0 = has none.
+ *               With an archive: its setting, and the u64 id of the last cold data blob (0 if none is cold).
+ *               Without: u8 1 = had an archive earlier, 0 = was restored from an archive.
  *
  * The writer uses the lowest version that fits. Readers reject a set that lists a scribe id or disk twice (R26), and
  * quorum sizes that allow two conflicting decisions.
@@ -61,7 +63,10 @@ export const ARCHIVE_URL = bytes(u16).convert(
   (url) => Buffer.from(checkedUrl(url)),
 );
 
-/** `days`: 0 for ever. The writer throws BAD_FRAME for a setting that would be read back as another. */
+/**
+ * The archive setting. `days` is the retention, where 0 means for ever. The writer throws BAD_FRAME for a setting that
+ * would not be read back unchanged.
+ */
 const ARCHIVE = nullable(
   struct({
     url: ARCHIVE_URL,
@@ -122,15 +127,15 @@ function readConfiguration(reader: ByteReader, mayBeEmpty: boolean): Configurati
   if (version === QUORUMS_VERSION) return readWithQuorums(reader);
   if (version === ARCHIVE_VERSION) return readWithArchive(reader);
   if (version !== CHANGING_VERSION) throw badFrame('a configuration of another version');
-  const now = { scribes: SET.read(reader) };
+  const current = { scribes: SET.read(reader) };
   const which = reader.u8();
-  return changing(now, which, { scribes: SET.read(reader) });
+  return changing(current, which, { scribes: SET.read(reader) });
 }
 
 function readBothVoters(reader: ByteReader): Configuration {
-  const now = VOTERS.read(reader);
+  const current = VOTERS.read(reader);
   const which = reader.u8();
-  return which === NOTHING ? now : changing(now, which, VOTERS.read(reader));
+  return which === NOTHING ? current : changing(current, which, VOTERS.read(reader));
 }
 
 function readWithArchive(reader: ByteReader): Configuration {
@@ -148,9 +153,9 @@ function readWithQuorums(reader: ByteReader): Configuration {
   return configuration;
 }
 
-function changing(now: Voters, which: number, second: Voters): Configuration {
+function changing(current: Voters, which: number, second: Voters): Configuration {
   if (which !== OUTGOING && which !== TARGET) throw badFrame('a change of members of an unknown kind');
-  return which === OUTGOING ? { ...now, outgoing: second } : { ...now, target: second };
+  return which === OUTGOING ? { ...current, outgoing: second } : { ...current, target: second };
 }
 
 export const CONFIGURATION = custom((reader) => readConfiguration(reader, false), writeConfiguration);
@@ -163,7 +168,8 @@ const QUORUM_CHOICE = union(choice(['nothing', 'majority', 'numbers']), {
   majority: struct({}),
   numbers: struct({ quorums: QUORUMS }),
 }).convert<QuorumChoice | undefined>(
-  (said) => (said.kind === 'numbers' ? said.quorums : said.kind === 'majority' ? said.kind : undefined),
+  (requested) =>
+    requested.kind === 'numbers' ? requested.quorums : requested.kind === 'majority' ? requested.kind : undefined,
   (quorums) =>
     quorums === undefined || quorums === 'majority' ? { kind: quorums ?? 'nothing' } : { kind: 'numbers', quorums },
 );
@@ -173,7 +179,10 @@ export const CHANGE: Codec<MembershipChange> = union(choice(['add', 'remove', 'r
   remove: struct({ scribeId: ID, quorums: QUORUM_CHOICE }),
   replace: struct({ scribeId: ID, member: MEMBER }),
   quorums: struct({
-    quorums: QUORUM_CHOICE.refuse('a change of quorums to none', (said) => said === undefined) as Codec<QuorumChoice>,
+    quorums: QUORUM_CHOICE.refuse(
+      'a change of quorums to none',
+      (requested) => requested === undefined,
+    ) as Codec<QuorumChoice>,
   }),
   archive: struct({ archive: ARCHIVE }),
 });

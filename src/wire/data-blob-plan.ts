@@ -1,13 +1,15 @@
 /**
- * A plan tells a scribe how to assemble a data blob from what its disk has already, without saying what the bytes mean. It is a
- * sequence of steps, so plans can be joined. Each step begins with a u8 kind:
+ * The format of a plan, which tells a scribe how to assemble a data blob from bytes that its disk already has: commands
+ * in the log, and other data blobs. This saves sending those bytes again, and the scribe need not understand them. A
+ * plan is a sequence of steps, so plans can be concatenated. Each step begins with a u8 kind:
  *
  *    0 literal    u32 length, the bytes
  *    1 command    u64 log index, u32 offset in that entry's command, u32 length
  *    2 data blob  u64 id, u32 offset, u32 length
- *    3 check      u32 length, u32 CRC32C of so many bytes before it
+ *    3 check      u32 length, u32 CRC32C of the last `length` bytes assembled so far
  *
- * Bytes from a command must lie under the next check. A wrong index or offset then fails the plan, and never stores wrong bytes.
+ * The next check step must cover all bytes copied from commands. A wrong index or offset then makes the plan fail,
+ * instead of storing wrong bytes.
  */
 import { crc32c } from '../base/addon/addon.ts';
 import type { DataBlobRange } from '../core/types.ts';
@@ -20,30 +22,34 @@ export const MAX_PLAN_BYTES = 4 * 1024 * 1024 - 4096;
 const STEP = { literal: 0, command: 1, dataBlob: 2, check: 3 } as const;
 
 /**
- * Writes the plan for `DataBlobStore.assemble`. Each call but `check` adds bytes at the end of the data blob.
+ * Builds a plan for `DataBlobStore.assemble`. `literal`, `fromCommand` and `fromDataBlob` each add bytes to the end of
+ * the data blob.
  * @throws RangeError for a number that does not fit its field.
  */
 export class DataBlobPlan {
   readonly #writer = new ByteWriter(128);
 
-  /** These bytes travel in the plan. */
+  /** Adds these bytes, which are stored in the plan itself. */
   literal(bytes: Uint8Array): void {
     this.#writer.u8(STEP.literal);
     this.#writer.u32(bytes.length);
     this.#writer.raw(bytes);
   }
 
-  /** A part of the command in the committed entry `index`. The next `check` must cover it. */
+  /** Adds a part of the command in the committed entry `index`. The next `check` must cover it. */
   fromCommand(index: number, offset: number, length: number): void {
     this.#copy(STEP.command, index, offset, length);
   }
 
-  /** A part of a stored data blob. */
+  /** Adds a part of a stored data blob. */
   fromDataBlob({ dataBlob, offset, length }: DataBlobRange): void {
     this.#copy(STEP.dataBlob, dataBlob, offset, length);
   }
 
-  /** The data blob so far must end with these bytes, which no earlier check covers. Only their checksum travels. */
+  /**
+   * Makes the scribe verify that the data blob so far ends with `bytes`. They must not overlap an earlier check. The
+   * plan stores only their checksum.
+   */
   check(bytes: Uint8Array): void {
     this.#writer.u8(STEP.check);
     this.#writer.u32(bytes.length);
@@ -63,7 +69,10 @@ export class DataBlobPlan {
   }
 }
 
-/** `length` bytes at `offset` of a command or data blob go to the offset `to` of the new data blob. */
+/**
+ * A step that copies `length` bytes from `offset` in `source` to the offset `to` in the new data blob. `source` is the
+ * log index of a command, or the id of a data blob.
+ */
 export interface Copy {
   readonly source: number;
   readonly offset: number;

@@ -1,6 +1,8 @@
 /**
- * A data blob is a blob (blob.ts) that a state machine refers to. Its id is the index of the log entry that opened it. It holds either
- * what a service has stored at once, or the out-of-line values in a range of the log, one after the other, each from the start of a block.
+ * Types, limits and helpers for data blobs. A data blob is a blob (blob.ts) with data that a state machine refers to
+ * but does not hold in memory. Its id is the index of the log entry that opened it. It holds either data that a service
+ * stored in one operation, or the out-of-line values of a range of log entries. Each out-of-line value begins at a
+ * block boundary.
  */
 import type { DataBlobRange } from '../core/types.ts';
 import { BLOB_BLOCK_BYTES, type BlockRange, blocksIn, type Pieces } from './blob.ts';
@@ -8,17 +10,20 @@ import { type Codec, list, struct, u32, u64 } from './codec.ts';
 
 /** The most that one data blob holds: 64 MiB. */
 export const MAX_DATA_BLOB_BYTES = 64 * 1024 * 1024;
-/** A list of so many, with a catalog, still fits one frame. */
+/** The most data blobs in a cluster. A list of this many, together with a catalog, still fits in one frame. */
 export const MAX_DATA_BLOBS = 2 ** 18;
-/** A state machine commits a data blob of its service before so many later data blobs were opened, or never. The archive relies on it. */
+/**
+ * When a service stores a data blob, the state machine must adopt it before this many later data blobs have been
+ * opened, or else never. The archive relies on this limit.
+ */
 export const MAX_LATER_DATA_BLOBS = 32;
 
 /**
- * The committed truth as of log index `index`: the state needs the data blobs in `live`, and later commands may come to need those in
- * `open`. Any other data blob up to `through` is never needed again.
+ * Says which data blobs must be kept, according to the committed state after the log entry `index`. Any data blob with
+ * an id up to `through` that is in neither `live` nor `open` will never be needed again, and may be deleted.
  */
 export interface DataBlobCatalog {
-  /** The log entry after which this holds. */
+  /** The catalog describes the state after this log entry. */
   readonly index: number;
   /** The highest data blob id that the catalog decides about. */
   readonly through: number;
@@ -38,6 +43,7 @@ export const DATA_BLOB_CATALOG: Codec<DataBlobCatalog> = struct({
 export const NO_CATALOG: DataBlobCatalog = { index: 0, through: 0, live: [], open: [] };
 export const DATA_BLOB_RANGE: Codec<DataBlobRange> = struct({ dataBlob: u64, offset: u32, length: u32 });
 
+/** Returns a function that says whether the catalog allows deleting the data blob with a given id. */
 export function deadBy({
   through,
   live,
@@ -52,7 +58,10 @@ export function blocksTouchedBy({ dataBlob, offset, length }: DataBlobRange): Bl
   return { id: dataBlob, block, blocks: blocksIn(offset + length) - block };
 }
 
-/** Views of the bytes of each range. `data` has the blocks that they touch, one range after the other. */
+/**
+ * Returns a view of the bytes of each range. `data` must hold, for each range in turn, the whole blocks that the range
+ * touches.
+ */
 export function rangesIn(data: Uint8Array, ranges: readonly DataBlobRange[]): Uint8Array[] {
   let end = 0;
   return ranges.map((range) => {
@@ -62,7 +71,7 @@ export function rangesIn(data: Uint8Array, ranges: readonly DataBlobRange[]): Ui
   });
 }
 
-/** Ranges that lie so close together that one read serves them all. */
+/** Ranges of one data blob that are close enough together to be fetched with a single read. */
 export interface Span<Range> extends DataBlobRange {
   /** Bytes from the start of the first range to the end of the last. */
   length: number;
@@ -70,7 +79,10 @@ export interface Span<Range> extends DataBlobRange {
   readonly ranges: Range[];
 }
 
-/** Sorts ranges, and joins those with at most 32 KiB between them into spans of at most 1 MiB, or of one range. */
+/**
+ * Sorts the ranges, and merges ranges that are at most 32 KiB apart into spans. A span has at most 1 MiB, unless it
+ * consists of a single larger range.
+ */
 export function spansOf<Range extends DataBlobRange>(ranges: readonly Range[]): Span<Range>[] {
   const maxGapBytes = 32 * 1024;
   const maxSpanBytes = 1024 * 1024;
@@ -90,7 +102,7 @@ export function spansOf<Range extends DataBlobRange>(ranges: readonly Range[]): 
   return spans;
 }
 
-/** A whole data blob, wherever it comes from. */
+/** A whole data blob that can be read piece by piece, for example from a scribe or from an archive. */
 export interface DataBlobSource {
   readonly id: number;
   readonly size: number;

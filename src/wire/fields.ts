@@ -13,7 +13,7 @@ export const HEX_128 = /^[0-9a-f]{32}$/;
 
 /** Pattern of a valid address: `host:port`, at most 255 characters. An IPv6 host must be in brackets. */
 export const ADDRESS_PATTERN = /^(?=.{3,255}$)(?:[A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\]):\d{1,5}$/;
-/** The same, or `host:port/worker` for a worker that shares its port with a scribe. */
+/** Like ADDRESS_PATTERN, but also allows `host:port/worker` for a worker that shares its port with a scribe. */
 export const SERVER_ADDRESS_PATTERN = new RegExp(`${ADDRESS_PATTERN.source.slice(0, -1)}(?:/worker)?$`);
 
 export const ID = ascii(ID_PATTERN);
@@ -32,7 +32,10 @@ export const HASH = struct({ front: UUID, back: UUID }).convert(
   (hash) => ({ front: hash.slice(0, 32), back: hash.slice(32) }),
 );
 
-/** Index and term are positive, or both 0 for the position before the first entry (N20). By hand, since every append has one. */
+/**
+ * The index and term of a log entry. Both are positive, or both are 0 for the position before the first entry (N20).
+ * The codec is hand-written for speed, because every append contains one.
+ */
 export const ENTRY_ID = custom<EntryId>(
   (reader) => {
     const index = reader.u64();
@@ -56,7 +59,7 @@ const MAX_FILE_BYTES = 255;
 export const MAX_OVERRIDES = 8;
 
 const MODULE = {
-  /** It must not lead out of the directory of the state machine that runs now. */
+  /** A plain file name. A path is refused, because it could lead out of the directory of the current module. */
   file: prose(MAX_FILE_BYTES).refuse('a module without a plain file name', (file) => /^\.{0,2}$|[/\\\0]/.test(file)),
   hash: UUID,
 };
@@ -70,5 +73,5 @@ export const MACHINE_CODE: Codec<MachineCode> = struct({
   ),
 });
 
-/** A flag whose field is absent unless it is set. */
+/** A flag that is read as `true` or undefined, so that a `struct` omits the field when the flag is not set. */
 export const SET = flag.convert<true | undefined>((isSet) => isSet || undefined, Boolean);

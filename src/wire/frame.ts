@@ -1,7 +1,14 @@
 /**
+ * The frame, which is the unit that all servers and clients send to each other.
+ *
+ * This folder defines the binary formats of the network protocol. A connection starts with a handshake (handshake.ts),
+ * which agrees on a protocol version (protocols.ts). It then carries Raft messages between servers (message.ts), or
+ * requests and replies of clients (client-protocol.ts). Log entries travel in batches (batch/), and large data in blobs
+ * (blob.ts). Most formats are declared with codec.ts. Decoders treat all input as untrusted.
+ *
  * A frame carries one message. It consists of a 24-byte header and a head with the message fields. In some messages,
- * batches of log entries follow, or a piece of a blob. The frame checksum covers the header and the head. What follows has
- * its own checksums, so every byte is protected (N04), and sending a batch needs no new checksum.
+ * batches of log entries follow, or a piece of a blob. The frame checksum covers the header and the head. What follows
+ * has its own checksums, so every byte is protected (N04), and sending a batch needs no new checksum.
  *
  *    0 u32 CRC32C of bytes [4, headBytes)
  *    4 u32 headBytes: length of header and head
@@ -108,7 +115,10 @@ export const FRAME_TYPES = {
 
 const KINDS = new Map<number, string>(Object.entries(FRAME_TYPES).map(([kind, type]) => [type, kind]));
 
-/** Reads the rest of a head by the codec that `codecs` has for its type. Throws BAD_FRAME if there is none; `what` names them. */
+/**
+ * Decodes the remaining fields of `head` with the codec that `codecs` has for the frame's `type`. Throws BAD_FRAME if
+ * there is no such codec. `what` names the expected group of messages in that error.
+ */
 export function readHead<Codecs extends Table>(
   codecs: Codecs,
   what: string,
@@ -131,7 +141,10 @@ export interface OpenFrame {
   readonly batches: Uint8Array;
 }
 
-/** `memory`: where to write the frame, instead of a new buffer. */
+/**
+ * Starts a frame, and returns a writer for the message's fields. The writer uses `memory` if it is given, or else a new
+ * buffer with room for `headCapacity` and `batchBytes`.
+ */
 export function startFrame(type: number, headCapacity: number, batchBytes = 0, memory?: Buffer): ByteWriter {
   const writer = new ByteWriter(memory ?? FRAME_HEADER_BYTES + headCapacity + batchBytes);
   writer.u32(0);
@@ -156,7 +169,10 @@ export function finishFrame(writer: ByteWriter): Uint8Array {
   return writer.written();
 }
 
-/** Finishes a frame that ends with a piece. With `hasHeadroom`, the head is written over the memory in front of the piece. */
+/**
+ * Finishes a frame that ends with a piece of a blob. With `hasHeadroom`, the header and head are written into the
+ * memory in front of the piece, so that the piece is not copied.
+ */
 export function finishFrameBefore(writer: ByteWriter, piece: Uint8Array, hasHeadroom = false): Uint8Array {
   finishHead(writer, piece.length);
   if (!hasHeadroom) return Buffer.concat([writer.written(), piece]);
@@ -168,6 +184,7 @@ export function finishFrameBefore(writer: ByteWriter, piece: Uint8Array, hasHead
 /** Returns the frame type without verifying the frame, or undefined if the frame is too short. */
 export const peekFrameType = (frame: Uint8Array): number | undefined => frame[TYPE_OFFSET];
 
+/** Verifies a frame's header and checksum, and splits it into its parts. Throws BAD_FRAME. */
 export function openFrame(frame: Uint8Array): OpenFrame {
   if (frame.length < FRAME_HEADER_BYTES) throw badFrame('shorter than its header');
   if (frame.length > MAX_FRAME_BYTES) throw badFrame('longer than the limit');
@@ -192,14 +209,21 @@ export function openFrame(frame: Uint8Array): OpenFrame {
  */
 export const FRAME_HEADROOM_BYTES = 128;
 
-/** Only the newest batch is remembered: a leader sends a batch when it has encoded it, unless its followers lag. */
+/**
+ * The batch whose headroom is still unused, or null. Remembering only the newest batch is enough, because a leader
+ * normally sends each batch right after encoding it. Older batches are sent with a copy.
+ */
 let free: Uint8Array | null = null;
 
+/** Declares that FRAME_HEADROOM_BYTES in front of `batch` are free for one call of `frameInPlace`. */
 export function offerHeadroom(batch: Uint8Array): void {
   free = batch;
 }
 
-/** Writes `head` into the free memory in front of `batch`. Returns both as one frame; null if no memory is free. */
+/**
+ * Writes `head` into the headroom in front of `batch`, and returns both as one frame. Returns null if that headroom is
+ * not available.
+ */
 export function frameInPlace(head: Uint8Array, batch: Uint8Array): Uint8Array | null {
   if (head.length > FRAME_HEADROOM_BYTES || batch !== free) return null;
   free = null;

@@ -10,6 +10,7 @@ import { ERROR_CODE, ID, SERVER_ADDRESS, UUID } from './fields.ts';
 import { FRAME_TYPES, finishFrame, openFrame, readHead, startFrame } from './frame.ts';
 import { PROTOCOL_MAX, PROTOCOL_MIN } from './protocols.ts';
 
+/** The range of protocol versions that one side speaks, inclusive. */
 export interface ProtocolWindow {
   readonly protocolMin: number;
   readonly protocolMax: number;
@@ -17,6 +18,7 @@ export interface ProtocolWindow {
 
 const WINDOW: ProtocolWindow = { protocolMin: PROTOCOL_MIN, protocolMax: PROTOCOL_MAX };
 
+/** Returns the newest protocol version that both sides speak, or null if there is none. */
 export function commonProtocol(left: ProtocolWindow, right: ProtocolWindow): number | null {
   const last = Math.min(left.protocolMax, right.protocolMax);
   return last < Math.max(left.protocolMin, right.protocolMin) ? null : last;
@@ -44,7 +46,7 @@ const GREETING = struct({ protocolMin: u16, protocolMax: u16, clusterId: UUID, i
   ({ protocolMin, protocolMax }) => protocolMin === 0 || protocolMin > protocolMax,
 );
 
-/** What follows the magic number. */
+/** The fields of each handshake frame, which follow the magic number. */
 const HANDSHAKE = {
   hello: GREETING,
   welcome: GREETING.refuse('a Welcome that leaves the protocol open', (it) => it.protocolMin < it.protocolMax).convert(
@@ -82,6 +84,7 @@ export function decodeHandshake(frame: Uint8Array): Hello | Welcome | Refusal {
   return readHead(HANDSHAKE, 'handshake', type, head);
 }
 
+/** Decides how the accepting side answers a Hello. `clusterId` and `identity` are that side's own. */
 export function answerHello(message: Hello, clusterId: string, identity: LinkIdentity): Welcome | Refusal {
   const protocol = commonProtocol(message, WINDOW);
   if (protocol === null) {
@@ -96,6 +99,10 @@ export function answerHello(message: Hello, clusterId: string, identity: LinkIde
   return { kind: 'welcome', protocol, clusterId, identity };
 }
 
+/**
+ * Checks the answer to the Hello that this side has `sent`. Returns the Welcome, or throws if the link must not be
+ * used.
+ */
 export function acceptAnswer(sent: Hello, answer: Hello | Welcome | Refusal): Welcome {
   if (answer.kind === 'refusal') throw new ScriptoriumError(answer.code, `refused: ${answer.message}`);
   if (answer.kind === 'hello') throw badFrame('a Hello in answer to a Hello');

@@ -1,4 +1,7 @@
-/** Encodes and checks (N20) the messages between workers and scribes. Decoded batches are views of the frame. */
+/**
+ * Encodes and decodes the Raft messages between workers and scribes (core/messages.ts). The decoder refuses messages
+ * with impossible contents, so that the core need not handle them (N20). Decoded batches are views of the frame.
+ */
 
 import type { Append, AppendReply, Candidacy, Message, ProbeReply, ReadReply } from '../core/messages.ts';
 import type { Batch } from '../core/types.ts';
@@ -10,18 +13,18 @@ import { CONFIGURATION_OR_EMPTY, LOGGED_CONFIGURATION } from './configuration.ts
 import { ENTRY_ID, ID, SERVER_ADDRESS, SET, UUID } from './fields.ts';
 import { FRAME_TYPES, finishHead, frameInPlace, openFrame, peekFrameType, readHead, startFrame } from './frame.ts';
 
-/** The term of a candidate or a leader. Nobody can lead in term 0. */
-function readLivingTerm(head: ByteReader): number {
+/** Reads the term of a candidate or a leader. Throws BAD_FRAME for term 0, in which there is no election. */
+function readPositiveTerm(head: ByteReader): number {
   const term = head.u64();
   if (term === 0) throw badFrame('term 0');
   return term;
 }
 
-const LIVING_TERM = custom(readLivingTerm, u64.write);
+const POSITIVE_TERM = custom(readPositiveTerm, u64.write);
 const OPTIONAL_ENTRY_ID = nullable(ENTRY_ID);
 const WORKER = struct({ workerId: ID, incarnation: UUID, address: SERVER_ADDRESS });
-const LEADER = { term: LIVING_TERM, incarnation: UUID };
-/** The clock returns fractions of a millisecond. Whole ones are enough. */
+const LEADER = { term: POSITIVE_TERM, incarnation: UUID };
+/** A time in milliseconds. The writer drops the fraction, and writes a negative time as 0. */
 const WHOLE_MILLIS = u64.convert(Number, (millis) => Math.floor(Math.max(0, millis)));
 
 /** A candidate asks for votes in a new term (R2), so the last entry of its log must have a lower term. */
@@ -35,12 +38,15 @@ const PROBE_REPLY = struct({
   logStart: ENTRY_ID,
   commit: ENTRY_ID,
   configuration: struct({ id: ENTRY_ID, configuration: CONFIGURATION_OR_EMPTY }),
-  leader: nullable(struct({ identity: WORKER, term: LIVING_TERM, silentMillis: WHOLE_MILLIS })),
+  leader: nullable(struct({ identity: WORKER, term: POSITIVE_TERM, silentMillis: WHOLE_MILLIS })),
   leaderLive: flag,
   storage: choice(['ok', 'not-member', 'repairing']),
 });
 
-/** Appends and their replies are written by hand, since they are sent for every batch. */
+/**
+ * The messages whose format is declared in HEADS. Appends and their replies are on the hot path, and are encoded by
+ * hand.
+ */
 type Declared = Exclude<Message, Append | AppendReply>;
 
 /** The head of each message. core/messages.ts explains the fields. */
@@ -48,9 +54,9 @@ const HEADS: { readonly [One in Declared as One['kind']]: Codec<Omit<One, 'kind'
   probe: struct({ round: u64 }),
   probeReply: PROBE_REPLY,
   vote: candidacy(struct({ ...LEADER, tail: ENTRY_ID })),
-  transferVote: candidacy(struct({ ...LEADER, tail: ENTRY_ID, askedIn: LIVING_TERM })),
+  transferVote: candidacy(struct({ ...LEADER, tail: ENTRY_ID, askedIn: POSITIVE_TERM })),
   voteReply: struct({
-    requestTerm: LIVING_TERM,
+    requestTerm: POSITIVE_TERM,
     term: u64,
     reason: choice(['granted', 'stale-term', 'already-voted', 'log-behind', 'leader-live', 'storage']),
     tail: ENTRY_ID,
@@ -63,7 +69,7 @@ const HEADS: { readonly [One in Declared as One['kind']]: Codec<Omit<One, 'kind'
   }),
   commitConflict: struct({ ...LEADER, committed: ENTRY_ID }),
   fetch: struct({ ...LEADER, source: UUID, upTo: ENTRY_ID, leaderTimeoutMillis: u32 }),
-  configurationNotice: struct({ term: LIVING_TERM, configuration: LOGGED_CONFIGURATION, committed: flag }),
+  configurationNotice: struct({ term: POSITIVE_TERM, configuration: LOGGED_CONFIGURATION, committed: flag }),
   follow: struct({ tail: ENTRY_ID }),
   read: struct({ request: u64, prev: ENTRY_ID, asOf: OPTIONAL_ENTRY_ID, maxBytes: u32, takesStubs: SET }),
   readReply: struct({
@@ -91,7 +97,7 @@ function writeAppend(head: ByteWriter, message: Append): void {
 function readAppend(head: ByteReader, batches: readonly Batch[]): Append {
   const message: Append = {
     kind: 'append',
-    term: readLivingTerm(head),
+    term: readPositiveTerm(head),
     incarnation: head.hex128(),
     prev: ENTRY_ID.read(head),
     commit: head.u64(),
@@ -118,7 +124,7 @@ function writeAppendReply(head: ByteWriter, message: AppendReply): void {
 
 const readAppendReply = (head: ByteReader): AppendReply => ({
   kind: 'appendReply',
-  term: readLivingTerm(head),
+  term: readPositiveTerm(head),
   incarnation: head.hex128(),
   durable: ENTRY_ID.read(head),
   conflict: OPTIONAL_ENTRY_ID.read(head),

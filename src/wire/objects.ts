@@ -1,6 +1,7 @@
 /**
- * An object is a blob (blob.ts) that is named by its content: a snapshot, or a bundle of code. Its id is the SHA-256 of its
- * descriptor, which has a digest of its bytes. Links and disks carry the same descriptor.
+ * An object is a blob (blob.ts) that is addressed by its content: a snapshot, or a bundle of code. Each object has a
+ * *descriptor* with its kind, its size and a digest of its bytes. The object's id is the SHA-256 of the encoded
+ * descriptor, whose format is the same on the network and on disk.
  */
 
 import { createHash } from 'node:crypto';
@@ -9,14 +10,17 @@ import { bytes, choice, custom, nullable, struct, tagged, u32, u64, type ValueOf
 import { HASH } from './fields.ts';
 import { MANIFEST, SNAPSHOT_BLOCK_BYTES, type Snapshot } from './snapshot.ts';
 
-/** 64 hex digits. */
+/** The SHA-256 of an object's descriptor, as 64 hex digits. */
 export type ObjectId = string;
 export type ObjectKind = Descriptor['kind'];
 
-/** What the blocks of an object add up to. `digest` is the SHA-256 of the SHA-256s of all blocks, as 64 hex digits. */
+/**
+ * The number of blocks, the size and the digest of an object. `digest` is the SHA-256 of the SHA-256s of all blocks, as
+ * 64 hex digits.
+ */
 export type Totals = Pick<Snapshot, 'blocks' | 'bytes' | 'digest'>;
 
-/** Of SNAPSHOT_BLOCK_BYTES each, but for the last. */
+/** The most blocks in one object. Every block except the last has SNAPSHOT_BLOCK_BYTES. */
 export const MAX_BLOCKS = 2 ** 20;
 export const MAX_META_BYTES = 64 * 1024;
 const VERSION = 1;
@@ -27,24 +31,27 @@ const FIELDS = struct({
   blocks: u32.refuse('an object beyond its limits', (blocks) => blocks > MAX_BLOCKS),
   bytes: u64,
   digest: HASH,
-  /** For a snapshot, its manifest. It is read as a copy, since a descriptor outlives its frame. */
+  /** A snapshot's manifest, or a bundle's metadata. The reader copies it, because a descriptor outlives its frame. */
   meta: custom<Uint8Array>((reader) => new Uint8Array(META.read(reader)), META.write),
 }).refuse('an object with more bytes than its blocks can hold', (it) => it.bytes > it.blocks * SNAPSHOT_BLOCK_BYTES);
 
 export const DESCRIPTOR = tagged(VERSION, FIELDS, 'an object of another version');
 export type Descriptor = ValueOf<typeof DESCRIPTOR>;
 
-/** A worker's word that a snapshot restores the state. Of two verifications for one snapshot, the later one counts. */
+/** A worker's record that it has restored the state from a snapshot. A later record replaces an earlier record. */
 export const VERIFICATION = struct({
   /** Milliseconds since 1970. */
   verifiedMillis: u64,
-  /** How much log is to follow a snapshot, or how old it is to be, before a scribe drops the log that it covers. */
+  /**
+   * A scribe drops the log entries that the snapshot covers only after `bytes` of newer log have followed, or after the
+   * snapshot is `millis` old.
+   */
   retention: struct({ bytes: u64, millis: u64 }),
 });
 export type Verification = ValueOf<typeof VERIFICATION>;
 export type Retention = Verification['retention'];
 
-/** What a scribe notes of an object. */
+/** The metadata that a scribe stores with an object. */
 export const OBJECT_LABEL = struct({ descriptor: DESCRIPTOR, verification: nullable(VERIFICATION) }).refuse(
   'a verification for what is no snapshot',
   ({ descriptor, verification }) => manifestOf(descriptor) === null && verification !== null,
@@ -65,7 +72,10 @@ export function descriptorOf(snapshot: Snapshot): Descriptor {
 
 export const idOfSnapshot = (snapshot: Snapshot): ObjectId => idOf(descriptorOf(snapshot));
 
-/** The manifest of an object; null for a bundle. Throws BAD_FRAME unless it is the manifest of just this object. */
+/**
+ * Returns the manifest of a snapshot, or null for a bundle. Throws BAD_FRAME if the manifest in `meta` does not match
+ * the rest of the descriptor.
+ */
 export function manifestOf(descriptor: Descriptor): Snapshot | null {
   if (descriptor.kind !== 'snapshot') return null;
   const snapshot = MANIFEST.decode(descriptor.meta);
@@ -73,6 +83,8 @@ export function manifestOf(descriptor: Descriptor): Snapshot | null {
   return snapshot;
 }
 
-/** The first 16 bytes of a bundle's `meta`, by which it is found, as hex digits. Null for a snapshot. */
+/**
+ * Returns the hash by which workers look up a bundle: the first 16 bytes of its `meta`, as hex. Null for a snapshot.
+ */
 export const codeHashOf = ({ kind, meta }: Descriptor): string | null =>
   kind === 'bundle' ? Buffer.concat([meta], 16).toString('hex') : null;

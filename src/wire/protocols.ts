@@ -1,6 +1,7 @@
 /**
- * Which protocols this build speaks, and since which of them each thing exists. A link has one protocol, the newest that both
- * sides speak. Nothing newer is sent on it or accepted from it. CONTRIBUTING.md says how to add a protocol.
+ * Protocol versions, which allow rolling upgrades. This file lists the versions that this build speaks, and the version
+ * in which each feature was added. A link uses the newest version that both sides speak, and nothing newer is sent on
+ * it or accepted from it. CONTRIBUTING.md says how to add a version.
  */
 
 import { type ErrorCode, ScriptoriumError } from '../base/errors.ts';
@@ -15,22 +16,22 @@ import { manifestOf } from './objects.ts';
 import type { Snapshot } from './snapshot.ts';
 import { withWireStatusNames } from './status-names.ts';
 
-/** A build speaks its own protocol and that of its predecessor. Builds without a common one refuse each other. */
+/** A build speaks its own protocol version and the previous one. Builds without a common version refuse each other. */
 export const PROTOCOL_MIN = 18;
 export const PROTOCOL_MAX = 19;
 
 type Since<Key extends PropertyKey> = Readonly<Partial<Record<Key, number>>>;
 
-/** Whatever has no row here is as old as PROTOCOL_MIN. */
+/** The protocol version that introduced each feature. A feature that is not listed already exists in PROTOCOL_MIN. */
 export const SINCE: {
   readonly frames: Since<keyof typeof FRAME_TYPES>;
   readonly changes: Since<MembershipChange['kind']>;
   readonly configurationVersions: Since<number>;
   readonly errors: Since<ErrorCode>;
   readonly restoreMarks: number;
-  /** Also of the settings in a code upgrade, which always follow a query. */
+  /** The `query` field of a code upgrade, and therefore also its `settings` field, which follows the query. */
   readonly dryRunQueries: number;
-  /** Of a bundle with settings. An older worker finds its hash wrong, and does not run it. */
+  /** Bundles that have settings. An older worker computes a different hash for such a bundle, and refuses to run it. */
   readonly machineSettings: number;
 } = {
   frames: { time: 19, padding: 19, measureLinks: 19, usage: 19, archived: 19, releaseDataBlobs: 19, keepSettings: 19 },
@@ -46,7 +47,7 @@ export const SINCE: {
 export const protocolOfConfiguration = (configuration: Configuration): number =>
   SINCE.configurationVersions[configurationVersion(configuration)] ?? PROTOCOL_MIN;
 
-/** The oldest protocol that has this message, with all that is in it. */
+/** Returns the oldest protocol version that can carry this message and everything in it. */
 export function protocolOf(message: Message | ClientRequest | ClientReply): number {
   return configurationsIn(message).reduce(
     (newest, configuration) => Math.max(newest, protocolOfConfiguration(configuration)),
@@ -84,7 +85,7 @@ function configurationsIn(message: Message | ClientRequest | ClientReply): reado
 const ofSnapshot = (snapshot: Snapshot | null): readonly Configuration[] =>
   snapshot === null ? [] : [snapshot.configuration.configuration];
 
-/** WRONG_PROTOCOL if a link of this protocol cannot carry the message; otherwise null. */
+/** Returns a WRONG_PROTOCOL error if a link with this protocol version cannot carry the message, or else null. */
 export function whyTooNew(protocol: number, message: Message | ClientRequest | ClientReply): ScriptoriumError | null {
   if (protocol >= PROTOCOL_MAX) return null;
   const needed = protocolOf(message);
@@ -94,8 +95,9 @@ export function whyTooNew(protocol: number, message: Message | ClientRequest | C
 }
 
 /**
- * The entries as a reader of the log gets them, such as a change feed. It wants only the members of a configuration, so an older
- * one gets them without the rest. Never for a server: its log must be the same as that of the others.
+ * Downgrades log entries for a reader, such as a change feed, that speaks an older protocol version. Such a reader
+ * needs only the members of a configuration, so newer fields are removed, and a restore mark becomes a plain no-op.
+ * Never use this for a server, whose log must be identical to the logs of the other servers.
  */
 export function entriesIn(protocol: number, reply: ReadReply): ReadReply {
   if (whyTooNew(protocol, reply) === null) return reply;
@@ -103,19 +105,22 @@ export function entriesIn(protocol: number, reply: ReadReply): ReadReply {
   return { ...reply, batches };
 }
 
-/** The same entries, without what a configuration has gained since the oldest protocol. */
+/** Returns the batch without the configuration fields that were added after PROTOCOL_MIN. */
 export function inOldestProtocol(batch: Batch): Batch {
   const { term, firstIndex, timestampMillis, configuration } = batch;
   if (configuration === undefined) return batch;
   return encodeConfigurationBatch({ term, firstIndex, timestampMillis }, withoutArchive(configuration));
 }
 
-/** The reply, or a failure that a client of this protocol can read in its place. Either tells the true outcome. */
+/**
+ * Prepares a reply for a client with this protocol version. If the client could not decode the reply, returns a failure
+ * instead, whose `outcome` still says whether the request took effect.
+ */
 export function replyIn(protocol: number, reply: ClientReply): ClientReply {
   const tooNew = whyTooNew(protocol, reply);
   if (tooNew === null) return withWireStatusNames(reply);
   if (reply.kind === 'failure') return { ...reply, code: 'IO_ERROR', message: `${reply.code}: ${reply.message}` };
-  // Of the replies that can be too new, only this one follows a request that changes anything.
+  // Among the replies that can be too new, only `snapshotDescription` answers a request that changes something.
   const outcome = reply.kind === 'snapshotDescription' ? 'executed' : 'not-executed';
   return { kind: 'failure', request: reply.request, code: tooNew.code, outcome, message: tooNew.message, leader: null };
 }

@@ -1,6 +1,8 @@
 /**
- * A read token lets a client read some ranges of data blobs straight from a scribe. A worker makes it: the ranges, and for each scribe a
- * MAC of them under that scribe's key. The reply is one piece (blob.ts) with the blocks that each range touches.
+ * A read token lets a client read ranges of data blobs directly from a scribe, so that the data need not pass through a
+ * worker. A worker creates the token. It holds the ranges, and for each scribe a message authentication code (MAC) of
+ * the ranges under that scribe's key. The scribe checks the MAC, and replies with one piece (blob.ts) that holds the
+ * blocks of all ranges.
  */
 import { createHmac } from 'node:crypto';
 import { MAX_SCRIBES } from '../core/limits.ts';
@@ -25,7 +27,7 @@ export const RANGES: Codec<readonly DataBlobRange[]> = list(u16, DATA_BLOB_RANGE
 );
 export const MAC = bytes(u8).refuse('a MAC of another length', ({ length }) => length !== MAC_BYTES);
 
-/** While the members change, both the old and the new ones vote. */
+/** A token may list twice MAX_SCRIBES, because a membership change involves both the old and the new scribes. */
 export const READ_TOKEN = struct({
   ranges: RANGES,
   scribes: list(u8, struct({ address: ADDRESS, mac: MAC }), 2 * MAX_SCRIBES),

@@ -1,8 +1,13 @@
 /**
- * Format of the results of a proposal. Per command: u8 status, u32 length, bytes. Status 1: the command failed, and the
- * bytes are as in thrown-error.ts. Without bytes: it took effect, but its result was too large for the reply. Status 2
- * and 3: the first result of a repeated call; its bytes begin with a u64, the first log index of the call. Status 4:
- * the command was not applied, because its session is unknown.
+ * The format of the results in the reply to a proposal. Each command has a u8 status, a u32 length, and that many
+ * bytes. The status is one of:
+ *
+ * - 0: the command succeeded, and the bytes are its result.
+ * - 1: the command threw, and the bytes describe the error (thrown-error.ts). If there are no bytes, the command took
+ *   effect, but its result was too large for the reply.
+ * - 2, 3: like 0 and 1, for the first command of a call that the client repeated after it had taken effect. The
+ *   bytes begin with a u64, which is the log index at which the call first took effect.
+ * - 4: the command was not applied, because its session has expired.
  */
 import { ByteReader, badFrame, u32At } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
@@ -36,7 +41,7 @@ export function encodeResults(results: readonly CommandResult[]): Uint8Array {
   return writer.written();
 }
 
-/** The encoding of `count` results without bytes. */
+/** Encodes `count` successful results that have no bytes. */
 export const emptyResults = (count: number): Uint8Array => Buffer.alloc(count * HEADER_BYTES);
 
 const sizeOf = ({ bytes, repeatedFrom }: CommandResult): number =>
@@ -56,7 +61,10 @@ export function decodeResults(section: Uint8Array, count: number): CommandResult
   return results;
 }
 
-/** Reads results one by one, without an object for each. Its fields describe the one that `next` has returned last. */
+/**
+ * Reads results one by one, without allocating an object for each. The public fields describe the result that `next`
+ * returned last.
+ */
 export class ResultReader {
   readonly #section: Uint8Array;
   #offset = 0;

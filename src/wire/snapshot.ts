@@ -11,11 +11,13 @@ export const SNAPSHOT_BLOCK_BYTES = 256 * 1024;
 /** Maximum number of requests for blocks that one link to a scribe may have unanswered. */
 export const MAX_BLOCK_REQUESTS = 32;
 
-/** The manifest of a snapshot: which log entries it replaces, and what its blocks must add up to. */
+/** The manifest of a snapshot: which log entries it replaces, and the size and digest of its content. */
 export interface Snapshot extends SnapshotBase {
   /** Name of the state machine that made it, as in `status`. */
   readonly machine: string;
-  /** The module that made it, if the log names one. Only this one may go on. Null if the code was never upgraded. */
+  /**
+   * The code that made the snapshot, and the only code that may continue from it. Null if no code upgrade was logged.
+   */
   readonly code: MachineCode | null;
   /** Number of blocks, each of at most SNAPSHOT_BLOCK_BYTES. */
   readonly blocks: number;
@@ -39,7 +41,7 @@ const FIELDS = struct({
   digest: HASH,
 });
 
-/** The reader refuses a manifest that cannot be true (N20). */
+/** The codec of a manifest. The reader refuses a manifest whose fields contradict each other (N20). */
 export const MANIFEST: Codec<Snapshot> = tagged(VERSION, FIELDS, 'a snapshot of another version')
   .refuse(
     'a snapshot of entries that it cannot have',

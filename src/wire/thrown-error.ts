@@ -1,12 +1,13 @@
 /**
- * What a state machine threw, as its caller gets it: the text in UTF-8, and if the error has a `code`, the byte 0xff and
- * that code in JSON. It must be the same on every worker, so it never has a stack or a path.
+ * The format in which an error thrown by a state machine reaches the caller. It is the error's text in UTF-8. If the
+ * error has a `code`, the byte 0xff and that code as JSON follow. The bytes must be the same on every worker, so they
+ * never include a stack trace or a file path.
  */
 import { ScriptoriumError } from '../base/errors.ts';
 
 export type ThrownCode = string | number;
 
-/** UTF-8 never has this byte, so no text can pass for a code. */
+/** This byte never occurs in UTF-8, so no part of the text can be mistaken for a code. */
 const SEPARATOR = 0xff;
 const MAX_CODE_CHARACTERS = 128;
 /** JSON may need six bytes for a character. */
@@ -25,7 +26,7 @@ export function codeOfThrown(thrown: unknown): ThrownCode | undefined {
   }
 }
 
-/** Returns undefined if the text is no code in JSON. */
+/** Parses an error code from JSON. Returns undefined unless it is a number or a short string. */
 export function parseCode(json: string): ThrownCode | undefined {
   try {
     return json.length > MAX_CODE_BYTES ? undefined : codeOfThrown({ code: JSON.parse(json) });
@@ -39,7 +40,10 @@ export const encodeThrown = (text: string, code: ThrownCode | undefined): Uint8A
     ? Buffer.from(text)
     : Buffer.concat([Buffer.from(text), Uint8Array.of(SEPARATOR), Buffer.from(JSON.stringify(code))]);
 
-/** The machine's code goes into `cause`: callers, and the client itself, act on `code`, which a machine must not choose. */
+/**
+ * Returns the `cause` for a COMMAND_FAILED error, which carries the state machine's own error code. That code must not
+ * become the outer error's `code`, because the client acts on that field, for example by retrying.
+ */
 export const causeOf = (text: string, code: ThrownCode | undefined): Error | undefined =>
   code === undefined ? undefined : Object.assign(new Error(text), { code });
 

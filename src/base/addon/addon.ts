@@ -1,7 +1,10 @@
 /**
- * Loads the native binary and declares its functions. The binary checks all arguments and throws plain errors whose
- * `code` is listed in errors.ts. For journals, use src/storage/journal.ts instead of this file. Without a binary this
- * file still loads, and what a client needs is done in JavaScript.
+ * Loads the native addon (the C++ code in native/) and declares its classes and functions for TypeScript. The addon
+ * checks all arguments, and throws plain errors whose `code` is listed in errors.ts. To use a journal, import
+ * src/storage/journal.ts, which wraps and documents `NativeJournal`.
+ *
+ * This file also loads where there is no native binary, so that a client runs on any system. The few functions that a
+ * client needs, such as checksums, then fall back to JavaScript.
  */
 import { loadBinary } from './binary.ts';
 import type {
@@ -19,29 +22,32 @@ import type {
   SublogState,
 } from './values.ts';
 
+/** An error thrown by the addon. An error about damaged data names the file and the byte offset of the damage. */
 export interface NativeError extends Error {
   readonly code: string;
   readonly file?: string;
   readonly offset?: number;
 }
 
+/** Limits on a journal's group commits: the size of one block, and how many blocks are written at the same time. */
 export interface BlockLimits {
   readonly maxBlockBytes: number;
   readonly blocksInFlight: number;
 }
 
-/** The batch that begins with the entry `index` lies at the byte `position` of a segment's file. */
+/** Where a batch is stored: the index of its first entry, the number of its segment, and its byte offset there. */
 export interface BatchLocation {
   readonly index: number;
   readonly segment: number;
   readonly position: number;
 }
 
+/** The native journal. `Journal` in src/storage/journal.ts documents each method. */
 export interface NativeJournal {
   open(): Promise<{ readonly identity: JournalIdentity; readonly report: RecoveryReport }>;
   append(batch: Uint8Array): number;
   finishAndAppend(batches: Uint8Array, length: number): number;
-  /** The grant and the results are `FastPathGrant` and `FastPathProgress` of src/core/effects.ts. */
+  /** `grant` is a `FastPathGrant`, and the next two methods return a `FastPathProgress` (src/core/effects.ts). */
   grantFastPath(
     links: NativeLinks,
     id: number,
@@ -79,14 +85,14 @@ export interface NativeJournal {
   close(): Promise<void>;
 }
 
-/** See native/journal/journal_view.h. */
+/** A read-only view of a journal that another process may be writing. See native/journal/journal_view.h. */
 export interface NativeView {
   open(directory: string, scribeId: string): Promise<(SublogState & { readonly sublog: number })[]>;
   read(sublog: number, index: number, maxBytes: number, isLastIndex: boolean): Promise<Uint8Array>;
   close(): void;
 }
 
-/** See native/addon/addon_links.h. */
+/** Network connections that native code reads and writes, each known by an id. See native/addon/addon_links.h. */
 export interface NativeLinks {
   open(
     descriptor: number,
@@ -105,11 +111,13 @@ export interface NativeLinks {
   awaitQuorum(quorum: number, commit: number): void;
 }
 
+/** One of the connections of a `NativeLinks`. */
 export interface NativeLink {
   readonly links: NativeLinks;
   readonly id: number;
 }
 
+/** The TLS state of one connection. `exchange` decrypts the bytes that `arrived` and encrypts the bytes `toSend`. */
 export interface NativeTlsSession {
   exchange(
     arrived: Uint8Array,
@@ -122,10 +130,11 @@ export interface NativeTlsSession {
     readonly failure: string | null;
   };
   peer(): { readonly certificates: readonly Buffer[]; readonly verifyResult: number };
-  /** Frees the session, unless a link has taken it. */
+  /** Frees the session. Does nothing if the session was passed to `NativeLinks.open`, which then owns it. */
   close(): void;
 }
 
+/** What a journal's directory holds. `InspectReport` in src/storage/journal-tools.ts documents the fields. */
 export interface NativeInspection {
   readonly identity: JournalIdentity | null;
   readonly segments: readonly InspectedSegment[];
@@ -141,6 +150,7 @@ export interface NativeRepairPlan extends NativeInspection {
   readonly cut: Cut | null;
 }
 
+/** The results of a disk's speed tests, with one row for each combination of write mode, parallelism and size. */
 export interface NativeDiskProbe {
   readonly fileSystem: string;
   readonly durabilityWarning: string | null;
@@ -164,7 +174,7 @@ export interface TcpCounts {
   readonly receivedPackets: number;
   /** Packets that this side had to send again, because they were lost. */
   readonly resentPackets: number;
-  /** Packets from the other side that arrived after later ones: they had been lost, or had overtaken each other. */
+  /** Packets from the other side that arrived out of order, because they were lost and resent, or were reordered. */
   readonly latePackets: number;
 }
 
@@ -194,11 +204,14 @@ interface Addon {
   repair(directory: string, cut: CutPlace | null): Promise<Repaired>;
   probeDisk(directory: string, writes: number, millis: number): Promise<NativeDiskProbe>;
   sumBlocks(data: Uint8Array, sums: Uint8Array): void;
-  /** For each read: descriptor, position, memory. Nothing need be aligned. Resolves with each one's bytes read, or negated errno. */
+  /**
+   * Reads several ranges of files. Each read takes three arguments: a file descriptor, a position and the buffer to
+   * fill, none of which has to be aligned. Resolves with one number for each read: the bytes read, or a negated errno.
+   */
   readAt(...reads: (number | Uint8Array)[]): Promise<number[]>;
   /** Reserves disk space for the first `bytes` of an open file. */
   allocate(descriptor: number, bytes: number): Promise<void>;
-  /** The address of the first byte, modulo 4096. */
+  /** Returns the memory address of the first byte, modulo 4096. Direct I/O needs aligned buffers. */
   offsetInPage(bytes: Uint8Array): number;
   holdMemory(): number;
   releaseFreedMemory(): Promise<void>;
@@ -207,7 +220,7 @@ interface Addon {
   tcpCounts(descriptor: number): TcpCounts | null;
 }
 
-/** Bun and Deno imitate Node's documented interfaces, but not what lies behind them. */
+/** The JavaScript runtime in use. Bun and Deno have Node's documented APIs, but not the internals that servers use. */
 export const RUNTIME = (['Bun', 'Deno'] as const).find((name) => name in globalThis) ?? 'Node.js';
 
 let binary: Addon | undefined;
@@ -218,7 +231,7 @@ try {
   failure = error;
 }
 
-/** Returns the native binary. Throws NOT_BUILT, with what to do, if there is none. */
+/** Returns the native addon. If it could not be loaded, throws NOT_BUILT with instructions for building it. */
 export function addon(): Addon {
   if (binary === undefined) throw failure;
   return binary;
@@ -226,7 +239,7 @@ export function addon(): Addon {
 
 const POLYNOMIAL = 0x82f63b78;
 
-/** At `256 * n + byte`: the checksum of that byte with `n` zeros behind it. */
+/** Builds the lookup table for `plainCrc32c`. Entry `256 * n + byte` is the CRC of `byte` followed by `n` zeros. */
 function makeTable(): Int32Array {
   const table = new Int32Array(8 * 256);
   for (let byte = 0; byte < 256; byte++) {
@@ -240,7 +253,7 @@ function makeTable(): Int32Array {
 
 let crcTable: Int32Array | undefined;
 
-/** CRC32C in JavaScript, for a client without the native binary. Takes eight bytes in a step ("slicing by 8"). */
+/** Computes CRC32C in JavaScript, for a client without the addon. Processes eight bytes per step ("slicing by 8"). */
 export function plainCrc32c(bytes: Uint8Array, start = 0, end = bytes.length): number {
   if (!(start >= 0 && start <= end && end <= bytes.length)) throw new RangeError('start and end must be within bytes');
   crcTable ??= makeTable();
@@ -271,26 +284,29 @@ function plainSumBlocks(data: Uint8Array, sums: Uint8Array): void {
     view.setUint32(4 * block, crc32c(data, block * bytes, (block + 1) * bytes), true);
 }
 
-/** Cuts `data` into equal blocks, one for each u32 of `sums`, and writes the CRC32C of each there. */
+/** Splits `data` into equal blocks, one for every four bytes of `sums`, and writes each block's CRC32C into `sums`. */
 export const sumBlocks: (data: Uint8Array, sums: Uint8Array) => void = binary?.sumBlocks ?? plainSumBlocks;
 
 /**
- * Starts a helper process that shares this process's memory. If this process is killed, Linux then need not free the
- * memory before it closes the sockets, so other servers notice sooner. Returns the helper's process id; 0: not allowed.
+ * Makes this process's sockets close sooner if it is killed, so that other servers notice sooner. Linux frees a dead
+ * process's memory before it closes the sockets, which is slow for a large heap. This function starts a helper process
+ * that shares the memory, so the memory is freed later, when the helper exits. Returns the helper's process id, or 0 if
+ * the system does not allow such a helper.
  */
 export const holdMemory: () => number = () => addon().holdMemory();
 
-/** Gives memory that native code has freed back to the kernel, which counts it against the process until then. */
+/** Returns memory that native code has freed to the kernel. Until then, that memory counts as used by this process. */
 export const releaseFreedMemory: () => Promise<void> = async () => binary?.releaseFreedMemory();
 
-/** Not for the thread of the protocol: it takes about 150 ms for each GiB. */
+/** Like `releaseFreedMemory`, but blocks for about 150 ms per GiB. Do not call it in a thread that runs Raft. */
 export const releaseFreedMemorySync: () => void = () => binary?.releaseFreedMemorySync();
 
 /**
- * Milliseconds since the machine was booted, including suspended time, with fractions. Never decreases. Without the binary
- * it leaves out suspended time, which only servers need.
+ * Returns the milliseconds since the machine booted, with fractions, including time spent suspended. The value never
+ * decreases. Without the addon it falls back to `performance.now`, which omits suspended time. That is enough for a
+ * client, because only servers hold leases.
  */
 export const bootMillis: () => number = binary?.bootMillis ?? (() => performance.now());
 
-/** Returns null if the file descriptor is no TCP connection, and without the binary. */
+/** Returns the kernel's counters for a socket, or null if it is not a TCP connection or the addon is not loaded. */
 export const tcpCounts: (descriptor: number) => TcpCounts | null = binary?.tcpCounts ?? (() => null);

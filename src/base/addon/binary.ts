@@ -1,10 +1,10 @@
 /**
- * Loads the native binary. The library node-gyp-build finds it: a binary that was compiled into `build/` comes first, and
- * otherwise it takes the prebuilt one for this system from `prebuilds/`. This file adds what the library cannot know: when
- * there is no use in looking, and what the user can do if no binary loads.
+ * Loads the native binary. The library node-gyp-build finds the file: it prefers a binary compiled into `build/`, and
+ * otherwise takes the prebuilt binary for this system from `prebuilds/`. This file adds two things: it detects
+ * environments in which no binary can load, and it tells the user how to fix a failure.
  */
 import { existsSync } from 'node:fs';
-// Renamed, because bundles are often given a first line that imports the plain name.
+// Imported under another name, because bundlers often prepend their own `import { createRequire }`, which would clash.
 import { createRequire as requireFrom } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { ScriptoriumError } from '../errors.ts';
@@ -13,20 +13,21 @@ interface DenoGlobal {
   readonly Deno?: { readonly permissions: { querySync(wanted: { name: string }): { state: string } } };
 }
 
-/** Returns why there is no use in looking for a binary, or null. */
+/** Returns the reason why no binary can load in this environment, or null if it is worth trying. */
 function obstacle(): string | null {
   if (process.platform !== 'linux') return `it needs Linux, and this is ${process.platform}`;
-  // A bundle in CommonJS has no URL at all. From any other bundle, the path to the package would lead to somebody else's files.
+  // Detect that this file was bundled. A CommonJS bundle has no `import.meta.url`. In any other bundle, the relative
+  // path to the package's root would point to unrelated files.
   if (!String(import.meta.url).includes('/base/addon/binary.js'))
     return 'a bundle cannot hold it; tell the bundler that the package `scriptorium` is external';
-  // Asked first, so that Deno does not prompt the user of a mere client.
+  // Check the permission before loading. Otherwise Deno would prompt a user who only needs a client.
   const deno = (globalThis as DenoGlobal).Deno;
   if (deno !== undefined && deno.permissions.querySync({ name: 'ffi' }).state !== 'granted')
     return 'Deno loads it only with --allow-ffi';
   return null;
 }
 
-/** Loads the native binary. Throws NOT_BUILT, with what to do, if there is none or if it does not load here. */
+/** Loads the native binary. Throws NOT_BUILT, with a remedy, if the binary is missing or does not load. */
 export function loadBinary(): unknown {
   const why = obstacle();
   if (why !== null) throw new ScriptoriumError('NOT_BUILT', `no native journal: ${why}`);
@@ -41,8 +42,10 @@ export function loadBinary(): unknown {
   }
 }
 
+/** Returns instructions for building the binary, which differ between a checkout and an installed package. */
 function remedy(): string {
-  // The root is cut from the text of the path: a tool that traces files would evaluate a `join`, and copy all that lies there.
+  // Find the package's root by editing the path as text. A deployment tool that traces file use would evaluate a call
+  // of `path.join`, and copy the whole directory that it names.
   const root = fileURLToPath(import.meta.url).replace(/\/dist\/src\/base\/addon\/binary\.js$/, '');
   if (existsSync(`${root}/scripts/setup.mjs`)) return 'run `npm run setup` in the checkout';
   return (

@@ -1,6 +1,6 @@
 /**
- * Loads the native binary with node-gyp-build. This file is CommonJS, and the call has its customary form, because Next.js
- * and Vercel recognise only that form. They then ship the binary that the call finds.
+ * Loads the native binary with node-gyp-build. Next.js and Vercel scan the code to decide which files to deploy, and
+ * include the binary only if they find this exact call in a CommonJS file. Do not change its form.
  */
 const { join }: typeof import('node:path') = require('node:path');
 

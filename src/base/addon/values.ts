@@ -1,16 +1,19 @@
-/** Values that the native binary returns. Numbers are integers below 2^53. Ids are 32 lower-case hex digits. */
+/** The types of the plain values that the native journal takes and returns. All numbers are integers below 2^53. */
 
-/** Whose directory this is. It is written once, when the directory is formatted. */
+/** Names the cluster and the scribe that own a journal. It is written once, when the directory is formatted. */
 export interface JournalIdentity {
-  /** 32 lower-case hex digits. */
+  /** The cluster's id: 32 lower-case hex digits. */
   readonly clusterId: string;
   /** The scribe's name: 1 to 64 bytes of UTF-8. */
   readonly scribeId: string;
-  /** Id of the scribe's disk, created when the directory is formatted. Votes count per disk, not per name (R26). */
+  /**
+   * A random id of this directory, as 32 hex digits. Votes are counted by this id and not by the scribe's name, so a
+   * scribe with a wiped disk cannot vote as its former self (R26).
+   */
   readonly storageUuid: string;
 }
 
-/** Log entries that this disk should hold but cannot read (R29). `repair` restores them from a copy. */
+/** Log entries that were stored on this disk but can no longer be read. A scribe repairs them from another's copy. */
 export interface DamagedRange {
   /** The number of the log that the entries belong to. */
   readonly sublog: number;
@@ -26,7 +29,7 @@ export interface DamagedRange {
   readonly offset: number | null;
 }
 
-/** A place in a log. */
+/** Identifies a log entry by its index and term. */
 export interface IndexTerm {
   /** The position of an entry, from 1. Before the first entry it is 0. */
   readonly index: number;
@@ -34,15 +37,18 @@ export interface IndexTerm {
   readonly term: number;
 }
 
+/** The Raft state that a scribe must store durably: its current term, and its vote in that term. */
 export interface HardState {
   readonly term: number;
   /** Incarnation (id of the worker process) that got this scribe's vote in `term`. Null if the scribe has not voted. */
   readonly votedFor: string | null;
 }
 
+/** What a journal knows about one of its logs. */
 export interface SublogState {
   /** Index and term of the last entry that was dropped from the start of the log. Both are 0 if none was dropped. */
   readonly logStart: IndexTerm;
+  /** Index and term of the last entry. */
   readonly tail: IndexTerm;
   readonly hardState: HardState;
   /** The last commit index that was saved on disk, and the term of that entry. Both are 0 if none was saved. */
@@ -51,21 +57,30 @@ export interface SublogState {
   readonly termRuns: readonly { readonly term: number; readonly firstIndex: number }[];
   /** Index of the first entry of each stored batch that contains a cluster configuration, ascending. */
   readonly configurations: readonly number[];
+  /** Number of stored batches. */
   readonly batches: number;
-  /** Size of these batches. */
+  /** Total size of the stored batches in bytes. */
   readonly bytes: number;
+  /** A small value that the log's owner stores beside the entries (see `Sublog.setValue`). Absent if there is none. */
   readonly value?: Uint8Array;
 }
 
-/** What `Journal.apply` does to one log: at most one of `batch` and the truncations, and `value`. */
+/**
+ * A change to one log, for `Journal.apply`. It has at most one of `batch`, `truncateFrom` and `truncateThrough`, and
+ * may also set `value`.
+ */
 export interface Change {
   readonly sublog: number;
-  /** One encoded batch, which gets its checksums here. */
+  /** One encoded batch to append. The journal fills in its checksums. */
   readonly batch?: Uint8Array;
-  /** May lie inside a batch, which is then read with a lower count and its whole content. */
+  /**
+   * Removes this entry and all later entries. The index may lie inside a batch. Reads then return that batch with all
+   * its bytes, but with a lower entry count in its header.
+   */
   readonly truncateFrom?: number;
+  /** Removes this entry and all earlier entries. */
   readonly truncateThrough?: IndexTerm;
-  /** At most 1 KiB. An empty one removes the value. */
+  /** Replaces the small value stored beside the log: at most 1 KiB. An empty array removes the value. */
   readonly value?: Uint8Array | undefined;
 }
 
@@ -79,7 +94,7 @@ export interface RecoveryReport {
   readonly records: number;
   /** Number of batches in the blocks that were kept. */
   readonly batches: number;
-  /** Size of what was kept. */
+  /** Size in bytes of the data that was kept. */
   readonly bytes: number;
   /** Sequence number of the last block that was kept. */
   readonly lastSequence: number;
@@ -141,7 +156,7 @@ export interface JournalStats {
   readonly damaged: number;
   /** Number of damaged batches that were restored from a copy. */
   readonly repaired: number;
-  /** How much the scrubber has read back to find damage. */
+  /** Bytes that the scrubber, a background check for damage, has read back. */
   readonly scrubbedBytes: number;
   /** How many times the scrubber has read back the whole journal. */
   readonly scrubPasses: number;
@@ -155,20 +170,20 @@ export interface CutPlace {
   readonly offset: number;
 }
 
-/** What a damaged journal keeps, and which readable data it loses, if it is cut off at this position. */
+/** A way to make a damaged journal usable by cutting it off at a position, with what it would keep and lose. */
 export interface Cut extends CutPlace {
   /** The last entry of each log after the cut. */
   readonly keeps: readonly { readonly sublog: number; readonly tail: IndexTerm }[];
-  /** What lies behind the cut and can still be read. */
+  /** The readable data after the cut, which would be lost. */
   readonly loses: {
     readonly bytes: number;
     readonly blocks: number;
     readonly batches: readonly Omit<DamagedRange, 'segment' | 'offset'>[];
     /** True if the lost data includes a record of the scribe's term or vote. */
     readonly votes: boolean;
-    /** Logs whose value goes back to an earlier one. */
+    /** Numbers of the logs whose value (see `setValue`) would revert to an earlier value. */
     readonly values: readonly number[];
-    /** Logs in which a cut of the tail is undone, so that its entries may come back. */
+    /** Numbers of the logs that would lose a `truncateSuffix`, so that truncated entries may reappear. */
     readonly cuts: readonly number[];
     /** Names of the journal files from which a repair would remove data. */
     readonly segments: readonly string[];
@@ -187,13 +202,13 @@ export interface Repaired {
 export interface InspectedSegment {
   /** The file's name within the directory. */
   readonly name: string;
-  /** Its place in the order of segments. */
+  /** The segment's number. Later segments have higher numbers. */
   readonly number: number;
   /** The segment's size, as its header gives it. */
   readonly segmentBytes: number;
   /** Its blocks start and end at multiples of this many bytes. */
   readonly alignment: number;
-  /** When it was made, in milliseconds since 1970. */
+  /** When the segment was created, in milliseconds since 1970. */
   readonly createdMillis: number;
 }
 
@@ -205,9 +220,9 @@ export interface InspectedLog {
   readonly logStart: IndexTerm;
   /** The newest entry. */
   readonly tail: IndexTerm;
-  /** The size of the entries that it holds. */
+  /** The size of the log's entries in bytes. */
   readonly bytes: number;
-  /** Set if the log has a snapshot, which stands for the entries up to `logStart`: its size. */
+  /** The size in bytes of the snapshot that replaces the entries up to `logStart`. Absent if there is no snapshot. */
   readonly snapshotBytes?: number;
 }
 
@@ -217,7 +232,7 @@ export interface InspectedBlock {
   readonly segment: number;
   /** Bytes from the start of that segment's file. */
   readonly offset: number;
-  /** Its place in the order of all blocks. */
+  /** The block's sequence number, which counts all blocks of the journal in the order of writing. */
   readonly sequence: number;
   /** Sequence number up to which all blocks were durable when this block was submitted to the disk. */
   readonly durableThrough: number;

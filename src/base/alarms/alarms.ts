@@ -1,13 +1,16 @@
 /**
  * An alarm says that something is wrong now, what that costs, and what an operator can do about it.
  *
- * Much fails in a server where no caller could be told: a background job, a file that is read again, a port that is full.
- * A line in the log is not enough for that, because nobody may read it in time, and because it does not say when the problem
- * has ended. So each server keeps one list of alarms, in which the server and its services raise and clear them. The status of
- * the server carries that list. The health checker (`ops/operator/health`) joins the lists of all servers, and adds the alarms that no
- * single server can see, such as a lost quorum. `status`, `check`, the dashboard and the metrics show the result.
+ * Many failures in a server have no caller to report to: a background job fails, a changed file cannot be reloaded, a
+ * port is full. A log line is not enough for these, because nobody may read it in time, and it does not say when the
+ * problem has ended. So each server keeps one list of alarms, which the server and its services raise and clear. The
+ * server's status includes that list. The health checker (src/ops/operator/health) merges the lists of all servers, and
+ * adds alarms that no single server can detect, such as a lost quorum. The commands `status` and `check`, the dashboard
+ * and the metrics show the result.
  *
- * The list is bounded however many alarms are raised, and it logs each alarm once when it is raised and once when it is cleared.
+ * The list has a bounded size. It logs each alarm once when it is raised and once when it is cleared. kinds.ts defines
+ * the kinds of alarms that scribes and workers raise, and periodic-job.ts runs background work that raises an alarm
+ * when it fails.
  */
 import { inspect } from 'node:util';
 import { announceChange } from '../changes.ts';
@@ -16,8 +19,8 @@ import type { Logger } from '../log.ts';
 import { checkArgument, integer, nested, oneOf, optionsCheck, required, TEXT } from '../options.ts';
 
 /**
- * `bad`: something does not work, or a promise is at risk, so no further server should be stopped. `warning`: it works, but
- * it costs something, or will soon fail.
+ * How serious an alarm is. `bad`: something does not work or a guarantee is at risk, so do not stop any further server.
+ * `warning`: the cluster works, but is degraded or will soon fail.
  */
 export type Severity = 'bad' | 'warning';
 
@@ -26,33 +29,38 @@ export type Severity = 'bad' | 'warning';
  * @example const kind = { code: 'failing-mail', severity: 'warning', costs: 'mail waits', remedy: 'start the relay' };
  */
 export interface AlarmKind {
-  /** A stable name, which stays the same when the problem gets worse. It is a label of the metric `scriptorium_alarms`. */
+  /**
+   * A stable name, which stays the same when the problem gets worse. It is a label of the metric `scriptorium_alarms`.
+   */
   readonly code: string;
   /** How serious the problem is. While an alarm is `bad`, `scriptorium status` fails. */
   readonly severity: Severity;
-  /** What follows from the problem, as a clause without a full stop. */
+  /** The consequence of the problem, as a clause without a full stop. */
   readonly costs: string;
   /** What an operator should do, as a clause without a full stop. */
   readonly remedy: string;
   /**
-   * Whether the subject of the alarm is the `server` that raises it, or the whole `cluster`. Alarms about the cluster are
-   * ignored if they come from a deposed leader that still believes that it leads.
+   * Whether the subject of the alarm is the `server` that raises it, or the whole `cluster`. Alarms about the cluster
+   * are ignored if they come from a deposed leader that still believes that it leads.
    * @defaultValue `server`
    */
   readonly scope?: 'cluster' | 'server';
 }
 
-/** Something that is wrong now. Statuses, `node.alarms`, `status --json` and `check --json` all have alarms in this shape. */
+/**
+ * Something that is wrong now. Statuses, `node.alarms`, `status --json` and `check --json` all have alarms in this
+ * shape.
+ */
 export interface Alarm extends Omit<AlarmKind, 'scope'> {
   /** What the alarm is about, such as `the cluster`, `worker w1`, `disk of scribe a` or `w1 → scribe a`. */
   readonly subject: string;
-  /** What is wrong, and how much. Bug reports include it, so it must not quote users' data. */
+  /** What is wrong, with numbers if there are any. Bug reports include this text, so it must not quote users' data. */
   readonly message: string;
   /** The text of an error. Bug reports leave it out, so it may quote users' data. */
   readonly detail?: string | undefined;
   /**
-   * When the alarm was raised, in milliseconds since 1970 on the clock of the server that raised it. Null for an alarm that
-   * the health checker has derived from one look at the statuses, which does not show when the problem began.
+   * When the alarm was raised, in milliseconds since 1970 on the clock of the server that raised it. Null for an alarm
+   * that the health checker derives from the servers' statuses, because those do not show when the problem began.
    */
   readonly sinceMillis: number | null;
   /** The server in whose row the dashboard shows the alarm, such as `scribe a`. The health checker sets it. */
@@ -61,23 +69,24 @@ export interface Alarm extends Omit<AlarmKind, 'scope'> {
   readonly state?: string;
 }
 
-/** The circumstances in which an alarm is raised. */
+/** Options of `Alarms.raise` and `Alarms.update`. */
 export interface AlarmOptions {
   /**
-   * Tells apart several alarms of one kind, for example by the name of a job.
+   * Distinguishes several alarms of one kind, for example by the name of a job.
    * @defaultValue the empty string
    */
   readonly key?: string;
   /** An error or a text, which becomes `Alarm.detail`. */
   readonly cause?: unknown;
   /**
-   * For an event that no later success cancels: the alarm ends so many milliseconds after it was last raised.
-   * @defaultValue it lasts until `clear`, or until the service that has raised it ends
+   * Ends the alarm this many milliseconds after it was last raised. Use it for a one-off event, such as a crash, after
+   * which nothing would call `clear`.
+   * @defaultValue the alarm lasts until `clear`, or until the service that raised it ends
    */
   readonly forMillis?: number;
 }
 
-/** The subject of an alarm that is about no single server. */
+/** The subject of an alarm that concerns the whole cluster. */
 export const CLUSTER = 'the cluster';
 
 const KIND = nested(
@@ -96,27 +105,29 @@ const MAX_KINDS = 64;
 const MAX_CHARACTERS = 1000;
 /** The most alarms that one list can hold. */
 export const MAX_ALARMS = MAX_KINDS * MAX_OF_KIND;
-/** The most kinds that `Alarms.kinds` remembers. Each is a series of a metric. */
+/**
+ * The most kinds that `Alarms.kinds` remembers. It is bounded because each kind becomes a time series in the metrics.
+ */
 const MAX_KNOWN_KINDS = 256;
 
 interface Raised {
   readonly alarm: Alarm;
-  isOver(): boolean;
+  hasExpired(): boolean;
 }
 
-/** What a list shares with the views that `until` makes of it. */
+/** The state that an `Alarms` shares with the views that its method `until` creates. */
 interface Shared {
-  /** By code, and then by key. */
+  /** The current alarms, by code and then by key. */
   readonly raised: Map<string, Map<string, Raised>>;
-  /** By code. */
+  /** Every kind that was ever raised or cleared, by code. */
   readonly knownKinds: Map<string, AlarmKind>;
   /** The subject of the alarms that are not about the cluster. */
   server: string;
 }
 
 /**
- * The list of a server's alarms. A service gets it as `worker.alarms`. A method that is given a malformed kind or an empty
- * message throws BAD_OPTION.
+ * The list of a server's alarms. A service gets it as `worker.alarms`. A method that is given a malformed kind or an
+ * empty message throws BAD_OPTION.
  * @example worker.alarms.raise(FAILING_JOB, 'mail cannot be sent', { key: 'mail', cause: new Error('no relay') });
  */
 export class Alarms {
@@ -130,12 +141,18 @@ export class Alarms {
     this.#clock = clock;
   }
 
-  /** @internal Sets the subject of later alarms, such as `scribe a`. A scribe learns its name only when it has read its disk. */
+  /**
+   * @internal Sets the subject of later alarms, such as `scribe a`. The constructor cannot do this, because a scribe
+   * learns its name only when it has read its disk.
+   */
   nameServer(title: string): void {
     this.#shared.server = title;
   }
 
-  /** A view of the same list, for work that ends with `signal`. Its alarms end then too, except those with `forMillis`. */
+  /**
+   * Returns a view of the same list for work that ends when `signal` is aborted. Alarms raised through the view end at
+   * that moment too, except those with `forMillis`.
+   */
   until(signal: AbortSignal): Alarms {
     const view = new Alarms(this.#log, this.#clock);
     view.#shared = this.#shared;
@@ -144,8 +161,9 @@ export class Alarms {
   }
 
   /**
-   * Raises an alarm. If one with this code and key is raised already, it gets the new texts and keeps its `sinceMillis`.
-   * The list holds 64 codes with 16 keys each, and drops further alarms. Texts are cut after 1,000 characters.
+   * Raises an alarm. If an alarm with this code and key is already raised, it gets the new texts and keeps its
+   * `sinceMillis`. The list holds 64 codes with 16 keys each, and drops further alarms. Texts are cut after 1,000
+   * characters.
    */
   raise(kind: AlarmKind, message: string, { key = '', cause, forMillis }: AlarmOptions = {}): void {
     checkArgument('kind', kind, KIND);
@@ -167,8 +185,8 @@ export class Alarms {
       sinceMillis: earlier?.sinceMillis ?? this.#clock.wallMillis(),
     });
     const endsAt = this.#clock.now() + (forMillis ?? 0);
-    const isOver = forMillis === undefined ? this.#hasEnded : () => this.#clock.now() >= endsAt;
-    raised.set(kind.code, ofKind.set(key, { alarm, isOver }));
+    const hasExpired = forMillis === undefined ? this.#hasEnded : () => this.#clock.now() >= endsAt;
+    raised.set(kind.code, ofKind.set(key, { alarm, hasExpired }));
     if (earlier !== undefined) return;
     announceChange();
     this.#log[alarm.severity === 'bad' ? 'error' : 'warn']({ alarm: alarm.code, error: alarm.detail }, alarm.message);
@@ -183,16 +201,22 @@ export class Alarms {
     if (raised === undefined) return;
     ofKind?.delete(key);
     announceChange();
-    if (!raised.isOver()) this.#log.info({ alarm: kind.code, was: raised.alarm.message }, 'an alarm has ended');
+    if (!raised.hasExpired()) this.#log.info({ alarm: kind.code, was: raised.alarm.message }, 'an alarm has ended');
   }
 
-  /** Raises the alarm if there is a `message`, and clears it if that is null. It suits a condition that is checked regularly. */
+  /**
+   * Raises the alarm if there is a `message`, and clears it if that is null. It suits a condition that is checked
+   * regularly.
+   */
   update(kind: AlarmKind, message: string | null, options: AlarmOptions = {}): void {
     if (message === null) this.clear(kind, options.key);
     else this.raise(kind, message, options);
   }
 
-  /** Runs `work` and ends as it does. A failure raises the alarm, and a success clears it. `message` is also the key. */
+  /**
+   * Runs `work`, and returns its result or rethrows its error. A failure raises the alarm, and a success clears it.
+   * `message` also serves as the alarm's key.
+   */
   async attempt<Result>(kind: AlarmKind, message: string, work: () => Promise<Result>): Promise<Result> {
     try {
       const result = await work();
@@ -204,7 +228,7 @@ export class Alarms {
     }
   }
 
-  /** The alarms that are raised now in the whole server, or only those of one kind. */
+  /** Returns the server's current alarms. With `kind`, returns only the alarms of that kind. */
   list(kind?: AlarmKind): readonly Alarm[] {
     this.#dropEnded();
     return [...this.#shared.raised]
@@ -212,7 +236,7 @@ export class Alarms {
       .flatMap(([, ofKind]) => Array.from(ofKind.values(), ({ alarm }) => alarm));
   }
 
-  /** @internal The kinds that were ever raised or cleared here. The metric counts 0 for those that are not raised now. */
+  /** @internal The kinds that were ever raised or cleared here, so that the metric can report 0 for inactive kinds. */
   get kinds(): readonly AlarmKind[] {
     return [...this.#shared.knownKinds.values()];
   }
@@ -227,13 +251,13 @@ export class Alarms {
   #dropEnded(): void {
     const { raised } = this.#shared;
     for (const [code, ofKind] of raised) {
-      for (const [key, { isOver }] of ofKind) if (isOver()) ofKind.delete(key);
+      for (const [key, { hasExpired }] of ofKind) if (hasExpired()) ofKind.delete(key);
       if (ofKind.size === 0) raised.delete(code);
     }
   }
 }
 
-/** A copy with only the fields that a server may set, in which each text is one line of bounded length. */
+/** Copies an alarm without the fields that only the health checker sets, and cuts each text to one short line. */
 export const boundedAlarm = (alarm: Alarm): Alarm => ({
   code: shown(alarm.code),
   severity: alarm.severity,
@@ -245,7 +269,7 @@ export const boundedAlarm = (alarm: Alarm): Alarm => ({
   sinceMillis: alarm.sinceMillis,
 });
 
-/** An error or a text as one line of bounded length. */
+/** Formats an error or a text as one line of at most MAX_CHARACTERS. */
 export function shown(cause: unknown): string {
   const text = typeof cause === 'string' ? cause : cause instanceof Error ? String(cause.message) : inspect(cause);
   return text.slice(0, MAX_CHARACTERS).replaceAll(/\p{Cc}/gu, ' ');

@@ -1,9 +1,12 @@
-/** The kinds of alarms that scribes and workers raise themselves. Services bring further ones. */
+/**
+ * The kinds of alarms that scribes and workers raise. Services define further kinds. docs/reference/alarms.md says when
+ * each alarm is raised, and a test checks that it has the same costs and remedies as this file.
+ */
 import type { AlarmKind } from './alarms.ts';
 
-/** For `forMillis`. What is shown so briefly raises an alert only if it keeps coming. */
+/** A `forMillis` for minor events. The alarm is so short that monitoring alerts only if the event keeps recurring. */
 export const RECURRING_MILLIS = 60_000;
-/** For `forMillis`. What is shown so long raises an alert even if it has happened once. */
+/** A `forMillis` for serious events. The alarm lasts long enough for monitoring to alert on a single event. */
 export const NOTABLE_MILLIS = 3_600_000;
 
 /**
@@ -13,19 +16,19 @@ export const NOTABLE_MILLIS = 3_600_000;
 export const FAILING_JOB: AlarmKind = {
   code: 'failing-job',
   severity: 'warning',
-  costs: 'this work is not done meanwhile',
+  costs: "the job's work is not done until a run succeeds",
   remedy: 'fix what the error names; the server tries again by itself',
 };
 
-/** The alarm of a file that is read again when it changes, and cannot be used as it is now. */
+/** A file that is reloaded when it changes, such as a certificate, now has content that cannot be used. */
 export const UNUSABLE_FILE: AlarmKind = {
   code: 'unusable-file',
   severity: 'warning',
-  costs: 'what was read before stays in force, so nobody is let in or locked out by the change, and a restart may fail',
-  remedy: 'correct the file; it is read again by itself',
+  costs: 'the previous content stays in force, so the change neither grants nor revokes access, and a restart may fail',
+  remedy: 'correct the file; the server reloads it by itself',
 };
 
-/** The alarm of a port that turns callers away. `openPort` raises it by itself. */
+/** A port refuses connections because it has too many. A port opened with `openPort` raises this alarm itself. */
 export const FULL_PORT: AlarmKind = {
   code: 'full-port',
   severity: 'warning',
@@ -36,35 +39,35 @@ export const FULL_PORT: AlarmKind = {
 export const FAILED_SERVICE: AlarmKind = {
   code: 'failed-service',
   severity: 'warning',
-  costs: 'its work is not done, and this worker may refuse queries',
-  remedy: 'correct the service, and restart the workers with it',
+  costs: "the service's work is not done, and this worker may refuse queries",
+  remedy: 'fix the service, and restart the workers with the fixed version',
 };
 
 export const FAILED_READ: AlarmKind = {
   code: 'failed-read',
   severity: 'warning',
   costs: 'readers do not get data that was acknowledged',
-  remedy: 'bring back a scribe or an archive that has what the error names, or restore a backup',
+  remedy: 'bring back a scribe or an archive that has the data named in the error, or restore a backup',
 };
 
 export const HELD_WRITES: AlarmKind = {
   code: 'held-writes',
   severity: 'warning',
   costs: 'commands wait, and fail at their deadline',
-  remedy: 'fix what the reason names; commands with `evenIfFull` still pass',
+  remedy: 'fix the cause that the alarm names; commands with `evenIfFull` are still accepted',
 };
 
 export const SLOWED_WRITES: AlarmKind = {
   code: 'slowed-writes',
   severity: 'warning',
   costs: 'writes take longer until the snapshot is stored',
-  remedy: 'raise --snapshot-log-mib, or start a further worker, which then takes the snapshots',
+  remedy: 'raise --snapshot-log-mib, or start another worker, which then takes the snapshots',
 };
 
 export const CRASH_LOOP: AlarmKind = {
   code: 'crash-loop',
   severity: 'warning',
-  costs: 'each time, the worker serves nobody until it has rebuilt its state',
+  costs: 'after each crash, the worker serves no requests until it has rebuilt its state',
   remedy: 'fix what the error names; the alarm ends a minute after the last crash',
 };
 
@@ -78,35 +81,36 @@ export const UNREPEATABLE_STATE: AlarmKind = {
 export const DIVERGED_REPLAY: AlarmKind = {
   code: 'diverged-replay',
   severity: 'bad',
-  costs: 'this worker serves nobody',
+  costs: 'this worker serves no requests',
   remedy: 'see docs/operating/state-divergence.md',
 };
 
 export const REBUILT_ENGINE: AlarmKind = {
   code: 'rebuilt-engine',
   severity: 'warning',
-  costs: 'each time, the worker serves nobody until it has built its engine again',
+  costs: 'the worker serves no requests while it rebuilds its engine',
   remedy: 'see docs/operating/state-divergence.md; the alarm ends after an hour',
 };
 
 export const ACCEPTED_DIFFERENCE: AlarmKind = {
   code: 'accepted-difference',
   severity: 'warning',
-  costs: 'some data may not be as clients were told',
+  costs: 'some data may differ from the results that clients received',
   remedy: "check the data that this worker's log names; the alarm ends after an hour",
 };
 
 export const UNVERIFIED_REPLAY: AlarmKind = {
   code: 'unverified-replay',
   severity: 'warning',
-  costs: 'what these entries have computed may differ from what their callers were told',
+  costs: 'the state after these entries may differ from the results that their callers received',
   remedy: 'see docs/operating/state-divergence.md',
 };
 
 export const DUPLICATE_SERVER: AlarmKind = {
   code: 'duplicate-server',
   severity: 'warning',
-  costs: 'the two are mistaken for each other; a copy that takes the place of a scribe lacks acknowledged writes',
+  costs:
+    'the two servers are mistaken for each other; a copy that takes the place of a scribe lacks acknowledged writes',
   remedy: 'stop the copy of the scribe, or give each worker its own --id',
 };
 
@@ -120,35 +124,35 @@ export const ABSENT_PEER: AlarmKind = {
 export const UNLISTED_MEMBER: AlarmKind = {
   code: 'unlisted-member',
   severity: 'warning',
-  costs: 'if the listed disks are lost, a second cluster may be formed',
-  remedy: 'restart it with all members as its peers',
+  costs: 'if the disks of the listed peers are lost, a second cluster may be formed',
+  remedy: 'restart this server with all members as its peers',
 };
 
 export const SECOND_CLUSTER: AlarmKind = {
   code: 'second-cluster',
   severity: 'bad',
-  costs: 'writes go to two logs, and only one can be kept',
-  remedy: 'restart it with its peers and an empty directory, or stop the callers',
+  costs: 'writes go to two separate logs, and only one of the logs can be kept',
+  remedy: 'restart this server with its peers and an empty directory, or stop the callers',
 };
 
 export const FAULTY_PEER: AlarmKind = {
   code: 'faulty-peer',
   severity: 'warning',
   costs: 'links break, and there may be needless elections',
-  remedy: 'look at the memory, the network and the version of that server; stop it if this goes on',
+  remedy: 'check the memory, the network and the version of that server; stop the server if the alarm persists',
 };
 
 export const FAILING_REPAIR: AlarmKind = {
   code: 'failing-repair',
   severity: 'warning',
-  costs: 'what this scribe lacks or cannot read stays on fewer disks',
+  costs: 'the data that this scribe lacks or cannot read has one copy fewer',
   remedy: 'fix what the error names; the scribe tries again by itself',
 };
 
 export const FAILING_COMPACTION: AlarmKind = {
   code: 'failing-compaction',
   severity: 'warning',
-  costs: 'its disk does not get back the space of old log and of deleted records',
+  costs: 'the scribe cannot free the disk space of old log entries and deleted records',
   remedy: 'fix what the error names; the scribe tries again each second',
 };
 
@@ -156,15 +160,16 @@ export const WRONG_LOG_TIME: AlarmKind = {
   code: 'wrong-log-time',
   severity: 'warning',
   scope: 'cluster',
-  costs: 'timers and expiry come at wrong times, and a restore to a time of day ends at another moment',
-  remedy: 'have all scribes run, and set their clocks; a log that is ahead comes nearer by 6 minutes an hour',
+  costs: 'timers fire and data expires at the wrong time, and a restore to a point in time stops at the wrong entry',
+  remedy:
+    "start all scribes, and set their clocks; if the log's time is ahead, the gap then shrinks by 6 minutes per hour",
 };
 
 export const FAILING_LEADER_TASK: AlarmKind = {
   code: 'failing-leader-task',
   severity: 'warning',
-  costs: 'what the application does on the leader is not done',
-  remedy: 'remove the cause; the task is called again by itself',
+  costs: "the application's `whileLeader` task is not doing its work",
+  remedy: 'fix the cause; the task is restarted automatically',
 };
 
 export const SERVER_ALARMS: readonly AlarmKind[] = [

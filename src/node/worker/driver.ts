@@ -109,7 +109,7 @@ export class WorkerDriver {
     const { timestampMillis: before, heard } = this.#core;
     const effects = this.#core.step(event, now);
     const { timestampMillis, role } = this.#core;
-    if (timestampMillis > before && role !== 'leader') this.#options.loggedClock.heard(timestampMillis);
+    if (timestampMillis > before && role !== 'leader') this.#options.loggedClock.observeTimestamp(timestampMillis);
     this.#perform(effects, now);
     // Announce the first message from a leader after a silence. A leader that only the scribes have named does not
     // count.

@@ -19,7 +19,7 @@ import { measureLinks } from '../../net/rpc/probes.ts';
 import { TokenReader } from '../../net/rpc/read-tokens.ts';
 import { advertisedBy } from '../../net/rpc/server-options.ts';
 import { processTimes } from '../../net/status/threads.ts';
-import { MAX_WORKERS_TOLD } from '../../wire/client-protocol.ts';
+import { MAX_WORKERS_REPORTED } from '../../wire/client-protocol.ts';
 import { READ_TOKEN } from '../../wire/read-token.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { AdminCommands } from './apply/admin-commands.ts';
@@ -380,6 +380,6 @@ export class WorkerIncarnation {
   /** Addresses of all connected workers. A leader is connected to all learners, and a learner to its leader. */
   #otherWorkers(): string[] {
     const linked = [...this.#peers.values()].flatMap((peer) => (peer.role === 'worker' ? peer.identity.address : []));
-    return [...new Set(linked)].slice(-MAX_WORKERS_TOLD);
+    return [...new Set(linked)].slice(-MAX_WORKERS_REPORTED);
   }
 }

@@ -1,17 +1,22 @@
 /**
- * Builds batches of log entries in a reused buffer: `bytes` is valid until the next call of `clear`. The native journal
- * adds the checksums. Callers must respect the size limits of a batch.
+ * Builds consecutive batches of log entries in one reused buffer, for `DurableLog`. For each batch, call `begin` and
+ * then `add` for each entry. Then call `close`, pass `bytes` to the journal, and call `clear` to reuse the buffer. The
+ * native journal adds the checksums. The caller must keep each batch within MAX_BATCH_BYTES.
  */
+import { assert } from '../../core/assert.ts';
+import { MAX_BATCH_BYTES } from '../../core/limits.ts';
 import { BATCH_HEADER_BYTES, writeBatchHeader } from './batch.ts';
 import { ENTRY_HEADER_BYTES } from './entries.ts';
 
 const INITIAL_BYTES = 64 * 1024;
+/** `clear` replaces a buffer that has grown beyond this size, to give the memory back. */
 const MAX_KEPT_BYTES = 1024 * 1024;
 
 export class BatchStage {
   #bytes = new Uint8Array(INITIAL_BYTES);
   #view = new DataView(this.#bytes.buffer);
   #end = 0;
+  /** The offset of the open batch. This field and the following fields describe that batch. */
   #start = 0;
   #count = 0;
   #sublog = 0;
@@ -32,6 +37,7 @@ export class BatchStage {
     return this.#end - this.#start;
   }
 
+  /** Closes the open batch, if any, and opens a new batch. */
   begin(sublog: number, term: number, firstIndex: number): void {
     this.close();
     this.#reserve(BATCH_HEADER_BYTES);
@@ -59,8 +65,11 @@ export class BatchStage {
     this.#count += count;
   }
 
+  /** Writes the header of the open batch, now that its size and entry count are known. */
   close(): void {
     if (this.#count === 0) return;
+    assert(this.batchBytes >= BATCH_HEADER_BYTES + this.#count * ENTRY_HEADER_BYTES, 'entries follow a batch header');
+    assert(this.batchBytes <= MAX_BATCH_BYTES, 'a staged batch is within the size limit');
     writeBatchHeader(this.#bytes, this.#start, this.batchBytes, {
       kind: 'command',
       sublog: this.#sublog,

@@ -5,11 +5,15 @@
  *    0 u32 magic "SBAT"   4 u8 version = 1   5 u8 kind   6 u16 flags = 0
  *    8 u64 sublog         16 u64 term        24 u64 firstIndex   32 u64 timestampMillis
  *   40 u32 count ≥ 1     44 u32 sectionBytes   48 u32 CRC32C of the section   52 u32 CRC32C of bytes [0, 52)
- *   56 section: exactly `count` entries, encoded as in entries.ts. A no-op has one, whatever its `count`. Bulk: bulk.ts.
+ *   56 section: exactly `count` entries, encoded as in entries.ts
+ *
+ * Two kinds of batches have a special section. A no-op batch stores a single entry, even if its `count` makes it use up
+ * several indexes. A bulk batch holds an out-of-line value or the plan of a data blob, in the format of bulk.ts.
  */
 
 import { crc32c } from '../../base/addon/addon.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import { assert } from '../../core/assert.ts';
 import { MAX_BATCH_BYTES, MAX_INTEGER } from '../../core/limits.ts';
 import {
   type Batch,
@@ -50,7 +54,7 @@ export const BATCH_HEADER_BYTES = 56;
 /** Bytes that an EntryWriter must leave free in front of its entries for `encodeBatchInPlace`. */
 export const BATCH_HEADROOM_BYTES = FRAME_HEADROOM_BYTES + BATCH_HEADER_BYTES;
 export const MAX_SECTION_BYTES = MAX_BATCH_BYTES - BATCH_HEADER_BYTES;
-/** Where the content of a bulk batch begins. */
+/** The size of a stub, which is a bulk batch without its content (bulk.ts). The content begins at this offset. */
 export const STUB_BYTES = BATCH_HEADER_BYTES + BULK_HEAD_BYTES;
 /** Bytes that must be free in front of the content for `encodeBulkInPlace`. */
 export const BULK_HEADROOM_BYTES = FRAME_HEADROOM_BYTES + STUB_BYTES;
@@ -111,8 +115,12 @@ export function encodeBatch(parts: BatchParts): Batch {
   return kind === 'configuration' ? { ...batch, configuration: readLoggedConfiguration(batch) } : batch;
 }
 
-/** Puts a batch header before the entries in `writer` without copying them. BATCH_HEADROOM_BYTES must be free there. */
+/**
+ * Turns the entries in `writer` into a batch without copying them, by writing the header in front of them. The writer
+ * must have been created with BATCH_HEADROOM_BYTES of headroom.
+ */
 export function encodeBatchInPlace(writer: EntryWriter, place: Omit<BatchHeader, 'sublog' | 'count'>): Batch {
+  assert(writer.headroomBytes >= BATCH_HEADROOM_BYTES, 'there is room for the headers in front of the entries');
   const { count, section } = writer.take();
   checkSectionBytes(section.length);
   const start = section.byteOffset - BATCH_HEADER_BYTES;
@@ -125,8 +133,12 @@ export function encodeBatchInPlace(writer: EntryWriter, place: Omit<BatchHeader,
   return batch;
 }
 
-/** Makes a bulk batch of `content` without copying it. */
+/**
+ * Turns `content` into a bulk batch without copying it. The headers overwrite the memory in front of `content`, so
+ * BULK_HEADROOM_BYTES must be free there. `place` says where the content belongs in a data blob.
+ */
 export function encodeBulkInPlace(kind: BulkKind, at: BatchPlace, place: DataBlobRange, content: Uint8Array): Batch {
+  assert(content.byteOffset >= STUB_BYTES, 'there is room for the headers in front of bulk content');
   const bytes = Buffer.from(
     content.buffer as ArrayBuffer,
     content.byteOffset - STUB_BYTES,
@@ -143,6 +155,7 @@ function finishBulk(batch: Batch, place: DataBlobRange): Batch {
   return Object.assign(batch, { place });
 }
 
+/** Attaches the stub to a bulk batch, unless the batch is a stub itself. */
 const withStub = (batch: Batch): Batch =>
   batch.bytes.length === STUB_BYTES
     ? batch
@@ -160,13 +173,17 @@ function finishBatch(bytes: Uint8Array, header: BatchHeader): void {
   putU32(bytes, HEADER_CRC_OFFSET, crc32c(bytes, 0, HEADER_CRC_OFFSET));
 }
 
-/** Writes a batch header without checksums. `byteLength`: of the whole batch. Throws a RangeError beyond 2^53 - 1. */
+/**
+ * Writes a batch header at `offset`, without its checksums. `byteLength` is the size of the whole batch. Throws a
+ * RangeError for a number above 2^53 - 1.
+ */
 export function writeBatchHeader(
   bytes: Uint8Array,
   offset: number,
   byteLength: number,
   { kind, sublog = 0, term, firstIndex, timestampMillis, count }: BatchHeader,
 ): void {
+  assert(byteLength >= BATCH_HEADER_BYTES && offset + byteLength <= bytes.length, 'a batch lies within its buffer');
   putU32(bytes, offset, MAGIC);
   putU32(bytes, offset + 4, VERSION | (KINDS.indexOf(kind) << 8));
   putU64(bytes, offset + 8, sublog);
@@ -183,7 +200,10 @@ export const encodeNoopBatch = (place: BatchPlace, count = 1): Batch =>
 
 const RESTORE_MARK: Codec<RestoreMark> = struct({ lastIndex: u64, holds: flag });
 
-/** Encodes the only no-op that is not empty. It is one to the scribes and to the protocol, but state machines are told of it. */
+/**
+ * Encodes the entry that marks where a restore started a new cluster. It is a no-op with content: scribes and Raft
+ * treat it like any no-op, but state machines are notified of the restore.
+ */
 export function encodeRestoreMark(place: BatchPlace, restored: RestoreMark): Batch {
   const section = encodeEntry(RESTORE_MARK.encode(restored));
   return { ...encodeBatch({ ...place, kind: 'noop', count: 1, section }), restored };
@@ -192,7 +212,7 @@ export function encodeRestoreMark(place: BatchPlace, restored: RestoreMark): Bat
 export const encodeConfigurationBatch = (place: BatchPlace, configuration: Configuration): Batch =>
   encodeBatch({ ...place, kind: 'configuration', count: 1, section: encodeEntry(CONFIGURATION.encode(configuration)) });
 
-/** Encodes the order to skip the entry at `index`. Its only entry holds this index as a u64. */
+/** Encodes a batch that makes all workers skip the entry at `index`. Its only entry holds this index as a u64. */
 export function encodeSkipBatch(place: BatchPlace, index: Index): Batch {
   const writer = new ByteWriter(SKIP_BYTES);
   writer.u64(index);
@@ -208,7 +228,7 @@ const CODE_UPGRADE: Codec<CodeUpgrade> = struct({
   replays: SET,
 });
 
-/** Encodes the order to replace the state machine. Its only entry names both modules. */
+/** Encodes a code upgrade. Its only entry names the old and the new module of the state machine. */
 export function encodeCodeUpgradeBatch(place: BatchPlace, codeUpgrade: CodeUpgrade): Batch {
   return {
     ...encodeBatch({ ...place, kind: 'codeUpgrade', count: 1, section: encodeEntry(CODE_UPGRADE.encode(codeUpgrade)) }),
@@ -321,7 +341,10 @@ function asBadBatch<T>(read: () => T): T {
 
 const badBatch = (why: string): ScriptoriumError => new ScriptoriumError('BAD_BATCH', `bad batch: ${why}`);
 
-/** Throws BAD_FRAME if `batches` do not directly follow log entry `prev`. If `prev` is null, any index may be first (N20). */
+/**
+ * Checks that `batches` follow the entry `prev` and each other without gaps, and that their terms never decrease (N20).
+ * Throws BAD_FRAME otherwise. If `prev` is null, the first batch may begin anywhere. Returns the id of the last entry.
+ */
 export function checkAdjacent(prev: EntryId | null, batches: readonly Batch[]): EntryId {
   let end = prev;
   for (const batch of batches) {
@@ -333,8 +356,9 @@ export function checkAdjacent(prev: EntryId | null, batches: readonly Batch[]): 
 }
 
 /**
- * The entries of `batch` through `index`, which must not lie before it. A call that goes on beyond `index` is shortened too: a
- * client puts the commands of unrelated callers into one call, so those before `index` must stay.
+ * Returns `batch` shortened to end at `index`, which must not be below its first index. If the cut falls inside a
+ * client's call, the count in that call's session header is reduced. The call cannot be dropped as a whole, because a
+ * client combines the commands of unrelated callers into one call.
  */
 export function cutBatch(batch: Batch, index: Index): Batch {
   if (lastIndex(batch) <= index) return batch;
@@ -355,7 +379,7 @@ export function cutBatch(batch: Batch, index: Index): Batch {
 export class BatchCursor {
   readonly #bytes: Uint8Array;
   #offset = 0;
-  /** Where the current batch ends. Entries that were cut off it may lie between its last one and there. */
+  /** The offset at which the current batch ends. A truncated batch has unused bytes between its last entry and here. */
   #end = 0;
   /** Number of entries in the current batch that have not been returned yet. */
   #left = 0;
@@ -370,7 +394,7 @@ export class BatchCursor {
     return this.#index;
   }
 
-  /** The next entry as a view; null after the last. Throws BAD_BATCH for one that runs past the end of the input. */
+  /** Returns a view of the next entry, or null at the end. Throws BAD_BATCH if an entry extends past the input. */
   next(): Uint8Array | null {
     while (this.#left === 0) {
       this.#offset = this.#end;

@@ -1,12 +1,18 @@
 /**
- * Bulk batches hold what only scribes need: a part of a command's out-of-line value, or the plan of a data blob. Their one entry has a place, the
- * u32 CRC32C of that place, and the content. A *stub* is the same without the content, and is what all others get.
+ * The format of bulk batches. A bulk batch carries large content that only scribes need: a part of a command's
+ * out-of-line value, or the plan from which scribes assemble a data blob. Other readers of the log get a *stub*, which
+ * is the same batch without the content.
  *
- *    outOfLineValue  the place says where these blocks lie in which data blob; the content is a piece (blob.ts) with salted checksums.
- *                    With data blob 0 and no content, it only closes the open data blob.
- *    plan            the place has the id of the data blob and the length of the plan (data-blob-plan.ts), which is the content.
+ * The batch has one entry. It consists of a place (u64 data blob id, u32 offset, u32 length), the u32 CRC32C of that
+ * place, and the content. Their meaning depends on the kind of the batch:
+ *
+ * - `outOfLineValue`: the content is a piece, which is a run of 4 KiB blocks and their checksums (blob.ts). The
+ *   checksums are salted with `toggleSalt`. The place says where these blocks belong in which data blob. A batch
+ *   with data blob 0 and no content only closes the data blob that is currently being filled.
+ * - `plan`: the content is a plan (data-blob-plan.ts). The place has the data blob's id and the plan's length.
  */
 import { crc32c } from '../../base/addon/addon.ts';
+import { assert } from '../../core/assert.ts';
 import type { BulkKind, DataBlobRange } from '../../core/types.ts';
 import { BLOB_BLOCK_BYTES, pieceBytesOf } from '../blob.ts';
 import { ByteReader, badFrame, u32At } from '../byte-reader.ts';
@@ -15,9 +21,11 @@ import { DATA_BLOB_RANGE, MAX_DATA_BLOB_BYTES } from '../data-blob.ts';
 import { ENTRY_HEADER_BYTES, PLACE_BYTES, putPlace } from './entries.ts';
 
 const CHECKSUM_OFFSET = ENTRY_HEADER_BYTES + PLACE_BYTES;
-/** What the entry section of a bulk batch has before the content. */
+/** Bytes in the section of a bulk batch before the content: the entry's length, the place and its checksum. */
 export const BULK_HEAD_BYTES = CHECKSUM_OFFSET + 4;
-/** An out-of-line value travels and is logged in pieces of this size. With its checksums and all headers, a piece stays below 1 MiB. */
+/**
+ * An out-of-line value is sent and logged in pieces of this size, which stay below 1 MiB with checksums and headers.
+ */
 export const OUT_OF_LINE_PIECE_BYTES = 255 * BLOB_BLOCK_BYTES;
 
 /** The out-of-line value of a command, as encoded pieces of OUT_OF_LINE_PIECE_BYTES. */
@@ -26,14 +34,15 @@ export interface OutOfLineValue {
   readonly pieces: readonly Uint8Array[];
 }
 
-/** `section` ends with the content. */
+/** Writes the entry's length, the place and its checksum at the start of `section`, which already holds the content. */
 export function putBulkHead(section: Uint8Array, place: DataBlobRange): void {
+  assert(section.length >= BULK_HEAD_BYTES, 'a bulk section has room for its head');
   putU32(section, 0, section.length - ENTRY_HEADER_BYTES);
   putPlace(section, ENTRY_HEADER_BYTES, place);
   putU32(section, CHECKSUM_OFFSET, crc32c(section, ENTRY_HEADER_BYTES, CHECKSUM_OFFSET));
 }
 
-/** Throws BAD_FRAME unless this is the section of a bulk batch or of its stub. */
+/** Returns the place in the section of a bulk batch or a stub. Throws BAD_FRAME if the section is malformed. */
 export function readBulkHead(kind: BulkKind, section: Uint8Array): DataBlobRange {
   const reader = new ByteReader(section, ENTRY_HEADER_BYTES);
   const place = DATA_BLOB_RANGE.read(reader);

@@ -1,4 +1,7 @@
-/** Encoded records: many records in one buffer, each as a u32 length (little-endian) and its bytes, as in the log itself. */
+/**
+ * Validates the buffer that a user passes to `appendEncoded`. It holds many records, each as a little-endian u32 length
+ * followed by its bytes. The log uses the same format, so the buffer can be copied as a whole.
+ */
 import { types } from 'node:util';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
@@ -7,7 +10,7 @@ import { ENTRY_HEADER_BYTES } from './entries.ts';
 
 const FORMAT = 'give one Uint8Array with at least one record, each as a u32 length (little-endian) and its bytes';
 
-/** Throws BAD_OPTION unless a caller has given some bytes, and TOO_LARGE if they are more than `maxBytes`. */
+/** Throws BAD_OPTION unless `records` is a non-empty Uint8Array, and TOO_LARGE if it is longer than `maxBytes`. */
 export function checkEncodedSize(records: Uint8Array, maxBytes: number): void {
   if (!types.isUint8Array(records) || records.length === 0)
     throw new ScriptoriumError('BAD_OPTION', `encoded records: ${FORMAT}`);
@@ -16,8 +19,9 @@ export function checkEncodedSize(records: Uint8Array, maxBytes: number): void {
 }
 
 /**
- * Counts a caller's records. Throws BAD_OPTION if their lengths do not add up, and TOO_LARGE for one above 1 MiB. An empty
- * record is refused too: the unused end of a buffer looks like many of them.
+ * Counts the records in the buffer. Throws BAD_OPTION if their lengths do not add up to the buffer's length, and
+ * TOO_LARGE for a record above 1 MiB. Empty records are refused too, because the zeros in the unused end of a buffer
+ * would be read as empty records.
  */
 export function countEncoded(records: Uint8Array): number {
   let count = 0;

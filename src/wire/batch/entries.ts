@@ -1,10 +1,15 @@
 /**
- * Entry section: the log entries of a request or batch, each as a u32 length (little-endian) and its bytes. If the
- * highest bit of the length is set, the bytes begin with a session header, which numbers the call that the entry begins.
- * If the next bit is set, the place of the command's out-of-line value follows: u64 data blob, u32 offset, u32 length. Only a leader sets that.
+ * The format of an entry section, which is the list of log entries in a proposal or a batch. Each entry is a
+ * little-endian u32 length followed by that many bytes. The two highest bits of the length are flags that announce
+ * optional fields before the command, in this order:
+ *
+ * - Bit 31: a session header (session-header.ts). The first entry of a client's call has it.
+ * - Bit 30: the *place* of the command's out-of-line value: u64 data blob id, u32 offset, u32 length. Only a leader
+ *   adds a place.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
+import { assert } from '../../core/assert.ts';
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
 import type { DataBlobRange } from '../../core/types.ts';
 import { u32At } from '../byte-reader.ts';
@@ -41,11 +46,15 @@ export class EntryWriter {
     this.#end = headroomBytes;
   }
 
-  /** A writer that begins with `memory` as its buffer. */
+  /** Creates a writer that uses `memory` as its first buffer. */
   static into(memory: Buffer, headroomBytes: number): EntryWriter {
     const writer = new EntryWriter(0, headroomBytes);
     writer.#bytes = memory;
     return writer;
+  }
+
+  get headroomBytes(): number {
+    return this.#headroomBytes;
   }
 
   get count(): number {
@@ -72,7 +81,10 @@ export class EntryWriter {
     this.#count += 1;
   }
 
-  /** Appends encoded entries. With `session`, they are one call, and must have no session header yet. */
+  /**
+   * Appends `count` entries that are already encoded. With `session`, that header is added to the first entry, so the
+   * entries must not have session headers yet.
+   */
   appendSection(section: Uint8Array, count: number, session: SessionHeader | null = null): void {
     const head = session === null ? 0 : SESSION_HEADER_BYTES;
     const start = this.#reserve(head + section.length);
@@ -83,8 +95,12 @@ export class EntryWriter {
     writeSessionHeader(this.#bytes, start + ENTRY_HEADER_BYTES, session);
   }
 
-  /** Makes room for the place of an out-of-line value in the last entry, which begins at `offset`. Returns a function that fills it in. */
+  /**
+   * Inserts room for the place of an out-of-line value into the last entry, which begins at `offset` in the section.
+   * Returns a function that writes the place once it is known.
+   */
   addPlace(offset: number): (place: DataBlobRange) => void {
+    assert(offset >= 0 && offset + ENTRY_HEADER_BYTES <= this.byteLength, 'a place is added to an existing entry');
     const end = this.#reserve(PLACE_BYTES);
     const entry = this.#headroomBytes + offset;
     const start = commandStart(this.#bytes, entry);
@@ -93,8 +109,10 @@ export class EntryWriter {
     return (place) => putPlace(this.#bytes, start, place);
   }
 
+  /** Returns the encoded entries and their number, and resets the writer. The caller now owns the buffer. */
   take(): { readonly count: number; readonly section: Uint8Array } {
-    // If the log entries fill less than half of a large buffer, copy them to a smaller one: they may be kept for long.
+    // The entries may be kept for a long time. If they fill less than half of a large buffer, move them to a smaller
+    // one.
     if (this.#bytes.length > Math.max(MAX_UNUSED_BYTES, this.#end * 2)) this.#move(this.#end);
     const taken = { count: this.#count, section: this.#bytes.subarray(this.#headroomBytes, this.#end) };
     this.#bytes = NO_BYTES;
@@ -124,7 +142,7 @@ export function putPlace(bytes: Uint8Array, at: number, { dataBlob, offset, leng
   putU32(bytes, at + 12, length);
 }
 
-/** Where the out-of-line value of the entry at `offset` lies; undefined if it has none. */
+/** Returns the place of the out-of-line value of the entry at `offset`, or undefined if the entry has none. */
 export function outOfLineValueAt(section: Uint8Array, offset: number): DataBlobRange | undefined {
   if (!hasOutOfLineValue(section, offset)) return undefined;
   const at = commandStart(section, offset) - PLACE_BYTES;
@@ -185,8 +203,8 @@ export function* iterateEntries(section: Uint8Array): Generator<Uint8Array, void
 }
 
 /**
- * Returns the length of the entry at `offset` with its session header, if any. Returns -1 if the entry is incomplete, or
- * if its command is longer than MAX_ENTRY_BYTES.
+ * Returns the length of the entry at `offset` with its session header, if any. Returns -1 if the entry is incomplete,
+ * or if its command is longer than MAX_ENTRY_BYTES.
  */
 export function entryLength(section: Uint8Array, offset: number): number {
   if (section.length - offset < ENTRY_HEADER_BYTES) return -1;

@@ -1,6 +1,10 @@
 /**
- * Binary format of a `ReplayNote`: the only entry of a synthetic batch, which scribes, readers of the log and older builds pass
- * over. It is "SREPLAY1", a u8 kind, and the fields of that kind.
+ * The binary format of a `ReplayNote` (core/types.ts). A leader logs such notes, for example a hash of its state, so
+ * that other workers can detect that they compute different results.
+ *
+ * A note is the only entry of a synthetic batch. That kind of batch otherwise carries benchmark load, so scribes,
+ * readers of the log and older versions already ignore it. The entry is "SREPLAY1", a u8 kind, and the fields of that
+ * kind.
  */
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
 import type { ReplayNote } from '../../core/types.ts';
@@ -9,10 +13,10 @@ import { ENTRY_HEADER_BYTES, encodeEntry } from './entries.ts';
 
 const MAGIC = Buffer.from('SREPLAY1');
 const MAX_DIGEST_BYTES = 128;
-/** The most that an engine may put into one state hash. The rest of the entry is left for the header of the note. */
+/** The maximum size of an engine's state hash. The rest of the entry is reserved for the note's header. */
 export const MAX_STATE_HASH_BYTES = MAX_ENTRY_BYTES - 16;
 
-/** UTF-16, since a digest may be any string, and must come back as it was. */
+/** A digest may be any JavaScript string. It is stored as UTF-16, because UTF-8 would alter unpaired surrogates. */
 const DIGEST = bytes(u16, MAX_DIGEST_BYTES).convert(
   (encoded) => Buffer.from(encoded).toString('utf16le'),
   (digest) => Buffer.from(digest, 'utf16le'),
@@ -30,7 +34,10 @@ export const encodeNoteSection = (note: ReplayNote): Uint8Array =>
 
 const hasMagic = (section: Uint8Array): boolean => MAGIC.every((byte, at) => section[ENTRY_HEADER_BYTES + at] === byte);
 
-/** Undefined for other synthetic load, which may have any bytes, and for a kind of note that only a later build knows. */
+/**
+ * Decodes the note in the section of a synthetic batch. Returns undefined if the section holds benchmark load, or a
+ * kind of note that only a later version knows.
+ */
 export function noteIn(section: Uint8Array): ReplayNote | undefined {
   if (!hasMagic(section)) return undefined;
   try {
@@ -40,7 +47,7 @@ export function noteIn(section: Uint8Array): ReplayNote | undefined {
   }
 }
 
-/** Keeps a client's synthetic load from passing for a note, with which it could stop every worker. */
+/** Alters a client's benchmark load if it looks like a note. A forged note could make every worker stop. */
 export function defuseNote(section: Uint8Array): void {
   if (hasMagic(section)) section[ENTRY_HEADER_BYTES] = 0;
 }

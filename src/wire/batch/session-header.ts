@@ -1,6 +1,7 @@
 /**
- * The session header stands before the first command of a call and numbers the call, so that a call that is sent twice
- * takes effect once. Format, little-endian: `u48 session, u32 key, u48 sequence, u32 sequence - firstOpen, u32 count`.
+ * The session header precedes the first command of a client's call. It numbers the call, so that a call that is sent
+ * twice takes effect only once. Format, little-endian: `u48 session, u32 key, u48 sequence, u32 sequence - firstOpen,
+ * u32 count`.
  */
 import { u32At } from '../byte-reader.ts';
 
@@ -8,9 +9,9 @@ export const SESSION_HEADER_BYTES = 24;
 const TWO_32 = 2 ** 32;
 
 export interface SessionHeader {
-  /** Log index of the entry that opened the session. 0: this entry opens a new one. */
+  /** Log index of the entry that opened the session, or 0 if this entry opens a new session. */
   readonly session: number;
-  /** Random number of the client. It tells apart sessions with the same index in two clusters. */
+  /** A random number chosen by the client. It distinguishes sessions that have the same index in two clusters. */
   readonly key: number;
   /** Number of the call in its session, at least 1. */
   readonly sequence: number;
@@ -40,7 +41,7 @@ export function readSessionHeader(bytes: Uint8Array, offset: number): SessionHea
   };
 }
 
-/** Number of entries in the call of the session header at `offset`. 0 if the header has impossible numbers. */
+/** Returns the `count` of the session header at `offset`, or 0 if the header's fields are inconsistent. */
 export function countInCall(bytes: Uint8Array, offset: number): number {
   const count = u32At(bytes, offset + 20);
   const isPossible = u48At(bytes, offset + 10) > u32At(bytes, offset + 16) && (count === 1 || u48At(bytes, offset) > 0);
