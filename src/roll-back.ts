@@ -98,7 +98,9 @@ export async function planFor(
   const { after, refusal } = await dryRunAt(address, contacts, code, KEPT_QUERY).catch(explainMissing);
   const plan = after && keptIn(after).last;
   if (plan?.to === version) return { plan, isDone: false };
-  throw refused((after === null && refusal) || `${code.file} is not version ${version}; name the module that is`);
+  throw refused(
+    (after === null && refusal) || `${code.file} is not version ${version}; give the module of that version`,
+  );
 }
 
 /** Implements `rollBack` for a known cluster. */

@@ -2,7 +2,7 @@
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 
 const MEANINGS: Readonly<Record<string, readonly [ErrorCode, string]>> = {
-  ENOENT: ['BAD_OPTION', 'the directory it is to be in does not exist'],
+  ENOENT: ['BAD_OPTION', 'its parent directory does not exist'],
   ENOTDIR: ['BAD_OPTION', 'a part of the path is not a directory'],
   EISDIR: ['BAD_OPTION', 'it is a directory'],
   EEXIST: ['NOT_EMPTY', 'it exists already, and is never overwritten'],

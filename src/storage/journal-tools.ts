@@ -123,7 +123,7 @@ export async function repairDirectory(directory: string, cut: CutPlace | null): 
   if (owner === undefined || owner === DURABLE_LOG_OWNER) return await repairAnyDirectory(directory, cut);
   throw new ScriptoriumError(
     'WRONG_IDENTITY',
-    `${directory} is of scribe ${owner}, which would vote without what it has acknowledged; nothing was cut. Give it an ` +
+    `${directory} belongs to scribe ${owner}, which must not vote after losing entries; nothing was cut. Give the scribe an ` +
       'empty directory, or if this is the only copy, use `scriptorium repair`',
   );
 }

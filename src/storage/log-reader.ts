@@ -136,7 +136,7 @@ async function* readBackwards(
 async function* readPieces(log: LogState, { firstPiece, lastPiece }: StoredSnapshot): AsyncGenerator<Uint8Array> {
   const explain = (cause: unknown): never => {
     if (!isScriptoriumError(cause)) throw cause;
-    const why = log.snapshot?.firstPiece === firstPiece ? cause.message : 'a newer one has replaced it';
+    const why = log.snapshot?.firstPiece === firstPiece ? cause.message : 'a newer snapshot has replaced it';
     throw new ScriptoriumError(cause.code, `the snapshot of log ${log.sublog} cannot be read: ${why}`, { cause });
   };
   for (let next = firstPiece; next <= lastPiece; ) {

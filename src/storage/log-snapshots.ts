@@ -43,7 +43,7 @@ export interface StoredSnapshot {
 export function storedSnapshot({ logStart, value }: Pick<SublogState, 'logStart' | 'value'>): StoredSnapshot | null {
   if (value === undefined) return null;
   if (value.length !== VALUE_BYTES || value[0] !== VERSION)
-    throw new ScriptoriumError('UNSUPPORTED_FORMAT', 'a snapshot is described in a way that this build does not know');
+    throw new ScriptoriumError('UNSUPPORTED_FORMAT', 'a snapshot has a format that this version cannot read');
   const field = (offset: number): number => Number(Buffer.from(value).readBigUInt64LE(offset));
   return { firstPiece: logStart.index + 1, lastPiece: field(1), bytes: field(9) };
 }

@@ -82,7 +82,7 @@ export class CutWatch {
     let from = Number.POSITIVE_INFINITY;
     for (; this.#seen.next !== null; this.#seen = this.#seen.next) from = Math.min(from, this.#seen.next.from);
     if (from > needed) return from - 1;
-    const message = `the entries from ${from} on were cut off meanwhile; discard what was made of them`;
+    const message = `the entries from ${from} on were cut off meanwhile; discard any state derived from them`;
     throw new ScriptoriumError('RANGE_GONE', message, { nextIndex: from });
   }
 }

@@ -355,7 +355,7 @@ export class Sublog extends LogReader {
     checkArgument('pieces', pieces, PIECES);
     checkSnapshotOptions(options);
     if (this.#isSavingSnapshot)
-      throw new ScriptoriumError('OVERLOADED', 'this log is saving another snapshot; await that first');
+      throw new ScriptoriumError('OVERLOADED', 'this log is saving another snapshot; wait until it is saved');
     const hidden = snapshotSublog(this.#log.sublog);
     const check = this.#snapshotCheck(index, options);
     check();
@@ -477,7 +477,7 @@ export async function discardUnfinished(journal: Journal, commit: TickCommit, hi
 }
 
 const beyondTail = (index: number, lastIndex: number): ScriptoriumError =>
-  new ScriptoriumError('BEYOND_TAIL', `index ${index} is beyond the last one, ${lastIndex}`);
+  new ScriptoriumError('BEYOND_TAIL', `index ${index} is beyond the last entry, ${lastIndex}`);
 
 const tooLarge = (what: string, bytes: number, limit: number): ScriptoriumError =>
   new ScriptoriumError('TOO_LARGE', `${what} of ${bytes} bytes; the limit is ${limit}`);

@@ -59,7 +59,7 @@ const LISTED_OBJECT = struct({
   ({ isWhole, object }) => {
     if (object.kind === 'bundle') return { id: object.id, isWhole, codeHash: object.codeHash, verified: null };
     const snapshot = manifestOf(object.descriptor);
-    if (snapshot === null) throw badFrame('a verification for what is no snapshot');
+    if (snapshot === null) throw badFrame('a verification for an object that is not a snapshot');
     return {
       id: idOf(object.descriptor),
       isWhole,

@@ -344,8 +344,8 @@ export function decodeRequest(frame: Uint8Array): ClientRequest {
       const evenIfFull = head.flag();
       const count = head.u32();
       const section = head.rest();
-      if (count === 0 || section.length > MAX_SECTION_BYTES) throw badFrame('a proposal of nothing, or of too much');
-      if (countEntries(section) !== count) throw badFrame('entries that are not what the proposal counts');
+      if (count === 0 || section.length > MAX_SECTION_BYTES) throw badFrame('a proposal that is empty or too large');
+      if (countEntries(section) !== count) throw badFrame("entries that do not match the proposal's count");
       return {
         kind: type === FRAME_TYPES.proposeSynthetic ? 'proposeSynthetic' : 'propose',
         request,
@@ -388,8 +388,7 @@ const WITH_PIECE: readonly number[] = [outOfLinePiece, proposeOutOfLine, writeBl
 /** Opens a frame. `after` holds the piece that follows the head, or is null. The piece's checksums are not verified. */
 function openClientFrame(frame: Uint8Array): { type: number; head: ByteReader; after: object | null } {
   const { type, head, batches: piece } = openFrame(frame);
-  if (piece.length > 0 !== WITH_PIECE.includes(type))
-    throw badFrame('a piece where none belongs, or none where one does');
+  if (piece.length > 0 !== WITH_PIECE.includes(type)) throw badFrame('a missing or unexpected piece of a blob');
   return { type, head, after: piece.length > 0 ? { piece } : null };
 }
 

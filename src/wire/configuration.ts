@@ -8,7 +8,7 @@
  *               u8 0 = no change, 1 = outgoing, 2 = target; unless 0, second set and its two quorum sizes
  *    version 4, with an archive or after a restore:  u8 4; the fields of version 3; u8 1 = has an archive, 0 = has none.
  *               With an archive: its setting, and the u64 id of the last cold data blob (0 if none is cold).
- *               Without: u8 1 = had an archive earlier, 0 = was restored from an archive.
+ *               Without: u8 1 = had an archive earlier, 0 = was restored or recovered.
  *
  * The writer uses the lowest version that fits. Readers reject a set that lists a scribe id or disk twice (R26), and
  * quorum sizes that allow two conflicting decisions.
@@ -149,7 +149,8 @@ function readWithArchive(reader: ByteReader): Configuration {
 function readWithQuorums(reader: ByteReader): Configuration {
   const configuration = readBothVoters(reader);
   const { quorums, outgoing, target } = configuration;
-  if ((quorums ?? outgoing?.quorums ?? target?.quorums) === undefined) throw badFrame('quorums that are not said');
+  if ((quorums ?? outgoing?.quorums ?? target?.quorums) === undefined)
+    throw badFrame('a version 3 configuration without quorum sizes');
   return configuration;
 }
 

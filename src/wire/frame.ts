@@ -189,11 +189,12 @@ export function openFrame(frame: Uint8Array): OpenFrame {
   if (frame.length < FRAME_HEADER_BYTES) throw badFrame('shorter than its header');
   if (frame.length > MAX_FRAME_BYTES) throw badFrame('longer than the limit');
   const headBytes = u32At(frame, HEAD_BYTES_OFFSET);
-  if (headBytes < FRAME_HEADER_BYTES || headBytes > frame.length) throw badFrame('its head length lies');
+  if (headBytes < FRAME_HEADER_BYTES || headBytes > frame.length) throw badFrame('its head length is out of range');
   if (crc32c(frame, HEAD_BYTES_OFFSET, headBytes) !== u32At(frame, 0)) throw badFrame('its checksum does not match');
   const type = u32At(frame, TYPE_OFFSET); // with the flags and the reserved bits above it
   if (type > 0xff) throw badFrame('reserved bits are set');
-  if (u32At(frame, FRAME_BYTES_OFFSET) !== frame.length) throw badFrame('not as long as it says');
+  if (u32At(frame, FRAME_BYTES_OFFSET) !== frame.length)
+    throw badFrame('its length differs from the length in its header');
   if (u32At(frame, SUBLOG_OFFSET) !== 0 || u32At(frame, SUBLOG_OFFSET + 4) !== 0)
     throw badFrame('a sublog this build does not serve');
   return {

@@ -53,7 +53,7 @@ export type Retention = Verification['retention'];
 
 /** The metadata that a scribe stores with an object. */
 export const OBJECT_LABEL = struct({ descriptor: DESCRIPTOR, verification: nullable(VERIFICATION) }).refuse(
-  'a verification for what is no snapshot',
+  'a verification for an object that is not a snapshot',
   ({ descriptor, verification }) => manifestOf(descriptor) === null && verification !== null,
 );
 export type Label = ValueOf<typeof OBJECT_LABEL>;

@@ -49,7 +49,7 @@ const sizeOf = ({ bytes, repeatedFrom }: CommandResult): number =>
 
 /** Decodes `count` results as views of `section`. Throws BAD_FRAME if the section holds a different number. */
 export function decodeResults(section: Uint8Array, count: number): CommandResult[] {
-  if (count * HEADER_BYTES > section.length) throw badFrame('fewer results than it counts');
+  if (count * HEADER_BYTES > section.length) throw badFrame('fewer results than commands');
   const results: CommandResult[] = [];
   const reader = new ResultReader(section);
   while (results.length < count) {
@@ -57,7 +57,7 @@ export function decodeResults(section: Uint8Array, count: number): CommandResult
     const { failed, repeatedFrom, isExpired } = reader;
     results.push({ failed, bytes, ...(repeatedFrom !== null && { repeatedFrom }), ...(isExpired && { isExpired }) });
   }
-  if (!reader.isAtEnd) throw badFrame('more results than it counts');
+  if (!reader.isAtEnd) throw badFrame('more results than commands');
   return results;
 }
 
@@ -141,6 +141,6 @@ export function splitResults(section: Uint8Array, parts: readonly { readonly cou
     for (let read = 0; read < count; read += 1) end = endOfResult(section, end);
     return section.subarray(start, end);
   });
-  if (end !== section.length) throw badFrame('more results than it counts');
+  if (end !== section.length) throw badFrame('more results than commands');
   return cut;
 }

@@ -43,7 +43,7 @@ describe('usage', () => {
     const { code, stdout, stderr } = await scriptorium('bench', '--dir', join(folder, 'none'));
     assert.match(
       stderr,
-      /^scriptorium: BAD_OPTION: cannot make .*none\/scriptorium-…: the directory it is to be in does not exist\n$/,
+      /^scriptorium: BAD_OPTION: cannot make .*none\/scriptorium-…: its parent directory does not exist\n$/,
     );
     assert.deepEqual([code, stdout], [2, '']);
   });
@@ -78,7 +78,7 @@ describe('usage', () => {
     [
       'a directory in one that does not exist',
       ['init', '--dir', 'DIR/none/deeper', '--scribe', 'a=127.0.0.1:1'],
-      /^cannot make .*deeper: the directory it is to be in does not exist$/,
+      /^cannot make .*deeper: its parent directory does not exist$/,
     ],
     [
       'a directory where none can be made',
@@ -111,12 +111,12 @@ describe('usage', () => {
     [
       'a disk to probe that is not there',
       ['probe-disk', '--dir', 'DIR/none'],
-      /^cannot make .*none\/probe-disk-…: the directory it is to be in does not exist$/,
+      /^cannot make .*none\/probe-disk-…: its parent directory does not exist$/,
     ],
     [
       'a report that could not be written afterwards',
       ['bench', '--out', 'DIR/none/report.json'],
-      /^cannot make .*report\.json: the directory it is to be in does not exist$/,
+      /^cannot make .*report\.json: its parent directory does not exist$/,
     ],
     [
       'calls that no log would take',

@@ -162,7 +162,7 @@ test('a read outlives a cut that takes its segment away, and yields nothing that
     throw new ScriptoriumError('RANGE_GONE', 'index 3 is gone');
   };
   const log: LogState = new LogState({ sublog: () => state, read, readThrough: read }, 0);
-  const following = { isOver: () => false, changed: () => Promise.reject(new Error('waits')) };
+  const following = { isStopped: () => false, changed: () => Promise.reject(new Error('waits')) };
   const entries = readForwards(log, new CutWatch(log), 1, 9, following);
   assert.equal((await entries.next()).value?.index, 1);
   await assert.rejects(entries.next(), /waits/);
@@ -279,7 +279,7 @@ test('a snapshot larger than a segment is streamed beside appends, and the old o
     assert.deepEqual([await snapshotOf(log), await joined(log.read())], ['old,,one', 'bcd']);
   }
   await log.saveSnapshot(2, pieces());
-  await assert.rejects(all(old), { code: 'RANGE_GONE', message: /a newer one/ });
+  await assert.rejects(all(old), { code: 'RANGE_GONE', message: /a newer snapshot/ });
   await log.close();
   await using again = await open(directory);
   assert.deepEqual([again.snapshot?.index, again.snapshot?.byteLength, again.sublogs()], [2, 18 * MEBIBYTE, [0]]);

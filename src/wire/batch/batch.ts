@@ -298,16 +298,17 @@ export function decodeBatches(bytes: Uint8Array): Batch[] {
 /** Throws BAD_BATCH for impossible contents, such as no entries, even if the checksums are right (N05, N20). */
 function checkSense(batch: Batch): void {
   if (batch.term === 0 || batch.firstIndex === 0) throw badBatch('its term or first index is 0');
-  if (batch.count === 0 || batch.firstIndex > MAX_INTEGER - batch.count) throw badBatch('its count is absurd');
+  if (batch.count === 0 || batch.firstIndex > MAX_INTEGER - batch.count)
+    throw badBatch('its entry count is 0 or too large');
   const stored = batch.kind === 'noop' ? 1 : batch.count;
   const found = isBulk(batch.kind) ? 1 : countEntries(batchSection(batch.bytes), true);
-  if (found !== stored) throw badBatch('its entries are not what it counts');
+  if (found !== stored) throw badBatch('its entries do not match its entry count');
   if (!isLoad(batch.kind) && stored !== 1) throw badBatch('its kind holds exactly one entry');
 }
 
 function readRestoreMark(batch: Batch): RestoreMark {
   const mark = asBadBatch(() => RESTORE_MARK.decode(batchSection(batch.bytes).subarray(ENTRY_HEADER_BYTES)));
-  if (batch.count !== 1 || mark.lastIndex >= batch.firstIndex) throw badBatch('it marks no restore');
+  if (batch.count !== 1 || mark.lastIndex >= batch.firstIndex) throw badBatch('its restore mark is invalid');
   return mark;
 }
 

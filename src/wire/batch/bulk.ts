@@ -53,6 +53,6 @@ export function readBulkHead(kind: BulkKind, section: Uint8Array): DataBlobRange
     offset + length <= MAX_DATA_BLOB_BYTES &&
     (kind === 'plan' || (offset | length) % BLOB_BLOCK_BYTES === 0) &&
     [0, kind === 'plan' ? length : pieceBytesOf(length / BLOB_BLOCK_BYTES)].includes(section.length - BULK_HEAD_BYTES);
-  if (!isSound) throw badFrame('its place is not that of its content');
+  if (!isSound) throw badFrame('the place in a bulk batch does not match its content');
   return place;
 }

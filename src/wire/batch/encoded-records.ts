@@ -29,11 +29,11 @@ export function countEncoded(records: Uint8Array): number {
     const left = records.length - offset - ENTRY_HEADER_BYTES;
     const length = left < 0 ? 0 : u32At(records, offset);
     if (length > left)
-      throw new ScriptoriumError('BAD_OPTION', `encoded records: the one at byte ${offset} is cut short; ${FORMAT}`);
+      throw new ScriptoriumError('BAD_OPTION', `encoded records: the record at byte ${offset} is cut short; ${FORMAT}`);
     if (length === 0)
       throw new ScriptoriumError(
         'BAD_OPTION',
-        `encoded records: the one at byte ${offset} is empty; give only the filled part of the buffer`,
+        `encoded records: the record at byte ${offset} is empty; give only the filled part of the buffer`,
       );
     if (length > MAX_ENTRY_BYTES)
       throw new ScriptoriumError('TOO_LARGE', `a record of ${length} bytes; the limit is ${MAX_ENTRY_BYTES}: split it`);
