@@ -115,7 +115,8 @@ export async function carryOut(
   await upgradeCodeIf(contacts, await oldCode(now, plan.to, source), approvedPlan).catch(explainMissing);
   const last = (await askLeader(contacts).catch(() => null))?.last;
   if (last?.to === plan.to) return last;
-  const message = `the state has gone back to version ${plan.to}, but the report cannot be read; ask for the plan again`;
+  const problem = 'the report cannot be read; ask for the plan again';
+  const message = `the state has gone back to version ${plan.to}, but ${problem}`;
   throw new ScriptoriumError('UNREACHABLE', message, { outcome: 'executed' });
 }
 

@@ -31,18 +31,21 @@ export const ERRORS = {
   NO_QUORUM: row(
     'not-executed',
     true,
-    'Too few scribes are reachable to elect a leader. Bring them back, or see `unsafe-recover` if they are lost for good.',
+    'Too few scribes are reachable to elect a leader. ' +
+      'Bring them back, or see `unsafe-recover` if they are lost for good.',
   ),
   HALTED: row(
     'not-executed',
     true,
-    'A committed entry is unreadable or missing, or crashes every state machine. The message names the entry and the remedy.',
+    'A committed entry is unreadable or missing, or crashes every state machine. ' +
+      'The message names the entry and the remedy.',
   ),
   OVERLOADED: row('not-executed', true, 'A bounded queue is full; slow down and retry.'),
   MEMORY_FULL: row(
     'not-executed',
     false,
-    'The state fills most of the memory of the leader. Delete data with commands that set `evenIfFull`, or give the workers more memory.',
+    'The state fills most of the memory of the leader. ' +
+      'Delete data with commands that set `evenIfFull`, or give the workers more memory.',
   ),
   TOO_LARGE: row(
     'not-executed',
@@ -74,7 +77,8 @@ export const ERRORS = {
   SESSION_EXPIRED: row(
     'unknown',
     false,
-    'The session of the client has expired, so the workers cannot tell whether the command took effect. Check with a read.',
+    'The session of the client has expired, so the workers cannot tell whether the command took effect. ' +
+      'Check with a read.',
   ),
   UNREACHABLE: row('not-executed', true, 'No server answers. Check the addresses, and that the servers are running.'),
   COMMAND_FAILED: row(
@@ -124,7 +128,8 @@ export const ERRORS = {
   ADDRESS_UNAVAILABLE: row(
     'not-executed',
     true,
-    'This machine does not have the address to listen on, or the host name does not resolve. Wait for the network, or correct the address.',
+    'This machine does not have the address to listen on, or the host name does not resolve. ' +
+      'Wait for the network, or correct the address.',
   ),
   // Errors of the network protocol
   BAD_FRAME: row('not-executed', false, 'A peer sent a message that cannot be decoded, so the connection is closed.'),
@@ -143,7 +148,8 @@ export const ERRORS = {
   BAD_CERTIFICATE: row(
     'not-executed',
     false,
-    'A certificate, its key or its authority is missing, malformed, revoked or issued for another identity. The message says which.',
+    'A certificate, its key or its authority is missing, malformed, revoked or issued for another identity. ' +
+      'The message says which.',
   ),
   FORBIDDEN: row(
     'not-executed',
@@ -169,7 +175,8 @@ export const ERRORS = {
   LOCKED: row(
     'not-executed',
     false,
-    'Another process has this directory open, and the message gives its pid. Or the disk writes of a killed process are still unfinished after two minutes.',
+    'Another process has this directory open, and the message gives its pid. ' +
+      'Or the disk writes of a killed process are still unfinished after two minutes.',
   ),
   UNSUPPORTED_FORMAT: row(
     'not-executed',
@@ -184,7 +191,8 @@ export const ERRORS = {
   UNCERTAIN_TAIL: row(
     'not-executed',
     false,
-    'The last block of the journal fails its checksum, and may hold acknowledged writes. The message names the file and offset.',
+    'The last block of the journal fails its checksum, and may hold acknowledged writes. ' +
+      'The message names the file and offset.',
   ),
   NO_DIRECT_IO: row(
     'not-executed',
@@ -204,7 +212,8 @@ export const ERRORS = {
   FENCED: row(
     'not-executed',
     false,
-    'The named log belongs to another writer or to the state machine, or the call lacks the fence of the current writer. Stop writing, or acquire the log again.',
+    'The named log belongs to another writer or to the state machine, or the call lacks the fence of the ' +
+      'current writer. Stop writing, or acquire the log again.',
   ),
   LOG_CLOSED: row(
     'not-executed',
@@ -214,7 +223,8 @@ export const ERRORS = {
   CURSOR_MOVED: row(
     'not-executed',
     false,
-    'The cursor that the append should move is not at the expected position, so the work may already be done. Read the cursor and continue from there.',
+    'The cursor that the append should move is not at the expected position, so the work may already be done. ' +
+      'Read the cursor and continue from there.',
   ),
   GROUP_GONE: row(
     'not-executed',
@@ -229,12 +239,14 @@ export const ERRORS = {
   TOO_MANY_LOGS: row(
     'not-executed',
     false,
-    'The directory has reached its limit of 65,536 logs, which includes emptied logs. Reuse an emptied log, or use another directory.',
+    'The directory has reached its limit of 65,536 logs, which includes emptied logs. ' +
+      'Reuse an emptied log, or use another directory.',
   ),
   RESOURCE_EXHAUSTED: row(
     'not-executed',
     true,
-    'The process or the machine has run out of file descriptors, memory or threads. Raise the limits; a running server or log then resumes by itself.',
+    'The process or the machine has run out of file descriptors, memory or threads. ' +
+      'Raise the limits; a running server or log then resumes by itself.',
   ),
   READ_ONLY: row('not-executed', false, 'The directory cannot be written; check the mount and the permissions.'),
   IO_ERROR: row(
@@ -255,7 +267,8 @@ export const ERRORS = {
   LOG_DELETED: row(
     'not-executed',
     false,
-    'The named log was deleted, or a restore has lost records that the caller had read. Read the log again from its start.',
+    'The named log was deleted, or a restore has lost records that the caller had read. ' +
+      'Read the log again from its start.',
   ),
   BEYOND_TAIL: row('not-executed', true, 'The requested entries do not exist yet.'),
 
@@ -263,7 +276,8 @@ export const ERRORS = {
   STORE_FAILED: row(
     'not-executed',
     true,
-    'The bucket or folder of the archive refused a request or did not answer. The message says why. Check the URL and the credentials.',
+    'The bucket or folder of the archive refused a request or did not answer. The message says why. ' +
+      'Check the URL and the credentials.',
   ),
   WRONG_KEY: row(
     'not-executed',

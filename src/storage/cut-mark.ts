@@ -40,7 +40,7 @@ export function assertUncut(directory: string): void {
   if (!wasCut(directory)) return;
   throw new ScriptoriumError(
     'CORRUPT',
-    `the log in ${directory} was cut, so this scribe may have forgotten what it has acknowledged; replace it, or if the ` +
-      `others are no quorum, run \`scriptorium unsafe-recover --from ${directory}\``,
+    `the log in ${directory} was cut, so this scribe may have forgotten what it has acknowledged; ` +
+      `replace it, or if the others are no quorum, run \`scriptorium unsafe-recover --from ${directory}\``,
   );
 }

@@ -123,8 +123,8 @@ export async function repairDirectory(directory: string, cut: CutPlace | null): 
   if (owner === undefined || owner === DURABLE_LOG_OWNER) return await repairAnyDirectory(directory, cut);
   throw new ScriptoriumError(
     'WRONG_IDENTITY',
-    `${directory} belongs to scribe ${owner}, which must not vote after losing entries; nothing was cut. Give the scribe an ` +
-      'empty directory, or if this is the only copy, use `scriptorium repair`',
+    `${directory} belongs to scribe ${owner}, which must not vote after losing entries; nothing was cut. ` +
+      'Give the scribe an empty directory, or if this is the only copy, use `scriptorium repair`',
   );
 }
 

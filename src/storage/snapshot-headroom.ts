@@ -48,7 +48,8 @@ export class SnapshotHeadroom {
     if (writtenBytes <= (this.#wasShort ? 0 : this.#journal.stats().segmentBytes)) return;
     this.#wasShort = await this.#hasLessThan(SEGMENTS_FOR_COPYING);
     if (!this.#wasShort) return;
-    const message = `the snapshot was not saved: after ${writtenBytes} bytes, ${this.#directory} is nearly full; free space`;
+    const message =
+      `the snapshot was not saved: after ${writtenBytes} bytes, ` + `${this.#directory} is nearly full; free space`;
     throw new ScriptoriumError('NO_SPACE', message, { outcome: 'not-executed' });
   }
 }

@@ -6,7 +6,7 @@
  *    version 2, during a membership change:   u8 2; a set; u8 1 = outgoing, 2 = target; second set
  *    version 3, with explicit quorum sizes:   u8 3; a set; u8 commit, u8 vote, both 0 = majorities;
  *               u8 0 = no change, 1 = outgoing, 2 = target; unless 0, second set and its two quorum sizes
- *    version 4, with an archive or after a restore:  u8 4; the fields of version 3; u8 1 = has an archive, 0 = has none.
+ *    version 4, with an archive or after a restore:  u8 4; as version 3; u8 1 = has an archive, 0 = has none.
  *               With an archive: its setting, and the u64 id of the last cold data blob (0 if none is cold).
  *               Without: u8 1 = had an archive earlier, 0 = was restored or recovered.
  *

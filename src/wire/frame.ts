@@ -1,5 +1,5 @@
 /**
- * The frame, which is the unit that all servers and clients send to each other.
+ * The format of a frame, the unit in which servers and clients send messages.
  *
  * This folder defines the binary formats of the network protocol. A connection starts with a handshake (handshake.ts),
  * which agrees on a protocol version (protocols.ts). It then carries Raft messages between servers (message.ts), or

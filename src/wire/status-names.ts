@@ -1,7 +1,7 @@
 /**
- * A status travels as JSON, so the names of its fields are part of the wire format, and builds of different versions must
- * agree on them. Some fields have another name in the code than on the wire. This file translates those names: a server
- * renames the fields before it sends its status, and a client renames them back.
+ * A status travels as JSON, so the names of its fields are part of the wire format, and builds of different versions
+ * must agree on them. Some fields have another name in the code than on the wire. This file translates those names: a
+ * server renames the fields before it sends its status, and a client renames them back.
  */
 
 import type { ClientReply } from './client-protocol.ts';
