@@ -1,24 +1,27 @@
-/** Formats the address of a node, and recognises hosts with a meaning of their own. */
+/** Formats and parses the addresses of servers, and recognises loopback and wildcard hosts. */
 import { isIPv4 } from 'node:net';
 
-/** `host:port`, with brackets around an IPv6 address. */
+/** Returns `host:port`, with brackets around an IPv6 address. */
 export const addressOf = (host: string, port: number): string => `${host.includes(':') ? `[${host}]` : host}:${port}`;
 
-/** Whether only this machine can reach a server that listens there. */
+/** Whether `host` is a loopback address, which only this machine can reach. */
 export const isLoopback = (host: string): boolean =>
   host === 'localhost' || host === '::1' || (isIPv4(host) && host.startsWith('127.'));
 
-/** Whether a server that listens there listens at all addresses of its machine. */
+/** Whether `host` is a wildcard address, with which a server listens on all network interfaces. */
 export const isAnyHost = (host: string): boolean => host === '0.0.0.0' || host === '::';
 
 const WORKER_SUFFIX = '/worker';
 
-/** The address of the worker on a port. A scribe that shares the port has plain `host:port`; a worker alone answers to both. */
+/**
+ * Returns `host:port/worker`, the address of the worker on a port. A scribe and a worker can share one port, and plain
+ * `host:port` then reaches the scribe. A worker that has the port to itself accepts both forms.
+ */
 export const workerAt = (address: string): string => hostAndPort(address) + WORKER_SUFFIX;
 
 export const namesWorker = (address: string): boolean => address.endsWith(WORKER_SUFFIX);
 
-/** Undoes `workerAt`. */
+/** Removes the suffix `/worker` from an address, if it has one. */
 export const hostAndPort = (address: string): string =>
   namesWorker(address) ? address.slice(0, -WORKER_SUFFIX.length) : address;
 

@@ -1,6 +1,9 @@
 /**
- * Limits the connections to a port. A full port closes a stranger, a peer that has not identified itself: the oldest one of the
- * host that has most of them, so that no host can keep the others out.
+ * Limits the number of connections to a port, without letting one host lock the others out.
+ *
+ * A connection is unauthenticated until its peer has identified itself and the server has called `admit`. When the port
+ * is full, a new connection evicts the oldest unauthenticated connection of the host that has the most of them.
+ * Admitted connections are never evicted.
  */
 import type { Socket } from 'node:net';
 
@@ -9,21 +12,22 @@ export interface ConnectionLimiterOptions<T> {
   readonly capacity: number;
   /** Whether to close connections whose peers have not identified themselves after 5 to 10 seconds; default false. */
   readonly hasLoginTimeout?: boolean;
-  /** The host that a connection comes from. Default: all come from one. */
-  sourceOf?(guest: T): string;
-  evict(guest: T): void;
+  /** Returns the host that a connection comes from. By default, all connections count as coming from one host. */
+  sourceOf?(connection: T): string;
+  /** Closes a connection that the limiter has evicted. */
+  evict(connection: T): void;
 }
 
-/** Milliseconds between two checks for unidentified connections. A connection that fails two checks is closed. */
+/** Interval between checks for the login timeout. A connection that is unauthenticated at two checks is closed. */
 const POLL_MILLIS = 5000;
 
 export class ConnectionLimiter<T> {
   readonly #options: ConnectionLimiterOptions<T>;
-  /** Each with its source, the oldest first. */
+  /** Maps each unauthenticated connection to its host, oldest first. */
   readonly #unauthenticated = new Map<T, string>();
   readonly #unauthenticatedByHost = new Map<string, number>();
-  readonly #known = new Set<T>();
-  /** Unidentified connections that the last check found. The next check closes those that are still unidentified. */
+  readonly #admittedConnections = new Set<T>();
+  /** The connections that were unauthenticated at the last check. */
   #old: ReadonlySet<T> = new Set();
   #pollTimer: NodeJS.Timeout | null = null;
 
@@ -32,51 +36,52 @@ export class ConnectionLimiter<T> {
   }
 
   get size(): number {
-    return this.#unauthenticated.size + this.#known.size;
+    return this.#unauthenticated.size + this.#admittedConnections.size;
   }
 
   /** Number of connections whose peers have identified themselves. */
   get admitted(): number {
-    return this.#known.size;
+    return this.#admittedConnections.size;
   }
 
-  /** Registers a connection. Returns false if too many peers are connected already; the caller must then close it. */
-  enter(guest: T): boolean {
+  /** Registers a new connection. Returns false if admitted connections fill the port; the caller must then close it. */
+  enter(connection: T): boolean {
     if (this.size >= this.#options.capacity) {
-      const first = this.#firstToGo();
+      const first = this.#nextToEvict();
       if (first === undefined) return false;
       this.#evict(first);
     }
-    const source = this.#options.sourceOf?.(guest) ?? '';
-    this.#unauthenticated.set(guest, source);
+    const source = this.#options.sourceOf?.(connection) ?? '';
+    this.#unauthenticated.set(connection, source);
     this.#unauthenticatedByHost.set(source, (this.#unauthenticatedByHost.get(source) ?? 0) + 1);
     if (this.#options.hasLoginTimeout === true) this.#schedulePoll();
     return true;
   }
 
-  /** Marks a connection as identified, so that it is not closed to make room for others. */
-  admit(guest: T): void {
-    if (this.#forget(guest)) this.#known.add(guest);
+  /** Marks a connection as authenticated, so that it is not evicted to make room for others. */
+  admit(connection: T): void {
+    if (this.#forget(connection)) this.#admittedConnections.add(connection);
   }
 
-  /** Undoes `admit`. */
-  dismiss(guest: T): void {
-    if (this.#known.delete(guest)) this.enter(guest);
+  /** Undoes `admit`: the connection counts as unauthenticated again. */
+  dismiss(connection: T): void {
+    if (this.#admittedConnections.delete(connection)) this.enter(connection);
   }
 
-  leave(guest: T): void {
-    this.#forget(guest);
-    this.#known.delete(guest);
+  /** Unregisters a connection that has closed. */
+  leave(connection: T): void {
+    this.#forget(connection);
+    this.#admittedConnections.delete(connection);
   }
 
   /** Closes the connections whose peers have not identified themselves. */
   close(): void {
     if (this.#pollTimer !== null) clearTimeout(this.#pollTimer);
     this.#pollTimer = null;
-    for (const guest of this.#unauthenticated.keys()) this.#evict(guest);
+    for (const connection of this.#unauthenticated.keys()) this.#evict(connection);
   }
 
-  #firstToGo(): T | undefined {
+  #nextToEvict(): T | undefined {
     let mostConnections = 0;
     let source = '';
     for (const [from, count] of this.#unauthenticatedByHost)
@@ -84,19 +89,19 @@ export class ConnectionLimiter<T> {
         source = from;
         mostConnections = count;
       }
-    for (const [guest, from] of this.#unauthenticated) if (from === source) return guest;
+    for (const [connection, from] of this.#unauthenticated) if (from === source) return connection;
     return undefined;
   }
 
-  #evict(guest: T): void {
-    this.#forget(guest);
-    this.#options.evict(guest);
+  #evict(connection: T): void {
+    this.#forget(connection);
+    this.#options.evict(connection);
   }
 
-  #forget(guest: T): boolean {
-    const source = this.#unauthenticated.get(guest);
+  #forget(connection: T): boolean {
+    const source = this.#unauthenticated.get(connection);
     if (source === undefined) return false;
-    this.#unauthenticated.delete(guest);
+    this.#unauthenticated.delete(connection);
     const count = this.#unauthenticatedByHost.get(source)! - 1;
     if (count > 0) this.#unauthenticatedByHost.set(source, count);
     else this.#unauthenticatedByHost.delete(source);
@@ -106,7 +111,7 @@ export class ConnectionLimiter<T> {
   #schedulePoll(): void {
     this.#pollTimer ??= setTimeout(() => {
       this.#pollTimer = null;
-      for (const guest of this.#unauthenticated.keys()) if (this.#old.has(guest)) this.#evict(guest);
+      for (const connection of this.#unauthenticated.keys()) if (this.#old.has(connection)) this.#evict(connection);
       this.#old = new Set(this.#unauthenticated.keys());
       if (this.#unauthenticated.size > 0) this.#schedulePoll();
     }, POLL_MILLIS).unref();
@@ -123,6 +128,7 @@ export const socketLimiter = (
     evict: (socket) => socket.destroy(),
   });
 
+/** Registers `socket` with the limiter until the socket closes. Returns false if the port has no room for it. */
 export function enterSocket(limiter: ConnectionLimiter<Socket>, socket: Socket): boolean {
   socket.once('close', () => limiter.leave(socket));
   return limiter.enter(socket);

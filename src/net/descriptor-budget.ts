@@ -2,8 +2,9 @@
 import { readFileSync } from 'node:fs';
 
 /**
- * Maximum fraction of all connections for each port. The fractions add up to 1, so no port can take another's part.
- * `protocol` is the port for an application's clients; a worker has one at most.
+ * The fraction of the available file descriptors that each port of a process may use. The fractions add up to 1, so a
+ * flood on one port cannot starve another. `links` is the port of the cluster's own protocol. `protocol` is the port on
+ * which a worker serves an application's protocol, such as Redis or HTTP. `admin` serves metrics and health checks.
  */
 const SHARES = { links: 1 / 2, protocol: 3 / 8, admin: 1 / 8 } as const;
 
@@ -25,7 +26,7 @@ export function descriptorBudget(port: 'links' | 'protocol' | 'admin', wanted: n
   return Math.min(wanted, Math.max(MIN_CONNECTIONS, Math.floor(free * SHARES[port])));
 }
 
-/** The most file descriptors that this process may have; infinity if the system does not tell. */
+/** Returns the limit on this process's file descriptors, or infinity if the limit cannot be read. */
 export function descriptorLimit(): number {
   try {
     const limit = /^Max open files\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1];

@@ -1,8 +1,9 @@
 /**
- * Lets a server of `node:http` call a function that takes a `Request` and returns a `Response`. The library `@hono/node-server`
- * converts in both directions, and passes back-pressure on to a body that is a stream.
+ * Lets a `node:http` server call a handler that takes a `Request` and returns a `Response`. The library
+ * `@hono/node-server` converts in both directions, and applies back-pressure to streamed bodies.
  *
- * To import this file loads Node's classes of `fetch`, so a program that may never serve HTTP imports it when it does.
+ * Importing this file makes Node load its `fetch` classes. To avoid that cost, a program that does not always serve
+ * HTTP should import this file dynamically.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { getRequestListener, type HttpBindings, RequestError } from '@hono/node-server';
@@ -15,6 +16,7 @@ function failure(error: unknown): Response {
   return new Response('outcome unknown: an internal error\n', { status: 500 });
 }
 
+/** Returns a listener for `http.createServer` that passes each request to `answer`. */
 export function fetchListener(answer: Answer): (incoming: IncomingMessage, outgoing: ServerResponse) => Promise<void> {
   return getRequestListener(
     (request, bindings) => {
@@ -22,9 +24,10 @@ export function fetchListener(answer: Answer): (incoming: IncomingMessage, outgo
       return answer(request, incoming, outgoing);
     },
     {
-      // The classes `Request` and `Response` belong to the application, which may be what runs us.
+      // Do not replace the global `Request` and `Response`: this code may run inside a user's application.
       overrideGlobalObjects: false,
-      // The library would reset a connection whose refused body takes over half a second, and its client would lose the answer.
+      // With cleanup on, the library resets the connection if the body of a refused request takes more than half a
+      // second to arrive. The client would then lose the response.
       autoCleanupIncoming: false,
       // A request in HTTP/1.0 need not name a host.
       hostname: 'localhost',

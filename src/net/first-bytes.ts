@@ -1,24 +1,31 @@
-/** What a port can tell from the first bytes of a caller, before anybody has answered them. */
+/**
+ * Inspects the first bytes of an incoming connection, so that a port can choose who serves the connection before any
+ * handshake starts. The bytes show whether the caller uses TLS, whether it wants the worker or the scribe of a shared
+ * port, and whether it wants a native link (one that the C++ addon reads and writes).
+ */
 import type { Socket } from 'node:net';
 import { setStallAwareTimeout, systemClock } from '../base/clock.ts';
 
-/** A dialler offers at most one of these by ALPN. No server selects it: it only tells a port who is to serve the handshake. */
+/**
+ * Names that a dialler can offer in the ALPN extension of its TLS handshake, at most one at a time. No server selects
+ * them. They are only hints that ask for a native link, or for the worker of a shared port.
+ */
 export const NATIVE_PROTOCOL = 'scriptorium-native';
 export const WORKER_PROTOCOL = 'scriptorium-worker';
-/** Without TLS, this line of the request says what `WORKER_PROTOCOL` does. */
+/** The HTTP header with which a dialler without TLS asks for the worker of a shared port. */
 export const WORKER_HEADER = 'scriptorium-worker: 1';
 
 const PEEK_MILLIS = 5000;
-/** Several times what a dialler sends. */
+/** The most bytes that are inspected. A dialler's first message is several times smaller. */
 const MAX_PEEK_BYTES = 8192;
 const RECORD_HEADER_BYTES = 5;
 
-/** No protocol of this project begins with the first byte of a TLS handshake. */
+/** Whether the bytes begin a TLS handshake. No plain-text protocol that we serve begins with the byte 0x16. */
 export const isTls = (first: Buffer): boolean => first[0] === 0x16;
 
-/** Whether a TLS handshake offers just this protocol; undefined if more bytes are needed to tell. */
+/** Whether a TLS ClientHello offers `name` as its only ALPN protocol. Returns undefined if more bytes are needed. */
 function offers(first: Buffer, name: string): boolean | undefined {
-  // The whole extension (RFC 7301 §3.1), since the name alone may also be part of a host's name.
+  // Search for the whole extension (RFC 7301 §3.1), because the name alone could also be part of a host name.
   const head = Uint8Array.of(0, 16, 0, name.length + 3, 0, name.length + 1, name.length);
   if (first.includes(Buffer.concat([head, Buffer.from(name)]))) return true;
   if (first.length < RECORD_HEADER_BYTES) return undefined;
@@ -27,6 +34,7 @@ function offers(first: Buffer, name: string): boolean | undefined {
 
 export const isNativeHello = (first: Buffer): boolean | undefined => offers(first, NATIVE_PROTOCOL);
 
+/** Whether the caller wants the worker of a shared port. Returns undefined if more bytes are needed. */
 export function asksForWorker(first: Buffer): boolean | undefined {
   if (isTls(first)) return offers(first, WORKER_PROTOCOL);
   const text = first.toString('latin1', 0, MAX_PEEK_BYTES).toLowerCase();
@@ -36,8 +44,9 @@ export function asksForWorker(first: Buffer): boolean | undefined {
 }
 
 /**
- * Reads until `classify` gives a verdict, which it must within a bounded number of bytes. Then pauses the socket and puts the bytes
- * back. A caller that takes more than 5 seconds in all is closed.
+ * Reads from `socket` until `classify` returns a value other than undefined. Then pauses the socket, puts the bytes
+ * back for the next reader, and calls `done`. `classify` must decide within a bounded number of bytes. If no decision
+ * is reached in 5 seconds, the socket is destroyed.
  */
 export function peek<Verdict>(
   socket: Socket,
@@ -47,8 +56,8 @@ export function peek<Verdict>(
   const leave = (): void => void socket.destroy();
   const cancel = setStallAwareTimeout(systemClock, PEEK_MILLIS, leave);
   let first: Buffer = Buffer.alloc(0);
-  const read = (more: Buffer): void => {
-    first = Buffer.concat([first, more]);
+  const read = (chunk: Buffer): void => {
+    first = Buffer.concat([first, chunk]);
     const verdict = classify(first);
     if (verdict === undefined) return;
     cancel();
@@ -58,5 +67,5 @@ export function peek<Verdict>(
   socket.on('error', ignore).once('close', cancel).once('end', leave).on('data', read).resume();
 }
 
-/** The `close` event that follows reports a failed connection. */
+/** Socket errors need no handling, because a `close` event follows each of them. */
 function ignore(): void {}

@@ -1,13 +1,13 @@
 /**
- * Ports for servers that will be killed and must come back on the same port. They lie below the range from which the
- * kernel takes ports for outgoing connections: otherwise a client's connection could sit on a dead server's port.
+ * Finds ports for test servers that are killed and must restart on the same port. The ports lie below the kernel's
+ * ephemeral range. Otherwise an outgoing connection could take a server's port while the server is down.
  */
 
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, type ListenOptions, type Server } from 'node:net';
 
-/** `fetch` and browsers refuse some ports, of which 10080 is the highest: https://fetch.spec.whatwg.org/#port-blocking */
+/** Above every port that `fetch` and browsers refuse to use: https://fetch.spec.whatwg.org/#port-blocking */
 const LOWEST = 10_100;
 const EPHEMERAL = '/proc/sys/net/ipv4/ip_local_port_range';
 
@@ -29,8 +29,9 @@ async function isFree(port: number): Promise<boolean> {
 const blockAt = (first: number): number[] => Array.from({ length: BLOCK_PORTS }, (_, offset) => first + offset);
 
 /**
- * Returns the first of 100 adjacent free ports, which no other caller gets while this process runs. A port is free too while
- * its server is down, so the block is locked by a socket with an abstract name, which the kernel removes with the process.
+ * Reserves 100 adjacent free ports until this process exits, and returns the first. A port also looks free while its
+ * server is down, so a lock keeps other processes off the block. The lock is a Unix socket in the abstract namespace,
+ * which the kernel removes when the process exits.
  */
 export async function reservePortBlock(): Promise<number> {
   const end = Number(readFileSync(EPHEMERAL, 'utf8').split(/\s+/)[0]);
@@ -49,7 +50,8 @@ export async function reservePortBlock(): Promise<number> {
 const unused: number[] = [];
 
 /**
- * For tests: `count` free ports of 127.0.0.1, which `fetch` accepts, and no other caller gets while this process runs.
+ * For tests: returns `count` free ports of 127.0.0.1 that `fetch` accepts. No other caller gets the same ports while
+ * this process runs.
  * @throws An Error if no block of 100 ports is free.
  */
 export async function freePorts(count: number): Promise<number[]> {

@@ -1,4 +1,4 @@
-/** Waits for addresses that are not there yet: at boot, a server may start before DHCP or DNS are ready. */
+/** Waits until a server's listening addresses exist. At boot, a server may start before DHCP or DNS is ready. */
 import { createServer } from 'node:net';
 import { type Clock, systemClock } from '../base/clock.ts';
 import { isScriptoriumError } from '../base/errors.ts';
@@ -6,12 +6,12 @@ import type { Logger } from '../base/log.ts';
 import { splitAddress } from './address.ts';
 import { listen } from './listen.ts';
 
-/** The wait ends, so that a misspelt address ends the process, and shows as restarts where that is supervised. */
+/** The wait is limited so that a misspelt address makes the process exit, which its supervisor then shows. */
 export const WAIT_MILLIS = 60_000;
-/** Node has no event for a new address or name. */
+/** Polling is needed, because Node has no event for a new network address or host name. */
 const RETRY_MILLIS = 250;
 
-/** Returns the error if this machine has no such address now. All other faults are left to the real attempt to listen. */
+/** Returns the error if this machine does not have `address` now. Returns null on success and on any other error. */
 async function whyUnavailable(address: string): Promise<Error | null> {
   const server = createServer();
   try {
@@ -23,7 +23,10 @@ async function whyUnavailable(address: string): Promise<Error | null> {
   }
 }
 
-/** Resolves when a server can listen at all `addresses`, or after a minute: its attempt then says what is wrong. */
+/**
+ * Resolves when this machine has all `addresses`, or after a minute. It never rejects: the caller's own attempt to
+ * listen reports what is wrong.
+ */
 export async function waitForAddresses(
   addresses: readonly (string | undefined)[],
   log: Logger,

@@ -1,6 +1,7 @@
 /**
- * Closes a connection without losing the last reply. If a server closes a socket while the client still sends, the
- * client loses unread replies. So the server closes only its sending side, and ignores input for up to 10 s and 1 GiB.
+ * Closes a connection without losing the last reply. If a server closes a socket while the client is still sending, TCP
+ * resets the connection and the client loses the replies that it has not read. So the server closes only its sending
+ * side, and discards further input for up to 10 s or 1 GiB.
  */
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -9,7 +10,7 @@ const MAX_MILLIS = 10_000;
 const SILENCE_MILLIS = 500;
 const MAX_BYTES = 1024 * 1024 * 1024;
 
-/** Send all pending data, then close the socket. The socket must allow half-open connections. */
+/** Sends all pending data, then closes the socket as described above. The socket must allow half-open connections. */
 export function endGently(socket: Duplex): void {
   if (socket.destroyed || socket.writableEnded) return;
   let dropped = 0;
@@ -25,8 +26,9 @@ export function endGently(socket: Duplex): void {
 }
 
 /**
- * For a server that stops: resolves when all `sockets` are closed. Whoever serves one ends it after its last reply. It is closed
- * when that is sent and its client is silent, because a pool may keep an ended connection for ever; at the latest after 10 s.
+ * Resolves when all `sockets` of a stopping server are closed. The code that serves a socket must end it after the last
+ * reply. A client's connection pool may never close its own side, so this function destroys a socket once the reply is
+ * sent and the client has been silent for half a second. After 10 s it destroys all remaining sockets.
  */
 export async function allClosed(sockets: Iterable<Socket>): Promise<void> {
   const open = [...sockets].filter((socket) => !socket.destroyed);

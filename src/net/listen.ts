@@ -1,12 +1,13 @@
-/** Says who may connect to a port, and starts to listen. */
+/** Starts a TCP server listening, with clear errors, and refuses to expose a server that has no certificates. */
 import type { AddressInfo, Server } from 'node:net';
 import { type ErrorCode, ScriptoriumError } from '../base/errors.ts';
 import { addressOf, isLoopback } from './address.ts';
 import type { Security } from './security.ts';
 
 /**
- * Checks that other machines cannot reach `host` without a certificate, unless that is allowed. `what` names the server.
- * @throws BAD_OPTION if they could.
+ * Checks that a server may listen on `host`: it needs certificates, a loopback address, or the option `insecure`.
+ * `what` names the server in the error message.
+ * @throws BAD_OPTION if other machines could connect without a certificate, and `insecure` is not set.
  */
 export function checkHost(host: string, what: string, { credentials, insecure }: Security): void {
   if (credentials !== null || insecure || isLoopback(host)) return;
@@ -21,7 +22,10 @@ function codeOf({ code, syscall }: NodeJS.ErrnoException): ErrorCode {
   return code === 'EADDRNOTAVAIL' || syscall === 'getaddrinfo' ? 'ADDRESS_UNAVAILABLE' : 'BAD_OPTION';
 }
 
-/** Returns the port; port 0 picks a free one. Rejects with PORT_IN_USE, ADDRESS_UNAVAILABLE or BAD_OPTION. */
+/**
+ * Makes `server` listen, and resolves with its port. Port 0 picks a free port. Rejects with PORT_IN_USE,
+ * ADDRESS_UNAVAILABLE or BAD_OPTION.
+ */
 export function listen(server: Server, host: string, port: number): Promise<number> {
   return new Promise((resolve, reject) => {
     // Handle errors as long as the server runs: an unhandled one would end the process (S28).
@@ -34,6 +38,7 @@ export function listen(server: Server, host: string, port: number): Promise<numb
     server.listen({ host, port, exclusive: true }, () => {
       const bound = server.address() as AddressInfo;
       if (isLoopback(host) || !isLoopback(bound.address)) return resolve(bound.port);
+      // The host name resolved to a loopback address, so other machines could not reach the server.
       server.close();
       const why = `${host} is ${bound.address} on this machine (see /etc/hosts), where no other one reaches it`;
       reject(new ScriptoriumError('BAD_OPTION', `${why}; listen on 0.0.0.0:${port}, and advertise ${host}:${port}`));

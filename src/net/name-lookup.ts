@@ -1,32 +1,34 @@
 /**
- * Finds the addresses of a host so that a name whose look-up hangs delays no other name. Node runs at most two look-ups of
- * the system at a time, on threads that also do file work, and cannot cancel one. So each name has at most one look-up
- * there, and a caller that it keeps waiting is served in another way. An outdated address does no harm, because the
- * handshake checks who answers.
+ * Resolves host names so that one hanging look-up does not delay the others.
+ *
+ * Node calls the system's resolver on its thread pool, at most two calls at a time, and cannot cancel a call. Two
+ * hanging look-ups would therefore block all reconnections. So each name has at most one system look-up in progress.
+ * If that takes more than 100 ms, we also query /etc/hosts and DNS directly, which needs no thread. After another
+ * 100 ms we use the last known address. An outdated address does no harm, because the handshake checks who answers.
  */
 import { type LookupAddress, promises } from 'node:dns';
 import { readFileSync } from 'node:fs';
 import { isIP, type LookupFunction } from 'node:net';
 import { type Clock, systemClock } from '../base/clock.ts';
 
-/** How long each way has before the next one is tried as well. */
+/** How long each method of resolving may take before the next method is tried as well. */
 export const HEAD_START_MILLIS = 100;
-/** Names come from peers too, so their number needs a bound. */
+/** The most names whose addresses are remembered. The cache needs a limit, because peers can send us new names. */
 const MAX_REMEMBERED = 1024;
 
 type Addresses = readonly LookupAddress[];
 
 export interface NameLookupOptions {
   readonly clock: Clock;
-  /** Asks the system's resolver, whose answer is the right one. */
+  /** Resolves with the system's resolver (`getaddrinfo`), whose answer is authoritative. */
   system(host: string, hints: number): Promise<Addresses>;
-  /** Asks without a thread. Never rejects; finds nothing if it cannot tell. */
+  /** Resolves without using the thread pool. Never rejects; returns no addresses on failure. */
   direct(host: string, signal: AbortSignal): Promise<Addresses>;
 }
 
 export class NameLookup {
   readonly #options: NameLookupOptions;
-  /** Those who wait for the system, by host. A host is listed for as long as its look-up runs. */
+  /** The callers that wait for the system's resolver, by host. A host has an entry as long as its look-up runs. */
   readonly #waiting = new Map<string, Set<Waiter>>();
   readonly #remembered = new Map<string, Addresses>();
 
@@ -39,16 +41,16 @@ export class NameLookup {
     const { clock, direct } = this.#options;
     const waiters = this.#waiting.get(host) ?? this.#askSystem(host, hints);
     return new Promise((resolve, reject) => {
-      const over = new AbortController();
+      const settled = new AbortController();
       const settle: Waiter = (outcome) => {
         waiters.delete(settle);
         for (const cancel of timers) cancel();
-        over.abort();
+        settled.abort();
         if (outcome instanceof Error) reject(outcome);
         else resolve(outcome);
       };
       const askDirectly = async (): Promise<void> => {
-        const found = await direct(host, over.signal);
+        const found = await direct(host, settled.signal);
         if (found.length > 0) settle(this.#remember(host, found));
       };
       const recall = (): void => {
@@ -71,7 +73,7 @@ export class NameLookup {
       .then(
         (found) => this.#remember(host, found),
         (error: NodeJS.ErrnoException) => {
-          // A name server that fails has not said that the name is gone.
+          // EAI_AGAIN means that the name server failed, not that the name is gone. So keep the last known address.
           if (error.code !== 'EAI_AGAIN') this.#remembered.delete(host);
           return this.#remembered.get(host) ?? error;
         },
@@ -93,13 +95,13 @@ export class NameLookup {
 
 type Waiter = (outcome: Addresses | Error) => void;
 
-// Looks a name up as most systems do, in the hosts file and then in the DNS, but without a thread that could hang.
+// The rest of this file imitates the system's resolver without a thread: it tries the hosts file, and then DNS.
 
 const QUERY_MILLIS = 1000;
-/** These say that a name does not exist, so that the next domain is to be tried. */
+/** Error codes that mean that a name does not exist, so that the next search domain should be tried. */
 const UNKNOWN: readonly unknown[] = ['ENOTFOUND', 'ENODATA'];
 
-/** Finds nothing if the name is unknown, if no name server answers, or when `signal` is aborted. */
+/** Resolves `host`. Returns no addresses if the name is unknown, no name server answers, or `signal` is aborted. */
 export async function resolveDirectly(host: string, signal: AbortSignal): Promise<readonly LookupAddress[]> {
   const listed = listedIn(read('/etc/hosts'), host);
   if (listed.length > 0) return listed.map(withFamily);
@@ -120,7 +122,7 @@ export const listedIn = (hosts: string, host: string): readonly string[] =>
     isIP(address) !== 0 && names.includes(host.toLowerCase()) ? [address] : [],
   );
 
-/** The names to ask for, in the order of resolv.conf(5). */
+/** Returns the names to query for `host`, in order, by the `search` and `ndots` settings in the text of resolv.conf. */
 export function fullNames(settings: string, host: string): readonly string[] {
   if (host.endsWith('.')) return [host];
   const lines = linesOf(settings);
@@ -154,7 +156,7 @@ const names = new NameLookup({
   direct: resolveDirectly,
 });
 
-/** The option `lookup` of every connection to another member. */
+/** The option `lookup` for `net.connect`. Every connection to a server of the cluster uses it. */
 export const lookup: LookupFunction = (host, { all, hints }, done) => {
   names.find(host, hints).then(
     (found) => (all === true ? done(null, [...found]) : done(null, found[0]!.address, found[0]!.family)),

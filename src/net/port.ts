@@ -1,4 +1,10 @@
-/** A port with a limited number of connections, and with TLS if the server has credentials. */
+/**
+ * Opens a TCP port with a limit on connections, and with mutual TLS if the server has credentials. The links of scribes
+ * and workers use it, and so do the ports on which workers serve other protocols.
+ *
+ * A new connection counts as unauthenticated until the port's owner calls `admit`. When the port is full, new
+ * connections evict unauthenticated ones (connection-limiter.ts), so idle strangers cannot lock real callers out.
+ */
 
 import { createServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -19,14 +25,14 @@ import type { Credentials } from './tls/credentials.ts';
 import { explainTls } from './tls/explain.ts';
 import { NativeTlsSocket, type SecureSocket } from './tls/native-socket.ts';
 
-/** What `openPort` takes. */
+/** The options of `openPort`. */
 export interface PortOptions {
   /** The address to listen on. */
   readonly host: string;
   /** Port to listen on; 0 picks a free one. */
   readonly port: number;
   /**
-   * Where the connections come from, if `host` and `port` are those of a shared port.
+   * The source of connections if a scribe and a worker share the port. No new port is opened then.
    * @internal
    */
   readonly share?: PortShare | undefined;
@@ -38,69 +44,73 @@ export interface PortOptions {
    */
   readonly isOpen?: boolean;
   /**
-   * Whether the certificate of a scribe counts here. It must not open the state to whoever has a scribe's host.
+   * Whether a scribe's certificate is accepted. Off by default, so that breaking into a scribe's host does not give
+   * access to the application's state.
    * @defaultValue false
    */
   readonly admitsScribes?: boolean;
   /**
-   * Maximum number of connections. Those that are not known yet make room for new ones. With TLS there are four more places,
-   * which only the certificate of an admin can keep.
+   * Maximum number of connections. At the limit, a new connection evicts one that was not admitted yet (see `Port.admit`).
+   * With TLS there are four more places, which are reserved for callers with an admin's certificate.
    */
   readonly capacity: number;
-  /** Whether to close connections that are still not known after 5 to 10 seconds. */
+  /** Whether to close connections that have not been admitted (see `Port.admit`) after 5 to 10 seconds. */
   readonly hasLoginTimeout: boolean;
-  /** Called for each connection. `name`: whom its certificate names, or null if it has none. */
+  /** Called for each connection. `name` is the identity in the caller's certificate, or null if it has none. */
   connected(socket: Socket, name: CertifiedName | null): void;
   /**
-   * Called instead of `connected` for a caller that asks for a native link over TLS. Needs `refusal`.
+   * Called instead of `connected` if the caller asks for a native link, whose TLS the C++ addon does. Needs `refusal`.
    * @internal
    */
   connectedNatively?(socket: NativeTlsSocket, name: CertifiedName | null): void;
-  /** Called instead of closing a connection for which there is no place, if connections are plain. */
+  /** If given, a port without TLS passes this a connection for which it has no room, instead of closing it. */
   full?(socket: Socket): void;
   /**
-   * Called when a TLS handshake has failed, or has succeeded with an unfit certificate.
+   * Called when a TLS handshake has failed, or the caller's certificate was refused after the handshake.
    * @defaultValue the reason is logged
    */
   refused?(remote: string, error: ScriptoriumError): void;
   /**
-   * What to say to a caller without a fit certificate, also to one without TLS, so that it does not take this server for
-   * absent. Nothing that such a caller sends is read.
-   * @defaultValue its connection is closed without a word
+   * Returns the text to send to a caller whose certificate is refused, or that does not use TLS. The caller can then tell
+   * a refusal from a server that is down. Anything that such a caller sends is discarded.
+   * @defaultValue none: the connection is closed without a reply
    */
   refusal?(reason: string): string;
-  /** @defaultValue none: nothing is logged */
+  /**
+   * Receives the reasons for refused connections, unless `refused` is given.
+   * @defaultValue none: nothing is logged
+   */
   readonly log?: Logger;
-  /** Is told when there is no place for a connection. With `worker.alarms`, `check` then shows `full-port`. */
+  /** Where the alarm `full-port` is raised. Pass `worker.alarms`, so that `scriptorium check` shows the alarm. */
   readonly alarms?: Pick<Alarms, 'raise'> | undefined;
 }
 
 /** A listening port, as `openPort` returns it. */
 export interface Port {
-  /** The address that it listens on. */
+  /** The address that the port listens on. */
   readonly host: string;
-  /** Its number, also if the system has chosen it. */
+  /** The port number. If 0 was requested, this is the number that the system chose. */
   readonly port: number;
-  /** Marks a connection as known. It then keeps its place. */
+  /** Marks a connection as authenticated, so that it is neither evicted nor closed by the login timeout. */
   admit(socket: Socket): void;
   /**
    * Undoes `admit`.
    * @internal
    */
   dismiss(socket: Socket): void;
-  /** Stops listening, and closes what is not known. Resolves when all connections have ended. */
+  /** Stops listening, and closes the connections that were not admitted. Resolves when all connections have ended. */
   close(): Promise<void>;
 }
 
 const ADMIN_CONNECTIONS = 4;
 const HANDSHAKE_MILLIS = 5000;
 /**
- * Maximum number of TLS handshakes at a time. Each takes processor time and memory, also when it fails, and this thread
- * sends heartbeats too.
+ * Maximum number of TLS handshakes at a time. Even a failing handshake takes processor time and memory, and a flood of
+ * them must not delay the heartbeats that this thread sends.
  */
 const MAX_HANDSHAKES = 128;
 const HANDSHAKE_TIMEOUT = 'ERR_TLS_HANDSHAKE_TIMEOUT';
-/** These say that somebody went away during the handshake, such as a program that probes ports. */
+/** Error codes that mean that the caller left during the handshake, as a port scanner does. No certificate is at fault. */
 const LEFT: readonly (string | undefined)[] = ['ECONNRESET', HANDSHAKE_TIMEOUT];
 
 /**
@@ -159,16 +169,17 @@ function reportFull({ capacity, alarms }: PortOptions, { localPort }: Socket): v
   alarms?.raise(FULL_PORT, what, { key: what, forMillis: RECURRING_MILLIS });
 }
 
+/** The TLS side of a port. It makes the handshake on each TCP connection, and checks the caller's certificate. */
 class SecurePort {
   readonly #credentials: Credentials;
   readonly #options: PortOptions;
   readonly #server: TlsServer;
   readonly #handshakes = socketLimiter({ capacity: MAX_HANDSHAKES });
-  /** The TCP connections below those with TLS, by the address of the other side. */
+  /** The underlying TCP socket of each connection, by remote address and port. The limiters count these sockets. */
   readonly #below = new Map<string, Socket>();
   /** Connections without TLS, which are accepted only while certificates are optional. */
   readonly #plain = new Set<Socket>();
-  /** The TCP connections of those who have shown the certificate of an admin. */
+  /** The TCP sockets of callers that have shown an admin's certificate. */
   readonly #admins = new WeakSet<Socket>();
   /** Whether only the places for admins are left. */
   readonly #isFull: () => boolean;
@@ -185,6 +196,7 @@ class SecurePort {
     });
   }
 
+  /** Returns the TCP socket that underlies a TLS socket. */
   below(socket: Remote): Socket | undefined {
     return this.#below.get(remoteOf(socket));
   }
@@ -227,8 +239,9 @@ class SecurePort {
     });
   }
 
-  /** A caller that stops sending can never finish its handshake. Half open, it would keep its place until the time-out. */
+  /** Passes a connection to Node's TLS server for the handshake. */
   #shakeHands(socket: Socket): void {
+    // A caller that has stopped sending cannot finish the handshake. Close its connection now, not at the timeout.
     socket.allowHalfOpen = false;
     this.#server.emit('connection', socket);
   }
@@ -254,7 +267,7 @@ class SecurePort {
       socket.destroy(); // Node leaves it open after a timeout
     });
     server.on('secureConnection', (socket) => {
-      socket.allowHalfOpen = true; // as without TLS: a caller that has sent everything still gets its answers
+      socket.allowHalfOpen = true; // As without TLS, a caller that has finished sending still gets its replies.
       this.#checkPeer(socket, connected);
     });
     return server;
@@ -265,7 +278,7 @@ class SecurePort {
     this.#refused(remote, new ScriptoriumError(code, explainTls(error), { cause: error }));
   }
 
-  /** Passes a connection on if its certificate is fit, whoever has made the handshake. */
+  /** Checks the caller's certificate after a handshake by Node or the addon, and calls `connected` if it is accepted. */
   #checkPeer<Secure extends SecureSocket>(
     socket: Secure,
     connected: (socket: Secure, name: CertifiedName | null) => void,
@@ -274,8 +287,8 @@ class SecurePort {
     socket.on('error', ignore);
     const below = this.below(socket);
     if (below !== undefined) this.#handshakes.leave(below);
-    // A resumed session counts as authorised even if the first one had no certificate.
-    // Node gives out the certificate with its issuers only once.
+    // `authorized` is not enough: a resumed TLS session has it set even if the original session had no certificate.
+    // Fetch the certificate only once, because Node includes its issuers only in the first result.
     const certificate = socket.getPeerX509Certificate();
     const isUnauthenticated = isOpen && (!socket.authorized || certificate === undefined);
     let name: CertifiedName | null = null;
@@ -327,5 +340,5 @@ type Remote = Pick<Socket, 'remoteAddress' | 'remotePort'>;
 
 const remoteOf = ({ remoteAddress = '', remotePort = 0 }: Remote): string => addressOf(remoteAddress, remotePort);
 
-/** The `close` event that follows reports a failed connection. */
+/** Socket errors need no handling, because a `close` event follows each of them. */
 function ignore(): void {}

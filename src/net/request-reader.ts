@@ -1,21 +1,31 @@
 /**
- * Reads the requests of a client, but not those that it gave up while this process stood still. The kernel hands such requests out
- * before it tells that the client has left. So after a stall they are withheld until all that has come is read.
+ * Reads a client's requests, and drops the requests that the client gave up on while this process was stalled.
+ *
+ * During a stall (such as a long garbage collection, or SIGSTOP), a client may time out, disconnect, and send newer
+ * requests to another server. Executing its old requests afterwards could overwrite the newer ones. The kernel delivers
+ * the old bytes first, and only then the end of the connection. So after a stall we hold input back until all of it is
+ * read, and drop it if the connection turns out to have ended.
  */
 import type { Socket } from 'node:net';
 import { idleClock, systemClock } from '../base/clock.ts';
 
 const TICK_MILLIS = 100;
-/** A process that has not run for so long has stalled. */
+/** A gap of this length between two ticks counts as a stall. */
 const STALL_MILLIS = 500;
-/** It has caught up after so many turns of the event loop without a request. One turn accepts only one connection. */
+/**
+ * After a stall, the process has caught up once this many turns of the event loop pass without a request. Many turns are
+ * needed, because each turn accepts only one of the waiting connections.
+ */
 const QUIET_TURNS = 64;
-/** Under load there are no such turns. */
+/** Catching up ends after this time at the latest, because a busy server never has enough quiet turns. */
 const MAX_CATCH_UP_MILLIS = 500;
 const MAX_WITHHELD_BYTES = 16 * 1024 * 1024;
 
+/** When this process was last seen running; null until `watchForStalls` is called. */
 let ranAt: number | null = null;
+/** The quiet turns that are still needed to catch up after a stall; 0 if the process is not catching up. */
 let turnsLeft = 0;
+/** The time at which catching up ends at the latest. */
 let caughtUpBy = 0;
 
 function noteRunning(): void {
@@ -38,30 +48,31 @@ function tick(): void {
   idleClock.setTimer(TICK_MILLIS, tick);
 }
 
-/** Call this before a port opens that uses `readRequests`, since its first client may come during a stall of this process. */
+/** Starts to detect stalls. Call it before opening a port that uses `readRequests`, to cover the first client too. */
 export function watchForStalls(): void {
   if (ranAt !== null) return;
   ranAt = idleClock.now();
   tick();
 }
 
-/** Whether a request that was just read may have come during a stall of this process, so that its client may have given up. */
+/** Whether a request that was just read may have arrived during a stall, so that its client may have given up. */
 export function mayBeOld(): boolean {
   noteRunning();
   if (turnsLeft > 0) turnsLeft = QUIET_TURNS;
   return turnsLeft > 0;
 }
 
-/** What is told of a connection's input. */
+/** The callbacks of `readRequests`. */
 export interface RequestHandlers {
   /** Gets the next bytes, which may end within a request. */
   received(bytes: Buffer): void;
-  /** The client sends no more. It may still read: TCP does not tell. */
+  /** The client has closed its sending side. It may or may not still be reading; TCP does not show which. */
   ended(): void;
 }
 
 /**
- * Reads what a client sends, but not what it gave up while this process stood still. `early`: what was read from the socket before.
+ * Passes a client's input to `received`, except input that the client gave up on while this process was stalled. `early`
+ * holds the bytes that were already read from the socket.
  */
 export function readRequests(socket: Socket, early: readonly Buffer[], { received, ended }: RequestHandlers): void {
   let withheld: Buffer[] = [];
@@ -76,7 +87,8 @@ export function readRequests(socket: Socket, early: readonly Buffer[], { receive
     const before = withheldBytes;
     const check = (): void =>
       withheldBytes === before || withheldBytes >= MAX_WITHHELD_BYTES ? release() : releaseWhenAllIsRead();
-    systemClock.soon(() => systemClock.soon(check)); // the first turn may be the one that is reading now
+    // Wait two turns of the event loop, because the first may be the current turn, which will read nothing more.
+    systemClock.soon(() => systemClock.soon(check));
   };
   const take = (bytes: Buffer): void => {
     if (withheld.length === 0 && !mayBeOld()) received(bytes);

@@ -1,4 +1,4 @@
-/** How servers and clients protect their connections. */
+/** The types that say how a server or client secures its connections, and the function that loads its certificates. */
 
 import { type Logger, silentLogger } from '../base/log.ts';
 import { OBJECT, rule, TEXT } from '../base/options.ts';
@@ -6,14 +6,14 @@ import { Credentials } from './tls/credentials.ts';
 
 /** How a process authenticates itself, and whether it may do without TLS. */
 export interface Security {
-  /** Null: connections are neither encrypted nor authenticated. */
+  /** The key and certificates for TLS. If null, connections are neither encrypted nor authenticated. */
   readonly credentials: Credentials | null;
-  /** Without credentials: whether other machines may connect all the same. */
+  /** Whether other machines may connect even though there are no credentials. */
   readonly insecure: boolean;
-  /** True in a scribe or a worker. The connections that it opens do not count as those of clients. */
+  /** True in a scribe or a worker. Its outgoing connections are exempt from other servers' limits on clients. */
   readonly isServer?: boolean;
   /**
-   * True for what an application keeps open: a client or a change feed. It leaves the operators' places on a port alone.
+   * True for an application's long-lived client or change feed, which must not use the links reserved for operators.
    * @internal
    */
   readonly isApplication?: boolean;
@@ -26,18 +26,18 @@ export const LOOPBACK_ONLY: Security = { credentials: null, insecure: false };
 export interface Access {
   /** Servers of any other cluster are refused. */
   readonly clusterId: string;
-  /** Default: links without TLS. */
+  /** The caller's credentials. By default, links use no TLS. */
   readonly security?: Security | undefined;
-  /** The zone of the caller. Objects and data blobs are read from scribes in it, if they keep up. */
+  /** The caller's zone. Blobs are read from scribes in the same zone, as long as those answer fast enough. */
   readonly zone?: string | undefined;
-  /** Told the cluster id of each server that answers. Throws WRONG_CLUSTER to refuse the server. */
+  /** Called with the cluster id of each server that answers. Throws WRONG_CLUSTER to refuse the server. */
   keepTo?(clusterId: string): void;
 }
 
-/** A directory with `tls.key`, `tls.crt` and `ca.crt`, or what several objects of this process share. */
+/** The path of a directory with `tls.key`, `tls.crt` and `ca.crt`, or credentials that this process has already loaded. */
 export type TlsOption = string | Security;
 
-/** Public options name a directory as `tls`. Inside this package, they may share credentials that are open already. */
+/** Widens the option `tls` for internal callers, which may pass loaded credentials in place of a directory. */
 export type SharingSecurity<Options> = Omit<Options, 'tls'> & { readonly tls?: TlsOption | undefined };
 
 export interface OpenedSecurity {
@@ -46,8 +46,8 @@ export interface OpenedSecurity {
 }
 
 /**
- * Opens the credentials in a directory. `release` closes them, if they are not shared. Rejects with BAD_CERTIFICATE if they
- * cannot be used.
+ * Loads the credentials in a directory, or passes on credentials that are already loaded. `release` closes them only if
+ * this call loaded them. Rejects with BAD_CERTIFICATE if the files cannot be used.
  */
 export async function openSecurity(
   tls: TlsOption = LOOPBACK_ONLY,

@@ -1,6 +1,7 @@
 /**
- * One port for the scribe and the worker of a node (decision 0112). A caller's first bytes say whom it wants. They authenticate
- * nothing: that server makes the handshake, with its own certificate and its own limits.
+ * Lets the scribe and the worker of a node share one port (decision 0112). The first bytes of a connection say which of
+ * the two the caller wants (first-bytes.ts), and the socket is passed to that server. Nothing is authenticated here: the
+ * chosen server makes the handshake, with its own certificate and its own limits.
  */
 import { createServer, type Socket } from 'node:net';
 import { ScriptoriumError } from '../base/errors.ts';
@@ -9,7 +10,7 @@ import { enterSocket, socketLimiter } from './connection-limiter.ts';
 import { asksForWorker, peek } from './first-bytes.ts';
 import { listen } from './listen.ts';
 
-/** Maximum number of callers who have not said yet whom they want. */
+/** The most connections that have not yet sent enough bytes to show which server they want. */
 const MAX_UNDECIDED = 128;
 
 export interface SharedPort {
@@ -20,7 +21,7 @@ export interface SharedPort {
   close(): Promise<void>;
 }
 
-/** The connections for one role. While no server is attached, they are closed, and their callers try again. */
+/** One server's side of a shared port. While no server is attached, its connections are closed, and callers retry. */
 export class PortShare {
   readonly role: 'scribe' | 'worker';
   readonly #address: string;
@@ -32,8 +33,8 @@ export class PortShare {
   }
 
   /**
-   * `accept` gets paused sockets, with nothing consumed. The returned function detaches it, and resolves when all of them have
-   * closed. Throws PORT_IN_USE if another server is attached.
+   * Passes future connections to `accept`, as paused sockets with all their bytes unread. The returned function detaches
+   * `accept`, and resolves when all those sockets have closed. Throws PORT_IN_USE if another server is attached.
    */
   attach(accept: (socket: Socket) => void): () => Promise<void> {
     if (this.#accept !== null)
@@ -56,7 +57,7 @@ export class PortShare {
   }
 }
 
-/** Port 0 picks a free one. Rejects with PORT_IN_USE, ADDRESS_UNAVAILABLE or BAD_OPTION. */
+/** Opens a shared port. Port 0 picks a free port. Rejects with PORT_IN_USE, ADDRESS_UNAVAILABLE or BAD_OPTION. */
 export async function openSharedPort(at: { readonly host: string; readonly port: number }): Promise<SharedPort> {
   const undecided = socketLimiter({ capacity: MAX_UNDECIDED });
   const server = createServer({ allowHalfOpen: true }, (socket) => {

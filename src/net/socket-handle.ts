@@ -1,4 +1,4 @@
-/** What lies below one of Node's sockets. Node does not document it, so every part may be missing. */
+/** Access to the internal handle and file descriptor of a Node socket. These are undocumented, so any part may be absent. */
 import type { Socket } from 'node:net';
 import { type TcpCounts, tcpCounts } from '../base/addon/addon.ts';
 
@@ -18,7 +18,7 @@ export function descriptorOf(socket: Socket): number | null {
   return typeof descriptor === 'number' && descriptor >= 0 ? descriptor : null;
 }
 
-/** Asks the kernel about the TCP connection. Null if it does not tell. */
+/** Returns the kernel's counters for the TCP connection, or null if they are not available. */
 export function countsOf(socket: Socket): TcpCounts | null {
   const descriptor = descriptorOf(socket);
   return descriptor === null ? null : tcpCounts(descriptor);

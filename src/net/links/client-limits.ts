@@ -1,6 +1,6 @@
 /**
- * Connection and memory quotas: what the clients of a server may take of its links and its memory, so that neither servers,
- * operators nor other clients go short (N12, N14).
+ * Limits how many incoming links, and how much memory for unsent replies, the clients of a server may use. Greedy
+ * clients must not lock out the cluster's own servers, its operators or other clients (N12, N14).
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -8,30 +8,33 @@ import { randomHex } from '../../base/random.ts';
 import type { Security } from '../security.ts';
 import type { Link } from './transport/transport.ts';
 
-/** Maximum share of the incoming links that clients may use. The rest is reserved for the cluster's own nodes and its operators. */
+/** The fraction of the incoming links that clients may use. The rest is reserved for servers and operators. */
 const CLIENTS_SHARE = 7 / 8;
-/** The share of the incoming links that operators get beyond that. */
+/** The fraction of the incoming links that is reserved for operators once the clients' share is used up. */
 const OPERATORS_SHARE = 1 / 16;
-/** Maximum share of the clients' links for one holder of a certificate. It is large, as many processes may share a certificate. */
+/** The fraction of the clients' links that one certificate may use. It is large: processes may share a certificate. */
 const HOLDER_SHARE = 3 / 4;
 /** Maximum number of unsent bytes on the links of all clients together. */
 const MAX_OUTBOXES_BYTES = 512 * 1024 * 1024;
 
-/** Servers also call each other as clients: for status, objects and log, and to forward commands. Their keys begin so. */
+/**
+ * Servers and operators' tools also connect as clients, for example to fetch a status or to forward commands. To use
+ * the reserved links, they begin the random key in their handshake with one of these prefixes.
+ */
 const SERVER_PREFIX = 'f'.repeat(12);
 const OPERATOR_PREFIX = 'e'.repeat(12);
 
-/** A new key for the handshake of a client or of a reader of the log. */
+/** Returns a random key for the handshake of a client or log reader, with a prefix if it is a server or an operator. */
 export function callerKey(security: Security | undefined): string {
   if (security?.isServer === true) return SERVER_PREFIX + randomHex(10);
   return security?.isApplication === true ? randomHex(16) : OPERATOR_PREFIX + randomHex(10);
 }
 
-/** Whether a caller may use the places that are reserved for servers. With TLS, its certificate must be a server's. */
+/** Whether a caller may use the links that are reserved for servers. With TLS, it needs a server's certificate. */
 const isServerCalling = ({ certified }: Pick<Link, 'certified'>, key: string): boolean =>
   key.startsWith(SERVER_PREFIX) && (certified === null || certified.role === 'scribe' || certified.role === 'worker');
 
-/** The same for the places of operators. With TLS, a client's certificate will not do. */
+/** Whether a caller may use the links that are reserved for operators. With TLS, a client's certificate is refused. */
 const isOperatorCalling = ({ certified }: Pick<Link, 'certified'>, key: string): boolean =>
   key.startsWith(OPERATOR_PREFIX) && certified?.role !== 'client';
 
@@ -41,16 +44,19 @@ export class ClientLimits {
   readonly #maxLinks: number;
   readonly #links = new Set<ClientLink>();
   readonly #maxReserved: number;
-  /** Those of the links that have one of the operators' places, the oldest first. */
+  /** The members of `#links` that use the operators' reserve, oldest first. */
   readonly #reserved = new Set<ClientLink>();
 
-  /** `maxLinks`: how many incoming links the server may have in all. */
+  /** `maxLinks` is the server's limit on incoming links of all kinds. */
   constructor(maxLinks: number) {
     this.#maxLinks = maxLinks * CLIENTS_SHARE;
     this.#maxReserved = Math.floor(maxLinks * OPERATORS_SHARE);
   }
 
-  /** Throws OVERLOADED if there is no room for this client. `openLinks` counts the incoming links with a handshake, and this one. */
+  /**
+   * Registers a client's link, or throws OVERLOADED if there is no room for it. `openLinks` is the number of incoming
+   * links that have finished their handshake, including this one.
+   */
   enter(link: ClientLink, key: string, openLinks: number): void {
     const whyFull = isServerCalling(link, key) ? null : this.#whyFull(link, openLinks);
     if (whyFull !== null) {
@@ -68,7 +74,10 @@ export class ClientLimits {
     return own.length >= this.#maxLinks * HOLDER_SHARE ? `${role} ${id} has ${own.length} links already` : null;
   }
 
-  /** The oldest link makes way, so that forgotten commands cannot keep the next one out. */
+  /**
+   * Gives `link` a place in the operators' reserve. If the reserve is full, its oldest link is aborted, so that tools
+   * that were left running cannot lock an operator out.
+   */
   #reserve(link: ClientLink): void {
     const [oldest] = this.#reserved;
     if (oldest !== undefined && this.#reserved.size >= this.#maxReserved) {
@@ -83,7 +92,7 @@ export class ClientLimits {
     this.#reserved.delete(link);
   }
 
-  /** If too much waits to be sent, ends the links of the clients that have left most of it unread. */
+  /** Enforces `MAX_OUTBOXES_BYTES` by aborting the links with the most unsent bytes. Called periodically. */
   sweep(): void {
     let bytes = 0;
     for (const { outboxBytes } of this.#links) bytes += outboxBytes;

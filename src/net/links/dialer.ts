@@ -1,4 +1,7 @@
-/** Keeps a link to one address. Retries back off with jitter, so that many nodes do not reconnect in step (N12). */
+/**
+ * Keeps a link to one address open, by dialling again whenever an attempt fails or the link ends. Retries back off
+ * exponentially with jitter, so that many servers do not reconnect at the same moment (N12).
+ */
 
 import type { Clock } from '../../base/clock.ts';
 import { random } from '../../base/random.ts';
@@ -9,7 +12,10 @@ const MAX_BACKOFF_MILLIS = 1000;
 /** If a link has lasted at least this many milliseconds before it breaks, the first retry is immediate again. */
 const SETTLED_MILLIS = 1000;
 
-/** How far a link that this server dials has come. `covered`: another link already reaches the same peer. */
+/**
+ * The state of a link that this server dials. `waiting` is the pause before a retry. `covered` means that dialling is
+ * suspended, because another link already reaches the same peer.
+ */
 export type WantedState = 'dialling' | 'up' | 'waiting' | 'covered';
 
 /** Starts one attempt to connect. The returned function cancels the attempt or closes the link. */
@@ -21,6 +27,7 @@ export class Dialer {
   readonly #attempt: Attempt;
   #state: WantedState = 'waiting';
   #stopped = false;
+  /** Cancels whatever is in progress: the retry timer, the attempt to connect, or the open link. */
   #giveUp: () => void = () => undefined;
   #failures = 0;
   #upAt = 0;
@@ -48,6 +55,7 @@ export class Dialer {
     return this.#leadsTo;
   }
 
+  /** Called when the handshake with the peer `by` has succeeded. */
   up(by: PeerKey): void {
     this.#state = 'up';
     this.#leadsTo = by;
@@ -64,14 +72,14 @@ export class Dialer {
     return shouldReport;
   }
 
-  /** Called when the peer `by` has connected to this node. No second link is needed, so dialling stops for now. */
+  /** Called when another link to the peer `by` has replaced this dialler's link. Suspends dialling. */
   covered(by: PeerKey): void {
     if (this.#stopped) return;
     this.#state = 'covered';
     this.#coveredBy = by;
   }
 
-  /** Called when the link to the peer `key` is lost. If the peer had opened that link, this node now dials instead. */
+  /** Called when the link to the peer `key` is lost. Resumes dialling if that link was the reason for `covered`. */
   peerGone(key: PeerKey): void {
     if (this.#stopped || this.#state !== 'covered' || this.#coveredBy !== key) return;
     this.#dialLater();

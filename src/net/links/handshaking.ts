@@ -1,4 +1,8 @@
-/** The handshake for both sides of a link. It must end within 5 seconds (N11). A refusal tells the other side why. */
+/**
+ * Runs the handshake that opens every link: the dialler sends Hello, and the acceptor answers with Welcome or with a
+ * Refusal that gives the reason. A handshake that takes more than 5 seconds fails (N11). wire/handshake.ts has the
+ * messages and their checks.
+ */
 
 import { type Clock, setStallAwareTimeout } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -19,11 +23,13 @@ const HANDSHAKE_MILLIS = 5000;
 
 /** What to do with a link after its handshake has succeeded. */
 export interface Admission {
+  /** Receives all further events of the link. */
   readonly handlers: LinkHandlers;
   /** Called when both sides have accepted each other. Frames may be sent from now on. */
   begin(): void;
 }
 
+/** This server's identity and callbacks for one handshake. */
 export interface HandshakeSide {
   readonly clock: Clock;
   readonly clusterId: string;
@@ -36,6 +42,7 @@ export interface HandshakeSide {
 
 type Greeted = Pick<Welcome, 'clusterId' | 'identity' | 'protocol'>;
 
+/** Starts the handshake on an accepted link. Returns the handlers that serve the link until the handshake ends. */
 export function acceptHandshake(link: Link, side: HandshakeSide): LinkHandlers {
   return new Handshake(link, side, (frame) => {
     const greeting = decodeHandshake(frame);
@@ -53,7 +60,10 @@ export function acceptHandshake(link: Link, side: HandshakeSide): LinkHandlers {
   });
 }
 
-/** `protocolMin`: the oldest protocol to offer. */
+/**
+ * Sends Hello on a dialled link. Returns the handlers that serve the link until the handshake ends. `protocolMin` is
+ * the oldest protocol version to offer.
+ */
 export function dialHandshake(link: Link, side: HandshakeSide, protocolMin: number): LinkHandlers {
   const greeting = hello(side.clusterId, side.identity, protocolMin);
   link.send(encodeHandshake(greeting));
@@ -63,6 +73,7 @@ export function dialHandshake(link: Link, side: HandshakeSide, protocolMin: numb
 class Handshake implements LinkHandlers {
   readonly #link: Link;
   readonly #side: HandshakeSide;
+  /** Checks the other side's first frame. Throws a ScriptoriumError to refuse the link. */
   readonly #first: (frame: Uint8Array) => Admission;
   readonly #cancelDeadline: () => void;
   #refused = false;
@@ -93,17 +104,17 @@ class Handshake implements LinkHandlers {
 
   closed(code: number, reason: string): void {
     this.#cancelDeadline();
-    this.#tellRefused(new ScriptoriumError('HANDSHAKE_FAILED', `closed before the handshake: ${code} ${reason}`));
+    this.#reportRefused(new ScriptoriumError('HANDSHAKE_FAILED', `closed before the handshake: ${code} ${reason}`));
   }
 
   #refuse(error: ScriptoriumError): void {
     this.#cancelDeadline();
     const code = error.code === 'BAD_FRAME' ? CLOSE_PROTOCOL_ERROR : CLOSE_POLICY;
     this.#link.close(code, `${error.code}: ${error.message}`);
-    this.#tellRefused(error);
+    this.#reportRefused(error);
   }
 
-  #tellRefused(error: ScriptoriumError): void {
+  #reportRefused(error: ScriptoriumError): void {
     if (this.#refused) return;
     this.#refused = true;
     this.#side.refused(error);

@@ -1,4 +1,20 @@
-/** All links of one node, at most one to each peer. Malformed input closes a link. `send` may lose a message (R15). */
+/**
+ * Manages all network links of one server (a scribe or a worker). This is the main file of src/net.
+ *
+ * A link is a WebSocket connection that carries binary frames (docs/internals/wire-format.md). A peer is another
+ * server, and a client is any other caller. The server's driver tells `Links` which addresses to dial, sends protocol
+ * messages through it, and is called back when links come and go and when messages arrive. `Links` keeps at most one
+ * link to each peer. It closes a link on malformed input. `send` may lose a message, which the protocol tolerates (R15).
+ *
+ * The rest of src/net:
+ * - links/ has the parts of this class: redialling (dialer.ts), the handshake (handshaking.ts), decoding and keep-alive
+ *   (peer-link.ts), authorization (permission.ts) and quotas (client-limits.ts).
+ * - links/transport/ moves frames over sockets. A link is "native" if the C++ addon reads and writes its socket.
+ * - rpc/ is the calling side of requests and replies, used by clients and by servers that act as clients.
+ * - status/ defines the status that servers report.
+ * - tls/ loads, issues and checks certificates.
+ * - The files at the top open TCP ports, limit their connections and resolve host names.
+ */
 
 import type { NativeLink } from '../../base/addon/addon.ts';
 import { Alarms } from '../../base/alarms/alarms.ts';
@@ -37,8 +53,9 @@ const MAX_OUTBOX_BYTES = 8 * MAX_FRAME_BYTES;
 const MAX_ACCEPTED_LINKS = 1024;
 /** Connections may exceed the maximum number of links by this share, to leave room for unfinished handshakes. */
 const UNAUTHENTICATED_SHARE = 1 / 8;
+/** Our own WebSocket close code, for a link that is closed because another link reaches the same peer. */
 const CLOSE_REPLACED = 4000;
-/** A duplicate that still runs is noticed again within this time. */
+/** How long an alarm about a duplicate server or cluster lasts. A duplicate that still runs renews the alarm sooner. */
 const DUPLICATE_MILLIS = 5 * SWEEP_MILLIS;
 
 export interface LinksHandlers {
@@ -55,45 +72,48 @@ export interface LinksHandlers {
 
 export interface LinksOptions {
   readonly transport: Transport;
-  /** Default: only this machine may connect. */
+  /** Who may connect. By default, only processes on this machine may. */
   readonly security?: Security | undefined;
   readonly clusterId: string;
   /** The identity that this node sends in handshakes. The port in its address may be 0 until the node listens. */
   readonly identity: LinkIdentity & { readonly role: PeerRole };
   readonly log: Logger;
-  /** Default: they are only logged. */
+  /** Where alarms are raised. By default, alarms are only logged. */
   readonly alarms?: Alarms;
   readonly clock: Clock;
   /** True to copy received log batches. Needed if batches are used after the message handler has returned. */
   readonly copyFrames: boolean;
   readonly handlers: LinksHandlers;
   /**
-   * The newest configuration that this node knows. No server may call whose protocol is too old for it, and with a certificate
-   * no scribe that is not in it.
+   * Returns the newest cluster configuration that this server knows. It is used to refuse servers whose protocol
+   * version is too old for the configuration and, with TLS, scribes that are not members.
    */
   configuration?(): Configuration | undefined;
 }
 
 /** The connections of one server. */
 export interface LinksStatus {
-  /** What serves those links of this node that are not native: `uws`, `ws`, or `tls`, which is ws with certificates. */
+  /** The transport of the links that are not native: `uws`, `ws`, or `tls` (which is `ws` with certificates). */
   readonly transport: string;
   /**
-   * Why this node's links between workers and scribes are not native, so that they have no fast path; null if it offers that.
-   * Absent in the status of an older server.
+   * Why this server cannot use native links, which the C++ addon serves and which the scribes' fast path needs. Null if
+   * it can use them. Absent in the status of an older server.
    */
   readonly nativeUnavailableReason?: string | null;
-  /** The ids of the servers of the other role whose link is not native at both ends. Absent in the status of an older server. */
+  /**
+   * The ids of the workers (for a scribe) or scribes (for a worker) whose link is not native at both ends. Absent in the
+   * status of an older server.
+   */
   readonly notNativeWith?: readonly string[];
-  /** The servers that it has a link to, with the bytes that wait to be sent to each. */
+  /** The servers that this server has a link to, with the bytes that wait to be sent to each. */
   readonly peers: readonly {
     readonly key: PeerKey;
     readonly remote: string;
     readonly outboxBytes: number;
-    /** Of the last one or two minutes; null if this side cannot tell. The side that has dialled can. */
+    /** TCP statistics of the last one to two minutes. Null if this side's transport cannot read them. */
     readonly line: TcpStatus | null;
   }[];
-  /** The addresses that it dials, each with the reason of its last failure. */
+  /** The addresses that this server dials, each with the reason for its last failure. */
   readonly wanted: readonly {
     readonly address: string;
     readonly state: WantedState;
@@ -109,7 +129,7 @@ export interface LinksStatus {
   readonly violations: number;
 }
 
-/** Names what serves a node's links, and says why it is not the fastest. `links`: null before it listens. */
+/** Describes a server's transport for operators, and says why links are not native. `links` is null during start-up. */
 export function describeTransport(links: LinksStatus | null): string {
   if (links === null) return 'unknown';
   const { transport, nativeUnavailableReason: whyNotNative, notNativeWith = [] } = links;
@@ -121,8 +141,9 @@ export function describeTransport(links: LinksStatus | null): string {
 }
 
 /**
- * Detects two workers with the same id (P14). Elections stay safe, because a vote names a process, not an id (R1).
- * Finds another live worker with the same id. One at the same address is an earlier run, which has ended.
+ * Returns another live worker that has the same id as `worker`, or null (P14). A worker at the same address does not
+ * count, because it is an earlier run that has ended. A duplicate id is an operator's mistake, but elections stay safe,
+ * because a vote names one run of a process and not an id (R1).
  */
 export function findDuplicate(worker: WorkerIdentity, others: Iterable<Peer>): WorkerIdentity | null {
   for (const other of others) {
@@ -154,7 +175,7 @@ export class Links {
   readonly #olderWorkers: OlderWorkers;
   #refusals = 0;
   #violations = 0;
-  /** The links between this node and those of the other role that are not native. */
+  /** The number of links between a worker and a scribe that are not native. */
   #plainReplicationLinks = 0;
   /** A leader sends the same message to several peers, so the last encoded frame is kept and reused. */
   #lastMessage: Message | undefined;
@@ -164,6 +185,8 @@ export class Links {
     this.#options = options;
     this.#alarms = options.alarms ?? new Alarms(options.log, options.clock);
     this.#identity = options.identity;
+    // Work out how many connections the file descriptors allow. A native link needs two descriptors, and two servers
+    // that share a port split its budget.
     const descriptorsEach = options.transport.acceptsNative === true ? 2 : 1;
     const servers = options.transport.sharesPort === true ? 2 : 1;
     const wanted = descriptorsEach * MAX_ACCEPTED_LINKS * (1 + UNAUTHENTICATED_SHARE);
@@ -177,7 +200,10 @@ export class Links {
     this.#cancelSweep = this.#sweepLater();
   }
 
-  /** Opens this node's port. Rejects with PORT_IN_USE, or with BAD_OPTION if it would let everybody in (N07). */
+  /**
+   * Opens this server's port. Rejects with PORT_IN_USE. Rejects with BAD_OPTION if other machines could connect without
+   * a certificate and the option `insecure` is not set (N07).
+   */
   async listen(at: { readonly host: string; readonly port: number }): Promise<Listener> {
     checkHost(at.host, `this ${this.#identity.role}`, this.#options.security ?? LOOPBACK_ONLY);
     if (isAnyHost(at.host) && hostAndPort(this.#identity.address ?? '') === addressOf(at.host, at.port))
@@ -197,7 +223,7 @@ export class Links {
       refused: (remote, error) => this.#refused(remote, error),
     });
     this.#listener = listener;
-    // With any other port, the address is where others reach this node, perhaps through a proxy.
+    // Fill in the address only if it is missing or has port 0. Any other address was configured, and may be a proxy's.
     if (this.#identity.address?.endsWith(':0') !== false)
       this.#identity = { ...this.#identity, address: addressOf(at.host, listener.port) };
     return listener;
@@ -217,7 +243,10 @@ export class Links {
     }
   }
 
-  /** Sends a message to a peer. Returns false without an open link, with a full send queue, or if the peer is too old for it. */
+  /**
+   * Sends a message to a peer. Returns false if there is no open link, if the link's send queue is full, or if the
+   * peer's protocol version is too old for the message. In the last two cases the link is closed.
+   */
   send(to: PeerKey, wanted: Message): boolean {
     const peer = this.#peers.get(to);
     if (peer === undefined) return false;
@@ -225,13 +254,16 @@ export class Links {
     return this.#understands(peer, message) && peer.link.send(this.#frameOf(message));
   }
 
-  /** Sends a message that a server can do without. One that is too old for it keeps its link. */
+  /** Sends an optional message. If the peer's protocol is too old for it, the message is dropped and the link stays. */
   offer(to: PeerKey, message: Message): void {
     const peer = this.#peers.get(to);
     if (peer?.isReader === false && protocolOf(message) <= peer.protocol) this.send(to, message);
   }
 
-  /** Sends these messages in order, or loses them as `send` does. An append for several peers in a row is handed over once. */
+  /**
+   * Sends these messages in order, and may lose them as `send` does. If consecutive sends carry the same append, all
+   * native links get it in one call of the addon.
+   */
   sendAll(sends: readonly Send[]): void {
     for (let at = 0; at < sends.length; ) {
       const { to, message } = sends[at]!;
@@ -249,9 +281,10 @@ export class Links {
     }
   }
 
+  /** Whether the peer's protocol version has `message`. If it does not, this closes the link. */
   #understands(peer: PeerLink, message: Message): boolean {
     const tooNew = whyTooNew(peer.protocol, message);
-    // The link's own close is reported later, so the caller gets no event in the middle of its step.
+    // `Link.close` reports the end of the link later, so the sender is not called back in the middle of its work.
     if (tooNew !== null) peer.link.close(CLOSE_POLICY, `${tooNew.code}: ${tooNew.message}`);
     return tooNew === null;
   }
@@ -265,14 +298,15 @@ export class Links {
   }
 
   /**
-   * For a leader, whose commit index moves only when `quorum` scribes have more than `commit`. Until they do, native links
-   * hold back the replies that say nothing else, for 2 ms at most. A quorum of 0 ends that.
+   * Saves a leader from waking up for append replies that cannot yet advance its commit index. Until `quorum` scribes
+   * have stored entries beyond `commit`, the addon holds back plain acknowledgements on native links, for at most 2 ms.
+   * A quorum of 0 turns this off.
    */
   awaitQuorum(quorum: number, commit: Index): void {
     this.#options.transport.nativeLinks?.awaitQuorum(Math.max(0, quorum - this.#plainReplicationLinks), commit);
   }
 
-  /** How long the message that this peer's link is reporting was held back, in milliseconds. */
+  /** Returns for how many milliseconds `awaitQuorum` held back the message that is now being delivered from `key`. */
   heldMillisOf(key: PeerKey): number {
     return this.#peers.get(key)?.link.heldMillis ?? 0;
   }
@@ -281,17 +315,22 @@ export class Links {
     return this.#peers.get(key)?.link.native ?? null;
   }
 
-  /** True if no link that is up still reads the memory of a frame. A native one copies what the kernel does not take at once. */
+  /**
+   * True if no peer's link still refers to the memory of a sent frame, so that the memory may be reused. Native links
+   * never do, because they copy the bytes that the kernel does not accept at once.
+   */
   get isAllSent(): boolean {
     for (const { link } of this.#peers.values()) if (link.native == null && link.outboxBytes > 0) return false;
     return true;
   }
 
+  /** Returns the address of a connected peer: the dialled address, or else the address from its handshake. */
   whereIs(key: PeerKey): string | null {
     const peer = this.#peers.get(key);
     return peer?.wanted?.address ?? peer?.listensAt ?? null;
   }
 
+  /** Returns the peer that has answered at a dialled address, or null if there is none now. */
   leadsTo(address: string): PeerKey | null {
     return this.#wanted.get(address)?.leadsTo ?? null;
   }
@@ -302,7 +341,7 @@ export class Links {
     );
   }
 
-  /** Null unless certificates are the reason for most of the links that this node cannot open. */
+  /** A BAD_CERTIFICATE error if more than half of the failing dials fail because of certificates; otherwise null. */
   get refusal(): ScriptoriumError | null {
     const failing = [...this.#wanted.values()].filter(({ state }) => state !== 'up' && state !== 'covered');
     const refused = failing.filter(({ lastFailure }) => isRefusedCertificate(lastFailure));
@@ -312,7 +351,7 @@ export class Links {
     return new ScriptoriumError('BAD_CERTIFICATE', `${why}; \`scriptorium certificate\` makes a new one`);
   }
 
-  /** `whyNoFastPath`: what keeps a scribe from using its native links. */
+  /** Returns the status of all links. A scribe passes `whyNoFastPath` if something keeps it from using its fast path. */
   status(whyNoFastPath: string | null = null): LinksStatus {
     return {
       transport: this.#options.transport.name,
@@ -351,6 +390,7 @@ export class Links {
     await this.#listener?.close();
   }
 
+  /** The links that can carry replication: those to scribes if this is a worker, and to workers if this is a scribe. */
   get #replicationPeers(): readonly PeerLink[] {
     return [...this.#peers.values()].filter(({ peer, isReader }) => peer.role !== this.#identity.role && !isReader);
   }
@@ -364,7 +404,7 @@ export class Links {
     return configuration === undefined ? [] : membersOf(configuration);
   }
 
-  /** The oldest protocol with which a server can take part. */
+  /** The oldest protocol version that a server must speak to understand the current configuration. */
   get #protocolMin(): number {
     const configuration = this.#options.configuration?.();
     return configuration === undefined ? PROTOCOL_MIN : protocolOfConfiguration(configuration);
@@ -392,6 +432,7 @@ export class Links {
     });
   }
 
+  /** Decides whether to serve a caller that has sent a valid Hello. Throws a ScriptoriumError to refuse the caller. */
   #admit(link: Link, other: LinkIdentity, protocol: number): Admission {
     checkCaller(link.certified, other, this.#members);
     const isReader = other.role === 'worker' && other.id === LOG_READER;
@@ -445,6 +486,7 @@ export class Links {
     };
   }
 
+  /** Counts and logs a failed handshake. `wanted` is the link's dialler, or undefined if the link was accepted. */
   #refused(remote: string, error: ScriptoriumError, wanted?: Dialer): void {
     if (this.#closed) return;
     this.#refusals += 1;
@@ -459,7 +501,10 @@ export class Links {
     else if (shouldReport) this.#options.log.warn(fields, 'no handshake');
   }
 
-  /** A member that has lost both its disk and its list of peers forms a cluster of one. Only the calls of the others show that. */
+  /**
+   * Raises an alarm if this server is a cluster of one, and servers of another cluster (`callers`) keep dialling it.
+   * That happens when a member loses both its disk and its list of peers, and bootstraps a new cluster by mistake.
+   */
   #reportIfMissed(callers: string | null): void {
     if (callers === null || this.#options.configuration?.()?.scribes.length !== 1) return;
     const what = `it is a cluster of one, but servers of the cluster ${callers} call its address`;
@@ -504,6 +549,7 @@ export class Links {
     return { handlers: peer, begin: () => this.#up(peer) };
   }
 
+  /** Makes `peer` the current link to its server after the handshake, unless an existing link takes precedence. */
   #up(peer: PeerLink): void {
     peer.wanted?.up(peer.key);
     const older = this.#peers.get(peer.key);
@@ -523,7 +569,10 @@ export class Links {
     this.#options.handlers.linkUp(peer.key, peer.peer);
   }
 
-  /** True if `newcomer` runs on a copy of the directory of `older`. The copy must not replace that scribe (R26). */
+  /**
+   * Whether `newcomer` is a second scribe that runs on a copy of the directory of `older`, which is still alive. If so,
+   * this raises an alarm. The copy must not take over the original's link, or one disk could vote twice (R26).
+   */
   #isCopy(newcomer: PeerLink, older: PeerLink): boolean {
     if (newcomer.peer.role !== 'scribe' || newcomer.listensAt === older.listensAt || !older.isAlive) return false;
     const { scribeId, storageUuid } = newcomer.peer;
@@ -543,8 +592,9 @@ export class Links {
   }
 
   /**
-   * True if the older of two links to the same peer is kept. If both nodes dialled at the same moment, they keep the
-   * link dialled by the node with the smaller key. Otherwise, they keep the newer link: the older may be dead.
+   * Whether to keep the older of two links to the same peer. If both servers dialled each other at about the same time,
+   * both keep the link that was dialled by the server with the smaller key. Otherwise the newer link is kept, because
+   * the older link may be dead.
    */
   #staysOver(older: PeerLink, newer: PeerLink): boolean {
     const cross = (older.wanted === null) !== (newer.wanted === null);
@@ -566,6 +616,7 @@ export class Links {
     this.#options.handlers.linkDown(peer.key);
   }
 
+  /** Schedules the periodic check of all links: for silence, duplicates, old protocols, quotas and removed scribes. */
   #sweepLater(): () => void {
     return this.#options.clock.setTimer(SWEEP_MILLIS, () => {
       this.#cancelSweep = this.#sweepLater();
@@ -592,7 +643,7 @@ function identifyPeer(other: LinkIdentity): { key: PeerKey; peer: Peer } {
   if (role === 'scribe') return { key: scribeKey(key), peer: { role, storageUuid: key, scribeId: id } };
   if (role === 'client') throw new ScriptoriumError('HANDSHAKE_FAILED', 'a client cannot be a peer');
   if (address === null) throw new ScriptoriumError('HANDSHAKE_FAILED', 'a worker has to say where it listens');
-  // A log reader must not be able to take the place of a worker whose key it has learned.
+  // A log reader (see permission.ts) greets as a worker. Prefix its key, so that it cannot replace a real worker's link.
   return {
     key: workerKey(id === LOG_READER ? `${LOG_READER}:${key}` : key),
     peer: { role, identity: { workerId: id, incarnation: key, address } },

@@ -1,6 +1,7 @@
 /**
- * Remembers the workers that speak only an older protocol, also for a while after they have gone. Workers are in no
- * configuration, so nothing else tells that one is being restarted and may come back as old as it was.
+ * Remembers the workers that speak only an older protocol version, so that the cluster does not turn on a feature that
+ * they would not understand. A worker is remembered for a while after it disconnects, because it may be restarting with
+ * the same old version. The configuration lists only scribes, so there is no other record of such a worker.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { WorkerIdentity } from '../../core/types.ts';
@@ -10,15 +11,15 @@ import { PROTOCOL_MAX } from '../../wire/protocols.ts';
 export const REMEMBERED_MILLIS = 10 * 60_000;
 const MAX_REMEMBERED = 64;
 
-/** A worker whose newest protocol is older than that of the server which tells of it. */
+/** A worker whose newest protocol version is older than that of the reporting server. */
 export interface OlderWorker {
   /** The worker's name. */
   readonly workerId: string;
-  /** Where it is reached. */
+  /** The address at which the worker listens. */
   readonly address: string;
-  /** The newest protocol that it speaks. */
+  /** The newest protocol version that the worker speaks. */
   readonly protocol: number;
-  /** For how long it has had no link to this server; null while it has one. */
+  /** How long the worker has been disconnected from the reporting server; null while it is connected. */
   readonly absentMillis: number | null;
 }
 
@@ -30,7 +31,7 @@ export class OlderWorkers {
     this.#clock = clock;
   }
 
-  /** A worker takes the place of an absent one that had its id or its address. */
+  /** Records that a worker has connected. It replaces any remembered worker with the same id or address. */
   came(identity: WorkerIdentity, protocol: number): void {
     const known = this.#byIncarnation;
     for (const [incarnation, { identity: other, leftAt }] of known) {

@@ -1,4 +1,7 @@
-/** A link to a peer after the handshake. A message that is invalid or not allowed (N08) closes only this link. */
+/**
+ * A link to another server after the handshake. It decodes incoming messages, and closes the link if a message is
+ * malformed or not allowed for the sender's role (N08). It also pings a quiet peer, and closes the link to a silent one.
+ */
 
 import type { Clock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -13,13 +16,19 @@ import { TcpStatistics } from './tcp-statistics.ts';
 import { CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from './transport/close-codes.ts';
 import { keptFrame, type Link, type LinkHandlers } from './transport/transport.ts';
 
-/** Milliseconds between checks for silent peers. Checks are counted, not time, because this process may have paused. */
+/**
+ * The interval between calls of `sweep`. Timeouts are counted in sweeps and not measured with a clock, so that a pause
+ * of this process is not mistaken for silence of the peer.
+ */
 export const SWEEP_MILLIS = 500;
 const PING_AFTER_SWEEPS = 2;
-/** A dialler that hears the other side all the time never pings. So the other side does too, but later, to save pings. */
+/**
+ * A dialler that receives messages all the time never pings, so the acceptor must ping too. The acceptor waits longer,
+ * so that on an idle link only the dialler pings.
+ */
 const ACCEPTOR_PINGS_AFTER_SWEEPS = 4;
 const FRESH_SWEEPS = 2;
-/** One minute. */
+/** The length of one interval of TCP statistics: one minute. */
 const TCP_STATISTICS_SWEEPS = 120;
 const DIALLER_GIVES_UP_SWEEPS = 8;
 const ACCEPTOR_GIVES_UP_SWEEPS = 16;
@@ -38,8 +47,11 @@ export interface PeerLinkOptions {
   readonly listensAt: string | null;
   readonly copyFrames: boolean;
   readonly clock: Clock;
+  /** Called for each valid message, except pings and pongs. */
   message(from: PeerLink, message: Message): void;
+  /** Called repeatedly while a large message is arriving. */
   moving(from: PeerLink): void;
+  /** Called when the peer has broken the protocol. The link is closed next. */
   violated(from: PeerLink, error: ScriptoriumError): void;
   /** Called once, when the link has ended or starts to close. */
   ended(from: PeerLink, code: number, reason: string): void;
@@ -50,7 +62,7 @@ export class PeerLink implements LinkHandlers {
   readonly peer: Peer;
   readonly link: Link;
   readonly protocol: number;
-  /** True if the peer only reads the log, and is no server. */
+  /** True if the peer is not a server but a log reader (see `LOG_READER` in permission.ts). */
   readonly isReader: boolean;
   readonly wanted: Dialer | null;
   readonly listensAt: string | null;
@@ -62,7 +74,7 @@ export class PeerLink implements LinkHandlers {
   /** Number of half-second checks since any data arrived from the peer. */
   #silentSweeps = 0;
   #received = 0;
-  /** The leader's last decoded append, which is a heartbeat without its batches. Those are not valid any more. */
+  /** The last append from this peer, which `partial` repeats as a heartbeat. Its batches may no longer be read. */
   #lastAppend: Append | null = null;
   /** Start of the current 60 ms interval. While a large message arrives, each such interval counts as a heartbeat. */
   #partsSince = 0;
@@ -107,7 +119,10 @@ export class PeerLink implements LinkHandlers {
     this.#options.message(this, message);
   }
 
-  /** While a large message from the leader arrives, no heartbeat gets through. So the arriving data counts as one. */
+  /**
+   * Called when part of a large message has arrived. The leader's heartbeats wait behind that message, so the follower
+   * could time out and suspect the leader. To prevent that, this repeats the leader's last append, without its batches.
+   */
   partial(): void {
     if (this.#ended) return;
     const now = this.#options.clock.now();
@@ -126,6 +141,7 @@ export class PeerLink implements LinkHandlers {
     this.#end(code, reason);
   }
 
+  /** True if data has arrived from the peer within about the last second. */
   get isAlive(): boolean {
     return this.#silentSweeps <= PING_AFTER_SWEEPS;
   }
@@ -141,6 +157,7 @@ export class PeerLink implements LinkHandlers {
     this.#end(code, reason);
   }
 
+  /** Called every `SWEEP_MILLIS`. Pings a quiet peer, and closes the link if nothing has arrived for too long. */
   sweep(): void {
     this.#sweeps += 1;
     if (this.#sweeps % TCP_STATISTICS_SWEEPS === 0) this.line.nextInterval();
@@ -148,9 +165,10 @@ export class PeerLink implements LinkHandlers {
     this.#silentSweeps = received === this.#received ? this.#silentSweeps + 1 : 0;
     this.#received = received;
     const dialled = this.wanted !== null;
-    // The messages that a scribe's fast path takes are not seen here, and a ping would only interrupt it.
-    const mayBeLent = !dialled && this.link.native != null;
-    this.#quietSweeps = mayBeLent && this.#silentSweeps === 0 ? 0 : this.#quietSweeps + 1;
+    // A scribe's fast path handles appends inside the addon, so `message` does not see them. On such a link any incoming
+    // bytes count as a message. Otherwise we would ping a busy leader, and its pong would interrupt the fast path.
+    const mayUseFastPath = !dialled && this.link.native != null;
+    this.#quietSweeps = mayUseFastPath && this.#silentSweeps === 0 ? 0 : this.#quietSweeps + 1;
     if (this.#quietSweeps >= (dialled ? PING_AFTER_SWEEPS : ACCEPTOR_PINGS_AFTER_SWEEPS)) this.link.send(PING);
     const limit = dialled ? DIALLER_GIVES_UP_SWEEPS : ACCEPTOR_GIVES_UP_SWEEPS;
     if (this.#silentSweeps >= limit) this.close(CLOSE_POLICY, 'silent');

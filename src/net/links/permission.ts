@@ -1,7 +1,7 @@
 /**
- * Authorization: who may do what on a link. Whatever the tables do not allow is refused, and the compiler demands a row
- * for each request and each message. Without certificates, a link is trusted to be what it says, so only loopback is
- * served then.
+ * Authorization: which role may send which request or message on a link. Anything that the tables below do not allow is
+ * refused, and the compiler demands a row for every request and message. Without certificates, a caller is trusted to
+ * have the role that it claims. That is why a server without certificates listens only on loopback by default.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -11,22 +11,25 @@ import type { ClientRequest, Failure } from '../../wire/client-protocol.ts';
 import type { LinkIdentity } from '../../wire/handshake.ts';
 import type { CertifiedName, CertifiedRole } from '../tls/certified-name.ts';
 
-/** Whoever reads the log uses this name on the links between servers. It takes no part in the protocol. */
+/**
+ * The worker id with which a log reader greets a scribe. A log reader is a client that reads entries with the servers'
+ * own `read` message. It may send no other message, and takes no part in elections or replication.
+ */
 export const LOG_READER = 'log-reader';
 
 export type PeerRole = 'scribe' | 'worker';
 type Sender = PeerRole | 'reader';
 type Roles = readonly CertifiedRole[];
 
-/** Workers make requests for their clients too. */
+/** Roles that may administer the cluster. Workers are included, because they forward the requests of operators. */
 const OPERATORS: Roles = ['admin', 'worker'];
 const USERS: Roles = [...OPERATORS, 'client'];
-/** Scribes get from each other what their disks lack. */
+/** Includes scribes, because a scribe fetches missing snapshots and bundles from other scribes. */
 const EVERYBODY: Roles = [...USERS, 'scribe'];
-/** Clients read what is in data blobs through a worker, or with a worker's read token. */
+/** Roles that may list and read data blobs directly. A client must go through a worker, or present a read token. */
 const KEEPERS: Roles = [...OPERATORS, 'scribe'];
 
-/** The certificates that allow each request. */
+/** For each request, the roles whose certificates allow it. */
 const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   status: EVERYBODY,
   listObjects: EVERYBODY,
@@ -95,19 +98,21 @@ const KINDS_BY_WAY = new Map<string, Set<Message['kind']>>();
 for (const kind of Object.keys(MESSAGES) as Message['kind'][])
   for (const way of MESSAGES[kind]) KINDS_BY_WAY.set(way, (KINDS_BY_WAY.get(way) ?? new Set()).add(kind));
 
+/** Returns the kinds of message that `sender` may send to `receiver`. */
 export const kindsBetween = (sender: Sender, receiver: PeerRole): ReadonlySet<Message['kind']> =>
   KINDS_BY_WAY.get(`${sender} to ${receiver}`) ?? new Set();
 
-/** The refusal of a request that the caller's certificate does not allow; otherwise null. */
+/** Returns a FORBIDDEN reply if the caller's certificate does not allow the request; otherwise null. */
 export function whyForbidden(certified: CertifiedName | null, call: ClientRequest): Failure | null {
   const { kind, request } = call;
+  // A numeric blob id names a data blob, which fewer roles may read than a snapshot or a bundle.
   const roles = kind === 'readBlob' && typeof call.id === 'number' ? KEEPERS : REQUESTS[kind];
   if (certified === null || roles.includes(certified.role)) return null;
   const message = `the certificate of ${certified.role} ${certified.id} does not allow ${kind}`;
   return { kind: 'failure', request, code: 'FORBIDDEN', outcome: 'not-executed', message, leader: null };
 }
 
-/** Whether the certificate is that of a scribe which is no member. A server that knows no members yet cannot tell. */
+/** Whether the certificate belongs to a scribe that is not in `members`. False while no members are known yet. */
 export const isOutsider = (certified: CertifiedName | null, members: readonly ScribeMember[]): boolean =>
   certified?.role === 'scribe' && members.length > 0 && !members.some(({ scribeId }) => scribeId === certified.id);
 
@@ -125,7 +130,7 @@ export function checkCaller(
     throw forbidden(`the certificate of ${certified.role} ${certified.id} is not for a reader of the log`);
 }
 
-/** Checks who has answered, or calls as a server. Throws FORBIDDEN if the certificate is not for the server it claims to be. */
+/** Checks the handshake of a server. Throws FORBIDDEN if its certificate is not for the role and id that it claims. */
 export function checkServer(
   certified: CertifiedName | null,
   { role, id, key }: LinkIdentity,
@@ -135,7 +140,7 @@ export function checkServer(
   const holder = `the certificate of ${certified.role} ${certified.id}`;
   if (role === 'client' || certified.role !== role || certified.id !== id)
     throw forbidden(`${holder} is not for ${role} ${id}`);
-  // Votes count by disk, so a scribe that names another's disk would vote in its place.
+  // Votes are counted by storage uuid. A scribe that claimed another scribe's uuid could vote in that scribe's place.
   const owner = members.find(({ storageUuid }) => storageUuid === key);
   if (owner !== undefined && owner.scribeId !== id)
     throw forbidden(`${holder} is not for the disk of ${owner.scribeId}`);

@@ -2,11 +2,12 @@
 import type { Clock } from '../../base/clock.ts';
 
 const FORGET_MILLIS = 60_000;
-const MAX_TOLD = 64;
+/** The most distinct faults that are logged in one minute. */
+const MAX_REPORTED = 64;
 
 export class RateLimitedLog {
   readonly #clock: Clock;
-  readonly #told = new Set<string>();
+  readonly #reported = new Set<string>();
   #since: number;
 
   constructor(clock: Clock) {
@@ -14,14 +15,15 @@ export class RateLimitedLog {
     this.#since = clock.now();
   }
 
+  /** Returns true if the fault described by `what` should be logged now. */
   shouldReport(what: string): boolean {
     const now = this.#clock.now();
     if (now - this.#since >= FORGET_MILLIS) {
-      this.#told.clear();
+      this.#reported.clear();
       this.#since = now;
     }
-    if (this.#told.has(what) || this.#told.size >= MAX_TOLD) return false;
-    this.#told.add(what);
+    if (this.#reported.has(what) || this.#reported.size >= MAX_REPORTED) return false;
+    this.#reported.add(what);
     return true;
   }
 }

@@ -1,11 +1,14 @@
-/** Tells how many packets a TCP connection has lost lately. Without this, the losses of last month would hide those of today. */
+/**
+ * Reports how many packets a TCP connection has lost recently. The kernel counts from the start of the connection, so
+ * in its totals a month of history would hide what happens today.
+ */
 import type { TcpCounts } from '../socket-handle.ts';
 
 /** What the kernel knows of the quality of a connection. */
 export interface TcpStatus {
-  /** How long the kernel waits for an answer of the other machine, or of a proxy in between. */
+  /** The smoothed round-trip time to the other machine, or to a TCP proxy in between. */
   readonly roundTripMicros: number;
-  /** Packets in both directions. */
+  /** The number of packets sent and received. */
   readonly packets: number;
   /** How many of `packets` were lost or late. */
   readonly lostPackets: number;
@@ -25,14 +28,16 @@ const NOTHING: Totals = { packets: 0, lostPackets: 0 };
 
 export class TcpStatistics {
   readonly #read: () => TcpCounts | null;
+  /** The totals at the start of the previous interval. */
   #before = NOTHING;
+  /** The totals at the start of the current interval. */
   #latest = NOTHING;
 
   constructor(read: () => TcpCounts | null) {
     this.#read = read;
   }
 
-  /** Begins a new interval. `status` tells of the present one and of the one before. */
+  /** Begins a new interval. `status` covers the current interval and the previous one. */
   nextInterval(): void {
     const counts = this.#read();
     this.#before = this.#latest;

@@ -1,49 +1,55 @@
 /**
- * Batching on the caller's side: what is asked for in one tick with equal options is sent together. This is the only place that
- * decides when a batch ends, whether it holds an application's operations, commands, calls or reads (decision 0058).
+ * Batching on the caller's side: items that are submitted in one tick of the event loop, with equal options, are sent
+ * together. This is the only code that decides when a caller's batch ends, whether the items are an application's
+ * operations, commands or reads (decision 0058). No timer is involved, so batching adds no waiting time.
  */
 import { systemClock } from '../../base/clock.ts';
+import { assert } from '../../core/assert.ts';
 import type { ProposeOptions } from './call-options.ts';
 
-/** What a `Batcher` fills, and how far. */
+/** How a `Batcher` creates and sends batches, and how large they may be. */
 export interface BatcherOptions<Batch> {
-  /** The most bytes in a batch. A larger item gets a batch of its own. */
+  /** Returns the most bytes in a batch. A larger item gets a batch of its own. */
   maxBytes(): number;
   /**
    * The most items in a batch.
    * @defaultValue no limit
    */
   readonly maxItems?: number;
-  /** Returns an empty batch. `expectedBytes` is a guess of its size, from the batch before. */
+  /** Returns an empty batch. `expectedBytes` is an estimate of its final size, based on the previous batch. */
   create(expectedBytes: number): Batch;
   /** Gets each batch once, in order, with the options that its items share. It must not throw. */
   send(batch: Batch, options: ProposeOptions): void;
 }
 
-/** Collects items into batches, in order. A batch is sent when the tick ends, or the next item does not fit or has other options. */
+/**
+ * Collects items into batches, in order. A batch is sent when the current tick ends, or earlier if the next item does not
+ * fit or has different options.
+ */
 export class Batcher<Batch extends object> {
   readonly #owner: BatcherOptions<Batch>;
   readonly #maxItems: number;
   #batch: Batch | null = null;
-  /** A copy: the caller may change its own object. */
+  /** The options of the open batch. They are copied, because the caller may change its own object. */
   #options: ProposeOptions = {};
   #bytes = 0;
   #items = 0;
   #isScheduled = false;
 
-  /** Starts with no batch. There is nothing to close. */
+  /** Creates a batcher. It holds no resources, so it need not be closed. */
   constructor(options: BatcherOptions<Batch>) {
     this.#owner = options;
     this.#maxItems = options.maxItems ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Returns the batch for an item of so many bytes. Add the item to it at once. */
+  /** Returns the batch to which an item of `bytes` bytes belongs. The caller must add the item to it immediately. */
   batchFor(bytes: number, options: ProposeOptions): Batch {
-    // A loop, because `send` may add items itself.
+    // This is a loop, because `send` may itself add items and so open another batch.
     while (this.#batch !== null && !this.#fits(bytes, options)) this.flush();
     this.#batch ??= this.#begin(bytes, options);
     this.#bytes += bytes;
     this.#items++;
+    assert(this.#isScheduled, 'an open batch is scheduled to be sent when the tick ends');
     return this.#batch;
   }
 
@@ -51,6 +57,7 @@ export class Batcher<Batch extends object> {
   flush(): void {
     const batch = this.#batch;
     if (batch === null) return;
+    assert(this.#items > 0, 'a batch is never sent empty');
     this.#batch = null;
     this.#owner.send(batch, this.#options);
   }

@@ -1,4 +1,7 @@
-/** Sends a blob (wire/blob.ts) to a quorum of scribes, and reads one from any that have it. */
+/**
+ * Writes a blob to a quorum of scribes, and reads a blob from any scribes that have it. A blob travels in pieces: runs of
+ * 4 KiB blocks, each with a checksum (wire/blob.ts). objects.ts and data-blobs.ts build on this file.
+ */
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import {
   BLOB_BLOCK_BYTES,
@@ -19,23 +22,24 @@ import { ask, askAny, askQuorum, type Callee, failure, isFast } from './peers.ts
 export type BlobHolder = Callee<BlobCall>;
 export type BlobSource = Callee<Extract<BlobCall, { kind: 'readBlob' }>>;
 
-/** Number of pieces that a scribe writes at once. More would delay the log's own writes on the same disk. */
+/** The most pieces of one upload that a scribe writes at once. More would delay the log's writes to the same disk. */
 const PIECES_TO_WRITE = 2;
-/** A scribe that is more pieces behind the quorum, in all uploads together, is left behind, because they wait in memory. */
+/** An upload to a scribe fails if this many pieces wait for that scribe, in all uploads together. This bounds memory. */
 const MAX_PIECES_BEHIND = 32;
+/** For each scribe, the number of pieces of all uploads that it has not acknowledged yet. */
 const behindOf = new WeakMap<BlobHolder, { pieces: number }>();
 let uploads = 0;
 
-/** The upload to one scribe. */
+/** The upload of one blob to one scribe. */
 class Upload {
   readonly address: string;
   readonly link: BlobHolder;
-  /** Why it has failed; null if it has not. */
+  /** The first error of this upload; null if there was none. */
   error: unknown = null;
-  /** Number of calls that the scribe has not answered yet, sent or not. */
+  /** The number of calls that the scribe has not answered yet, including calls that wait to be sent. */
   behind = 0;
   readonly #changed: () => void;
-  /** The newest calls. Each is sent when the one PIECES_TO_WRITE before it has ended. */
+  /** The completions of the newest calls. A call is sent when the call `PIECES_TO_WRITE` places earlier has ended. */
   readonly #last: Promise<void>[] = [];
 
   constructor(link: BlobHolder, changed: () => void) {
@@ -45,7 +49,7 @@ class Upload {
     if (!behindOf.has(link)) behindOf.set(link, { pieces: 0 });
   }
 
-  /** Resolves when this call and all before it have ended, in success or not. */
+  /** Queues a call. Resolves when it and all earlier calls have ended. Never rejects: a failure is stored in `error`. */
   send(call: BlobCall): Promise<void> {
     const all = behindOf.get(this.link)!;
     if (all.pieces >= MAX_PIECES_BEHIND) this.error ??= new ScriptoriumError('UNREACHABLE', 'it is too slow');
@@ -73,8 +77,10 @@ class Upload {
 }
 
 /**
- * Sends encoded pieces at the pace of the fastest quorum; the others fetch the blob later from their peers. `describe` is called
- * after the last piece of an object. Resolves with the scribes that have it durably. Rejects with their errors if they are too few.
+ * Writes a blob from its encoded pieces, at the pace of the fastest `quorum` scribes. Slower scribes fetch the blob later
+ * from the other scribes. For a snapshot or a bundle, `describe` is called after the last piece and returns the
+ * descriptor. Resolves with the scribes that have stored the blob durably. If they are fewer than `quorum`, rejects with
+ * the errors of the others.
  */
 export async function writeBlob(
   links: readonly BlobHolder[],
@@ -87,17 +93,17 @@ export async function writeBlob(
   const upload = ++uploads;
   const all = links.map((link) => new Upload(link, () => wake()));
   const going = (): Upload[] => all.filter(({ error }) => error === null);
-  // Nothing relies on a blob before a quorum has it. So it counts as not stored, even if some scribes keep it.
+  // Nothing refers to a blob until a quorum has it. So the outcome is `not-executed`, even if some scribes keep a copy.
   const tooFew = (): Error =>
     failure(
       `it takes ${quorum} of ${all.length} scribes to store this`,
       all.filter(({ error }) => error !== null),
       'not-executed',
     );
-  for (const one of all) void one.send({ kind: 'beginBlob', upload, blob });
+  for (const target of all) void target.send({ kind: 'beginBlob', upload, blob });
   let block = 0;
   for await (const piece of pieces) {
-    for (const one of all) void one.send({ kind: 'writeBlob', upload, block, piece });
+    for (const target of all) void target.send({ kind: 'writeBlob', upload, block, piece });
     block += blocksIn(pieceIn(piece).data.length);
     while (going().filter(({ behind }) => behind < PIECES_TO_WRITE).length < quorum) {
       if (going().length < quorum) throw tooFew();
@@ -105,15 +111,15 @@ export async function writeBlob(
     }
   }
   const descriptor = describe();
-  const { answers } = await askQuorum(going(), quorum, async (one) => {
-    await one.send({ kind: 'completeBlob', upload, descriptor });
-    return one.error === null ? one.link : Promise.reject(one.error);
+  const { answers } = await askQuorum(going(), quorum, async (target) => {
+    await target.send({ kind: 'completeBlob', upload, descriptor });
+    return target.error === null ? target.link : Promise.reject(target.error);
   });
   if (answers.length < quorum) throw tooFew();
   return answers;
 }
 
-/** The blobs on a disk of this machine, as one more source. */
+/** Wraps the blobs on a local disk as a `BlobSource`, so that they can be read like those of a remote scribe. */
 export const ownDisk = (
   address: string,
   files: { read(ranges: readonly BlockRange[]): Promise<Uint8Array> },
@@ -125,9 +131,12 @@ export const ownDisk = (
 export const isCorrupt = (error: unknown): boolean => isScriptoriumError(error) && error.code === 'CORRUPT';
 
 /**
- * Resolves with up to MAX_PIECE_BLOCKS checked blocks. If no copy has them all, they are put together from the good blocks of
- * each. Rejects with RANGE_GONE if no scribe has the blob, CORRUPT if none has a block, or a scribe's error. With `onLost`, a
- * block that none has becomes zeros with a checksum that does not match.
+ * Reads up to MAX_PIECE_BLOCKS blocks and checks their checksums. If every copy is damaged somewhere, the range is split
+ * in halves recursively, so that each block can come from a copy in which it is intact.
+ *
+ * Rejects with RANGE_GONE if no scribe has the blob, with CORRUPT if a block is damaged in every copy, or with a scribe's
+ * error. If `onLost` is given, a block that is damaged in every copy does not reject. Instead `onLost` is called, and
+ * the block is returned as zeros with a checksum that does not match.
  */
 export async function readPiece(
   sources: readonly BlobSource[],
@@ -161,12 +170,12 @@ export async function readPiece(
   return { data: Buffer.concat([front.data, back.data]), sums: Buffer.concat([front.sums, back.sums]) };
 }
 
-/** So much is read ahead. More would make slow links ask a second scribe for more of it. */
+/** How much `readBlob` reads ahead. With more, replies on a slow link would be so late that a second scribe is asked. */
 const AHEAD_BYTES = 2 * 1024 * 1024;
-/** While the scribes are fast, so many times as much is asked for at once: each process then wakes once for several pieces. */
+/** While all scribes are fast, the read-ahead is this many times larger, so that each wake-up handles several pieces. */
 const BURST = 3;
 
-/** Yields the first `size` bytes of a blob in pieces of `stepBytes`, from several scribes at once. Throws as `readPiece` does. */
+/** Yields the first `size` bytes of a blob in pieces of `stepBytes`, reading ahead. Throws as `readPiece` does. */
 export async function* readBlob(
   sources: readonly BlobSource[],
   id: BlobId,
@@ -183,7 +192,7 @@ export async function* readBlob(
         { id, block: blocksIn(next), blocks: blocksIn(Math.min(stepBytes, size - next)) },
         onLost,
       );
-      piece.catch(() => {}); // reported when it is its turn
+      piece.catch(() => {}); // The error is thrown when this piece is awaited.
       asked.push(piece);
     }
     yield await asked.shift()!;

@@ -1,4 +1,4 @@
-/** What a caller can say about any call. */
+/** The options that a caller can pass with a call to the cluster. */
 
 /** Options of a call to the cluster. */
 export interface CallOptions {

@@ -1,4 +1,9 @@
-/** A client's link to one worker. If it ends, unanswered requests may have been executed: their outcome is unknown. */
+/**
+ * A client's link to one server, with request numbers that match replies to requests. The server is usually a worker,
+ * but tools and other servers also call scribes this way. While requests are unanswered, the connection pings the server,
+ * and gives up if the server stays silent. It never reconnects or retries. When the link ends, the unanswered requests
+ * may or may not have been executed, so they fail with the outcome `unknown`.
+ */
 
 import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -34,11 +39,13 @@ const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
 /** Number of queued bytes at which the transport closes the link. The client refuses requests before this happens. */
 const MAX_OUTBOX_BYTES = MAX_QUEUED_BYTES + MAX_FRAME_BYTES;
 
-/** Maximum milliseconds for one attempt to connect. The limit is high, as other addresses are tried meanwhile. */
+/** The time limit for one attempt to connect. It can be generous, because other addresses are tried meanwhile. */
 export const DIAL_MILLIS = 10_000;
 
-/** Milliseconds between checks for a silent worker. A worker counts as lost after several checks in a row without
- *  data. No check runs while this process is paused, so a pause is not mistaken for silence. */
+/**
+ * The interval between checks for a silent server. The server counts as lost after several checks in a row without data.
+ * No check runs while this process is paused, so a pause is not mistaken for silence.
+ */
 const SWEEP_MILLIS = 100;
 /** Round trips to wait in addition to `responseTimeoutMillis` before a silent worker counts as lost. */
 const SILENT_ROUND_TRIPS = 3;
@@ -48,7 +55,7 @@ export type Answer = Exclude<ClientReply, Failure>;
 
 const REFUSALS: readonly ErrorCode[] = ['FORBIDDEN', 'BAD_CERTIFICATE', 'WRONG_CLUSTER', 'WRONG_PROTOCOL'];
 
-/** Whether a server is there and turns the caller away. Waiting does not help against that. */
+/** Whether `error` means that a server is running but refuses this caller. Retrying will not help then. */
 export const isRefusal = (error: unknown): error is ScriptoriumError =>
   isScriptoriumError(error) && REFUSALS.includes(error.code);
 
@@ -60,8 +67,8 @@ export interface ConnectionOptions extends Pick<Access, 'clusterId' | 'keepTo'> 
   readonly identity: LinkIdentity;
   /** Milliseconds of silence until a worker that owes an answer counts as lost. Default 400, plus 3 round trips. */
   readonly responseTimeoutMillis?: number;
-  /** Receives the addresses of other workers whenever they change. If not set, the client does not ask for them. */
-  readonly toldOfWorkers?: (addresses: readonly string[]) => void;
+  /** Called with the addresses of other workers whenever they change. If absent, the addresses are not requested. */
+  readonly onWorkers?: (addresses: readonly string[]) => void;
 }
 
 interface Waiting {
@@ -87,13 +94,14 @@ export class Connection {
   #onClosed: () => void = () => {};
   #closeWhenIdle = false;
   #silentSweeps = 0;
+  /** The number of checks in a row without data after which the server counts as lost. */
   readonly #givesUpSweeps: number;
   #received = 0;
   #cancelSweep: (() => void) | null = null;
-  readonly #toldOfWorkers: ConnectionOptions['toldOfWorkers'];
+  readonly #onWorkers: ConnectionOptions['toldOfWorkers'];
 
   private constructor(options: ConnectionOptions, link: Link, welcome: Welcome, roundTripMillis: number) {
-    const { address, responseTimeoutMillis = DEFAULT_RESPONSE_TIMEOUT_MILLIS, toldOfWorkers } = options;
+    const { address, responseTimeoutMillis = DEFAULT_RESPONSE_TIMEOUT_MILLIS, onWorkers } = options;
     this.address = address;
     this.roundTripMillis = roundTripMillis;
     this.isIndirect = hostAndPort(welcome.identity.address ?? '') !== hostAndPort(address);
@@ -101,11 +109,11 @@ export class Connection {
     this.protocol = welcome.protocol;
     this.#link = link;
     this.#givesUpSweeps = Math.ceil((responseTimeoutMillis + SILENT_ROUND_TRIPS * roundTripMillis) / SWEEP_MILLIS);
-    this.#toldOfWorkers = toldOfWorkers;
-    if (toldOfWorkers !== undefined) link.send(encodeRequest({ kind: 'watchWorkers', request: 0 }));
+    this.#onWorkers = onWorkers;
+    if (onWorkers !== undefined) link.send(encodeRequest({ kind: 'watchWorkers', request: 0 }));
   }
 
-  /** Connect to a worker. Rejects with UNREACHABLE or with the worker's refusal. Aborting `signal` ends the attempt. */
+  /** Connects to a server. Rejects with UNREACHABLE or the server's refusal. Aborting `signal` ends the attempt. */
   static open(options: ConnectionOptions, signal: AbortSignal): Promise<Connection> {
     return new Promise((resolve, reject) => {
       const greeting = hello(options.clusterId, options.identity);
@@ -142,7 +150,7 @@ export class Connection {
             },
             closed: (code, reason) => {
               const isFull = code === CLOSE_TRY_LATER && reason !== '';
-              // A server also ends the links of outsiders from time to time, even before it has heard their greeting.
+              // A server periodically closes the links of scribes that are not members, even during the handshake.
               const otherwise = code === CLOSE_POLICY && reason.startsWith('FORBIDDEN') ? 'FORBIDDEN' : 'UNREACHABLE';
               reject(
                 failure(
@@ -161,8 +169,9 @@ export class Connection {
   }
 
   /**
-   * Send a request. The reply may report a failure. Rejects with CONNECTION_LOST if the link ends before the reply, and with
-   * WRONG_PROTOCOL, before anything is sent, if the server is too old for the request.
+   * Sends the frames that `encode` returns for a new request number. Resolves with the reply, which may be a failure.
+   * Rejects with CONNECTION_LOST if the link ends before the reply. Rejects with UNREACHABLE, OVERLOADED, or
+   * WRONG_PROTOCOL (the server is too old) if the request could not be sent.
    */
   request(encode: (request: number) => Uint8Array | readonly Uint8Array[]): Promise<ClientReply> {
     if (this.#closed !== null) return Promise.reject(new ScriptoriumError('UNREACHABLE', this.#closed.message));
@@ -195,7 +204,7 @@ export class Connection {
     throw new ScriptoriumError(reply.code, reply.message, { outcome: reply.outcome });
   }
 
-  /** Asks the worker to pass requests on to this leader, which the client cannot reach. Null ends that. */
+  /** Asks the worker to forward requests to `leader`, which the client cannot reach itself. Null stops forwarding. */
   askToRelay(leader: string | null): void {
     if (this.#closed === null) this.#link.send(encodeRequest({ kind: 'relay', request: 0, leader }));
   }
@@ -204,24 +213,24 @@ export class Connection {
     return this.#closed === null;
   }
 
-  /** Check that the worker responds: send a ping and wait for any frame. Rejects if no frame arrives in time. */
+  /** Checks that the server responds: sends a ping, and waits for any frame. Rejects if no frame arrives in time. */
   answers(signal: AbortSignal): Promise<void> {
     if (this.#closed !== null) return Promise.reject(this.#closed);
     return new Promise((resolve, reject) => {
       const giveUp = (): void => {
-        this.#listening.delete(heard);
-        heard.reject(new ScriptoriumError('UNREACHABLE', `${this.address}: no answer in time`));
+        this.#listening.delete(listener);
+        listener.reject(new ScriptoriumError('UNREACHABLE', `${this.address}: no answer in time`));
       };
       const cancel = setStallAwareTimeout(systemClock, this.#givesUpSweeps * SWEEP_MILLIS, giveUp);
       const end = (settle: () => void): void => {
         cancel();
         settle();
       };
-      const heard = {
+      const listener = {
         resolve: () => end(resolve),
         reject: (error: ScriptoriumError) => end(() => reject(error)),
       };
-      this.#listening.add(heard);
+      this.#listening.add(listener);
       signal.addEventListener('abort', giveUp);
       this.#link.send(PING);
     });
@@ -242,14 +251,15 @@ export class Connection {
     this.#fail('the client was closed');
   }
 
-  /** Also stops the answers that are on their way. */
+  /** Ends the link at once. Unlike `close`, this also stops the transfer of replies that are already on their way. */
   abort(): void {
     this.#link.abort();
     this.#fail(`the link to ${this.address} was given up`);
   }
 
-  /** Proposals are large, and every protocol has them, so they are not decoded to find that out. */
+  /** Returns an error if the server's protocol version is too old for the request in `frame`; otherwise null. */
   #whyTooNew(frame: Uint8Array): ScriptoriumError | null {
+    // Proposals can be large and exist in every version, so they are not decoded for this check.
     if (this.protocol === PROTOCOL_MAX || peekFrameType(frame) === FRAME_TYPES.propose) return null;
     return whyTooNew(this.protocol, decodeRequest(frame));
   }
@@ -258,7 +268,7 @@ export class Connection {
     this.#silentSweeps = 0;
     this.#received = this.#link.received;
     if (this.#listening.size > 0) {
-      for (const heard of this.#listening) heard.resolve();
+      for (const listener of this.#listening) listener.resolve();
       this.#listening.clear();
     }
     if (livenessOf(frame) !== undefined) return;
@@ -266,7 +276,7 @@ export class Connection {
     const tooNew = whyTooNew(this.protocol, reply);
     if (tooNew !== null) throw tooNew;
     if (reply.kind === 'workers') {
-      this.#toldOfWorkers?.(reply.addresses);
+      this.#onWorkers?.(reply.addresses);
       return;
     }
     const waiting = this.#waiting.get(reply.request);
@@ -275,6 +285,7 @@ export class Connection {
     if (this.#closeWhenIdle && this.#waiting.size === 0) this.close();
   }
 
+  /** Checks for silence while requests are unanswered: pings the server, or gives the link up. */
   #sweep(): void {
     this.#cancelSweep = null;
     if (this.#waiting.size === 0) return;

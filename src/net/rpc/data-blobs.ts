@@ -1,4 +1,8 @@
-/** Stores data blobs (see wire/data-blob.ts) on a quorum of scribes and reads them from any, over links that stay open; and lists what the scribes have. */
+/**
+ * The calling side of data blobs (wire/data-blob.ts). `DataBlobStore` writes them to a quorum of scribes and reads them
+ * from any scribe, over links that stay open. The functions after it list the data blobs that scribes hold, so that a
+ * change of membership does not remove the last copies.
+ */
 
 import { idleClock, pause, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -24,59 +28,69 @@ import { ReadTokenIssuer, ReadWindow, redeem } from './read-tokens.ts';
 /** Writes data blobs to the scribes, and reads ranges of them. */
 export interface DataBlobStore {
   /**
-   * Resolves when the data blob, of 1 to MAX_DATA_BLOB_BYTES bytes, is fsynced on a quorum. It is filled up with zeros to whole
-   * blocks. Rejects with the errors of the scribes, such as NO_SPACE or UNREACHABLE. Some may keep the
-   * data blob then, so its id must not be used for other bytes.
+   * Writes a data blob of 1 to MAX_DATA_BLOB_BYTES bytes, padded with zeros to whole blocks. Resolves when a quorum has
+   * fsynced it. Rejects with the errors of the scribes, such as NO_SPACE or UNREACHABLE. Some scribes may keep the data
+   * blob even then, so its id must not be reused for other bytes.
    */
   write(id: number, bytes: readonly Uint8Array[]): Promise<void>;
   /**
-   * Like `write`, but each scribe takes the bytes from its own disk, by a plan in the log. Only a leader can do that.
-   * `plans`, of MAX_PLAN_BYTES at most, are those of `DataBlobPlan`, one
-   * after the other. It also rejects with RANGE_GONE, BEYOND_TAIL or CORRUPT if too many scribes lack what they name, as when
-   * they have dropped that part of the log. So keep the bytes until then, and `write` them under another id.
+   * Like `write`, but does not send the bytes. It appends a plan to the log instead, which tells each scribe how to copy
+   * the bytes from its own log and data blobs. Only the leader can do this. `plans` are outputs of `DataBlobPlan`, which
+   * are concatenated, and have at most MAX_PLAN_BYTES in total.
+   *
+   * Also rejects with RANGE_GONE, BEYOND_TAIL or CORRUPT if too many scribes lack the plan's sources, for example because
+   * they have dropped that part of the log. So keep the bytes until this resolves, and on failure `write` them under
+   * another id.
    */
   assemble(id: number, plans: readonly Uint8Array[]): Promise<void>;
   /**
-   * Checked bytes from any scribe. Rejects with RANGE_GONE if every scribe says that it has no such data blob, with CORRUPT, and with
-   * UNREACHABLE or CONNECTION_LOST if one could not tell. Reads that are aligned to BLOB_BLOCK_BYTES waste nothing.
+   * Reads a range from any scribe, and checks its checksums. Rejects with RANGE_GONE if every scribe says that it has no
+   * such data blob, with CORRUPT if no copy is intact, and with UNREACHABLE or CONNECTION_LOST if a scribe that might have
+   * it did not answer. Whole blocks are transferred, so a range that is aligned to BLOB_BLOCK_BYTES wastes nothing.
    */
   read(id: number, offset: number, length: number): Promise<Uint8Array>;
   /**
-   * A read token with which `Client.readRanges` gets these ranges straight from a scribe, for 15 to 60 s. The client is sent the whole
-   * blocks of BLOB_BLOCK_BYTES that they touch. Null if no scribe takes read tokens now. Rejects with TOO_LARGE unless these are 1 to
-   * 768 blocks, and no range is empty.
+   * Returns a read token with which `Client.readRanges` gets these ranges directly from a scribe. The token is valid for
+   * 15 to 60 s. The client receives every whole block of BLOB_BLOCK_BYTES that the ranges touch. Returns null if no scribe
+   * accepts read tokens now. Rejects with TOO_LARGE if a range is empty, or the ranges do not touch 1 to 768 blocks.
    */
   readTokenFor(ranges: readonly DataBlobRange[]): Promise<Uint8Array | null>;
   /**
-   * Tells the scribes the committed truth as of log index `index`: they delete data blobs with id <= `through` that are neither `live` nor `open`,
-   * and fetch those of `live` that they lack. Resolves when a quorum has heard it; the others learn it from these.
-   * A service's store rejects with BAD_OPTION if the catalog is malformed, or would delete a data blob that still takes out-of-line values.
+   * Sends the scribes the catalog of data blobs that are needed as of the committed log index `index`. The scribes delete
+   * the data blobs with id <= `through` that are neither `live` nor `open`, and fetch the `live` ones that they lack.
+   * Resolves when a quorum has the catalog; the other scribes get it from that quorum. A service's store rejects with
+   * BAD_OPTION if the catalog is malformed, or would delete a data blob to which out-of-line values are still added.
    */
   retain(catalog: DataBlobCatalog): Promise<void>;
   /** Closes its connections to the scribes. */
   close(): void;
 }
 
-/** The addresses of the voters, and how many of them must have a data blob. See `storageOf`. */
+/** Returns the voters' addresses, and how many of them must store a data blob. See `storageOf` in objects.ts. */
 export type DataBlobMembers = () => { readonly scribes: readonly string[]; readonly quorum: number };
 
 /** Appends the plan of a data blob to the log, and resolves with its entry when that is committed. */
 export type LogPlan = (id: number, plan: Uint8Array) => Promise<EntryId>;
 
-/** Links are opened when they are first needed, and follow the members. */
+/** Creates a store. It opens links when they are first needed, and closes the links to scribes that have left. */
 export const openDataBlobStore = (access: Access, members: DataBlobMembers, logPlan: LogPlan): DataBlobStore =>
   new ScribeDataBlobs(access, members, logPlan);
 
-/** Codes with which a scribe says that it cannot follow a plan. It would still take the bytes. */
+/** Error codes with which a scribe says that it lacks the sources of a plan. It could still accept a plain `write`. */
 const NO_SOURCE: readonly string[] = ['RANGE_GONE', 'BEYOND_TAIL', 'CORRUPT'];
-/** Once a quorum would take the bytes, the other scribes get this long to follow the plan. Their disks may hang. */
+/** How long `assembleOn` waits for the remaining scribes once a plain `write` could succeed. Their disks may hang. */
 const OTHERS_MILLIS = 2000;
 
+/**
+ * Waits for the scribes to build a data blob from its plan. Resolves as `askQuorum` does, but at the latest
+ * `OTHERS_MILLIS` after a quorum has either succeeded or reported missing sources. The caller can then fall back to `write`.
+ */
 function assembleOn(scribes: readonly Peer[], quorum: number, call: BlobCall): Promise<Gathered<Peer>> {
-  const [answers, failed]: [Peer[], { address: string; error: unknown }[]] = [[], []];
+  const answers: Peer[] = [];
+  const failed: { address: string; error: unknown }[] = [];
   return new Promise((resolve) => {
     let cancel = (): void => {};
-    const heard = (): void => {
+    const startTimerAtQuorum = (): void => {
       if (answers.length + failed.length === quorum)
         cancel = idleClock.setTimer(OTHERS_MILLIS, () => resolve({ answers, failed }));
     };
@@ -84,12 +98,12 @@ function assembleOn(scribes: readonly Peer[], quorum: number, call: BlobCall): P
       await ask(scribe, call, 'noted').catch((error: unknown) => {
         if (isScriptoriumError(error) && NO_SOURCE.includes(error.code)) {
           failed.push({ address: scribe.address, error });
-          heard();
+          startTimerAtQuorum();
         }
         throw error;
       });
       answers.push(scribe);
-      heard();
+      startTimerAtQuorum();
       return scribe;
     };
     void askQuorum(scribes, quorum, assemble)
@@ -98,7 +112,7 @@ function assembleOn(scribes: readonly Peer[], quorum: number, call: BlobCall): P
   });
 }
 
-/** Small reads that begin together share one request, up to so many blocks. */
+/** Reads of at most `each` blocks that start in the same tick share one request, of at most `all` blocks. */
 const GATHERED_BLOCKS = { each: 32, all: 256 };
 
 interface GatheredRead {
@@ -152,7 +166,7 @@ class ScribeDataBlobs implements DataBlobStore {
     this.#checkQuorum(await assembleOn(scribes, quorum, call));
   }
 
-  /** The members may have changed meanwhile, and a copy on a scribe that has left is none. */
+  /** Throws unless a quorum of the current members has the data blob. Scribes that have left meanwhile do not count. */
   #checkQuorum({ answers, failed }: Gathered<BlobHolder>): void {
     const now = this.#current(this.#writes);
     if (now.scribes.filter((scribe) => answers.includes(scribe)).length < now.quorum)
@@ -170,7 +184,7 @@ class ScribeDataBlobs implements DataBlobStore {
     const range = { dataBlob: id, offset, length };
     const { block, blocks } = blocksTouchedBy(range);
     const found = blocks > GATHERED_BLOCKS.each ? undefined : await this.#gather(range, blocks);
-    if (found !== undefined) return Buffer.from(found); // a view would keep the others' bytes too
+    if (found !== undefined) return Buffer.from(found); // Copy, because a view would keep the whole shared reply alive.
     const reads: Promise<Uint8Array>[] = [];
     for (let done = 0; done < blocks; done += MAX_PIECE_BLOCKS)
       reads.push(this.#readBlocks(id, block + done, Math.min(MAX_PIECE_BLOCKS, blocks - done)));
@@ -195,7 +209,10 @@ class ScribeDataBlobs implements DataBlobStore {
     this.#reads.close();
   }
 
-  /** Resolves with nothing if the range is to be read alone, which also tells what is wrong with it. */
+  /**
+   * Reads a small range in one request with other ranges. Resolves with undefined if there are no others or the shared
+   * request fails. The caller then reads the range by itself, and so gets the error that belongs to this range.
+   */
   #gather(range: DataBlobRange, blocks: number): Promise<Uint8Array | undefined> {
     return new Promise((resolve) => this.#gathered.batchFor(blocks * BLOB_BLOCK_BYTES, {}).push({ range, resolve }));
   }
@@ -217,6 +234,7 @@ class ScribeDataBlobs implements DataBlobStore {
     });
   }
 
+  /** Returns the links in `peers` to the current members, and the quorum. Closes all links to former members. */
   #current(peers: Peers): { readonly scribes: readonly Peer[]; readonly quorum: number } {
     const { scribes, quorum } = this.#members();
     this.#writes.keepOnly(scribes);
@@ -225,7 +243,10 @@ class ScribeDataBlobs implements DataBlobStore {
   }
 }
 
-/** Resolves when a quorum no longer needs its log for the out-of-line values up to this committed entry. Rejects with the scribes' errors. */
+/**
+ * Asks the scribes to keep the out-of-line values up to the committed entry `through` even after they drop that part of
+ * their log. Resolves when a quorum has done so. Rejects with the scribes' errors.
+ */
 export async function keepOutOfLineValues(
   scribes: readonly BlobHolder[],
   quorum: number,
@@ -242,27 +263,30 @@ export async function keepOutOfLineValues(
     );
 }
 
-/** How long the scribes that stay get to fetch what they lack, before a removal is refused. */
+/** How long the remaining scribes get to fetch missing data blobs before the removal of a scribe is refused. */
 const CATCH_UP_MILLIS = 3000;
 const POLL_MILLIS = 200;
 
+/** One scribe's answer to the question which data blobs it has. */
 export interface DataBlobList {
   readonly holder: BlobSource;
-  /** The newest by which it has deleted. */
+  /** The newest catalog (list of needed data blobs) that the scribe has applied. */
   readonly catalog: DataBlobCatalog;
   readonly dataBlobs: readonly ListedDataBlob[];
 }
 
+/** A data blob, as combined from the lists of several scribes. */
 export interface FoundDataBlob {
   readonly id: number;
-  /** The highest of all copies, as is `lastIndex`. */
+  /** The size of the largest copy, in bytes. */
   readonly size: number;
+  /** The index of the last log entry that added to the data blob, in the most complete copy. */
   readonly lastIndex: number;
-  /** Those that have it, whole or not. */
+  /** The scribes that have a copy, whether or not the copy is intact. */
   readonly sources: readonly BlobSource[];
 }
 
-/** Waits only briefly for the others once `enough` have answered, or cannot. */
+/** Lists the scribes' data blobs. Once `enough` have answered, or too many have failed, it waits only briefly for more. */
 export const listDataBlobs = (holders: readonly BlobHolder[], enough: number): Promise<Gathered<DataBlobList>> =>
   askQuorum(holders, enough, async (holder) => ({
     holder,
@@ -272,13 +296,13 @@ export const listDataBlobs = (holders: readonly BlobHolder[], enough: number): P
 export const newestCatalog = (lists: readonly Pick<DataBlobList, 'catalog'>[]): DataBlobCatalog =>
   lists.reduce((newest, { catalog }) => (catalog.index > newest.index ? catalog : newest), NO_CATALOG);
 
-/** Waits for each until it answers or its link fails. */
+/** Lists the scribes' data blobs, and waits for every scribe until it answers or its link fails. */
 export const listDataBlobsOfAll = async (holders: readonly BlobHolder[]): Promise<readonly DataBlobList[]> =>
   (await Promise.all(holders.map((holder) => listDataBlobs([holder], 1)))).flatMap(({ answers }) => answers);
 
 /**
- * The live data blobs of which no scribe that answers has a whole copy. Rejects with CHANGE_REFUSED if a `quorum` is silent, since
- * those may be the only ones to know which data blobs are live.
+ * Returns the ids of the live data blobs of which no answering scribe has an intact copy. Rejects with CHANGE_REFUSED if
+ * `quorum` scribes do not answer, because they may be the only scribes that know which data blobs are live.
  */
 export const dataBlobsOnNoScribe = (
   access: Access,
@@ -295,7 +319,10 @@ export const dataBlobsOnNoScribe = (
     return findDataBlobs(wholeIn({ answers }), newestCatalog(answers)).lost;
   });
 
-/** The data blobs that are whole on one scribe, and on none of the others that answer soon. That one is waited for until its link fails. */
+/**
+ * Returns the ids of the data blobs of which only `scribe` has a complete, intact copy. This waits for `scribe` until its
+ * link fails. A slow scribe among `others` counts as having no copies.
+ */
 export const dataBlobsOnlyOn = (
   access: Access,
   scribe: string,
@@ -313,7 +340,10 @@ export const dataBlobsOnlyOn = (
 const wholeIn = ({ answers }: Pick<Gathered<DataBlobList>, 'answers'>): readonly DataBlobList[] =>
   answers.map((list) => ({ ...list, dataBlobs: list.dataBlobs.filter(({ isWhole }) => isWhole) }));
 
-/** The data blobs on any of the lists that are not dead by `catalog`, by id; and the ids of the live ones that are on none. */
+/**
+ * Merges the lists of several scribes. `found` has the listed data blobs that `catalog` does not declare dead, sorted by
+ * id. `lost` has the ids of the live data blobs that are on no list.
+ */
 export function findDataBlobs(
   lists: readonly DataBlobList[],
   catalog: DataBlobCatalog,
@@ -339,8 +369,10 @@ export function findDataBlobs(
 }
 
 /**
- * Resolves when the live data blobs that are not cold are on a quorum of the scribes that stay, or on all that answer. Rejects with CHANGE_REFUSED if
- * they still lack some after a few seconds. The scribe that leaves is waited for until its link fails: it may have the only copy.
+ * Waits until the scribe `leaving` can be removed without endangering data blobs. Each live data blob must be on a quorum
+ * of the scribes that stay, or on all of them that answer. Cold data blobs (ids up to `coldThrough`) are exempt, because
+ * the archive has them. Rejects with CHANGE_REFUSED if copies are still missing after a few seconds. This waits for the
+ * leaving scribe until its link fails, because that scribe may have the only copy.
  */
 export function awaitReplicated(
   access: Access,
@@ -352,7 +384,7 @@ export function awaitReplicated(
     const wholeOn = (holders: readonly Peer[], enough: number) => listDataBlobs(holders, enough).then(wholeIn);
     const own = await wholeOn([leaver!], 1);
     let answers = await wholeOn(others, staying.quorum);
-    // Nobody knows which data blobs lose a copy with a scribe that is silent, so all must have enough.
+    // If the leaving scribe does not answer, we do not know which data blobs it has. So all data blobs are checked.
     const atRisk = own.length > 0 ? own : answers;
     for (const end = systemClock.now() + CATCH_UP_MILLIS; ; answers = await wholeOn(others, staying.quorum)) {
       const catalog = newestCatalog([...own, ...answers]);

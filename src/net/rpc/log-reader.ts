@@ -1,6 +1,10 @@
 /**
- * Reads the log over the network (R6). Each request names the last entry that was read, so the result has no gaps and
- * no repeats, also if it comes from several scribes. A scribe keeps, within a bound, what follows that entry.
+ * Reads the log from scribes over the network, for tools, change feeds and the archive.
+ *
+ * `readScribeLog` reads one scribe's log. `readClusterLog` reads the committed log, and moves to another scribe when one
+ * fails or lags. Each request names the index and term of the last entry that was read, and the scribe checks both (R6).
+ * So the result has no gaps or repeats, even if it comes from several scribes. Up to a limit, a scribe does not drop the
+ * entries that a connected reader still needs.
  */
 
 import { pause, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
@@ -17,21 +21,22 @@ import type { Access } from '../security.ts';
 import type { ScribeStatus } from '../status/status.ts';
 import { Peers, type StatusWatch } from './peers.ts';
 
+/** The pause before asking again when a scribe is temporarily unable to read. */
 const PAUSE_MILLIS = 20;
-/** How long to wait for new entries at the end of a log: from the first to the second, twice as long each time. */
+/** The pause between polls at the end of the log. It doubles from `min` to `max` while no new entries come. */
 const WAIT_MILLIS = { min: 5, max: 100 };
-/** A scribe is left if it has not delivered for this long what another one has. */
+/** The reader abandons a scribe that takes this long to deliver entries that another scribe has. */
 const STALL_MILLIS = 1000;
 const RETRY_MILLIS = 100;
-/** A read that has an end fails after this long without progress. */
+/** A read fails after this long without progress, unless it follows the log for ever. */
 const GIVE_UP_MILLIS = 15_000;
-/** A scribe that does not answer may have what the others have dropped. It is waited for this long. */
+/** How long to wait for silent scribes when all others have dropped the next entry. A silent scribe may still have it. */
 const GONE_MILLIS = 2000;
-/** The most that a scribe sends at once. On a busy machine, each request waits for its turn. */
+/** The bytes to request at once. Large requests are faster on a busy scribe, where each request waits for its turn. */
 const READ_BYTES = 4 * 1024 * 1024;
-/** What a gentle reader asks for at once on a short link. */
+/** The bytes that a throttled reader requests at once if the round trip is short. */
 const THROTTLED_READ_BYTES = 128 * 1024;
-/** On a long link it asks for that much for every 2 ms of a round trip, so that the distance does not slow it down. */
+/** A throttled request grows by `THROTTLED_READ_BYTES` per this much round-trip time, so distance costs no throughput. */
 const THROTTLED_MILLIS = 2;
 const LINK_MILLIS = 4000;
 /** Milliseconds to wait for the answer of a connected scribe. A dead connection is detected much earlier. */
@@ -40,17 +45,20 @@ const ANSWER_MILLIS = 60_000;
 export interface LogReaderOptions extends Access {
   /** Address of the scribe, `host:port`. */
   readonly address: string;
-  /** Last entry that is not wanted. Default: read from the first entry on. */
+  /** Reading starts after this entry. By default, it starts at the first entry. */
   readonly after?: EntryId;
-  /** Asked before each request. If it returns true, little is read, so that no server is busy with it for long. */
+  /** Called before each request. If it returns true, the request is small, so that it does not keep a server busy. */
   readonly isThrottled?: () => boolean;
-  /** Whether bulk batches must come with their content. Default: their stubs will do. */
+  /**
+   * Whether batches with an out-of-line value or a plan must include that content. If false, they may come as stubs. The
+   * default is true for `readScribeLog`, and false for `readClusterLog`.
+   */
   readonly withBulk?: boolean;
 }
 
 /**
- * Yields the batches of one scribe's durable log, in order; the last may not be committed. Throws RANGE_GONE if the next
- * entries were dropped, CORRUPT if its disk cannot read them, and BEYOND_TAIL if the log does not hold the entry `after`.
+ * Yields the batches of one scribe's durable log, in order. The newest batches may not be committed. Throws RANGE_GONE if
+ * the next entries were dropped, CORRUPT if the scribe cannot read them, and BEYOND_TAIL if its log lacks the entry `after`.
  */
 export async function* readScribeLog(options: LogReaderOptions): AsyncGenerator<Batch, void, undefined> {
   const link = await ReadLink.open({ withBulk: true, ...options });
@@ -65,8 +73,8 @@ export async function* readScribeLog(options: LogReaderOptions): AsyncGenerator<
       if (last !== undefined) prev = { index: lastIndex(last), term: last.term };
       else if (reply.outcome === 'entries') return;
       else await pause(PAUSE_MILLIS);
-      next = link.read(request, prev); // on its way while the caller uses these batches
-      next.catch(() => {}); // reported when it is awaited
+      next = link.read(request, prev); // Prefetch while the caller uses these batches.
+      next.catch(() => {}); // The error is thrown when `next` is awaited.
       yield* reply.batches;
     }
   } finally {
@@ -85,8 +93,8 @@ function refusal(outcome: 'gone' | 'unknown' | 'conflict', address: string, inde
 
 export interface ReadingEnd {
   /**
-   * Read through the batch with this entry, and wait for it to be committed. Infinite: follow the log, and wait for
-   * scribes however long it takes. Default: what the scribes know to be committed now.
+   * Read through the batch that contains this index, waiting for it to be committed. With Infinity, follow the log for
+   * ever, and wait for scribes however long they take. By default, read what the scribes know to be committed now.
    */
   readonly until?: Index;
   /** Ends the reading, without an error. */
@@ -96,9 +104,9 @@ export interface ReadingEnd {
 type Reading = Omit<LogReaderOptions, 'address' | 'after'>;
 
 /**
- * Yields the committed log of a running cluster after the entry `after`. It leaves a scribe that fails, hangs or lags,
- * and finds new members by itself. Throws RANGE_GONE if the scribes have dropped the next entry; and, unless it follows
- * the log, UNREACHABLE, CORRUPT or BEYOND_TAIL if none of them delivers it.
+ * Yields the committed log of a running cluster after the entry `after`. Switches scribes when one fails, hangs or lags,
+ * and discovers new members. Throws RANGE_GONE if the scribes have dropped the next entry. Unless `until` is Infinity,
+ * also throws UNREACHABLE, CORRUPT or BEYOND_TAIL if no scribe delivers the next entry in time.
  */
 export async function* readClusterLog(
   access: Reading,
@@ -118,11 +126,13 @@ export async function* readClusterLog(
   }
 }
 
+/** Returns the last index that a scribe both has on disk and knows to be committed. */
 const storedThrough = ({ commitIndex, durableIndex }: ScribeStatus): Index => Math.min(commitIndex, durableIndex);
 
 /**
- * The committed batch with the entry `index`, for a caller that knows no term. Null if the scribes that have committed it have
- * dropped it or cannot read it. Rejects with UNREACHABLE, and with the reason of `signal`.
+ * Returns the committed batch that contains the entry `index`, for a caller that does not know the entry's term. Returns
+ * null if all scribes that have committed the entry have dropped it or cannot read it. Rejects with UNREACHABLE, or with
+ * the reason of `signal`.
  */
 export async function readBatchAt(
   access: Access,
@@ -153,7 +163,10 @@ export async function readBatchAt(
   }
 }
 
-/** The term of `guess` may be too high: the scribe's refusal then names the right one. */
+/**
+ * Reads the batches after the index of `guess`. The term of `guess` may be too high. The scribe then refuses with a hint
+ * that has the right term, and the read is repeated with that term.
+ */
 async function readAfter(options: LogReaderOptions, guess: EntryId): Promise<ReadReply> {
   const link = await ReadLink.open({ ...options, withBulk: true, isThrottled: () => true });
   try {
@@ -164,19 +177,22 @@ async function readAfter(options: LogReaderOptions, guess: EntryId): Promise<Rea
   }
 }
 
+/** Implements `readClusterLog`. It reads from one scribe at a time, and polls all scribes to notice a better one. */
 class ClusterReader {
   readonly #access: Reading;
   readonly #peers: Peers;
   readonly #scribes: StatusWatch;
+  /** The last entry that was handed to the caller. */
   #prev: EntryId;
-  /** When the caller asked for the next batch. The time that the caller takes is no scribe's fault. */
+  /** When the caller began to wait for the next batch. Infinity while the caller is busy, which is no scribe's fault. */
   #waitsSince = systemClock.now();
-  /** Doubles when a request is given up, or a slow network would never get one through. */
+  /** The current stall timeout. It doubles when a request is given up, so that a slow network still makes progress. */
   #stallMillis = STALL_MILLIS;
-  /** The scribes that were left, and why; the most recent last. */
+  /** The scribes that the reader has abandoned, each with the reason. The most recently abandoned is last. */
   readonly #left = new Map<string, ScriptoriumError>();
-  /** True if all was read that the present scribe knows to be committed. */
-  #isLevel = false;
+  /** True if the reader has read everything that the current scribe knows to be committed. */
+  #isCaughtUp = false;
+  /** Aborting this ends the reading from the current scribe. */
   #visit = new AbortController();
   #isStopped = false;
 
@@ -204,13 +220,13 @@ class ClusterReader {
       if (this.#isStopped || this.#prev.index >= end) return;
       await pause(RETRY_MILLIS);
       await this.#scribes.poll();
-      if (!this.#isStopped) this.#checkHope(end);
+      if (!this.#isStopped) this.#throwIfHopeless(end);
     }
   }
 
   /**
-   * The scribes that have the next entry and know it to be committed, as far as they have told. One with a slow disk comes
-   * last: it hears of commits as early as the others, but has less of them on its disk.
+   * Returns the scribes that, by their last status, have not dropped the next entry and know it to be committed. Those
+   * with the most committed entries on disk come first, so that a scribe with a slow disk comes last.
    */
   #holders(): string[] {
     const { index } = this.#prev;
@@ -220,7 +236,7 @@ class ClusterReader {
       .map(({ address }) => address);
   }
 
-  /** Of the scribes that may help, one that was never left, or else the one that was left longest ago. */
+  /** Picks the next scribe to read from: one that was never abandoned, or else the one that was abandoned longest ago. */
   #choose(): string | null {
     const { answers } = this.#scribes;
     const isAtEnd = answers.every(({ status }) => status.commitIndex <= this.#prev.index);
@@ -229,8 +245,8 @@ class ClusterReader {
     return useful.sort((one, other) => left.indexOf(one) - left.indexOf(other))[0] ?? null;
   }
 
-  /** Throws if there is no use in trying on. */
-  #checkHope(end: Index): void {
+  /** Throws if all scribes refuse this reader, the next entry is gone, or the reader has waited too long. */
+  #throwIfHopeless(end: Index): void {
     const { answers, refusal, isComplete } = this.#scribes;
     if (refusal !== null) throw refusal;
     const { index } = this.#prev;
@@ -242,18 +258,18 @@ class ClusterReader {
     throw answers.length === 0 ? this.#scribes.silence : ([...this.#left.values()].at(-1) ?? this.#scribes.silence);
   }
 
-  /** Ends at `end`, or when this scribe is to be left. */
+  /** Yields batches from one scribe until `end` is reached, the scribe fails, or `#watch` abandons it. */
   async *#readFrom(address: string, end: Index): AsyncGenerator<Batch, void> {
     const visit = new AbortController();
     this.#visit = visit;
-    this.#isLevel = false;
+    this.#isCaughtUp = false;
     this.#watch(address, end, visit);
     try {
       const link = await ReadLink.open({ ...this.#access, address }, visit.signal);
       try {
         for await (const { batches, commit } of committedOver(link, address, this.#prev, end)) {
           yield* this.#handOut(batches, end);
-          this.#isLevel = this.#prev.index >= commit.index;
+          this.#isCaughtUp = this.#prev.index >= commit.index;
         }
       } finally {
         await link.close();
@@ -278,14 +294,18 @@ class ClusterReader {
     }
   }
 
-  /** Ends the visit when this scribe does not deliver what another one had a while ago. */
+  /**
+   * Polls all scribes once a second while reading from `address`. Aborts `visit` if that scribe does not deliver entries
+   * that another scribe had already committed at the previous poll.
+   */
   #watch(address: string, end: Index, visit: AbortController): void {
+    /** The highest commit index of another scribe at the previous poll; 0 if no other scribe has the next entry. */
     let elsewhere: Index = 0;
     const poll = async (): Promise<void> => {
       const waitedMillis = systemClock.now() - this.#waitsSince;
       const isStuck = waitedMillis >= this.#stallMillis;
       const isHere = this.#holders().includes(address);
-      const isBehind = this.#prev.index < elsewhere && (isStuck || (this.#isLevel && waitedMillis >= 0));
+      const isBehind = this.#prev.index < elsewhere && (isStuck || (this.#isCaughtUp && waitedMillis >= 0));
       if (isBehind || (end !== Number.POSITIVE_INFINITY && waitedMillis > GIVE_UP_MILLIS && !isHere)) {
         if (isHere && isStuck) this.#stallMillis = Math.min(2 * this.#stallMillis, GIVE_UP_MILLIS);
         const why = `the scribe at ${address} does not deliver entry ${this.#prev.index + 1}`;
@@ -296,7 +316,7 @@ class ClusterReader {
       if (visit.signal.aborted) return;
       const [first, second] = this.#holders();
       const isOnlyHere = first === address && second === undefined;
-      const other = this.#scribes.answers.find((it) => it.address !== address);
+      const other = this.#scribes.answers.find((answer) => answer.address !== address);
       elsewhere = isOnlyHere ? 0 : (other?.status.commitIndex ?? 0);
       cancel = setStallAwareTimeout(systemClock, STALL_MILLIS, () => void poll());
     };
@@ -305,7 +325,10 @@ class ClusterReader {
   }
 }
 
-/** Yields what a scribe knows to be committed, reply by reply, and waits for more. Throws RANGE_GONE, CORRUPT or BEYOND_TAIL. */
+/**
+ * Yields the committed batches of each reply of one scribe, and polls for more until `end` is reached. Throws RANGE_GONE,
+ * CORRUPT, BEYOND_TAIL or UNREACHABLE.
+ */
 async function* committedOver(
   link: ReadLink,
   address: string,
@@ -326,8 +349,8 @@ async function* committedOver(
     }
     waitMillis = committed.length > 0 ? WAIT_MILLIS.min : Math.min(2 * waitMillis, WAIT_MILLIS.max);
     if (committed.length === 0) await pause(waitMillis);
-    if (prev.index < end) next = link.read(request, prev); // on its way while the caller uses these batches
-    next.catch(() => {}); // reported when it is awaited
+    if (prev.index < end) next = link.read(request, prev); // Prefetch while the caller uses these batches.
+    next.catch(() => {}); // The error is thrown when `next` is awaited.
     yield { batches: committed, commit };
   }
 }
@@ -339,7 +362,10 @@ interface Waiting {
 const throttledBytes = (roundTripMillis: number): number =>
   Math.min(READ_BYTES, THROTTLED_READ_BYTES * Math.max(1, Math.floor(roundTripMillis / THROTTLED_MILLIS)));
 
-/** Reads the log of one scribe, one request at a time. It is no link of `Peers`: scribes serve the log only in the protocol between servers. */
+/**
+ * A link for reading one scribe's log, one request at a time. Scribes serve their log only in the protocol between
+ * servers, so this class uses `Links` and greets as a worker with the reserved id `LOG_READER`.
+ */
 class ReadLink {
   readonly #links: Links;
   readonly #address: string;
@@ -361,7 +387,7 @@ class ReadLink {
     this.#links = new Links({
       transport,
       clusterId,
-      // Servers announce an address where others can reach them. This client accepts no connections: it uses a dummy.
+      // A worker's handshake must contain an address. This reader accepts no connections, so it sends a dummy.
       identity: { role: 'worker', id: LOG_READER, key: callerKey(security), address: '127.0.0.1:0' },
       log: silentLogger,
       clock: systemClock,
@@ -425,6 +451,7 @@ class ReadLink {
     this.#waiting = null;
   }
 
+  /** Waits for the next event: a reply, or null if the link came up or went down. Rejects after `millis`. */
   #next(otherwise: string, millis: number): Promise<Message | null> {
     return new Promise((resolve, reject) => {
       const cancel = setStallAwareTimeout(systemClock, millis, () =>

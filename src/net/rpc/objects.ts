@@ -1,6 +1,9 @@
 /**
- * Stores objects on a quorum of scribes, and reads them from all that have them. `scribes` are addresses. Each function opens
- * its own links and closes them. Aborting `signal` ends it with the signal's reason.
+ * Stores objects on a quorum of scribes, and reads them back from any scribes that have them. An object is a snapshot or a
+ * bundle of code. Its descriptor has its size, its hash and some metadata, and its id is the hash of the descriptor.
+ *
+ * A function that takes `scribes` (their addresses) opens its own links and closes them again. Aborting `signal` makes the
+ * function reject with the signal's reason.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -22,7 +25,10 @@ import type { Access } from '../security.ts';
 import { type BlobHolder, type BlobSource, readBlob, writeBlob } from './blobs.ts';
 import { ask, askAny, askQuorum, failure, type Gathered, Peers, withPeers } from './peers.ts';
 
-/** Where blobs are stored. While members change, any `quorum` of `scribes` contains a commit quorum of both sets. */
+/**
+ * Returns the addresses of the scribes that store blobs, and how many of them must have a blob. During a change of
+ * members, `quorum` is so large that any `quorum` of `scribes` includes a commit quorum of both the old and the new voters.
+ */
 export function storageOf(configuration: Configuration): { scribes: string[]; quorum: number } {
   const scribes = votersOf(configuration).map(({ address }) => address);
   const sets = [configuration, configuration.outgoing ?? configuration];
@@ -31,8 +37,9 @@ export function storageOf(configuration: Configuration): { scribes: string[]; qu
 }
 
 /**
- * Resolves when `quorum` scribes have the object durably. `meta` may be made from the totals after the last block. Rejects
- * with the errors of the scribes if too few can store it, such as NO_SPACE or UNREACHABLE, and with TOO_LARGE.
+ * Stores an object, and resolves with its id when `quorum` scribes have it durably. If `meta` is a function, it is called
+ * after the last block, with the object's size and hash. Rejects with TOO_LARGE if the metadata is too large, or with the
+ * scribes' errors, such as NO_SPACE or UNREACHABLE, if too few can store the object.
  */
 export function writeObject(
   access: Access,
@@ -57,8 +64,8 @@ export function writeObject(
 }
 
 /**
- * Yields the blocks of an object in order; the last one only if all match its hash. Throws RANGE_GONE if no scribe has it, CORRUPT if no
- * copy is good, or a scribe's error.
+ * Yields the blocks of an object in order. The last block is yielded only if the whole object matches its hash. Throws
+ * RANGE_GONE if no scribe has the object, CORRUPT if no copy is intact, or a scribe's error.
  */
 export async function* readObject(
   access: Access,
@@ -106,8 +113,8 @@ export function loadObject(
 }
 
 /**
- * The ids of the bundles whose `meta` begins with this hash, of 32 hex digits. If none is found and fewer than half of the
- * scribes have answered, rejects with their errors.
+ * Returns the ids of the bundles with this code hash (32 hex digits). If none is found and fewer than half of the scribes
+ * have answered, rejects with the errors of the others.
  */
 export async function findBundles(
   access: Access,
@@ -122,7 +129,7 @@ export async function findBundles(
   return [...ids];
 }
 
-/** Yields the bundles with this hash. One that cannot be read does not hide the others: its error is thrown at the end. */
+/** Yields the bundles with this code hash. If a bundle cannot be read, its error is thrown after all the others. */
 export async function* readBundles(
   access: Access,
   scribes: readonly string[],
@@ -142,7 +149,7 @@ export interface Listings extends Gathered<{ readonly address: string; readonly 
   readonly asked: number;
 }
 
-/** Asks scribes what they have. Waits only briefly for the others once `enough` have answered, or cannot. */
+/** Lists the scribes' objects. Once `enough` have answered, or too many have failed, it waits only briefly for more. */
 export async function listObjects(
   holders: readonly BlobHolder[],
   enough = majority(holders.length),
@@ -151,12 +158,12 @@ export async function listObjects(
     const { objects } = await ask(holder, { kind: 'listObjects' }, 'objectList');
     return { address: holder.address, objects };
   };
-  // Scribes that have moved are asked at their old addresses too, so half is all that can answer.
+  // If the scribes have moved, `holders` has both their old and new addresses, so only half of them can answer.
   const gathered = await askQuorum(holders, enough, list, Math.min(enough, holders.length / 2));
   return { ...gathered, asked: holders.length };
 }
 
-/** Call this before saying "there is none". Throws the errors of the scribes unless at least half of them have answered. */
+/** Call this before concluding that an object does not exist. Throws unless at least half of the scribes have answered. */
 export function checkAbsence({ answers, failed, asked }: Listings): void {
   if (answers.length === 0 || 2 * answers.length < asked)
     throw failure('too few scribes tell what they have stored', failed, 'not-executed');
@@ -165,14 +172,17 @@ export function checkAbsence({ answers, failed, asked }: Listings): void {
 const tooLarge = (what: string, bytes: number, limit: number): ScriptoriumError =>
   new ScriptoriumError('TOO_LARGE', `${what} of ${bytes} bytes; the limit is ${limit}`);
 
-/** Rejects with RANGE_GONE if every scribe says that it has no such object, and else with the error of one that could not tell. */
+/**
+ * Fetches an object's descriptor. Rejects with RANGE_GONE if every scribe says that it has no such object, and otherwise
+ * with the error of a scribe that failed.
+ */
 export async function describeObject(holders: readonly BlobHolder[], id: ObjectId): Promise<Descriptor> {
   const descriptor = await askAny(holders, `object ${id}`, holders.length, async (holder) => {
     const { descriptor } = await ask(holder, { kind: 'describeObject', id }, 'objectDescription');
     if (idOf(descriptor) !== id) throw new ScriptoriumError('CORRUPT', 'it describes another object');
     return descriptor;
   });
-  // Without the zones, the first blocks would come from afar.
+  // Learn the scribes' zones now, so that even the first blocks are read from a scribe in the caller's zone.
   await askQuorum(
     holders.flatMap((holder) => {
       const located = holder.locate?.();
@@ -184,10 +194,14 @@ export async function describeObject(holders: readonly BlobHolder[], id: ObjectI
   return descriptor;
 }
 
-/** For objects that have not matched their hash: the source from which alone the next read takes them. */
+/** For each object that has failed its hash check: the position of the only source that the next read will use. */
 const suspects = new Map<ObjectId, number>();
 
-/** Throws as `readPiece` and `checkedPieces` do. A wrong hash does not tell whose copy is wrong, so the next calls try each in turn. */
+/**
+ * Yields the pieces of an object, and checks its hash. Throws as `readPiece` and `checkedPieces` do. Pieces normally come
+ * from several sources, so a wrong hash does not show which copy is bad. The following calls for that object therefore
+ * read from one source at a time, each in turn.
+ */
 export async function* piecesOfObject(
   sources: readonly BlobSource[],
   id: ObjectId,
@@ -204,12 +218,12 @@ export async function* piecesOfObject(
   } catch (cause) {
     if (alone === undefined && !(cause instanceof WrongHash)) throw cause;
     if (sources.length > 1) suspects.set(id, alone === undefined ? 0 : turn + 1);
-    // Whatever one source alone has said: what it lacks is not gone.
+    // Report any error of a single source as a wrong hash. Its RANGE_GONE, say, would not be true of the other sources.
     throw new WrongHash(`a copy of object ${id} on ${sources.map(({ address }) => address).join(' or ')}`);
   }
 }
 
-/** Yields the blocks of an object in order, each in memory of its own. Throws as `piecesOfObject` does. */
+/** Yields the blocks of an object in order, each in its own buffer. Throws as `piecesOfObject` does. */
 export async function* blocksOf(
   sources: readonly BlobSource[],
   id: ObjectId,

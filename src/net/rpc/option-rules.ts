@@ -1,4 +1,4 @@
-/** Rules for the options that name servers and clusters. Without them, a wrong value would break a link much later. */
+/** Validation rules for options that name servers and clusters, so that a bad value fails at once and not on a link. */
 
 import { matching, type Rule, rule } from '../../base/options.ts';
 import { ADDRESS_PATTERN, HEX_128, ID_PATTERN, SERVER_ADDRESS_PATTERN } from '../../wire/fields.ts';
@@ -16,7 +16,7 @@ const addresses = ({ accepts }: Rule): Rule =>
   );
 
 export const ADDRESSES = addresses(ADDRESS);
-/** Also as a status tells them. */
+/** Like `ADDRESSES`, but also accepts the form `host:port/worker`, in which a status reports a worker on a shared port. */
 export const WORKER_ADDRESSES = addresses(matching('host:port', SERVER_ADDRESS_PATTERN));
 
 export const WORKER_ID = rule(

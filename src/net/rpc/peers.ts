@@ -1,6 +1,13 @@
 /**
- * The pool of links over which other servers are asked, and the ways to ask several of them: `askQuorum`, `askAny`, and polls
- * for their status. A server that is slow or silent must never delay what the others answer.
+ * Makes requests to several servers at once. This is the main file of net/rpc, the calling side of requests and replies.
+ *
+ * `Connection` (connection.ts) is one link to a server. `Peer` reopens such a link when needed, and `Peers` is a pool of
+ * them. There are three ways to ask: `askQuorum` asks all servers and waits for enough answers, `askAny` needs one answer
+ * and prefers fast servers, and a poll fetches every server's status. In each, a slow or silent server must not hold up
+ * the answers of the others for long.
+ *
+ * blobs.ts, objects.ts, snapshots.ts, data-blobs.ts and read-tokens.ts use these to move stored data. log-reader.ts reads
+ * the log, and status-queries.ts observes a cluster. serve.ts is the server's end of a client's link.
  */
 import { type Clock, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -25,34 +32,37 @@ import {
   statusOver,
 } from './status-queries.ts';
 
-/** How long a scribe's disk may take for one block. A process with a stalled disk still answers pings. */
+/** The time limit of one call. It detects a stalled disk, which pings do not: the scribe's process still answers them. */
 const TIMEOUT_MILLIS = 60_000;
-/** A block on a slow link delays the answer to a ping. Nobody waits this long unless the scribe is needed. */
+/**
+ * How long a server may be silent before its link is given up. It is long, because on a slow link a pong waits behind
+ * blob data. Callers wait this long only if they cannot do without that server.
+ */
 const SILENCE_MILLIS = 5000;
-/** How long the other scribes are waited for once enough have answered. A healthy one then need not catch up later. */
+/** How long `askQuorum` waits for the rest once enough scribes have answered, so that they need not catch up later. */
 const GRACE_MILLIS = 200;
-/** The same for a scribe that has missed that time within the last `forMillis`, and has not answered since. */
+/** A scribe that misses `GRACE_MILLIS` is a straggler for `forMillis`, or until it answers. It gets only `graceMillis`. */
 const STRAGGLER = { graceMillis: 20, forMillis: 10_000 };
-/** A scribe is asked for its zone again after this time: it may have been away, or another may have its address. */
+/** How long a scribe's zone is cached. The scribe may have been down, or another scribe may have taken its address. */
 const ZONE_MILLIS = 30_000;
-/** A poll opens new links this long apart, so that writes never wait for several handshakes in a row. */
+/** A poll opens new links this far apart, so that a leader's writes never wait for several TLS handshakes in a row. */
 const APART_MILLIS = 50;
-/** A status that takes longer is not waited for. The next poll gets it. */
+/** A poll waits this long for a status. An answer that comes later is used by the next poll. */
 const LATE_MILLIS = 500;
-/** After so long without a poll, a link is closed and its late answer is forgotten. */
+/** If a server is not polled for this long, its link is closed and its last answer is forgotten. */
 const IDLE_MILLIS = 15_000;
 
-/** Whoever answers calls: a server over a link, or a scribe's own disk. */
+/** Something that answers calls: a server over a link, or a scribe's own disk. */
 export interface Callee<Call = ClientCall> {
   readonly address: string;
   call(call: Call): Promise<ClientAnswer>;
-  /** True if it is known to be in the caller's zone. */
+  /** Whether the callee is known to be in the caller's zone. */
   isNear?(): boolean;
-  /** Resolves when it has told its zone, or cannot. Null if the caller has no zone. */
+  /** Looks up the callee's zone for `isNear`. Resolves when that has succeeded or failed. Null if the caller has no zone. */
   locate?(): Promise<void> | null;
 }
 
-/** One link to a server. It is opened when it is needed, and again if it was lost. */
+/** A link to one server. It is opened when a call needs it, and reopened by the next call if it was lost. */
 export class Peer implements Callee {
   readonly address: string;
   readonly #access: Access;
@@ -70,7 +80,7 @@ export class Peer implements Callee {
     this.#silenceMillis = silenceMillis;
   }
 
-  /** True also while it is being opened. */
+  /** True if the link is open or is being opened. */
   get hasLink(): boolean {
     return this.#connection !== null;
   }
@@ -84,12 +94,12 @@ export class Peer implements Callee {
     await this.#link();
   }
 
-  /** Fails the calls that are under way, and stops their answers. A later call opens a new link. */
+  /** Drops the link, which fails the pending calls and stops the transfer of their replies. A later call reconnects. */
   abort(): void {
     this.#opened?.abort();
   }
 
-  /** Calls are sent in their order, and never twice. Rejects with the server's error, UNREACHABLE or CONNECTION_LOST. */
+  /** Makes a call. Calls are sent in order, and never retried. Rejects with the server's error or the link's error. */
   async call(call: ClientCall): Promise<ClientAnswer> {
     return await (await this.#link()).call(call, TIMEOUT_MILLIS);
   }
@@ -98,7 +108,7 @@ export class Peer implements Callee {
     return askedAt(this.address, this.#link().then(statusOver));
   }
 
-  /** Never waits: the first call asks the scribe, and later ones have its answer. */
+  /** Whether the server is in the caller's zone. Never waits: it starts a look-up, and returns false until that ends. */
   isNear(): boolean {
     void this.locate();
     return this.#isNear;
@@ -145,25 +155,26 @@ export class Peer implements Callee {
   }
 }
 
-/** A request for a status that is under way. `inTime` resolves when it has ended, or is late. */
+/** A pending request for a status. `ended` resolves with the result. `inTime` resolves then too, or when it is late. */
 interface Question {
   readonly ended: Promise<Asked>;
   readonly inTime: Promise<void>;
 }
 
+/** The state of polling one server. */
 interface Polled {
   readonly peer: Peer;
   question?: Question | null;
-  /** The last answer; null if a question has become late since. */
+  /** The result of the last request; null if a newer request is overdue. */
   last?: Asked | null;
-  /** True if the last question failed or was late. Such a peer is asked, but not waited for. */
+  /** True if the last request failed or was late. Polls still ask such a server, but do not wait for it. */
   isSilent?: boolean;
   cancelIdle?(): void;
 }
 
 /**
- * Links stay open, since each new one with TLS would hold up a leader's writes for some milliseconds. Polls have links of their
- * own, so that a status never waits behind a transfer.
+ * A pool of links to servers, by address. Links stay open, because each TLS handshake would delay a leader's writes by
+ * some milliseconds. Polls use separate links from calls, so that a status never waits behind a large transfer.
  */
 export class Peers {
   readonly #access: Access;
@@ -182,7 +193,7 @@ export class Peers {
     signal?.addEventListener('abort', this.close);
   }
 
-  /** The links for calls to these servers. Throws the signal's reason, or CLOSED, if the pool is closed. */
+  /** Returns the links for calls to these servers. If the pool is closed, throws the signal's reason or CLOSED. */
   at(addresses: readonly string[]): readonly Peer[] {
     this.#signal?.throwIfAborted();
     if (this.#isClosed) throw new ScriptoriumError('CLOSED', 'the links to the servers were closed');
@@ -191,25 +202,25 @@ export class Peers {
     return [...new Set(addresses)].map((address) => this.#called.get(address)!);
   }
 
-  /** The scribes that answer at these addresses. The answer of a slow one is that to the poll before. */
+  /** Polls these addresses, and returns the scribes that answer. A slow scribe's status may be from the previous poll. */
   async scribes(addresses: readonly string[]): Promise<FoundScribe[]> {
     return scribesAmong(await this.#poll(addresses));
   }
 
-  /** The workers that answer at these addresses. The answer of a slow one is that to the poll before. */
+  /** Polls these addresses, and returns the workers that answer. A slow worker's status may be from the previous poll. */
   async workers(addresses: readonly string[]): Promise<PeerAnswer<WorkerStatus>[]> {
     const asked = await this.#poll(addresses);
     return asked.flatMap(({ address, status }) => (status === null || isScribe(status) ? [] : { address, status }));
   }
 
-  /** Follows the scribes at these addresses, and the members that they name. */
+  /** Returns a watch over the scribes at these addresses, and over the other members that their statuses list. */
   watchStatus(addresses: readonly string[]): StatusWatch {
     return new StatusWatch(addresses, async (address) =>
       this.#isClosed ? { address, status: null, refusal: null } : await this.#ask(this.#use(address), 0).ended,
     );
   }
 
-  /** Closes the links to all other servers, which fails their calls. A later question opens a new one. */
+  /** Closes the links to all servers except these, which fails their pending calls. Later use opens new links. */
   keepOnly(addresses: readonly string[]): void {
     for (const address of this.#polled.keys()) if (!addresses.includes(address)) this.#forget(address);
     for (const [address, peer] of this.#called) {
@@ -230,11 +241,12 @@ export class Peers {
     if (this.#isClosed) return [];
     const all = [...new Set(addresses)].map((address) => this.#use(address));
     let opened = 0;
-    for (const one of all) if (!one.question) this.#ask(one, one.peer.hasLink ? 0 : APART_MILLIS * opened++);
+    for (const polled of all) if (!polled.question) this.#ask(polled, polled.peer.hasLink ? 0 : APART_MILLIS * opened++);
     await Promise.all(all.map(({ isSilent, question }) => (isSilent ? null : question?.inTime)));
     return all.flatMap(({ last }) => last ?? []);
   }
 
+  /** Returns the polling state of a server, and restarts its idle timer. */
   #use(address: string): Polled {
     const polled = this.#polled.get(address) ?? {
       peer: new Peer(this.#access, address, DEFAULT_RESPONSE_TIMEOUT_MILLIS),
@@ -245,7 +257,7 @@ export class Peers {
     return polled;
   }
 
-  /** All who ask a server meanwhile share one question. */
+  /** Requests a server's status after `afterMillis`. If a request is already pending, returns that request instead. */
   #ask(polled: Polled, afterMillis: number): Question {
     if (polled.question) return polled.question;
     const turn = new Promise<void>((resolve) =>
@@ -277,7 +289,10 @@ export class Peers {
   }
 }
 
-/** What is known of the scribes: how far each has come, and who the members are now. It is used only to choose a scribe. */
+/**
+ * Tracks the last status of each scribe, and discovers the current members from those statuses. The information may be
+ * stale, so it is used only to choose a scribe to read from.
+ */
 export class StatusWatch {
   readonly #given: readonly string[];
   readonly #ask: (address: string) => Promise<Asked>;
@@ -290,7 +305,7 @@ export class StatusWatch {
     this.#ask = ask;
   }
 
-  /** The addresses that were given, and those of the newest members. The given ones may be the only way to them. */
+  /** The initial addresses, and those of the newest members. The initial ones stay, as only they may be reachable. */
   get addresses(): readonly string[] {
     return [...new Set([...this.#given, ...this.#members])];
   }
@@ -305,7 +320,7 @@ export class StatusWatch {
     return this.answers.length >= this.addresses.length;
   }
 
-  /** Why the scribes turn this caller away, if all of them do. */
+  /** The error with which the scribes refuse this caller, if all of them do; otherwise null. */
   get refusal(): ScriptoriumError | null {
     return this.#refusals.length < this.addresses.length ? null : (this.#refusals[0] ?? null);
   }
@@ -317,7 +332,10 @@ export class StatusWatch {
     );
   }
 
-  /** Asks all scribes, then the new members that they name, and so on. Resolves when all have ended, or soon after the first answer. */
+  /**
+   * Asks all known scribes for their status, then any new members that they list, and so on. Each round waits for all its
+   * requests, but only briefly once any scribe has answered.
+   */
   async poll(): Promise<void> {
     const asked = new Set<string>();
     for (let next = this.addresses; next.length > 0; next = this.addresses.filter((address) => !asked.has(address))) {
@@ -326,7 +344,7 @@ export class StatusWatch {
     }
   }
 
-  /** Notes the members that the entry `index` names, unless newer ones are known. */
+  /** Records the members of the configuration at log index `index`, unless a newer configuration is known. */
   learn(index: Index, configuration: Configuration): void {
     if (index <= this.#configurationIndex) return;
     this.#members = membersOf(configuration).map(({ address }) => address);
@@ -343,7 +361,8 @@ export class StatusWatch {
     return askQuorum(scribes, enough, async ({ address }) => {
       const asked = await this.#ask(address);
       const status = scribeIn(asked);
-      this.#last.set(address, { ...asked, status: null }); // it stays so if a malformed status makes `learn` throw
+      // Record "no status" first, so that a malformed status, which makes `learn` throw, is not kept.
+      this.#last.set(address, { ...asked, status: null });
       if (status === null) throw this.silence;
       this.learn(status.configuration.index, status.configuration);
       this.#last.set(address, asked);
@@ -351,7 +370,7 @@ export class StatusWatch {
   }
 }
 
-/** Lends new links to `use`. If `signal` is aborted, rejects with its reason. */
+/** Calls `use` with new links to `scribes`, and closes them afterwards. Aborting `signal` rejects with its reason. */
 export async function withPeers<T>(
   access: Access,
   scribes: readonly string[],
@@ -369,6 +388,7 @@ export async function withPeers<T>(
   }
 }
 
+/** Makes a call, and rejects with BAD_FRAME if the answer is not of the `expected` kind. */
 export async function ask<Call extends ClientCall, Kind extends ClientAnswer['kind']>(
   callee: Callee<Call>,
   call: NoInfer<Call>,
@@ -384,10 +404,13 @@ interface Failed {
   readonly error: unknown;
 }
 
-/** Codes that say less than any other. RANGE_GONE is last: "there is none" is only true if every scribe says so. */
+/**
+ * The least informative error codes, in falling order of priority. Any other code takes priority over these. RANGE_GONE
+ * is last, because "this does not exist" is true only if every scribe says so.
+ */
 const VAGUE = ['UNREACHABLE', 'CONNECTION_LOST', 'CORRUPT', 'RANGE_GONE'];
 
-/** One error for the failures of several scribes. It names them all, and has the code that says most. */
+/** Combines the failures of several scribes into one error, which lists them all and has the most informative code. */
 export function failure(what: string, failed: readonly Failed[], outcome: 'not-executed' | 'unknown'): Error {
   const codes = failed.map(({ error }) => (isScriptoriumError(error) ? error.code : 'IO_ERROR'));
   const [code = 'UNREACHABLE'] = codes.sort((one, other) => VAGUE.indexOf(one) - VAGUE.indexOf(other));
@@ -401,14 +424,16 @@ export interface Gathered<T> {
 }
 
 /**
- * Until when each scribe counts as a straggler, by address. A snapshot asks a quorum about ten times in a row, over new links,
- * and the log grows while it waits.
+ * The scribes that have recently missed the grace period of `askQuorum`: for each address, until when it counts as a
+ * straggler. This is shared by all links, because storing a snapshot asks a quorum about ten times, over new links each
+ * time. Waiting for a dead scribe each time would slow the snapshot down while the log keeps growing.
  */
 const stragglers = new Map<string, number>();
 
 /**
- * Does `act` for each scribe at once. Resolves when all have ended, or shortly after `enough` of them have succeeded, or not
- * even `useful` can.
+ * Runs `act` for all scribes concurrently, and resolves with the answers and failures so far. It resolves when all have
+ * ended, or after a short grace period. The grace period starts when `enough` scribes have succeeded, or when so many
+ * have failed that fewer than `useful` can succeed. Never rejects: the caller must check the number of answers.
  */
 export function askQuorum<Scribe extends { readonly address: string }, T>(
   scribes: readonly Scribe[],
@@ -436,7 +461,7 @@ export function askQuorum<Scribe extends { readonly address: string }, T>(
       if (awaited.size === 0) end();
       else if (answers.length >= enough || scribes.length - failed.length < useful) {
         cancelGrace ??= setStallAwareTimeout(systemClock, GRACE_MILLIS, missed);
-        // Without enough answers, callers make do with what they get, so each one counts.
+        // Shorten the wait only if there are enough answers. Otherwise even a straggler's answer helps the caller.
         if (answers.length >= enough && [...awaited].every(({ address }) => stragglers.has(address)))
           cancelShortGrace ??= setStallAwareTimeout(systemClock, STRAGGLER.graceMillis, end);
       }
@@ -459,7 +484,7 @@ export function askQuorum<Scribe extends { readonly address: string }, T>(
   });
 }
 
-/** A second scribe is asked after this time, or after WAIT_FACTOR times as long as the fastest one takes. */
+/** `askAny` asks one more scribe after this time, or after WAIT_FACTOR times the fastest scribe's latency if longer. */
 const MIN_WAIT_MILLIS = 250;
 const WAIT_FACTOR = 3;
 /** Scribes that answer within this time count as equally fast, so they share the work. */
@@ -469,13 +494,13 @@ const FAILED_MILLIS = 60_000;
 /** A scribe that was slow or has failed is tried again after this time. */
 const FORGET_MILLIS = 10_000;
 
-/** How fast a scribe has been. */
+/** Tracks how fast one scribe answers, so that `askAny` can choose the fastest. */
 class Latency {
   #last = { millis: 0, at: 0 };
   /** When the unanswered requests were sent, oldest first. */
   readonly #asked: number[] = [];
 
-  /** How long its last answer took. */
+  /** How long the last answer took; 0 if the scribe is idle and that answer is too old to count. */
   get millis(): number {
     const { millis, at } = this.#last;
     return this.#asked.length === 0 && systemClock.now() - at > FORGET_MILLIS ? 0 : millis;
@@ -485,12 +510,13 @@ class Latency {
     return this.#asked.length >= MAX_BLOCK_REQUESTS / 2;
   }
 
-  /** How long an answer takes, by the last one and by those that are due. */
+  /** The estimated time for one answer: the last answer's time, or the age of the oldest pending request if greater. */
   get latencyMillis(): number {
     const now = systemClock.now();
     return Math.max(FAST_MILLIS, this.millis, now - (this.#asked[0] ?? now));
   }
 
+  /** The estimated time until a new request would be answered, after all pending requests. */
   get expectedMillis(): number {
     return this.latencyMillis * (this.#asked.length + 1);
   }
@@ -503,7 +529,7 @@ class Latency {
       this.#last = { millis: systemClock.now() - since, at: systemClock.now() };
       return result;
     } catch (error) {
-      // One damaged block says nothing about the next.
+      // A damaged block does not count against the scribe, because its other blocks are probably fine.
       if (!isScriptoriumError(error) || error.code !== 'CORRUPT')
         this.#last = { millis: FAILED_MILLIS, at: systemClock.now() };
       throw error;
@@ -528,8 +554,9 @@ const isPreferred = (source: Source): boolean =>
   source.isNear?.() === true && latencyOf(source).latencyMillis < MIN_WAIT_MILLIS;
 
 /**
- * Resolves with the first success of `act`. Begins with `atOnce` sources: of the caller's zone, or else those that are expected to
- * answer first. If one fails or takes long, the next is asked; each only once.
+ * Runs `act` for one source after another, and resolves with the first success. It starts with `atOnce` sources, and
+ * prefers those in the caller's zone, then those that are expected to answer first. If a source fails or is slow, the
+ * next is tried as well. Each source is tried only once. Rejects if all fail; `what` names the data in that error.
  */
 export function askAny<Holder extends Source, T>(
   sources: readonly Holder[],
@@ -547,12 +574,12 @@ export function askAny<Holder extends Source, T>(
       if (failed.length === sources.length) reject(failure(`no scribe delivers ${what}`, failed, 'not-executed'));
       const isUnderWay = untried.size + failed.length < sources.length;
       const able = [...untried]
-        .filter((one) => !latencyOf(one).isBusy || !isUnderWay)
+        .filter((candidate) => !latencyOf(candidate).isBusy || !isUnderWay)
         .sort((one, other) => latencyOf(one).expectedMillis - latencyOf(other).expectedMillis);
       const source = able.find(isPreferred) ?? able[0];
       if (source !== undefined) start(source);
       if (untried.size === 0) return;
-      const fastest = Math.min(...sources.map((one) => latencyOf(one).millis));
+      const fastest = Math.min(...sources.map((candidate) => latencyOf(candidate).millis));
       cancel = systemClock.setTimer(Math.max(minWaitMillis, WAIT_FACTOR * fastest), askNext);
     };
     const start = (source: Holder): void => {

@@ -1,4 +1,4 @@
-/** What a benchmark asks of servers: how fast their links are, and how much of their processors and disks they have used. */
+/** Measurements for benchmarks: the speed of the links to servers, and the servers' use of processors and disks. */
 import { systemClock } from '../../base/clock.ts';
 import { PADDING_BYTES } from '../../wire/client-protocol.ts';
 import type { Access } from '../security.ts';
@@ -8,40 +8,42 @@ import { type Callee, Peer } from './peers.ts';
 import { askOnce } from './status-queries.ts';
 
 export interface LinkStats {
-  /** The shortest of several requests that ask for nothing. */
+  /** The shortest round trip of several empty requests. */
   readonly roundTripMicros: number;
-  /** Towards the server, on one connection. */
+  /** The throughput towards the server, on one connection. */
   readonly bytesPerSecond: number;
-  /** True if the sender was too busy to fill the link. */
+  /** True if the sender's processor was the bottleneck, so that the link may be faster than `bytesPerSecond`. */
   readonly isLowerBound: boolean;
 }
 
-/** Mostly counters that only grow. What a load has used is the difference between two of these. */
+/** A server's use of resources. Most fields are running totals, so subtract two readings to measure a benchmark's load. */
 export interface Usage extends ProcessTimes {
-  /** Of a scribe, only `fsync`. */
+  /** A histogram of the time spent in each stage of a write. A scribe reports only the stage `fsync`. */
   readonly stages: WorkerStatus['stages'];
-  /** Only of a scribe. */
+  /** The bytes and syncs that a scribe has written to its disk. Absent for a worker. */
   readonly written?: ScribeStatus['written'];
-  /** Only of a worker: for how long it has held writes back, so that a snapshot keeps up with them. */
+  /** How long a worker has delayed writes so that a snapshot could keep up with them. Absent for a scribe. */
   readonly throttledMillis?: number;
-  /** Only of a worker: whether it waits for a snapshot for which the state is rebuilt from the log. */
+  /** Whether a worker is waiting for a snapshot whose state must first be rebuilt from the log. Absent for a scribe. */
   readonly isRebuilding?: boolean;
-  /** Only of a worker that leads. */
+  /** The current term if the server is the leader; otherwise absent. */
   readonly leadingTerm?: number | undefined;
 }
 
-/** On a short link, it takes hundreds until the code on both sides is compiled. */
+/** The minimum number and total time of round trips. On a fast link, the JIT compiler needs hundreds to warm up. */
 const ROUND_TRIPS = { count: 5, millis: 150 };
+/** How long throughput is measured, in addition to `FILL_ROUND_TRIPS`. */
 const FILL_MILLIS = 400;
-/** TCP needs about so many round trips to reach its speed. */
+/** TCP needs about this many round trips to reach its full speed. */
 const FILL_ROUND_TRIPS = 16;
 /** Bursts grow until they queue for this long. Much longer ones could hold up heartbeats, and cause an election. */
 const QUEUE_MILLIS = 30;
 const MAX_BURST_BYTES = 8 * 1024 * 1024;
+/** The sender counts as the bottleneck if its event loop was busy for more than this fraction of the time. */
 const BUSY_SENDER = 0.5;
 const LINKS_MILLIS = 20_000;
 
-/** Sends so many bytes, and returns the milliseconds until all of them were confirmed. */
+/** Sends `bytes` bytes of padding, and returns the milliseconds until the server has acknowledged all of them. */
 async function send(peer: Callee, bytes: number): Promise<number> {
   const padding = new Uint8Array(Math.min(bytes, PADDING_BYTES));
   const length = Math.max(1, bytes / PADDING_BYTES);
@@ -58,6 +60,7 @@ async function roundTripTo(peer: Callee): Promise<number> {
   return millis;
 }
 
+/** Measures a link's throughput by sending bursts of growing size. */
 async function fill(peer: Callee, roundTripMillis: number): Promise<LinkStats> {
   const bursts: { bytes: number; millis: number; busyMillis: number }[] = [];
   const end = systemClock.now() + FILL_MILLIS + FILL_ROUND_TRIPS * roundTripMillis;
@@ -68,7 +71,7 @@ async function fill(peer: Callee, roundTripMillis: number): Promise<LinkStats> {
     bursts.push({ bytes, millis, busyMillis: performance.eventLoopUtilization(before).active });
     if (millis < QUEUE_MILLIS + roundTripMillis) bytes = Math.min(2 * bytes, MAX_BURST_BYTES);
   } while (systemClock.now() < end);
-  // The first bursts measure slow start, or the credit of a traffic shaper.
+  // Use only the last four bursts. Earlier ones measure TCP's slow start, or the burst allowance of a traffic shaper.
   const sum = (field: keyof (typeof bursts)[number]): number =>
     bursts.slice(-4).reduce((total, burst) => total + burst[field], 0);
   return {
@@ -79,8 +82,9 @@ async function fill(peer: Callee, roundTripMillis: number): Promise<LinkStats> {
 }
 
 /**
- * Measures the links from here to these servers, by their addresses; one that does not answer is left out. They are filled at
- * the same time, as by a leader, so those that share a network card get their share of it. Never rejects.
+ * Measures the links from this process to these servers, and returns the results by address. A server that does not
+ * answer is left out. All links are loaded at the same time, as a leader would load them, so links that share a network
+ * card each show their share of it. Never rejects.
  */
 export async function measureLinks(addresses: readonly string[], access: Access): Promise<Record<string, LinkStats>> {
   const peers = addresses.map((address) => new Peer(access, address));
@@ -100,28 +104,28 @@ export async function measureLinks(addresses: readonly string[], access: Access)
 
 const areNumbers = (...values: readonly unknown[]): boolean => values.every(Number.isFinite);
 
-/** Has a worker measure its links to the scribes. Empty if it does not tell. */
+/** Asks a worker to measure its links to the scribes. The result is empty if the request fails. */
 export async function linksOf(worker: string, access: Access): Promise<Map<string, LinkStats>> {
   const links = await askOnce(worker, access, { kind: 'measureLinks' }, LINKS_MILLIS).catch(() => ({}));
-  const told: [string, LinkStats][] = Object.entries(links);
-  return new Map(told.filter(([, link]) => areNumbers(link?.roundTripMicros, link?.bytesPerSecond)));
+  const reported: [string, LinkStats][] = Object.entries(links);
+  return new Map(reported.filter(([, link]) => areNumbers(link?.roundTripMicros, link?.bytesPerSecond)));
 }
 
-function isUsage(told: Partial<Usage>): told is Usage {
-  const { nowMillis, processors, threads, stages, written, throttledMillis, residentBytes } = told;
-  const optional = [written?.bytes, written?.syncs, throttledMillis, residentBytes].map((it) => it ?? 0);
+function isUsage(reported: Partial<Usage>): reported is Usage {
+  const { nowMillis, processors, threads, stages, written, throttledMillis, residentBytes } = reported;
+  const optional = [written?.bytes, written?.syncs, throttledMillis, residentBytes].map((value) => value ?? 0);
   return (
     areNumbers(nowMillis, processors?.totalMillis, processors?.busyMillis, processors?.stolenMillis, ...optional) &&
     stages instanceof Object &&
-    Object.values(stages).every((it) => Object.entries(it ?? {}).every(([at, count]) => areNumbers(+at, count))) &&
+    Object.values(stages).every((stage) => Object.entries(stage ?? {}).every(([at, count]) => areNumbers(+at, count))) &&
     Array.isArray(threads) &&
-    threads.every((it) => typeof it?.name === 'string' && areNumbers(it.runMillis, it.waitMillis))
+    threads.every((thread) => typeof thread?.name === 'string' && areNumbers(thread.runMillis, thread.waitMillis))
   );
 }
 
-/** Null if the server does not tell, as one of an older version, or if its answer is malformed. */
+/** Asks a server for its use of resources. Returns null if the request fails or the answer is malformed. */
 export async function askUsage(server: Callee): Promise<Usage | null> {
   const answer = await server.call({ kind: 'usage' }).catch(() => null);
-  const told: Partial<Usage> = answer?.kind === 'statusReply' ? { ...(answer.status as object) } : {};
-  return isUsage(told) ? told : null;
+  const reported: Partial<Usage> = answer?.kind === 'statusReply' ? { ...(answer.status as object) } : {};
+  return isUsage(reported) ? reported : null;
 }

@@ -1,6 +1,9 @@
 /**
- * Both ends of a read token (wire/read-token.ts) that call scribes: the worker, which issues it, and the client, which reads with it. A
- * read token is only a shortcut. Neither may wait long for a scribe that it cannot reach, since a worker can deliver the same bytes.
+ * Issues and uses read tokens (wire/read-token.ts), with which a client reads data blobs directly from the scribes.
+ *
+ * A worker fetches a secret key from each scribe, and signs the permitted ranges with each key (`ReadTokenIssuer`). The
+ * client shows the token to any of those scribes (`TokenReader`). A token is only a shortcut, because a worker can deliver
+ * the same bytes. So neither side waits long for a scribe that it cannot reach.
  */
 import { idleClock, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { Semaphore } from '../../base/concurrency.ts';
@@ -11,15 +14,16 @@ import { blocksOf, fitsReadToken, macOf, RANGES, READ_TOKEN, type ReadToken } fr
 import type { Access } from '../security.ts';
 import { ask, askAny, askQuorum, type Peer, Peers } from './peers.ts';
 
-/** A scribe's key is asked for again after the first time, and used until the second. The scribe takes it for at least 30 s. */
+/** A scribe's key is refetched at the age `renewed`, and not used beyond the age `used`. Scribes accept it for 30 s. */
 const KEY_MILLIS = { renewed: 5000, used: 15_000 };
 
+/** Signs read tokens on a worker, and caches the scribes' keys. */
 export class ReadTokenIssuer {
   readonly #keys = new WeakMap<Peer, { readonly key: Uint8Array; readonly askedAt: number }>();
   #renewal: Promise<unknown> = Promise.resolve();
   #renewAt = 0;
 
-  /** Null if none of the scribes tells its key. Rejects with TOO_LARGE. */
+  /** Returns an encoded token for `ranges`, or null if no scribe's key is available. Rejects with TOO_LARGE. */
   async issue(scribes: readonly Peer[], ranges: readonly DataBlobRange[]): Promise<Uint8Array | null> {
     if (!fitsReadToken(ranges))
       throw new ScriptoriumError(
@@ -51,7 +55,7 @@ export class ReadTokenIssuer {
   }
 }
 
-/** Resolves with the checked piece, in the frame in which it came. `scribe` must be one of the read token's. */
+/** Reads a token's ranges from one of the token's scribes, and checks the checksums. Returns the blocks, still encoded. */
 export async function redeem({ ranges, scribes }: ReadToken, scribe: Peer): Promise<Uint8Array> {
   const { mac } = scribes.find(({ address }) => address === scribe.address)!;
   const { piece } = await ask(scribe, { kind: 'readRanges', ranges, mac }, 'blobPiece');
@@ -59,11 +63,12 @@ export async function redeem({ ranges, scribes }: ReadToken, scribe: Peer): Prom
   return piece;
 }
 
-/** Reads under way are kept below what one scribe takes on one link. A small one counts as MIN_READ_BLOCKS. */
+/** The most blocks that are being read at once. It keeps a caller below a scribe's limit on requests for one link. */
 const MAX_READING_BLOCKS = 2 * MAX_PIECE_BLOCKS;
+/** A smaller read counts as this many blocks, so that at most 16 reads are pending. */
 const MIN_READ_BLOCKS = MAX_READING_BLOCKS / 16;
 
-/** Bounds the reads of data blobs that one caller has under way. */
+/** Limits how many blocks of data blobs one caller reads at a time. Further reads wait. */
 export class ReadWindow {
   readonly #blocks = new Semaphore(MAX_READING_BLOCKS);
 
@@ -72,18 +77,22 @@ export class ReadWindow {
   }
 }
 
-/** The first link is waited for this long. If it fails to come, later reads do not wait at all. */
+/** How long a read waits for a first link to any scribe. If none opens in time, later reads do not wait at all. */
 const FIRST_LINK_MILLIS = 500;
-/** Longer than between servers: where the client's own link is the narrow one, a second answer only slows down the first. */
+/**
+ * How long a read waits before it also asks a second scribe. This is longer than between servers, because the client's
+ * own link may be the bottleneck, and a second reply would then only slow down the first.
+ */
 const SECOND_SCRIBE_MILLIS = 1000;
 const REDIAL_MILLIS = 10_000;
-/** A scribe has room for a limited number of clients, so links are given back after one to two times this without a read. */
+/** Links are closed after one to two such periods without a read, because a scribe accepts only so many clients. */
 const IDLE_MILLIS = 15_000;
 
+/** Reads from scribes with read tokens, in a client. */
 export class TokenReader {
   readonly #peers: Peers;
   readonly #window = new ReadWindow();
-  /** Those who owe an answer, once for each. */
+  /** The scribe of each pending request. A scribe with several pending requests is listed several times. */
   readonly #asked: Peer[] = [];
   readonly #dialledAt = new WeakMap<Peer, number>();
   #firstLink = Promise.resolve();
@@ -97,7 +106,7 @@ export class TokenReader {
     this.#peers = new Peers(access);
   }
 
-  /** See `redeem`. No scribe is asked once `isWanted` returns false. */
+  /** Reads the token's ranges from any of its scribes, as `redeem` does. Stops asking once `isWanted` returns false. */
   async read(readToken: ReadToken, isWanted: () => boolean): Promise<Uint8Array> {
     const peers = this.#peers.at([...new Set(readToken.scribes.map(({ address }) => address))]);
     const readFrom = async (scribe: Peer): Promise<Uint8Array> => {
@@ -118,7 +127,10 @@ export class TokenReader {
     }
   }
 
-  /** Call this when a read has taken too long. Late answers would take the bandwidth that reading through a worker needs. */
+  /**
+   * Drops the links that have pending reads. Call this when a read has taken too long and is repeated through a worker,
+   * so that the late replies do not use up the bandwidth.
+   */
   abort(): void {
     for (const scribe of this.#asked) scribe.abort();
   }
@@ -128,6 +140,7 @@ export class TokenReader {
     this.#peers.close();
   }
 
+  /** Dials the scribes that have no link and were not dialled recently. Throws UNREACHABLE if no link is open. */
   async #reach(scribes: readonly Peer[]): Promise<void> {
     const now = systemClock.now();
     const due = scribes.filter(
@@ -152,7 +165,7 @@ export class TokenReader {
 
 const isOpen = (scribe: Peer): boolean => scribe.isOpen;
 
-/** Dials all. Resolves when one is open, when all have failed, or after FIRST_LINK_MILLIS. */
+/** Dials all `scribes`. Resolves when one link is open, when all have failed, or after FIRST_LINK_MILLIS. */
 function firstLinkTo(scribes: readonly Peer[]): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {

@@ -1,4 +1,4 @@
-/** The server's end of a client's link: answers pings and padding, and closes the link after a malformed request. */
+/** The server's end of a client's link: decodes and authorizes requests, and closes the link on a malformed request. */
 import { isScriptoriumError } from '../../base/errors.ts';
 import { type ClientRequest, decodeRequest, encodeReply } from '../../wire/client-protocol.ts';
 import { livenessOf, PONG } from '../../wire/frame.ts';
@@ -7,7 +7,10 @@ import { whyForbidden } from '../links/permission.ts';
 import { CLOSE_PROTOCOL_ERROR } from '../links/transport/close-codes.ts';
 import type { Link, LinkHandlers } from '../links/transport/transport.ts';
 
-/** `handle` must not use the bytes of a request after it has returned. */
+/**
+ * Returns the handlers for a client's link. They answer pings and `padding` (filler that measures a link's speed)
+ * themselves, and pass all other permitted requests to `handle`. A request's bytes are valid only until `handle` returns.
+ */
 export const answerRequests = (
   link: Link,
   protocol: number,

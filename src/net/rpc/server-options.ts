@@ -9,7 +9,7 @@ import { ADDRESS, ZONE } from './option-rules.ts';
 
 /** Where a scribe or a worker listens, who may connect, and where it logs. */
 export interface ServerOptions {
-  /** Address to listen on. Any but a loopback address needs `tls` or `insecure`. */
+  /** Address to listen on. An address other than loopback needs `tls` or `insecure`. */
   readonly host: string;
   /**
    * `host:port` at which others reach this server, for example through a proxy.
@@ -29,18 +29,19 @@ export interface ServerOptions {
    */
   readonly insecure?: boolean;
   /**
-   * What serves links. With `auto`, the links between workers and scribes are native, and `ws` serves the others. `ws` and
-   * `uws` serve all links, without the scribes' fast path. `uws` needs the optional package uWebSockets.js, and serves no TLS.
+   * The network transport. With `auto`, the C++ addon serves the links between workers and scribes, and the library `ws`
+   * serves the others. With `ws` or `uws` the addon serves no links, so scribes have no fast path. `uws` needs the
+   * optional package uWebSockets.js, and does not support TLS.
    * @defaultValue `auto`
    */
   readonly transport?: TransportChoice;
   /**
-   * Receives diagnostic messages. A pino logger fits.
+   * Receives diagnostic messages. A pino logger can be used.
    * @defaultValue none: nothing is logged
    */
   readonly logger?: Logger;
   /**
-   * Where the connections come from, if `host` and `port` are those of a shared port.
+   * The source of connections if a scribe and a worker share the port. No new port is opened then.
    * @internal
    */
   readonly share?: PortShare | undefined;
@@ -57,7 +58,7 @@ export const SERVER_RULES: Rules<ServerOptions> = {
   share: OBJECT,
 };
 
-/** Where others reach a server. */
+/** Returns the address at which others reach a server. A worker on a shared port has the suffix `/worker`. */
 export function advertisedBy(
   options: Pick<ServerOptions, 'host' | 'advertise'> & { port: number; share?: PortShare | undefined },
 ): string {

@@ -1,6 +1,12 @@
 /**
- * Changes settings of a running server. An override ends unless it is renewed, whatever becomes of the program that has set
- * it. What is kept lies below it, and lasts as long as the server. Neither is ever stored.
+ * Changes the tuning settings of a running server, such as its batch size. This file has both the caller's and the
+ * server's side. There are three layers, and each takes precedence over the one before:
+ *
+ * 1. The settings that the server was started with.
+ * 2. Kept settings, which last until the server stops.
+ * 3. An override, which has a lease. It expires unless it is renewed, so a tool that crashes leaves nothing behind.
+ *
+ * Neither kept settings nor overrides are written to disk.
  */
 import type { Clock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -13,7 +19,7 @@ import { askOnce } from './status-queries.ts';
 
 const MAX_LEASE_MILLIS = 30_000;
 
-/** What fits on the wire. The server knows the bounds of each setting. */
+/** The range that fits in the request. The server checks the real limits of each setting. */
 const SETTING = integer(1, 2 ** 32 - 1);
 const checkSettings = optionsCheck<Settings>({
   maxBatchBytes: SETTING,
@@ -28,8 +34,9 @@ function checkLease(millis: number): void {
 }
 
 /**
- * Replaces the last override of this server; `{}` ends it. Resolves with all its settings in force. Rejects with BAD_OPTION
- * or FORBIDDEN if nothing was changed. After CONNECTION_LOST, it may hold until the lease ends.
+ * Overrides a server's settings for `leaseMillis`, replacing any earlier override. `{}` ends the override. Resolves with
+ * all settings now in force. After BAD_OPTION or FORBIDDEN, nothing was changed. After CONNECTION_LOST, the override may
+ * be in force until its lease ends.
  */
 export async function overrideSettings(
   address: string,
@@ -43,8 +50,8 @@ export async function overrideSettings(
 }
 
 /**
- * Adds to the settings that this server keeps until it ends; `{}` drops them all. Rejects with BAD_OPTION, FORBIDDEN or
- * WRONG_PROTOCOL if nothing was changed. After CONNECTION_LOST, its status tells.
+ * Adds to the settings that a server keeps until it stops. `{}` drops all kept settings. After BAD_OPTION, FORBIDDEN or
+ * WRONG_PROTOCOL, nothing was changed. After CONNECTION_LOST, the server's status shows whether the change was made.
  */
 export async function keepSettings(address: string, access: Access, settings: Settings): Promise<void> {
   checkSettings(settings);
@@ -54,17 +61,20 @@ export async function keepSettings(address: string, access: Access, settings: Se
 export interface SettingsLeaseOptions {
   /** The settings that this kind of server has. */
   readonly names: readonly (keyof Settings)[];
-  /** Lays these over the configured settings, and returns all that are in force. If it throws, nothing has changed. */
+  /**
+   * Applies `override` on top of the settings that the server was started with, and returns all settings now in force.
+   * If it throws, it must have changed nothing.
+   */
   apply(override: Settings): Settings;
   readonly clock: Pick<Clock, 'now' | 'setTimer'>;
   readonly log: Logger;
 }
 
-/** The server's side. */
+/** Holds a server's kept settings and its override, and ends the override when the lease expires. */
 export class SettingsLease {
   readonly #options: SettingsLeaseOptions;
   #kept: Settings = {};
-  /** What holds without the override. */
+  /** The settings that would be in force without the override. They include the kept settings. */
   #configured: Settings;
   #inForce: Settings;
   #held: { readonly settings: Settings; readonly until: number; cancel(): void } | null = null;
@@ -83,7 +93,7 @@ export class SettingsLease {
     return { ...lasting, override: { settings: held.settings, configured: this.#configured, leftMillis } };
   }
 
-  /** Returns the settings in force. Throws BAD_OPTION; an earlier override then goes on until its own end. */
+  /** Sets the override, and returns the settings in force. If this throws BAD_OPTION, an earlier override stays. */
   override(settings: Settings, leaseMillis: number): Settings {
     const { names, clock, log } = this.#options;
     checkLease(leaseMillis);
@@ -101,7 +111,7 @@ export class SettingsLease {
     return this.#inForce;
   }
 
-  /** Returns the settings in force. Throws BAD_OPTION, and has then changed nothing. */
+  /** Adds to the kept settings, and returns the settings in force. If this throws BAD_OPTION, nothing has changed. */
   keep(settings: Settings): Settings {
     this.#apply(settings);
     this.#kept = Object.keys(settings).length === 0 ? {} : { ...this.#kept, ...settings };
@@ -110,13 +120,13 @@ export class SettingsLease {
     return this.#inForce;
   }
 
-  /** The configured settings have changed. What is kept and an override stay on top of them. */
+  /** Call this when the server's own settings have changed. It reapplies the kept settings and the override on top. */
   reconfigured(): void {
     this.#configured = this.#apply({});
     this.#inForce = this.#apply(this.#held?.settings ?? {});
   }
 
-  /** Call it when no request can come any more. */
+  /** Cancels the lease's timer. Call this when the server stops, after its last request. */
   stop(): void {
     this.#held?.cancel();
     this.#held = null;

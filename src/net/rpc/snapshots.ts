@@ -1,6 +1,8 @@
 /**
- * Snapshots of the state machine as objects on the scribes (see objects.ts). A snapshot is first stored, then verified. Only a
- * verified one is listed, spreads to the other scribes, and lets them drop their log.
+ * Stores, lists and reads snapshots of the state machine, which the scribes keep as objects (see objects.ts).
+ *
+ * A worker first stores a snapshot, then checks that it restores the state, and then marks it as verified. Scribes list a
+ * snapshot, copy it to each other, and drop the log that it replaces only once it is verified.
  */
 import { systemClock } from '../../base/clock.ts';
 import type { Blocks } from '../../wire/checked-blocks.ts';
@@ -11,12 +13,12 @@ import type { Connection } from './connection.ts';
 import { checkAbsence, listObjects, readObject, storageOf, writeObject } from './objects.ts';
 import { ask, askQuorum, failure, withPeers } from './peers.ts';
 
-/** A manifest without what the blocks tell. */
+/** A snapshot's manifest without its size and hash, which are known only after the last block. */
 export type Described = Omit<Snapshot, keyof Totals>;
 
 /**
- * Resolves when a quorum has the snapshot. `check` may throw after the last block. Rejects with TOO_LARGE or the scribes'
- * errors, such as NO_SPACE or UNREACHABLE.
+ * Stores a snapshot, and resolves with its manifest when a quorum has it. `check` is called after the last block, and may
+ * throw to abandon the snapshot. Rejects with TOO_LARGE or the scribes' errors, such as NO_SPACE or UNREACHABLE.
  */
 export async function storeSnapshot(
   access: Access,
@@ -38,8 +40,9 @@ export async function storeSnapshot(
 }
 
 /**
- * Resolves when a quorum durably knows that a stored snapshot restores the state. Another call replaces `retention`. After an
- * error the outcome is unknown: a verification that has reached one scribe spreads to all.
+ * Marks a stored snapshot as verified, and resolves when a quorum has recorded that durably. The retention says how much
+ * older log the scribes keep; a later call replaces it. After an error the outcome is unknown, because a mark that has
+ * reached one scribe spreads to all.
  */
 export function markVerified(
   access: Access,
@@ -66,8 +69,8 @@ export function markVerified(
 }
 
 /**
- * Has the scribes drop the log before a verified snapshot now, also what readers hold. Rejects with the scribes' errors, and
- * the outcome is then unknown.
+ * Makes the scribes drop the log before a verified snapshot now, even entries that log readers still need. Rejects with
+ * the scribes' errors, and the outcome is then unknown.
  */
 export function compactLog(access: Access, snapshot: Snapshot): Promise<void> {
   const { scribes, quorum } = storageOf(snapshot.configuration.configuration);
@@ -76,7 +79,7 @@ export function compactLog(access: Access, snapshot: Snapshot): Promise<void> {
 
 const whole = (number: number): number => Math.min(Math.floor(number), Number.MAX_SAFE_INTEGER);
 
-/** Has the scribes drop a snapshot that is not verified. Never rejects: a scribe that misses this drops it later. */
+/** Asks the scribes to drop an unverified snapshot. Never rejects: a scribe that misses the request drops it later. */
 export async function discardSnapshot(access: Access, scribes: readonly string[], snapshot: Snapshot): Promise<void> {
   const call = { kind: 'discardObject', id: idOfSnapshot(snapshot) } as const;
   await withPeers(access, scribes, undefined, (links) => askQuorum(links, 1, (link) => link.call(call)));
@@ -86,13 +89,13 @@ export interface ListedSnapshot {
   readonly snapshot: Snapshot;
   /** Addresses of the scribes that have it. */
   readonly holders: readonly string[];
-  /** False if every holder knows of damage in its copy. Together they may still have every block. */
+  /** False if every holder has found damage in its copy. The copies together may still have every block. */
   readonly isWhole: boolean;
 }
 
 /**
- * The verified snapshots of the scribes that answer, newest first. If they have none and are fewer than half, rejects with
- * the errors of the others.
+ * Returns the verified snapshots of the scribes that answer, newest first. If no snapshot is found and fewer than half of
+ * the scribes have answered, rejects with the errors of the others.
  */
 export async function listSnapshots(
   access: Access,
@@ -125,7 +128,7 @@ export const readSnapshot = (
   signal?: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> => readObject(access, scribes, idOfSnapshot(snapshot), signal);
 
-/** Has a worker take a snapshot. Resolves when it is verified. Rejects with the worker's refusal. */
+/** Asks a worker to take a snapshot. Resolves when the snapshot is verified. Rejects with the worker's refusal. */
 export async function requestSnapshot(connection: Connection, queries?: readonly Uint8Array[]): Promise<Snapshot> {
   return (await ask(connection, { kind: 'takeSnapshot', ...(queries && { queries }) }, 'snapshotDescription')).snapshot;
 }

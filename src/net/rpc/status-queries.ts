@@ -15,13 +15,19 @@ import { Connection, type ConnectionOptions, isRefusal } from './connection.ts';
 /** Milliseconds to wait for the status of a server. The time must suffice for four round trips between continents. */
 const ANSWER_MILLIS = 4000;
 const TIMEOUT_MILLIS = 15_000;
-/** Each question costs the workers time that they need for the log, so the pauses grow with the time that has passed. */
+/**
+ * The pause between polls in `awaitLeader`: `min` plus `share` of the time waited so far, up to `max`. It grows because
+ * each poll takes time from workers that may be busy replaying the log.
+ */
 const POLL_MILLIS = { min: 10, max: 100, share: 1 / 4 };
 
-/** To ask a server of whatever cluster. */
+/** Access without TLS that accepts a server of any cluster. */
 export const ANYBODY: Access = { clusterId: ANY_CLUSTER };
 
-/** For a caller that was given only addresses. It keeps to the cluster that answers first: addresses get new owners. */
+/**
+ * Returns access for a caller that knows addresses but no cluster id. It adopts the cluster of the first server that
+ * answers, and refuses other clusters from then on, because an address may later be reused by another cluster.
+ */
 export function firstCluster(security?: Security): Access {
   let known = ANY_CLUSTER;
   return {
@@ -58,7 +64,7 @@ export async function connectTo(
   }
 }
 
-/** Lends a new link to `use`, for a caller with one question. Whoever asks again and again keeps `Peers`. */
+/** Calls `use` with a new connection, and closes it afterwards. For repeated requests, use `Peers` (peers.ts) instead. */
 export async function withConnection<T>(
   address: string,
   access: Access,
@@ -72,7 +78,7 @@ export async function withConnection<T>(
 export interface ClockReading {
   /** How far the clock of the server is ahead, in milliseconds; negative if it is behind. */
   readonly aheadMillis: number;
-  /** How wrong `aheadMillis` may be, because the answer was under way for some time. */
+  /** The maximum error of `aheadMillis`: half the time of the request's round trip. */
   readonly withinMillis: number;
 }
 
@@ -81,8 +87,8 @@ export const askStatus = (address: string, access: Access): Promise<ScribeStatus
   withConnection(address, access, statusOver);
 
 /**
- * A server's status, and what its clock says. Rejects if the request fails, and with UNREACHABLE if a part of the status
- * is missing.
+ * Returns a server's status, and how its clock differs from ours. Rejects if the request fails, and with UNREACHABLE if a
+ * part of the status is missing.
  */
 export async function askStatusAndClock(
   address: string,
@@ -118,13 +124,13 @@ function hasAllParts(status: ScribeStatus | WorkerStatus): boolean {
   );
 }
 
-/** The message of an error, with the address of the server that it is about. */
+/** Returns the message of `error`, prefixed with the server's address unless the message already contains it. */
 export function reasonAt(address: string, error: unknown): string {
   const reason = error instanceof Error ? error.message : String(error);
   return reason.includes(hostAndPort(address)) ? reason : `${address}: ${reason}`;
 }
 
-/** Null if the answer is no JSON object. */
+/** Makes a call that is answered with a JSON object. Returns null if the answer is anything else. */
 async function askForJson(connection: Connection, call: ClientCall, timeoutMillis: number): Promise<object | null> {
   const answer = await connection.call(call, timeoutMillis).catch((error: unknown) => {
     if (!isScriptoriumError(error)) throw error;
@@ -152,11 +158,11 @@ export async function askOnce(
   throw new ScriptoriumError('BAD_FRAME', `${address} gives a wrong answer to ${call.kind}`, { outcome: 'unknown' });
 }
 
-/** Enough for a disk that takes 200 ms for each write, or writes 2 MiB a second. */
+/** The time limit of a disk probe. It suffices for a disk that takes 200 ms for each write, or writes 2 MiB a second. */
 const PROBE_MILLIS = 30_000;
 
 /**
- * What `probe-disk` finds on the disk of a scribe, in a second or a few. It slows down the log meanwhile.
+ * Asks a scribe to benchmark its disk, as the command `probe-disk` does. That takes a few seconds, and slows down the log.
  * Rejects with FORBIDDEN, with NO_SPACE if the disk has little room, or with an error of the disk or the link.
  */
 export async function probeDiskOf(address: string, access: Access): Promise<NativeDiskProbe> {
@@ -166,20 +172,20 @@ export async function probeDiskOf(address: string, access: Access): Promise<Nati
   throw new ScriptoriumError('BAD_FRAME', `${address} tells nothing about its disk`, { outcome: 'unknown' });
 }
 
-/** How fast the disk of a scribe is now. Returns null if the scribe does not tell. It takes 1 s at most, even if the disk hangs. */
+/** Asks a scribe to time a few synced writes. Returns null on failure. The scribe stops after 1 s, even if its disk hangs. */
 export async function measureDisk(address: string, access: Access): Promise<DiskTimes | null> {
-  const told = await askOnce(address, access, { kind: 'measureDisk' }).catch(() => ({}));
-  const { p50Micros, maxMicros } = told as Partial<DiskTimes>;
+  const reported = await askOnce(address, access, { kind: 'measureDisk' }).catch(() => ({}));
+  const { p50Micros, maxMicros } = reported as Partial<DiskTimes>;
   return typeof p50Micros === 'number' && typeof maxMicros === 'number' ? { p50Micros, maxMicros } : null;
 }
 
 export const isScribe = (status: ScribeStatus | WorkerStatus): status is ScribeStatus => 'scribeId' in status;
 
-/** What came of asking an address for its status. */
+/** The result of asking an address for its status. */
 export interface Asked {
   readonly address: string;
   readonly status: ScribeStatus | WorkerStatus | null;
-  /** Set if a server is there, but gives no status. Only without both may the server be taken for absent. */
+  /** The error if a server answered but gave no status. The server counts as absent only if both fields are null. */
   readonly refusal: ScriptoriumError | null;
 }
 
@@ -202,17 +208,20 @@ export const workerIn = ({ status }: Asked): WorkerStatus | null =>
 export const refusalAmong = (asked: readonly Asked[]): ScriptoriumError | null =>
   asked.find(({ refusal }) => refusal !== null)?.refusal ?? null;
 
-/** Throws the refusal if nobody has answered and somebody turns the caller away for good. */
+/** Throws a server's refusal if no server gave a status and one refused the caller in a way that retrying cannot fix. */
 export function checkAdmitted(asked: readonly Asked[]): void {
-  const refusal = asked.map((one) => one.refusal).find(isRefusal);
+  const refusal = asked.map((result) => result.refusal).find(isRefusal);
   if (refusal !== undefined && asked.every(({ status }) => status === null)) throw refusal;
 }
 
-/** Null for a refusal too, so this is only for those who ask again. Whoever concludes from silence needs `askEach`. */
+/**
+ * Returns a scribe's status, or null if no scribe answers or the scribe refuses the caller. Use this only for polling.
+ * To conclude that a scribe is down, use `askEach`, which distinguishes a refusal from silence.
+ */
 export const scribeStatus = (address: string, access: Access = ANYBODY): Promise<ScribeStatus | null> =>
   askedAt(address, askStatus(address, access)).then(scribeIn);
 
-/** Asks the worker at `host:port` for its status. Null unless a worker answers: also for a refusal. */
+/** Returns the status of the worker at `host:port`, or null if no worker answers or the worker refuses the caller. */
 export const workerStatus = (address: string, access: Access = ANYBODY): Promise<WorkerStatus | null> =>
   askedAt(address, askStatus(workerAt(address), access)).then(workerIn);
 
@@ -226,7 +235,7 @@ export type FoundScribe = PeerAnswer<ScribeStatus>;
 export const scribesAmong = (asked: readonly Asked[]): FoundScribe[] =>
   asked.flatMap(({ address, status }) => (status !== null && isScribe(status) ? { address, status } : []));
 
-/** Returns the scribe that knows of most committed entries. If none answers, rejects with a refusal or UNREACHABLE. */
+/** Returns the scribe with the highest commit index. If no scribe answers, rejects with a refusal or UNREACHABLE. */
 export async function furthestScribe(access: Access, addresses: readonly string[]): Promise<FoundScribe> {
   const asked = await askEach(addresses, access);
   const found = scribesAmong(asked);
@@ -251,7 +260,7 @@ export interface Replay {
 }
 
 export interface AwaitLeaderOptions {
-  /** Default: the first cluster that answers without a certificate. */
+  /** How to reach the cluster. By default, no TLS is used, and the first cluster that answers is accepted. */
   readonly access?: Access;
   /** Abort to stop waiting; `awaitLeader` then rejects with ABORTED. */
   readonly signal?: AbortSignal;
@@ -262,9 +271,9 @@ export interface AwaitLeaderOptions {
 }
 
 /**
- * Wait for a leader that has applied all committed entries. The leader need not be listed in `workers`. Rejects with
- * NO_LEADER if no worker reads or applies more of the log for `timeoutMillis`, and at once with HALTED if the log is
- * for another state machine than the leader runs.
+ * Waits for a leader that has applied all committed entries. The leader need not be listed in `workers`. Rejects with
+ * NO_LEADER if no worker reads or applies more of the log for `timeoutMillis`. Rejects at once with HALTED if the log
+ * belongs to a different state machine than the leader runs.
  */
 export async function awaitLeader(
   workers: readonly string[],
@@ -281,11 +290,11 @@ export async function awaitLeader(
       throw new ScriptoriumError('ABORTED', 'nobody waits for a leader any more', { outcome: 'not-executed' });
     const asked = await askEach([...known], access);
     checkAdmitted(asked);
-    const statuses = asked.flatMap((one) => workerIn(one) ?? []);
+    const statuses = asked.flatMap((result) => workerIn(result) ?? []);
     const leader = leaderAmong(statuses);
     const [, mismatch] = leader?.notReady?.split(`${WRONG_MACHINE}: `) ?? [];
     if (mismatch !== undefined) throw new ScriptoriumError('HALTED', mismatch, { outcome: 'not-executed' });
-    // A new leader does not know yet how much of its log is committed, so all that it had must be applied.
+    // A new leader's commit index may still be too low. So wait until it has applied the whole log that we first saw.
     if (leader !== null && leader.term !== firstSeen?.term) firstSeen = leader;
     if (leader !== null && leader.appliedIndex >= Math.max(leader.commitIndex, firstSeen?.tailIndex ?? 0))
       return leader;

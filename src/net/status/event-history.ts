@@ -1,6 +1,7 @@
 /**
- * What a server remembers of the last minutes, within a fixed size: events, and how much it did. Times are told as ages,
- * since the clocks of two servers may differ.
+ * A server's recent history for its status: events such as elections and lost links, and samples of its load and latency.
+ * The history is kept in memory and has a fixed maximum size. Times are reported as ages, because the clocks of two
+ * servers may differ.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Durations } from '../../base/durations.ts';
@@ -9,8 +10,12 @@ import type { PeerKey } from '../../core/messages.ts';
 import { LOG_READER } from '../links/permission.ts';
 
 /**
- * `leader`: `who` leads in `term`. `election`: this server asked for votes in `term`. `lost`, `linked`: the link to `who` broke,
- * or is there again. `snapshot`: this server has stored a new one. `fault`: something failed here, or works again.
+ * The kinds of `PastEvent`:
+ * - `leader`: the worker `who` became the leader of `term`.
+ * - `election`: this server asked for votes in `term`.
+ * - `lost`, `linked`: the link to the server `who` broke, or came back.
+ * - `snapshot`: this server stored a new snapshot.
+ * - `fault`: something on this server failed, or works again.
  */
 export type EventKind = 'leader' | 'election' | 'lost' | 'linked' | 'snapshot' | 'fault';
 
@@ -18,32 +23,32 @@ export type EventKind = 'leader' | 'election' | 'lost' | 'linked' | 'snapshot' |
 export interface PastEvent {
   /** What has happened. */
   readonly kind: EventKind;
-  /** How long ago. An age needs no agreement between clocks. */
+  /** How long ago the event happened. */
   readonly ageMillis: number;
-  /** Id of another worker or scribe; empty for what concerns this server alone. */
+  /** The id of the worker or scribe that the event is about; empty if the event concerns only the reporting server. */
   readonly who: string;
-  /** For `leader` and `election`, else 0. */
+  /** The term of a `leader` or `election` event; 0 for other kinds. */
   readonly term: number;
   /**
-   * More about it, in words. For a `leader`: `elected` or `handed over`, if this server is the leader, else empty. For
-   * `lost` and `linked`: `worker` or `scribe`.
+   * Further information as text. For `leader`, it is `elected` or `handed over` if the reporting server is that leader,
+   * and otherwise empty. For `lost` and `linked`, it is the other server's role: `worker` or `scribe`.
    */
   readonly detail: string;
 }
 
-/** What a server did in equal intervals, the oldest first. */
+/** A server's load and latency in intervals of equal length. Each array has one value per interval, oldest first. */
 export interface Activity {
   /** The length of each interval. */
   readonly intervalMillis: number;
   /** Time since the end of the newest interval. */
   readonly ageMillis: number;
-  /** On a worker, log entries that it committed as leader. On a scribe, entries that it learned to be committed. */
+  /** The number of entries that a worker committed as leader, or that a scribe learned to be committed. */
   readonly amounts: readonly number[];
-  /** On a worker, how long its batches took to commit. On a scribe, how long its disk took for a write. 0 without any. */
+  /** The median latency: of committing a batch on a worker, and of a disk write on a scribe. 0 if there were none. */
   readonly p50Micros: readonly number[];
   /** The 99th percentile of the latency in each interval. */
   readonly p99Micros: readonly number[];
-  /** The longest of them. Under load, the few batches that waited through an outage are fewer than 1 %. */
+  /** The maximum latency. It shows an outage that `p99Micros` hides, because under load few batches wait through one. */
   readonly maxMicros: readonly number[];
 }
 
@@ -51,15 +56,15 @@ export interface Activity {
 export interface HistoryStatus {
   /** How long this server has been running. It knows of no earlier event. */
   readonly runsMillis: number;
-  /** The oldest first. At most 16 of each kind are kept. */
+  /** The recent events, oldest first. At most 16 of each kind are kept. */
   readonly events: readonly PastEvent[];
-  /** Its load and latency over time. */
+  /** The server's load and latency over the last four minutes. */
   readonly activity: Activity;
 }
 
 const KEPT_EVENTS = 16;
 const INTERVAL_MILLIS = 2000;
-/** Four minutes. */
+/** With intervals of 2 s, this covers four minutes. */
 const KEPT_INTERVALS = 120;
 
 type Noted = Omit<PastEvent, 'ageMillis'> & { readonly at: number };
@@ -69,6 +74,7 @@ export class History {
   readonly #startedAt: number;
   readonly #events = new Map<EventKind, Noted[]>();
   readonly #names = new Map<PeerKey, { readonly name: string; readonly role: Peer['role'] }>();
+  /** The role and id of each server whose link was lost. Only their return is recorded as a `linked` event. */
   readonly #lost = new Set<string>();
   #amounts: number[] = [];
   #p50: number[] = [];
@@ -94,7 +100,7 @@ export class History {
     if (events.length > KEPT_EVENTS) events.shift();
   }
 
-  /** Notes a leader once for each term. */
+  /** Records that `workerId` leads in `term`, unless that was the last leader recorded. */
   led(workerId: string, term: number, detail = ''): void {
     const leader = `${workerId} ${term}`;
     if (leader === this.#leader) return;
@@ -104,9 +110,9 @@ export class History {
 
   linkUp(key: PeerKey, peer: Peer): void {
     const name = peer.role === 'scribe' ? peer.scribeId : peer.identity.workerId;
-    if (name === LOG_READER) return; // comes and goes
+    if (name === LOG_READER) return; // A client that reads the log is no server, and its links are of no interest.
     this.#names.set(key, { name, role: peer.role });
-    // The scribe and the worker of a node have the same name.
+    // The key includes the role, because the scribe and the worker of a node have the same name.
     if (this.#lost.delete(`${peer.role} ${name}`)) this.note('linked', { who: name, detail: peer.role });
   }
 
@@ -119,7 +125,10 @@ export class History {
     this.note('lost', { who: name, detail: role });
   }
 
-  /** From now on, keeps how much `total` grows in each interval, and the percentiles of the new `durations`. */
+  /**
+   * Starts sampling. At the end of each interval, records how much `total` has grown and the percentiles of the values
+   * added to `durations`, and then calls `intervalEnds`.
+   */
   sample(total: () => number, durations: Durations, intervalEnds: () => void = () => {}): void {
     let before = total();
     let known = durations.copy();

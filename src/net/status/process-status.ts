@@ -1,4 +1,4 @@
-/** What a server tells of its process and its machine. */
+/** Collects the part of a server's status that describes its process and its machine. */
 import { readdirSync } from 'node:fs';
 import { availableParallelism, cpus, hostname, release, totalmem } from 'node:os';
 import { systemClock } from '../../base/clock.ts';
@@ -15,7 +15,7 @@ export interface HostStatus {
   readonly cpu: string;
   /** How many logical processors this process may use. */
   readonly cores: number;
-  /** The memory of the machine. */
+  /** The total memory of the machine. */
   readonly memoryBytes: number;
   /** The release of the operating system's kernel. */
   readonly kernel: string;
@@ -27,9 +27,9 @@ export interface HostStatus {
   readonly protocol: number;
   /** The clock of the machine when the server answered, in milliseconds since 1970. */
   readonly wallMillis: number;
-  /** File descriptors that the process has open, and how many it may have (`ulimit -n`); null if the system does not tell. */
+  /** How many file descriptors the process has open, and its limit (`ulimit -n`); null if the limit is unknown. */
   readonly descriptors: { readonly open: number; readonly limit: number } | null;
-  /** When the certificate of the server began and when it ends, in milliseconds since 1970; null without TLS. */
+  /** The validity period of the server's certificate, in milliseconds since 1970; null without TLS. */
   readonly certificate: { readonly startsMillis: number; readonly endsMillis: number } | null;
 }
 
@@ -39,11 +39,11 @@ function descriptors(): HostStatus['descriptors'] {
   try {
     return { open: readdirSync('/proc/self/fd').length, limit };
   } catch {
-    return { open: limit, limit }; // none is left to look with
+    return { open: limit, limit }; // Reading the directory needs a descriptor too, so assume that none is left.
   }
 }
 
-/** Read once: asking for the processors reads files for each of them. */
+/** Cached, because `cpus()` reads files for every processor. */
 let machine: Pick<HostStatus, 'name' | 'cpu' | 'cores' | 'memoryBytes' | 'kernel'> | undefined;
 
 export function hostStatus(security: Security | undefined): HostStatus {

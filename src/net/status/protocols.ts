@@ -1,4 +1,4 @@
-/** What the status of servers tells of their protocols. */
+/** Checks from the servers' statuses whether the whole cluster speaks a protocol version that a new feature needs. */
 import { membersOf } from '../../core/quorum.ts';
 import type { Configuration } from '../../core/types.ts';
 import type { LinksStatus } from '../links/links.ts';
@@ -6,8 +6,8 @@ import { REMEMBERED_MILLIS } from '../links/older-workers.ts';
 import type { ScribeStatus } from './status.ts';
 
 /**
- * Names each server that is not known to speak `protocol`: every member, voter or not, that is older or is not among
- * `scribes`, and every older worker that those scribes or the leader know of.
+ * Returns a description of each server that is not known to speak `protocol`. These are the members (voters or not) that
+ * speak an older version or have no status in `scribes`, and the older workers that those scribes or the leader remember.
  */
 export function serversLackingProtocol(
   protocol: number,

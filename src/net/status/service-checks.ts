@@ -1,6 +1,7 @@
 /**
- * Checks what services report. A hook of a user's service may return anything, and so may a peer that sends its status. Neither
- * may break `status`, `check` or the dashboard, so what is malformed is refused or left out here.
+ * Validates the statuses, metrics and alarms that services report. A user's service may return anything, and a remote
+ * server may send anything as its status. Neither may break the commands `status` and `check` or the dashboard, so
+ * malformed values are refused or left out here.
  */
 
 import { type Alarm, boundedAlarm, MAX_ALARMS } from '../../base/alarms/alarms.ts';
@@ -20,7 +21,7 @@ import {
 } from '../../base/options.ts';
 import type { ServiceMetric, ServiceStatus, ServicesStatus, StatusTable, StatusTile } from './services.ts';
 
-/** Fields without a rule pass, since a peer may be of a later version. */
+/** Returns a rule for an object with these fields. Unknown fields are allowed, because a newer server may add some. */
 const shaped = <Shape>(rules: Rules<Shape>): Rule => ({
   ...OBJECT,
   inner(given, path) {
@@ -65,8 +66,9 @@ const LABELS = rule('strings by names of letters, digits and _', (labels) =>
 );
 const SAMPLES = required(listOf(shaped({ labels: LABELS, value: required(NUMBER) })));
 
-/** What the hooks of a service may return. An unknown field of a status is refused: it is likely a value that belongs in `stats`. */
+/** The rule for a local service's status. An unknown field is refused, because it probably belongs in `stats`. */
 export const OWN_STATUS = nested(optionsCheck(STATUS_FIELDS));
+/** The rule for a local service's metrics. */
 export const METRICS = listOf(
   shaped<ServiceMetric>({
     name: METRIC_NAME,
@@ -76,7 +78,7 @@ export const METRICS = listOf(
   }),
 );
 
-/** A peer may send anything, so what is malformed is left out. */
+/** Whether `value` satisfies the rule `shape`. */
 function fits(value: unknown, shape: Rule): boolean {
   try {
     checkArgument('status', value, shape);
@@ -86,14 +88,14 @@ function fits(value: unknown, shape: Rule): boolean {
   }
 }
 
-/** The services in the status of a peer, with their names. */
+/** Returns the name and status of each service in a worker's status. Malformed entries are left out. */
 export const servicesOf = ({ services }: ServicesStatus): readonly (readonly [string, ServiceStatus])[] =>
   Object.entries(services ?? {}).filter(([, status]) => fits(status, shaped(STATUS_FIELDS)));
 
-/** A worker's status has its own list and that of its certificates. */
+/** A server's status combines two lists of alarms: the server's own, and those about its certificates. */
 const MAX_ALARMS_OF_PEER = 2 * MAX_ALARMS;
 
-/** The well-formed alarms in the status of a peer, bounded in number and length. A status without the field has none. */
+/** Returns the well-formed alarms in a server's status, limited in number and length. The field `alarms` may be absent. */
 export function alarmsOf({ alarms }: { readonly alarms?: unknown }): readonly Alarm[] {
   if (!Array.isArray(alarms)) return [];
   return alarms

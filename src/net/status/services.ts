@@ -1,6 +1,6 @@
 /**
- * The status that services report. Each describes itself on its worker, so that `status`, `check`, the dashboard
- * and `/metrics` show it without having its code.
+ * The status and metrics that services report. Each service describes itself as plain data in its worker's status. The
+ * commands `status` and `check`, the dashboard and `/metrics` can then show the service without having its code.
  */
 
 import type { Severity } from '../../base/alarms/alarms.ts';
@@ -8,7 +8,7 @@ import type { Severity } from '../../base/alarms/alarms.ts';
 /** The severity of the worst alarm, or `good` without any. */
 export type Health = 'good' | Severity;
 
-/** One value at the top of the dashboard and of `top`, such as `Mail`, `12`, `waiting to be sent`. */
+/** One value at the top of the dashboard and of `top`. For example: label `Mail`, value `12`, note `waiting to be sent`. */
 export interface StatusTile {
   /** What is measured. */
   readonly label: string;
@@ -26,17 +26,23 @@ export interface StatusTable {
   readonly title: string;
   /** The heading of each column. */
   readonly head: readonly string[];
-  /** `why`: more about what is wrong with the row, or the empty string. */
+  /** The rows. `why` explains what is wrong with a row, and is empty if nothing is. */
   readonly rows: readonly { readonly health: Health; readonly cells: readonly string[]; readonly why: string }[];
 }
 
-/** What a service reports, as plain JSON. The texts of the leader are shown. What is wrong belongs in `worker.alarms`. */
+/**
+ * What a service reports, as plain JSON. The tools show the lines, tiles and tables of the leader's instance. Report
+ * problems through `worker.alarms`, not here.
+ */
 export interface ServiceStatus {
-  /** For programs: `status --json` and `/status` have them, and `statsOf` finds them there. Bug reports keep only numbers and booleans. */
+  /**
+   * Statistics for programs. They appear in `status --json` and `/status`, where `statsOf` finds them. A bug report
+   * includes only their numbers and booleans.
+   */
   readonly stats?: object;
   /**
    * What `scriptorium status` prints.
-   * @defaultValue one line with the name of the service, and those of its statistics that are no objects or arrays
+   * @defaultValue one line with the name of the service, and its statistics except objects and arrays
    */
   readonly lines?: readonly string[];
   /** Values for the top of the dashboard and of `top`. */
@@ -47,26 +53,27 @@ export interface ServiceStatus {
 
 /** One time series of a metric, with its value now. */
 export interface MetricSample {
-  /** What tells this series from the others of its metric. */
+  /** The labels that distinguish this series from the other series of its metric. */
   readonly labels?: Readonly<Record<string, string>>;
-  /** In the unit that the metric's name ends with. */
+  /** The current value, in the unit that the metric's name ends with. */
   readonly value: number;
 }
 
 /** A metric for Prometheus. `gauge` and `counter` make one. */
 export interface ServiceMetric {
-  /** Letters, digits and `_`, as are the names of labels. A metric whose name another one has is left out. */
+  /** Letters, digits and `_`, like the names of labels. If the name is already in use, this metric is left out. */
   readonly name: string;
   /** A counter only grows while its process runs. A gauge may also fall. */
   readonly type: 'gauge' | 'counter';
-  /** What it measures, in a sentence. */
+  /** A sentence that says what the metric measures. */
   readonly help: string;
-  /** One for each set of labels. */
+  /** One sample for each combination of labels. */
   readonly samples: readonly MetricSample[];
 }
 
 /**
- * A metric whose value may rise and fall. `value`: a number, or samples with labels; none if it is not known now.
+ * Returns a metric whose value may rise and fall. `value` is a number or a list of samples with labels. Pass an empty
+ * list if the value is not known now.
  * @example const metrics = () => [gauge('mail_waiting', 'Mails that are not sent yet.', 12)];
  */
 export function gauge(name: string, help: string, value: number | readonly MetricSample[]): ServiceMetric {
@@ -74,7 +81,7 @@ export function gauge(name: string, help: string, value: number | readonly Metri
 }
 
 /**
- * A metric whose value only rises, until the service starts again. `value`: a number, or samples with labels.
+ * Returns a metric whose value only rises until the service restarts. `value` is a number or a list of samples with labels.
  * @example const metrics = () => [counter('mail_sent_total', 'Mails that were sent.', 340)];
  */
 export function counter(name: string, help: string, value: number | readonly MetricSample[]): ServiceMetric {
@@ -83,14 +90,17 @@ export function counter(name: string, help: string, value: number | readonly Met
 
 /** The part of a worker's status that comes from its services. */
 export interface ServicesStatus {
-  /** By name of the service. Absent in the status of a worker of an earlier version. */
+  /** The status of each service, by its name. Absent in the status of a worker of an earlier version. */
   readonly services?: Readonly<Record<string, ServiceStatus>>;
 }
 
-/** A status may only gain fields, and the protocol has the statistics of these services as fields of the status itself. */
+/**
+ * The services whose statistics are top-level fields of a worker's status, and not under `services`. Older versions look
+ * for them there, and a status must never lose a field.
+ */
 export const TOP_LEVEL_STATS: readonly string[] = ['logs', 'timers', 'archive'];
 
-/** The fields that these statuses, each with the name of its service, add to that of their worker. */
+/** Returns the fields that services add to their worker's status, given the name and status of each service. */
 export function servicesStatus(statuses: Iterable<readonly [string, ServiceStatus]>): ServicesStatus {
   const services: Record<string, ServiceStatus> = {};
   const topLevel: Record<string, object> = {};
@@ -104,7 +114,8 @@ export function servicesStatus(statuses: Iterable<readonly [string, ServiceStatu
 }
 
 /**
- * The statistics that the service `name` reports in the status of a worker; undefined if it reports none. Their type is not checked.
+ * Returns the statistics that the service `name` reports in a worker's status, or undefined if it reports none. The type
+ * `Stats` is not checked at run time.
  * @example const count = statsOf<{ count: number }>(worker.status(), 'logs')?.count;
  */
 export function statsOf<Stats>(status: ServicesStatus | null | undefined, name: string): Stats | undefined {

@@ -1,4 +1,10 @@
-/** Status reports of scribes and workers. The command `status --json` and the HTTP path `/status` return them. */
+/**
+ * The status reports of scribes and workers, as the command `status --json` and the HTTP path `/status` return them.
+ * Servers send these objects to each other as JSON, also between versions, so a newer field must be optional.
+ *
+ * The other files of this folder define or collect parts of a status: recent events (event-history.ts), the process and
+ * its threads (process-status.ts, threads.ts), services (services.ts, service-checks.ts), and spares (zones.ts).
+ */
 
 import type { Alarm } from '../../base/alarms/alarms.ts';
 import type { MissingEntry, Role } from '../../core/effects.ts';
@@ -11,51 +17,51 @@ import type { HostStatus } from './process-status.ts';
 import type { ServicesStatus } from './services.ts';
 import type { SparesStatus } from './zones.ts';
 
-/** An object that a scribe does not have whole. */
+/** An object (a snapshot or a bundle of code) that is missing or damaged on a scribe. */
 export interface IncompleteObject {
-  /** The id under which scribes store it. */
+  /** The id under which scribes store the object. */
   readonly id: string;
-  /** `snapshot`, without an index, if the damage does not let the scribe tell. */
+  /** The kind of object. If the damage hides the kind, this is `snapshot` and `index` is null. */
   readonly kind: 'snapshot' | 'bundle';
-  /** For a snapshot, the last log entry that it covers. */
+  /** For a snapshot, the last log entry that it covers; otherwise null. */
   readonly index: number | null;
 }
 
 /** The snapshots and bundles of code on a scribe's disk. */
 export interface ObjectsStatus {
-  /** How many the scribe has. */
+  /** The number of objects that the scribe has. */
   readonly held: number;
-  /** Their total size. */
+  /** The total size of those objects. */
   readonly bytes: number;
-  /** At most 16. They are repaired from the other scribes. */
+  /** Up to 16 of the damaged objects. The scribe repairs them from the other scribes. */
   readonly damaged: readonly IncompleteObject[];
-  /** At most 16. Another scribe has them, and this one is fetching them. */
+  /** Up to 16 of the objects that another scribe has and this scribe is still fetching. */
   readonly missing: readonly IncompleteObject[];
   /** Number of damaged objects that were replaced since this scribe started. */
   readonly repaired: number;
-  /** The `detail` of the alarm `failing-repair`, for earlier versions; null without one. */
+  /** The `detail` of the alarm `failing-repair`, or null if it is not raised. Older versions read this field. */
   readonly lastError: string | null;
 }
 
 /** The data blobs on a scribe's disk: the out-of-line values of commands, and the older records of named logs. */
 export interface DataBlobsStatus {
-  /** How many the scribe has. */
+  /** The number of data blobs that the scribe has. */
   readonly held: number;
-  /** Their total size. */
+  /** The total size of those data blobs. */
   readonly bytes: number;
-  /** Bytes of data blobs that this scribe wants to leave to the archive; 0 without tiering. Absent in older versions. */
+  /** Bytes of data blobs that the scribe wants to drop once they are archived; 0 without tiering. Absent in old versions. */
   readonly excessBytes?: number;
-  /** Bytes of cold data blobs that it would take back. Absent in older versions. */
+  /** How many bytes of cold data blobs the scribe has room to store again. Absent in older versions. */
   readonly spareBytes?: number;
   /** Number of data blobs that this scribe lacks. It gets them from the other scribes. */
   readonly missing: number;
-  /** Number of data blobs that it cannot read whole. It gets them from the other scribes. */
+  /** Number of data blobs with blocks that this scribe cannot read. It repairs them from the other scribes. */
   readonly damaged: number;
   /** Number of damaged data blobs that were replaced since this scribe started. */
   readonly repaired: number;
   /** True if the last data blob was refused for lack of space, and none was deleted since. */
   readonly isFull: boolean;
-  /** The `detail` of the alarm `failing-repair`, for earlier versions; null without one. */
+  /** The `detail` of the alarm `failing-repair`, or null if it is not raised. Older versions read this field. */
   readonly lastError: string | null;
 }
 
@@ -65,49 +71,58 @@ export interface IndexedConfiguration extends Configuration {
   readonly index: number;
 }
 
-/** The limits of batches or blocks with which a server runs. */
+/** A server's tuning settings: the size and number of batches for a worker, and of journal blocks for a scribe. */
 export interface SettingsStatus {
-  /** Those in force. */
+  /** The settings that are in force now. */
   readonly settings: Settings;
-  /** Those that `tune --apply` has set, until the server ends. Absent before protocol 19. */
+  /** The settings that `tune --apply` has set. They last until the server stops. Absent before protocol 19. */
   readonly kept?: Settings;
-  /** Null unless `tune` has changed some. Unless it renews them, the `configured` ones hold again after `leftMillis`. */
+  /**
+   * The settings that `tune` is trying out, or null. Unless `tune` renews them, the server returns to the `configured`
+   * settings after `leftMillis`.
+   */
   readonly override: { readonly settings: Settings; readonly configured: Settings; readonly leftMillis: number } | null;
 }
 
 /** What a scribe reports of itself. */
 export interface ScribeStatus extends SettingsStatus {
-  /** The name by which operators know it. */
+  /** The scribe's name, as operators know it. */
   readonly scribeId: string;
-  /** The id of its directory, by which its vote counts. */
+  /** The random id of the scribe's directory. Votes are counted by this id. */
   readonly storageUuid: string;
-  /** Where it is reached, as `host:port`. */
+  /** The scribe's address, as `host:port`. */
   readonly address: string;
-  /** Absent if the scribe has no zone. */
+  /** The scribe's zone. Absent if not set. */
   readonly zone?: string;
-  /** The highest term that it knows. */
+  /** The highest term that the scribe has seen. */
   readonly term: number;
   /** Worker id and client address of the leader whose entries this scribe accepts; null if there is none. */
   readonly leader: { readonly workerId: string; readonly address: string } | null;
   /** The workers that are connected to this scribe. */
   readonly workers: readonly { readonly workerId: string; readonly address: string }[];
-  /** The last entry that was dropped from the start of the log; 0 and 0 if the log has its first entry. */
+  /** The last entry that was dropped from the start of the log. Index and term are 0 if none was dropped. */
   readonly logStart: EntryId;
-  /** The last entry of its log, which may not be durable yet. */
+  /** The last entry of the scribe's log, which may not be durable yet. */
   readonly tail: EntryId;
-  /** Its log is fsynced up to this entry. */
+  /** The index up to which the scribe's log is fsynced. */
   readonly durableIndex: number;
   /** Size of the log on this disk. A snapshot lets the scribe drop the entries that it covers. */
   readonly logBytes: number;
-  /** The part of it that follows the newest snapshot, less most of the out-of-line values in use. For entries from before the scribe's start, it is an estimate. */
+  /**
+   * The size of the log after the newest snapshot, not counting most out-of-line values that are still in use. For
+   * entries that were written before the scribe started, the size is estimated.
+   */
   readonly logBytesSinceSnapshot: number;
-  /** True if this disk runs short of space, and has enough log for a snapshot to free it. */
+  /** True if the disk is running out of space, and the log is so large that a snapshot would help. */
   readonly isShortOfSpace: boolean;
-  /** With an archive: it keeps what follows this entry, within a bound. 0 until a leader has reported. */
+  /**
+   * With an archive, the index up to which the log is archived; 0 until a leader has reported it. Up to a limit, the
+   * scribe does not drop later entries.
+   */
   readonly archivedIndex?: number;
-  /** Free space in the file system of this disk; null if the system did not tell yet. */
+  /** Free space in the file system of this disk; null until it was first measured. */
   readonly freeBytes: number | null;
-  /** How far it knows the log to be committed. The leader may be further. */
+  /** The highest index that the scribe knows to be committed. The leader's commit index may be higher. */
   readonly commitIndex: number;
   /** Membership of this scribe in the cluster. `failed`: the scribe does not take part, because its journal failed. */
   readonly state: MembershipState | 'failed';
@@ -115,13 +130,13 @@ export interface ScribeStatus extends SettingsStatus {
   readonly notReady: string | null;
   /** The newest configuration (members and quorum sizes) in this scribe's log. */
   readonly configuration: IndexedConfiguration;
-  /** `device`: as in `nvme0n1 (Samsung SSD 990, write back, FUA)`; null if the system does not tell. */
+  /** The scribe's disk. `device` is a text like `nvme0n1 (Samsung SSD 990, write back, FUA)`, or null if unknown. */
   readonly disk: { readonly fileSystem: string; readonly device: string | null };
-  /** True if its writes bypass the page cache. */
+  /** True if the journal's writes bypass the page cache. */
   readonly directIo: boolean;
-  /** How it makes a block durable. */
+  /** How the journal makes a block durable. */
   readonly writeMode: 'io_uring' | 'dsync' | 'fdatasync';
-  /** What this scribe has written to its disk since it started: the bytes, and how often it waited for the disk's cache. */
+  /** The bytes that this scribe has written to its disk since it started, and the number of syncs. */
   readonly written: { readonly bytes: number; readonly syncs: number };
   /** True if the scribe has no space for another log file. It refuses new entries now, or will do so soon. */
   readonly noSpace: boolean;
@@ -132,27 +147,27 @@ export interface ScribeStatus extends SettingsStatus {
   /** Number of damaged log batches repaired since this scribe started. */
   readonly repaired: number;
   /**
-   * The newest verified, undamaged snapshot here, or null if it has none. It replaces the log entries up to `index`, of which the
-   * last has the term `term`. `machine`: name of the state machine that made it. `bytes`: its size.
+   * The scribe's newest verified, undamaged snapshot, or null if it has none. `index` and `term` identify the last entry
+   * that the snapshot covers. `machine` is the name of the state machine that made it, and `bytes` is its size.
    */
   readonly snapshot: (EntryId & Pick<Snapshot, 'machine' | 'bytes'>) | null;
-  /** Its snapshots and bundles of code. */
+  /** The snapshots and bundles of code on the scribe's disk. */
   readonly objects: ObjectsStatus;
-  /** The out-of-line values of commands on its disk, and older records of named logs. */
+  /** The data blobs on the scribe's disk. */
   readonly dataBlobs: DataBlobsStatus;
-  /** The alarms that this server has raised. `scriptorium status` adds those that follow from the statuses of all servers. */
+  /** The alarms that this server has raised. `scriptorium status` derives more from the statuses of all servers. */
   readonly alarms?: readonly Alarm[];
-  /** Its connections. */
+  /** The scribe's network connections. */
   readonly links: LinksStatus;
   /** Milliseconds of silence after which a leader counts as lost (R8). A leader may ask for a longer time. */
   readonly electionTimeoutMillis: number;
   /** Longest lease that this scribe promises to a leader, in milliseconds (R22); 0: no leases. */
   readonly maxLeaseMillis: number;
-  /** Its recent events and load. */
+  /** The scribe's recent events and load. */
   readonly history: HistoryStatus;
-  /** Its machine and process. */
+  /** The scribe's machine and process. */
   readonly host: HostStatus;
-  /** Why a power cut may take from this disk what was acknowledged, as far as the kernel tells; null if nothing is known. */
+  /** Why this disk may lose acknowledged writes in a power cut, according to the kernel; null if no risk is known. */
   readonly durabilityWarning: string | null;
 }
 
@@ -166,98 +181,101 @@ export interface DiskTimes {
 export interface FollowingScribe {
   /** The scribe's name. */
   readonly scribeId: string;
-  /** The last entry that it has reported as durable. */
+  /** The last index that the scribe has reported as durable. */
   readonly durableIndex: number;
-  /** True if its disk has lost entries that it acknowledged, so that this leader no longer counts it. */
+  /** True if the scribe has lost entries that it had acknowledged, so that the leader no longer counts it for a quorum. */
   readonly isFenced: boolean;
-  /** The median time in which it reported a batch as durable, for each interval of `history.activity`; 0 without any. */
+  /** The scribe's median time to acknowledge a batch, for each interval of `history.activity`; 0 if there was no batch. */
   readonly delaysMicros: readonly number[];
 }
 
-/** How the snapshots fare that a worker takes, or has taken as the leader. */
+/** The outcome of the snapshots that a worker has attempted as the leader. */
 export interface SnapshotsStatus {
   /** Why the last attempt failed; null if it did not. */
   readonly lastError: string | null;
   /** Number of attempts that have failed in a row. */
   readonly failures: number;
-  /** Size of the log at which a snapshot is due; null if none is taken unasked. */
+  /** The size of the log at which a snapshot is taken automatically; null if automatic snapshots are off. */
   readonly logBytes: number | null;
 }
 
 /** What a worker reports of itself and of the cluster. */
 export interface WorkerStatus extends SettingsStatus, ServicesStatus {
-  /** The name by which operators know it. */
+  /** The worker's name, as operators know it. */
   readonly workerId: string;
   /** A random id of this start of the worker. */
   readonly incarnation: string;
-  /** The cluster that it belongs to. */
+  /** The id of the worker's cluster. */
   readonly clusterId: string;
   /** The zone of this worker. Absent if not set. */
   readonly zone?: string;
-  /** The zone in which it wants the leader. Absent if not set. */
+  /** The zone in which the leader should preferably run. Absent if not set. */
   readonly leaderZone?: string;
-  /** The zones that scribes have last told, by storage uuid. Absent if this worker has neither a zone nor spares. */
+  /** The zone that each scribe last reported, by storage uuid. Absent if this worker has neither a zone nor spares. */
   readonly scribeZones?: Readonly<Record<string, string | null>>;
-  /** Absent if this worker has no spares. */
+  /** The state of the spare scribes. Absent if this worker was given no spares. */
   readonly spares?: SparesStatus;
-  /** The name of its state machine. */
+  /** The name of the worker's state machine. */
   readonly machine: string;
-  /** The hash of the code that runs, which the log names. For a state machine of this package, its version. */
+  /** The hash of the running code, as recorded in the log. For a built-in state machine, this is its version. */
   readonly code: string;
-  /** The same of the code that this worker was started with. */
+  /** The hash of the code that this worker was started with. It differs from `code` if the log names other code. */
   readonly startedCode: string;
-  /** The settings that the running code has, as they were given. The hash `code` covers them. Absent if there are none. */
+  /** The settings of the running code, as they were given. The hash `code` covers them. Absent if there are none. */
   readonly machineSettings?: Readonly<Record<string, unknown>>;
-  /** The major version of Node.js that has answered the last applied commands. Absent if the log does not say. */
+  /** The major version of Node.js on the leader that answered the last applied commands. Absent if the log lacks it. */
   readonly answeringNodeMajor?: number;
-  /** Null unless that code waits to be deployed. A leader that has tried in vain says why, with the remedy. */
+  /**
+   * Set while the code that this worker was started with (`wanted`) waits to be deployed; otherwise null. If this worker
+   * leads and its attempt to deploy has failed, `refusal` gives the reason and the remedy.
+   */
   readonly deploy: { readonly wanted: string; readonly refusal: string | null } | null;
-  /** What `Engine.status` tells. Absent with a state machine. */
+  /** The result of `Engine.status`. Absent if the worker runs a state machine and not an engine. */
   readonly engine?: object;
-  /** How much memory the state needs, as last measured; null until garbage was collected for the first time. */
+  /** How much memory the state needs, as last measured; null until the first garbage collection. */
   readonly memory: MemoryUse | null;
   /**
-   * The newest state hashes that this worker has made, the oldest first: the checksum of all results, followed by the state machine's
-   * `digest` if it has one. They are for tools such as `stress`. Workers compare their states through the log.
+   * This worker's newest state hashes, oldest first. Each is the checksum of all results, followed by the state machine's
+   * `digest` if it has one. They are reported for tools such as `stress`; workers compare their states through the log.
    */
   readonly digests: readonly StateDigest[];
-  /** Number of clients' sessions in the state (C01). */
+  /** The number of client sessions in the state. Sessions make sure that a repeated call is applied only once (C01). */
   readonly sessions: number;
-  /** How its snapshots fare. */
+  /** The outcome of the worker's recent snapshots. */
   readonly snapshots: SnapshotsStatus;
-  /** The alarms that this server has raised. `scriptorium status` adds those that follow from the statuses of all servers. */
+  /** The alarms that this server has raised. `scriptorium status` derives more from the statuses of all servers. */
   readonly alarms?: readonly Alarm[];
-  /** Whether it leads. */
+  /** The worker's current role, such as `leader`. */
   readonly role: Role;
-  /** The highest term that it knows. */
+  /** The highest term that the worker has seen. */
   readonly term: number;
   /** True if this worker leads because the previous leader handed leadership over. */
   readonly tookOver: boolean;
-  /** Null while it knows no leader. */
+  /** The current leader; null if this worker knows of none. */
   readonly leader: { readonly workerId: string; readonly address: string } | null;
   /** Why this worker cannot serve calls now, as readable text; null if it can. */
   readonly notReady: string | null;
   /** Other workers that have a connection to this worker. On the leader, these are all other running workers. */
   readonly workers: readonly { readonly workerId: string; readonly address: string }[];
-  /** The scribes and quorum sizes, as far as it knows them. */
+  /** The newest configuration (scribes and quorum sizes) that the worker knows. */
   readonly configuration: IndexedConfiguration;
   /** Index of a log entry that this worker needs but no scribe can deliver (R31). Null unless the worker has halted. */
   readonly haltedAt: number | null;
   /** A committed entry that this leader's log lacks, as reported by the server `knownBy`; null if none is known. */
   readonly missing: MissingEntry | null;
-  /** The last entry of its log, which may not be committed yet. */
+  /** The index of the last entry in the worker's log, which may not be committed yet. */
   readonly tailIndex: number;
-  /** How far it knows the log to be committed. */
+  /** The highest index that the worker knows to be committed. */
   readonly commitIndex: number;
-  /** The commit index of up to two seconds ago. A scribe that lacks this entry lags. */
+  /** The commit index as it was up to two seconds ago. A scribe that does not have this entry yet counts as lagging. */
   readonly settledIndex: number;
-  /** The last entry that its state includes. */
+  /** The index of the last entry that was applied to the state. */
   readonly appliedIndex: number;
-  /** The time between its heartbeats while it leads. */
+  /** The interval between heartbeats while this worker leads. */
   readonly heartbeatMillis: number;
   /** How long a leader may be silent before an election (R8). */
   readonly electionTimeoutMillis: number;
-  /** Leader lease in milliseconds (R22); 0: no lease. `held`: the leader can now serve reads without asking scribes. */
+  /** The length of the leader's lease (R22), or 0 if leases are off. While `held`, reads need no round trip to scribes. */
   readonly lease: { readonly millis: number; readonly held: boolean };
   /** Network connections of this worker, and why other servers cannot be reached; null while the worker restarts. */
   readonly links: LinksStatus | null;
@@ -267,13 +285,13 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly maxBatchesInFlight: number;
   /** What this leader knows of each scribe; empty unless this worker leads. */
   readonly scribes: readonly FollowingScribe[];
-  /** For each stage of a write: microseconds → how many batches have spent about that long in it since the start. */
+  /** A histogram for each stage of a write. It maps a duration in microseconds to a count of batches since the start. */
   readonly stages: Readonly<Record<string, Readonly<Record<number, number>>>>;
-  /** Its recent events and load. */
+  /** The worker's recent events and load. */
   readonly history: HistoryStatus;
-  /** Its machine and process. */
+  /** The worker's machine and process. */
   readonly host: HostStatus;
 }
 
-/** Part of `notReady` if the log is for another state machine than the worker runs. Waiting does not change that. */
+/** `notReady` contains this text if the log belongs to a different state machine. Waiting will not resolve that. */
 export const WRONG_MACHINE = 'this worker applies nothing';

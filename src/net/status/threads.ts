@@ -1,33 +1,40 @@
-/** What Linux tells of the threads of this process, and of the processors that they may use. Elsewhere, it tells of none. */
+/**
+ * Reads from Linux's /proc how much processor time this process's threads have used, and how busy the processors are.
+ * Benchmarks use this to find the bottleneck. On other systems, the results are empty.
+ */
 
 import { readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { systemClock } from '../../base/clock.ts';
 
-/** The thread that asks, and those that apply commands: for callers, and to a copy of the state for a snapshot or a dry run. */
+/**
+ * The names under which threads are reported. `own` is the thread that calls `processTimes`. `machine` applies commands
+ * to the live state. `copy` applies commands to a copy of the state, for a snapshot or a dry run.
+ */
 export const THREAD_NAMES = { own: 'event loop', machine: 'state machine', copy: 'state copy' } as const;
 
-/** Times since the start of a thread. */
+/** The total times of one thread since it started. */
 interface ThreadTimes {
   readonly id: number;
   readonly name: string;
   readonly runMillis: number;
-  /** It had work, but no processor. */
+  /** The time for which the thread was ready to run, but waited for a processor. */
   readonly waitMillis: number;
 }
 
 export interface ProcessTimes {
-  /** When they were read, by a steady clock of the process. */
+  /** When these times were read, on the process's monotonic clock. */
   readonly nowMillis: number;
-  /** Sums for all programs since the boot. Time that a hypervisor has stolen is part of the busy time. */
+  /** Totals since boot for the processors that this process may use. `busyMillis` includes time stolen by a hypervisor. */
   readonly processors: Readonly<Record<'busyMillis' | 'stolenMillis' | 'totalMillis', number>>;
   readonly residentBytes?: number;
   readonly threads: readonly ThreadTimes[];
 }
 
+/** The unit of the times in /proc/stat. */
 const TICK_MILLIS = 10;
 
-/** A thread may end while it is looked at. */
+/** Returns `otherwise` if `read` throws. Reads fail if there is no /proc, or if a thread has just ended. */
 function orElse<T>(otherwise: T, read: () => T): T {
   try {
     return read();
@@ -47,7 +54,7 @@ export function processorTimes(): ProcessTimes['processors'] {
   const ranges = allowed.split(',').map((range) => range.split('-').map(Number));
   const sums = { busyMillis: 0, stolenMillis: 0, totalMillis: 0 };
   for (const [line] of textOf('stat').matchAll(/(?<=^cpu)\d.*/gm)) {
-    // The guests' times that follow are already part of the first two.
+    // Ignore the last two columns, `guest` and `guest_nice`. They are already included in `user` and `nice`.
     const [number = 0, ...ticks] = line.split(' ', 9).map(Number);
     if (!ranges.some(([first = 0, last = first]) => first <= number && number <= last)) continue;
     const [, , , idle = 0, awaitingDisk = 0, , , stolen = 0] = ticks;

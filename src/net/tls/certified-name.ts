@@ -1,18 +1,18 @@
 /**
- * The name that a certificate gives its holder: a URI among the alternative names of its subject, such as
- * `scriptorium://0123456789abcdef0123456789abcdef/scribe/a`. Other names in it, such as host names, say nothing here.
+ * The identity in a certificate: cluster, role and id. It is stored as a URI among the subject alternative names, such as
+ * `scriptorium://0123456789abcdef0123456789abcdef/scribe/a`. Host names in a certificate play no part in authorization.
  */
 import type { X509Certificate } from 'node:crypto';
 import { HEX_128, ID_PATTERN } from '../../wire/fields.ts';
 
-/** What a certificate allows. An admin may do all that a client may, and also change the cluster. */
+/** The role of a certificate's holder. An admin may do all that a client may, and may also change the cluster. */
 export type CertifiedRole = 'scribe' | 'worker' | 'client' | 'admin';
 
-/** Who a certificate says that its holder is. */
+/** The identity of a certificate's holder. */
 export interface CertifiedName {
-  /** The only cluster in which the certificate counts. */
+  /** The only cluster in which the certificate is valid. */
   readonly clusterId: string;
-  /** Decides what the holder may do. */
+  /** The role, which decides what the holder may do. */
   readonly role: CertifiedRole;
   /** The id of the scribe or worker, or the name of the client. */
   readonly id: string;
@@ -23,7 +23,7 @@ const SCHEME = 'scriptorium://';
 
 export const uriOf = ({ clusterId, role, id }: CertifiedName): string => `${SCHEME}${clusterId}/${role}/${id}`;
 
-/** Returns null if the certificate has no such name, more than one, or a malformed one. */
+/** Returns the identity in a certificate. Returns null unless it has exactly one well-formed `scriptorium://` URI. */
 export function nameIn(certificate: X509Certificate): CertifiedName | null {
   const uris = alternativeNames(certificate).filter((name) => name.startsWith(`URI:${SCHEME}`));
   const [clusterId = '', role = '', id = '', ...rest] = uris[0]?.slice(`URI:${SCHEME}`.length).split('/') ?? [];
@@ -35,6 +35,6 @@ export function nameIn(certificate: X509Certificate): CertifiedName | null {
 export const hostsIn = (certificate: X509Certificate): readonly string[] =>
   alternativeNames(certificate).flatMap((name) => /^(?:DNS|IP Address):([^"]+)$/.exec(name)?.[1] ?? []);
 
-/** Node quotes a name that contains a comma or a quote. Such a name is not one of ours, and stays one piece here. */
+/** Splits the list of alternative names. Node quotes a name that contains a comma, and such a name must not be split. */
 const alternativeNames = ({ subjectAltName = '' }: X509Certificate): readonly string[] =>
   (subjectAltName.match(/(?:[^,"]|"(?:[^"\\]|\\.)*")+/g) ?? []).map((name) => name.trim());

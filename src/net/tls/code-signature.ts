@@ -1,25 +1,28 @@
-/** Signatures with which workers vouch for code. */
+/**
+ * Signs and verifies bundles of state machine code. Workers fetch code from the scribes and run it. A worker's signature
+ * shows that the code came from a worker, so that whoever controls a scribe cannot make workers run other code.
+ */
 import { sign, verify, type X509Certificate } from 'node:crypto';
 import { nameIn } from './certified-name.ts';
 import type { Credentials } from './credentials.ts';
 import { certificatesIn } from './signatures.ts';
 
-/** Keeps these signatures apart from all else that the same key signs. */
+/** A prefix of the signed bytes, so that nothing else that the same key signs can pass for a signature of code. */
 const PURPOSE = Buffer.from('scriptorium: the code of a state machine\0');
 
 const signed = (content: Uint8Array): Buffer => Buffer.concat([PURPOSE, content]);
-/** Edwards keys bring their own hash function. */
+/** Returns the hash algorithm for a key. Ed25519 and Ed448 keys have a built-in hash, and need null. */
 const hashFor = ({ publicKey }: X509Certificate): string | null =>
   publicKey.asymmetricKeyType?.startsWith('ed') ? null : 'sha256';
 
-/** Returns text: the signature in base64 on the first line, then the certificates of the signer. */
+/** Signs `content`. Returns text: the signature in base64 on the first line, then the signer's certificates as PEM. */
 export function signCode({ settings }: Pick<Credentials, 'settings'>, content: Uint8Array): string {
   const [own] = certificatesIn(String(settings.cert));
   const signature = sign(hashFor(own as X509Certificate), signed(content), String(settings.key));
   return `${signature.toString('base64')}\n${settings.cert}`;
 }
 
-/** Null if a worker of this cluster has signed `content`. Its certificate may have ended since. */
+/** Returns null if a worker of this cluster has signed `content`, and otherwise the reason. Expiry is not checked. */
 export function whyNotSigned(credentials: Credentials, content: Uint8Array, signature: string): string | null {
   try {
     const shown = certificatesIn(signature);
@@ -33,10 +36,13 @@ export function whyNotSigned(credentials: Credentials, content: Uint8Array, sign
   }
 }
 
-/** Whether a signature will last as long as the authority of this holder's own certificate. */
+/**
+ * Whether the signer's certificate has the same issuer as our own. If not, the signature may become invalid when an old
+ * certificate authority is removed.
+ */
 export function hasOwnIssuer({ settings }: Credentials, signature: string): boolean {
   const [own] = certificatesIn(String(settings.cert));
   const [signer] = certificatesIn(signature);
   const issuers = certificatesIn([settings.cert, settings.ca].flat().join('\n'));
-  return issuers.some((issuer) => [own, signer].every((one) => one?.verify(issuer.publicKey) === true));
+  return issuers.some((issuer) => [own, signer].every((certificate) => certificate?.verify(issuer.publicKey) === true));
 }

@@ -1,7 +1,14 @@
 /**
- * The key, the certificate and the authorities of one server or client, read from a directory: `tls.key`, `tls.crt` and
- * `ca.crt`, and the serial numbers of withdrawn certificates in `revoked`. While there is a file `optional`, connections
- * without TLS are allowed too. When the files change, they are read again.
+ * Holds the TLS key, the certificate and the trusted certificate authorities of one server or client. This is the main
+ * file of net/tls.
+ *
+ * The credentials come from a directory with `tls.key`, `tls.crt` and `ca.crt`. An optional file `revoked` lists the
+ * serial numbers of withdrawn certificates. While a file named `optional` exists, connections without TLS are allowed
+ * too. The files are reloaded when they change. TLS itself checks a certificate only in the handshake, so `Credentials`
+ * also watches open connections, and ends them when the peer's certificate expires or is no longer trusted.
+ *
+ * In this folder, certified-name.ts defines the identity in a certificate, issue.ts makes certificates, and secret.ts
+ * derives them from a shared secret. native-socket.ts does TLS in the C++ addon, and code-signature.ts signs code.
  */
 
 import { createPrivateKey, type X509Certificate } from 'node:crypto';
@@ -20,25 +27,26 @@ import { random } from '../../base/random.ts';
 import { type CertifiedName, nameIn, uriOf } from './certified-name.ts';
 import { certificatesIn, isSignedBy, serialOf, serialsIn } from './signatures.ts';
 
-/** Whoever replaces the files has replaced all of them after this time. */
+/** If the files cannot be loaded at the start, they may be half replaced. They are read once more after this time. */
 const REPLACED_MILLIS = 200;
 /**
- * When an authority is removed, all older connections must be opened again. A leader that lost all its links at once would be
- * replaced. So the side that has dialled ends them one at a time, this long apart.
+ * When an authority is removed, the connections that relied on it must be reopened. A leader that lost all its links at
+ * once would lose its leadership. So the dialling side closes these connections one at a time, this far apart.
  */
 const TURN_MILLIS = 100;
-/** The other side leaves it at least this long to do so, and at most twice as long. */
+/** The accepting side gives the dialling side one to two times this long, and then closes such a connection itself. */
 const GRACE_MILLIS = 1000;
 /**
- * A connection keeps the certificate with which it was opened, also after a renewal. So that a server does not lose all its
- * links at once, each is ended at some moment in this last span of the certificate's life.
+ * A connection keeps the certificate with which it was opened, even after a renewal. It is closed at a random moment
+ * within this span before that certificate expires, so that a server does not lose all its links at once.
  */
 const LAST_SPAN_MILLIS = 60_000;
-/** Timers do not follow the wall clock, which may jump. So the end of a certificate is looked for again after this long. */
+/** The longest time between checks for expiry. One long timer would miss an expiry if the wall clock jumps. */
 const LONGEST_WAIT_MILLIS = 10_000;
 const REQUIRED = ['tls.key', 'tls.crt', 'ca.crt'] as const;
 const REVOKED = 'revoked';
 const OPTIONAL = 'optional';
+/** Stands in for the directory of credentials that are not read from files. */
 const MEMORY = 'memory';
 
 /** The texts of `tls.key`, `tls.crt` and `ca.crt`. */
@@ -47,13 +55,13 @@ export interface CertificateFiles {
   readonly key: string;
   /** The holder's certificates, as PEM. */
   readonly certificates: string;
-  /** The authorities that it trusts, as PEM. */
+  /** The trusted certificate authorities, as PEM. */
   readonly bundle: string;
 }
 
-// What the certificates between a holder and its root allow. A certificate works only while all of them do.
+// Certificate chains. A certificate is valid only while every certificate between it and its root is valid.
 
-/** The holder's certificate, then each one's issuer. */
+/** The holder's certificate, followed by its issuer, that issuer's issuer, and so on. */
 export type Chain = readonly X509Certificate[];
 
 const MAX_LENGTH = 10;
@@ -63,25 +71,22 @@ const startOf = ({ validFrom }: X509Certificate): number => Date.parse(validFrom
 const endOf = ({ validTo }: X509Certificate): number => Date.parse(validTo);
 const isRoot = ({ subject, issuer }: X509Certificate): boolean => subject === issuer;
 
-/** The certificates that a peer has shown. */
+/** Returns a peer's certificate together with the issuers that the peer sent with it. */
 function shownWith(certificate: X509Certificate): Chain {
   const shown = [];
-  for (
-    let one: X509Certificate | undefined = certificate;
-    one && shown.length < MAX_LENGTH;
-    one = one.issuerCertificate
-  )
-    shown.push(one);
+  let next: X509Certificate | undefined = certificate;
+  for (; next && shown.length < MAX_LENGTH; next = next.issuerCertificate) shown.push(next);
   return shown;
 }
 
 /**
- * Follows the issuers of the first certificate that is shown. An authority that was renewed with its key is there twice:
- * one that is valid now is preferred, then a trusted one, then the one that ends last.
+ * Builds the chain from `shown[0]` towards its root, taking issuers from `authorities` and the rest of `shown`. An
+ * authority that was renewed with the same key has two certificates that both fit. We prefer one that is valid now, then
+ * one that is among `authorities`, and then the one that expires last.
  */
 function chainOf(shown: Chain, authorities: Chain, nowMillis: number): Chain {
-  const rank = (one: X509Certificate): number =>
-    (startOf(one) <= nowMillis && nowMillis < endOf(one) ? 2 : 0) + (authorities.includes(one) ? 1 : 0);
+  const rank = (certificate: X509Certificate): number =>
+    (startOf(certificate) <= nowMillis && nowMillis < endOf(certificate) ? 2 : 0) + (authorities.includes(certificate) ? 1 : 0);
   const issuers = [...authorities, ...shown.slice(1)].sort((a, b) => rank(b) - rank(a) || endOf(b) - endOf(a));
   const chain = shown.slice(0, 1);
   for (let last = chain[0]; last !== undefined && chain.length < MAX_LENGTH; ) {
@@ -93,9 +98,9 @@ function chainOf(shown: Chain, authorities: Chain, nowMillis: number): Chain {
   return chain;
 }
 
-const isTrusted = (chain: Chain, authorities: Chain): boolean => chain.some((one) => authorities.includes(one));
+const isTrusted = (chain: Chain, authorities: Chain): boolean => chain.some((certificate) => authorities.includes(certificate));
 
-/** A handshake accepts only a chain that ends at a root in `ca.crt`, so an intermediate without its root would admit nobody. */
+/** Throws if an authority's root is not in `ca.crt`. TLS needs the root, so that authority would admit nobody. */
 function checkRoots(authorities: Chain, shown: Chain): void {
   for (const authority of authorities) {
     const last = chainOf([authority, ...shown], authorities, systemClock.wallMillis()).at(-1)!;
@@ -106,35 +111,38 @@ function checkRoots(authorities: Chain, shown: Chain): void {
 }
 
 const firstToEnd = (chain: Chain): X509Certificate =>
-  chain.reduce((first, one) => (endOf(one) < endOf(first) ? one : first));
+  chain.reduce((first, certificate) => (endOf(certificate) < endOf(first) ? certificate : first));
 
-/** Why the dates of the chain rule it out now; otherwise null. `subject` names the holder's certificate. */
+/** Returns the reason if a certificate of the chain is expired or not valid yet, or null. `subject` names the first. */
 function whyNotNow(chain: Chain, subject: string, nowMillis: number): string | null {
-  for (const [position, one] of chain.entries()) {
-    const it = position === 0 ? subject : `the authority ${one.subject.replaceAll('\n', ', ')} of ${subject}`;
-    if (endOf(one) <= nowMillis) return `${it} has ended on ${one.validTo}`;
-    if (nowMillis < startOf(one)) return `${it} is not valid before ${one.validFrom}; check the clock`;
+  for (const [position, certificate] of chain.entries()) {
+    const name = position === 0 ? subject : `the authority ${certificate.subject.replaceAll('\n', ', ')} of ${subject}`;
+    if (endOf(certificate) <= nowMillis) return `${name} has ended on ${certificate.validTo}`;
+    if (nowMillis < startOf(certificate)) return `${name} is not valid before ${certificate.validFrom}; check the clock`;
   }
   return null;
 }
 
-/** The extended key usage that the role needs and the chain rules out; otherwise null. Servers also call each other. */
+/**
+ * Returns an extended key usage that the role needs but the chain does not allow, or null. Servers need `clientAuth` as
+ * well as `serverAuth`, because they dial each other.
+ */
 function missingPurpose(chain: Chain, { role }: CertifiedName): string | null {
   const needed: (keyof typeof PURPOSES)[] =
     role === 'scribe' || role === 'worker' ? ['clientAuth', 'serverAuth'] : ['clientAuth'];
-  // Node calls the extended key usage `keyUsage`. A certificate without it serves any purpose.
-  // Deno gives the names of the plain key usage there, which tell nothing. The server's handshake checks the purpose anyway.
+  // Node puts the extended key usage in `keyUsage`, as numeric OIDs. A certificate without it serves any purpose.
+  // Deno puts the names of the plain key usage there instead, so we ignore those. The handshake still checks the purpose.
   const isMissing = (purpose: keyof typeof PURPOSES): boolean =>
     chain.some(({ keyUsage }) => keyUsage?.some((usage) => /^\d/.test(usage)) && !keyUsage.includes(PURPOSES[purpose]));
   return needed.find(isMissing) ?? null;
 }
 
-/** One consistent state of the files. */
+/** The parsed content of the files at one moment. A reload replaces it as a whole. */
 interface Material {
   readonly name: CertifiedName;
   readonly chain: Chain;
   readonly authorities: readonly X509Certificate[];
-  /** Serial numbers in lower-case hex, without colons or leading zeros. */
+  /** The serial numbers of withdrawn certificates, in lower-case hex, without colons or leading zeros. */
   readonly revoked: ReadonlySet<string>;
   readonly isOptional: boolean;
   readonly settings: SecureContextOptions;
@@ -143,23 +151,24 @@ interface Material {
 
 type Identified = Parameters<Credentials['identify']>[0];
 
-/** The other side of an open connection. Node gives out its certificate with the issuers only once, so it is kept. */
+/** What is remembered about an open connection, so that its peer can be checked again later. */
 interface Guarded {
+  /** The certificates that the peer sent. They are kept, because Node returns them with their issuers only once. */
   readonly shown: Chain;
   readonly isDialled: boolean;
-  /** When the connection is ended, in milliseconds since 1970. */
+  /** When the connection must be closed because a certificate expires, in milliseconds since 1970. */
   endsMillis: number;
 }
 
 /**
- * A server's key and certificates, and the authorities that it trusts. They follow their files.
- * @throws BAD_CERTIFICATE from the methods that load or check one.
+ * A server's key and certificates, and the authorities that it trusts. They are reloaded when their files change.
+ * @throws BAD_CERTIFICATE from the methods that load or check a certificate.
  */
 export class Credentials {
   /** Where the files are read from. */
   readonly directory: string;
   readonly #log: Logger;
-  /** Their own list, since several servers of a process may share them. */
+  /** Alarms about these credentials. They are separate from a server's, because servers may share the credentials. */
   readonly #alarms: Alarms;
   #material: Material;
   readonly #stop: () => void;
@@ -175,7 +184,7 @@ export class Credentials {
     this.#stop = seen === null ? () => {} : followFiles(filesIn(directory), seen, () => this.#readAgain());
   }
 
-  /** Rejects with BAD_CERTIFICATE if a file is missing or malformed, or if key, dates or purposes rule out its use. */
+  /** Loads a directory. Rejects with BAD_CERTIFICATE if a file is missing or malformed, or the certificate is unusable. */
   static async open(directory: string, log: Logger): Promise<Credentials> {
     const seen = await timesOf(filesIn(directory));
     const material = await read(directory).catch(async () => {
@@ -186,33 +195,33 @@ export class Credentials {
     return new Credentials(directory, log, material, seen);
   }
 
-  /** For a holder that makes its own certificates, and renews them with `replace`. */
+  /** Creates credentials without files, for a process that issues its own certificates and renews them with `replace`. */
   static inMemory(files: CertificateFiles, log: Logger): Credentials {
     return new Credentials(MEMORY, log, materialOf(MEMORY, files), null);
   }
 
-  /** Takes these texts in place of the current ones, and tells the listeners of `onChange`. */
+  /** Replaces the key and the certificates, and calls the listeners of `onChange`. */
   replace(files: CertificateFiles): void {
     this.#material = materialOf(MEMORY, files);
     this.#changed();
   }
 
-  /** What is wrong with the files. The status of a server includes it. */
+  /** The current alarms about the files. A server includes them in its status. */
   get alarms(): readonly Alarm[] {
     return this.#alarms.list();
   }
 
-  /** Whom the certificate names. */
+  /** The identity in our own certificate. */
   get name(): CertifiedName {
     return this.#material.name;
   }
 
-  /** When the certificate of the chain that ends first began, in milliseconds since 1970. */
+  /** The start of validity of the certificate that `endsMillis` refers to, in milliseconds since 1970. */
   get startsMillis(): number {
     return startOf(firstToEnd(this.#material.chain));
   }
 
-  /** When the certificate or one of its authorities ends, in milliseconds since 1970. */
+  /** When our certificate or one of its issuers expires, whichever is first, in milliseconds since 1970. */
   get endsMillis(): number {
     return endOf(firstToEnd(this.#material.chain));
   }
@@ -227,12 +236,12 @@ export class Credentials {
     return this.#material.settings;
   }
 
-  /** The same for connections that this process opens. */
+  /** The same key, certificate and authorities, prepared for the connections that this process opens. */
   get context(): SecureContext {
     return this.#material.context;
   }
 
-  /** Throws BAD_CERTIFICATE unless the other servers will accept the certificate for this server. */
+  /** Throws BAD_CERTIFICATE unless our certificate is valid and has the identity `server`, as other servers will demand. */
   checkServes(server: CertifiedName): void {
     const { chain } = this.#material;
     const { role, id } = this.name;
@@ -253,9 +262,11 @@ export class Credentials {
   }
 
   /**
-   * Whom the other side's certificate names. The handshake must have verified it. Keeps the connection under observation:
-   * it is ended at once when the certificate is withdrawn, within two seconds when its authority is removed, and at the latest
-   * when one of its chain ends. Throws BAD_CERTIFICATE if the certificate is not a valid one of this cluster.
+   * Returns the identity in the peer's certificate, which the TLS handshake must already have verified. Throws
+   * BAD_CERTIFICATE if the certificate is not valid for this cluster.
+   *
+   * From then on the connection is watched. It is closed at once if the certificate is withdrawn, within two seconds if
+   * its authority is removed, and no later than when a certificate of its chain expires.
    */
   identify(
     socket: Duplex & Pick<TLSSocket, 'getPeerX509Certificate' | 'remoteAddress'>,
@@ -266,7 +277,7 @@ export class Credentials {
     const name = nameIn(certificate);
     const shown = shownWith(certificate);
     const chain = this.#chainOf(shown);
-    const why = this.#whyNot(chain); // the handshake of a resumed session looks at no dates
+    const why = this.#whyNot(chain); // Check the dates too, because resuming a TLS session does not.
     if (why !== null || name === null) throw bad(`${why}`);
     const endsMillis = endOfConnection(chain);
     this.#guarded.set(socket, { shown, isDialled: side === 'dialled', endsMillis });
@@ -280,7 +291,7 @@ export class Credentials {
     return name;
   }
 
-  /** Calls `listener` after each change of the files. Returns a function that ends this. */
+  /** Calls `listener` after each change of the files. Returns a function that removes the listener. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -311,13 +322,15 @@ export class Credentials {
       else this.#scheduleExpiry(endsMillis);
   }
 
-  /** Why a signature by the first of these certificates does not count; otherwise null. Dates do not matter for one. */
+  /** Returns null if the holder of `shown[0]` is trusted as a signer, and otherwise the reason. Dates are not checked. */
   whyNotSigner(shown: Chain): string | null {
     const chain = this.#chainOf(shown);
-    // No handshake has looked at this chain, and any holder can sign a certificate that names a worker.
+    // No TLS handshake has verified this chain, so check that each issuer is an authority. Otherwise any holder of a
+    // certificate could use its own key to issue a worker's certificate.
     return chain.slice(1).every(({ ca }) => ca) ? this.#whyNotTrusted(chain) : 'its signer has no authority as issuer';
   }
 
+  /** Returns why a chain is not acceptable now, because of trust or dates; otherwise null. */
   #whyNot(chain: Chain): string | null {
     const name = nameIn(chain[0] as X509Certificate);
     const subject = `the certificate of ${name?.role} ${name?.id}`;
@@ -341,17 +354,18 @@ export class Credentials {
     try {
       const material = await read(this.directory);
       if (uriOf(material.name) !== uriOf(this.name)) throw bad(`tls.crt is for ${uriOf(material.name)} now`);
-      // With the same certificate, the other files count whatever its state: they may withdraw somebody.
+      // Check our certificate only if it has changed. Even if it has expired, a new `revoked` or `ca.crt` must apply.
       if (material.settings.cert !== this.#material.settings.cert) checkUsable(this.directory, material);
       this.#material = material;
     } catch (error) {
-      // The files may be half replaced. The former ones are used until the new ones fit together.
+      // The files may be half replaced. Keep using the old credentials until the new files are consistent.
       this.#alarms.raise(UNUSABLE_FILE, 'changed certificates are not used', { cause: error });
       throw error;
     }
     this.#changed();
   }
 
+  /** Checks all open connections against the new credentials, and closes those that are no longer acceptable. */
   #changed(): void {
     this.#alarms.clear(UNUSABLE_FILE);
     this.#log.info({ directory: this.directory, ends: new Date(this.endsMillis) }, 'certificates were read again');
@@ -384,6 +398,7 @@ const bad = (message: string, cause?: unknown): ScriptoriumError =>
 const unusable = (directory: string, why: string, cause?: unknown): ScriptoriumError =>
   bad(`the files in ${directory} cannot be used: ${why}`, cause);
 
+/** Returns when to close a connection whose peer has this chain. See `LAST_SPAN_MILLIS`. */
 function endOfConnection(chain: Chain): number {
   const end = endOf(firstToEnd(chain));
   return end - systemClock.wallMillis() > LAST_SPAN_MILLIS ? end - random() * LAST_SPAN_MILLIS : end;
@@ -407,7 +422,7 @@ async function read(directory: string): Promise<Material> {
     readFile(join(directory, file), 'utf8').catch((cause: Error) => {
       throw bad(`cannot read ${join(directory, file)}: ${cause.message}`, cause);
     });
-  // One after the other, so that the same missing files always give the same error.
+  // Read the files in sequence, so that the error always names the same file if several are missing.
   const key = await load('tls.key');
   const certificates = await load('tls.crt');
   const bundle = await load('ca.crt');
@@ -429,7 +444,7 @@ function materialOf(directory: string, { key, certificates, bundle }: Certificat
     checkRoots(authorities, chain);
     const name = nameIn(own);
     if (name === null) throw new Error('tls.crt names nobody; `scriptorium certificate` makes one that does');
-    // Where two files were joined without a line break, OpenSSL silently stops at the first certificate.
+    // Re-encode the certificates: if two files were joined without a line break, OpenSSL silently reads only the first.
     const cert = chain.map(String).join('');
     const settings: SecureContextOptions = { key, cert, ca: authorities.map(String), minVersion: 'TLSv1.3' };
     return {

@@ -1,4 +1,4 @@
-/** Says in plain words why a TLS connection could not be opened. OpenSSL names the place in its source instead. */
+/** Explains in plain words why a TLS connection failed. OpenSSL's own messages mostly point into its source code. */
 
 const REASONS: ReadonlyMap<string | undefined, string> = new Map([
   ['ERR_SSL_HTTP_REQUEST', 'it came without TLS'],
@@ -26,9 +26,9 @@ const codeOf = ({ code, message }: TlsError): string | undefined =>
 
 export const explainTls = (error: TlsError): string => REASONS.get(codeOf(error)) ?? error.message;
 
-/** Whether somebody has answered, and the connection failed over certificates. */
+/** Whether the other side answered, and the connection failed because of certificates or because one side lacks TLS. */
 export const isAboutCertificates = (error: TlsError): boolean => REASONS.has(codeOf(error));
 
-/** The cluster of a server whose certificate was refused only because it is for that cluster; null for any other refusal. */
+/** If `error` says that a server's certificate belongs to another cluster, returns that cluster's id; otherwise null. */
 export const foreignClusterIn = ({ message }: Error): string | null =>
   /^the certificate of (?:scribe|worker) \S+ is for the cluster (\w+)$/.exec(message)?.[1] ?? null;

@@ -1,8 +1,8 @@
 /**
- * Makes the certificates of a cluster, with the library @peculiar/x509. A certificate names its holder by a URI and not by
- * a host name, so a server may move to another host and keep its certificate.
+ * Issues the certificates of a cluster, with the library @peculiar/x509. A certificate identifies its holder by a URI and
+ * not by a host name, so a server can move to another host and keep its certificate.
  *
- * Other files import this one only when they need a new certificate, because the library takes long to load.
+ * The library is slow to load, so other files import this file only when they need a new certificate.
  */
 // @peculiar/x509 needs this polyfill, and it must be loaded first.
 import 'reflect-metadata';
@@ -61,11 +61,12 @@ export async function createAuthority(clusterId: string, days: number): Promise<
 }
 
 /**
- * Makes the authority that a secret stands for. All holders come to the same key and name, so each accepts what the others
- * sign. This derivation must never change: servers of two versions would refuse each other.
+ * Derives a certificate authority from a cluster's shared secret. Every holder of the secret gets the same key and name,
+ * and so accepts the certificates that the others issue. The derivation must never change, or servers of different
+ * versions would refuse each other.
  */
 export async function deriveAuthority(secret: Uint8Array): Promise<CertificateWithKey> {
-  // 128 bits more than the order has, so that the remainder is uniform (FIPS 186-5, A.2.1).
+  // Derive 128 bits more than the curve's order has, so that the remainder is uniform (FIPS 186-5, A.2.1).
   const bits = Buffer.from(hkdfSync('sha256', secret, '', 'scriptorium: certificate authority 1', 48)).toString('hex');
   const scalar = Buffer.from(((BigInt(`0x${bits}`) % (P256_ORDER - 1n)) + 1n).toString(16).padStart(64, '0'), 'hex');
   const curve = createECDH('prime256v1');
@@ -100,7 +101,7 @@ async function selfSigned(
   return { certificate: `${certificate.toString('pem')}\n`, key: await keyText(keys.privateKey) };
 }
 
-/** Signs a certificate for a new key. */
+/** Generates a new key, and a certificate for that key that `authority` has signed. */
 export async function issueCertificate(
   authority: CertificateWithKey,
   { name, hosts, days }: CertificateRequest,
@@ -119,7 +120,10 @@ export async function issueCertificate(
   return { certificate: `${certificate.toString('pem')}\n`, key: await keyText(keys.privateKey) };
 }
 
-/** Node.js reads the key first, since it knows every form of PEM. An operator may have made the authority with other tools. */
+/**
+ * Imports the authority's key for signing. An operator may have made the key with other tools, so Node's parser reads it
+ * first: that parser knows every form of PEM.
+ */
 async function signingKeyOf(authority: CertificateWithKey): Promise<webcrypto.CryptoKey> {
   const key = createPrivateKey(authority.key);
   if (key.asymmetricKeyType !== 'ec')
@@ -147,7 +151,7 @@ async function extensionsOf(
 
 function generalNameOf(host: string): JsonGeneralName {
   if (isIP(host) === 0) return { type: 'dns', value: host };
-  // The library would cut the dotted end off an address such as `::ffff:10.0.0.7`. A URL writes all of it in hexadecimal.
+  // The library would cut off the dotted part of an address like `::ffff:10.0.0.7`. `URL` rewrites that part in hex.
   const isMixed = isIP(host) === 6 && /\.\d+$/.test(host) && !host.includes('%');
   return { type: 'ip', value: isMixed ? new URL(`http://[${host}]`).hostname.slice(1, -1) : host };
 }

@@ -1,6 +1,9 @@
 /**
- * TLS by the addon (native/link/tls.h), for a connection that will become a native link: Node cannot hand over a session of
- * its own. Until then this stream stands in for a `TLSSocket`, so that the same code checks the peer and explains failures.
+ * A TLS connection whose session belongs to the C++ addon (native/link/tls.h). It is used for a connection that will
+ * become a native link, which the addon reads and writes itself, because Node cannot hand its own TLS sessions over.
+ *
+ * Until the addon takes the connection, this stream imitates a `TLSSocket`. The same code can thus check the peer, do the
+ * WebSocket upgrade and explain failures for both kinds of connection.
  */
 import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -9,7 +12,7 @@ import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { addon, type NativeTlsSession } from '../../base/addon/addon.ts';
 import { NATIVE_PROTOCOL } from '../first-bytes.ts';
 
-/** What is used of a connection with TLS before it carries anything. */
+/** The part of `TLSSocket` that is needed to check a peer. `NativeTlsSocket` implements it too. */
 export type SecureSocket = Duplex &
   Pick<TLSSocket, 'authorized' | 'getPeerX509Certificate' | 'remoteAddress' | 'remotePort'> & {
     readonly authorizationError: unknown;
@@ -17,7 +20,7 @@ export type SecureSocket = Duplex &
 
 const NOTHING = Buffer.alloc(0);
 
-/** Node's names for those of OpenSSL's verdicts on a certificate (`X509_V_ERR_…`) that explain.ts knows. */
+/** Maps OpenSSL's certificate errors (`X509_V_ERR_…`) to Node's names for them, as far as explain.ts knows those. */
 const VERDICTS: ReadonlyMap<number, string> = new Map([
   [2, 'UNABLE_TO_GET_ISSUER_CERT'],
   [7, 'CERT_SIGNATURE_FAILURE'],
@@ -30,7 +33,7 @@ const VERDICTS: ReadonlyMap<number, string> = new Map([
   [26, 'INVALID_PURPOSE'],
 ]);
 
-/** To parse a key takes longer than a handshake. New settings are a new object. */
+/** Caches the addon's TLS contexts, since parsing a key is slower than a handshake. Reloaded settings are a new object. */
 const contexts = new WeakMap<SecureContextOptions, object>();
 
 function contextOf(settings: SecureContextOptions): object {
@@ -40,7 +43,7 @@ function contextOf(settings: SecureContextOptions): object {
   return context;
 }
 
-/** By way of PEM, so that Node need not guess the encoding of bytes that a peer has chosen. */
+/** Parses a DER certificate from a peer. It is wrapped as PEM first, so that Node need not guess the encoding. */
 function certificateOf(encoded: Buffer): X509Certificate {
   const lines = encoded.toString('base64').replace(/.{1,64}/g, '$&\n');
   return new X509Certificate(`-----BEGIN CERTIFICATE-----\n${lines}-----END CERTIFICATE-----\n`);
@@ -49,10 +52,12 @@ function certificateOf(encoded: Buffer): X509Certificate {
 const failure = (code: string, message: string): Error => Object.assign(new Error(message), { code });
 
 /**
- * Emits `secureConnect` after the handshake. A dialler fails instead if the server's certificate is invalid; an acceptor
- * must look at `authorized`. It applies no backpressure, so its reader must take or drop all that comes.
+ * Emits `secureConnect` after the handshake. If the peer's certificate is invalid, the dialling side fails with an error
+ * instead, but the accepting side must check `authorized` itself. The stream applies no back-pressure to its input, so
+ * the reader must consume or discard all data.
  */
 export class NativeTlsSocket extends Duplex implements SecureSocket {
+  /** The underlying TCP socket. */
   readonly below: Socket;
   authorized = false;
   authorizationError: string | null = null;
@@ -61,7 +66,10 @@ export class NativeTlsSocket extends Duplex implements SecureSocket {
   #certificate: X509Certificate | undefined;
   #isEstablished = false;
 
-  /** `serverName`: for a dialler, the host's name or an empty text; null for an acceptor. `protocol`: what a dialler offers. */
+  /**
+   * Starts the handshake on `below`. On the dialling side, `serverName` is the host name to send, or empty for none, and
+   * `protocol` is the ALPN name to offer. On the accepting side, `serverName` is null.
+   */
   constructor(below: Socket, settings: SecureContextOptions, serverName: string | null, protocol = NATIVE_PROTOCOL) {
     super({ allowHalfOpen: true });
     this.below = below;
@@ -89,9 +97,12 @@ export class NativeTlsSocket extends Duplex implements SecureSocket {
     return this.#certificate;
   }
 
-  /** Gives the session away; null if the peer has ended it. What it has decrypted until now can still be read from this stream. */
+  /**
+   * Stops reading, and returns the TLS session for a native link to take over. Returns null if the session has ended.
+   * Bytes that were already decrypted can still be read from this stream.
+   */
   release(): NativeTlsSession | null {
-    while (this.below.read() !== null); // emits what is buffered
+    while (this.below.read() !== null); // Each read emits `data`, so the buffered bytes are decrypted.
     this.below.off('data', this.#received);
     return this.#session ?? null;
   }
@@ -115,10 +126,11 @@ export class NativeTlsSocket extends Duplex implements SecureSocket {
 
   readonly #received = (encrypted: Buffer): void => this.#exchange(encrypted, NOTHING);
 
+  /** Passes received ciphertext and outgoing plaintext to the TLS session, and forwards what the session produces. */
   #exchange(arrived: Buffer, toSend: Buffer): void {
     if (this.#session === undefined || this.destroyed) return;
     const { plain, encrypted, isEstablished, isEnded, failure: reason } = this.#session.exchange(arrived, toSend);
-    // Only a peer that makes TLS answer and never reads can fill the queue.
+    // We write little before the takeover. So a full queue means that the peer provokes TLS replies and never reads them.
     if (encrypted !== null && this.below.writableNeedDrain)
       this.destroy(failure('ECONNRESET', 'the peer does not read'));
     else if (encrypted !== null && this.below.writable) this.below.write(encrypted);
@@ -132,7 +144,7 @@ export class NativeTlsSocket extends Duplex implements SecureSocket {
     this.#isEstablished = true;
     const { certificates, verifyResult } = session.peer();
     try {
-      // Node links the certificates that a peer shows in the same way.
+      // Link the peer's certificates through `issuerCertificate`, as Node does.
       for (const bytes of certificates.toReversed())
         this.#certificate = Object.defineProperty(certificateOf(bytes), 'issuerCertificate', {
           value: this.#certificate,

@@ -1,4 +1,7 @@
-/** The shared secret of a cluster. Its holder is the certificate authority, so each server certifies itself. */
+/**
+ * Mutual TLS from one shared secret, without certificate files. The cluster's certificate authority is derived from the
+ * secret (`deriveAuthority` in issue.ts), so each process that has the secret issues its own certificate in memory.
+ */
 import { readFile } from 'node:fs/promises';
 import { isUint8Array } from 'node:util/types';
 import { idleClock, systemClock } from '../../base/clock.ts';
@@ -9,12 +12,15 @@ import type { CertifiedName } from './certified-name.ts';
 import { type CertificateFiles, Credentials } from './credentials.ts';
 import type { CertificateRequest, CertificateWithKey } from './issue.ts';
 
-/** Whoever has seen a certificate can try out secrets at leisure, so a password will not do. */
+/** A password would be too weak: anybody who has seen a certificate can test guesses of the secret offline. */
 const MIN_BYTES = 32;
-/** A link is closed when the certificate that opened it ends. A short life protects nothing: the holder has the secret. */
+/**
+ * The lifetime of a certificate. It is long, because a link is closed when its certificate expires. A short lifetime
+ * would protect nothing, because the holder can always issue a new certificate from the secret.
+ */
 const DAYS = 365;
 const RENEW_MILLIS = 24 * 3600 * 1000;
-/** Timers do not follow the wall clock, which may jump. */
+/** The interval between checks whether a renewal is due. One long timer would be wrong if the wall clock jumps. */
 const CHECK_MILLIS = 60_000;
 
 interface OwnSecurity extends Security {
@@ -23,20 +29,23 @@ interface OwnSecurity extends Security {
 
 export class Secret {
   readonly #authority: CertificateWithKey;
-  /** Each ends the renewal of a certificate. Null once closed. */
+  /** For each certificate that is being renewed, the function that cancels its timer. Null after `close`. */
   #renewals: Map<Credentials, () => void> | null = new Map();
 
   private constructor(authority: CertificateWithKey) {
     this.#authority = authority;
   }
 
-  /** White space around the secret does not count, so a file and its text are the same secret. Rejects with BAD_OPTION. */
+  /**
+   * Creates a secret from text or bytes. Surrounding white space is ignored, so a file's final newline does not matter.
+   * Rejects with BAD_OPTION, in a message that begins with `subject`, if the secret is too short.
+   */
   static async from(given: string | Uint8Array, subject = 'secret: it'): Promise<Secret> {
     const bad = (why: string) =>
       new ScriptoriumError('BAD_OPTION', `${subject} ${why}; \`openssl rand -hex 32\` makes a secret`);
     if (typeof given !== 'string' && !isUint8Array(given)) throw bad('is neither a string nor bytes');
     const text = Buffer.from(given).toString('latin1');
-    // Random bytes may happen to end in white space. They must not be too few for that.
+    // Measure text after trimming, but binary data before: 32 random bytes may happen to end in white space.
     const { length } = /^[\s -~]*$/.test(text) ? text.trim() : text;
     if (length < MIN_BYTES) throw bad(`has ${length} bytes, and ${MIN_BYTES} are needed`);
     const { deriveAuthority } = await import('./issue.ts');
@@ -66,7 +75,7 @@ export class Secret {
     credentials.replace(await this.issue({ name, hosts, days: DAYS }));
   }
 
-  /** A certificate that stays in memory, and is renewed every day until `close`. */
+  /** Issues a certificate for `name` that is kept only in memory, and is renewed every day until `close`. */
   async securityOf(name: CertifiedName, hosts: readonly string[], log: Logger): Promise<OwnSecurity> {
     let issuedMillis = systemClock.wallMillis();
     const credentials = Credentials.inMemory(await this.issue({ name, hosts, days: DAYS }), log);

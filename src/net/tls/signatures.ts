@@ -1,7 +1,7 @@
-/** Reads certificates and lists of withdrawn ones from text, and tells which authority has signed a certificate. */
+/** Parses certificates and lists of withdrawn certificates, and checks which authority has signed a certificate. */
 import { X509Certificate } from 'node:crypto';
 
-/** All certificates in PEM text. Other text between them is ignored. Throws if one is malformed. */
+/** Returns all certificates in PEM text. Other text between them is ignored. Throws if a certificate is malformed. */
 export const certificatesIn = (text: string): X509Certificate[] =>
   (text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []).map(
     (pem) => new X509Certificate(pem),
@@ -12,9 +12,9 @@ export const isSignedBy = (certificate: X509Certificate, authority: X509Certific
 
 export const serialOf = ({ serialNumber }: X509Certificate): string => normalSerial(serialNumber);
 
-/** The serial numbers in a file `revoked`: one a line, with comments after `#`. They compare with `serialOf`. */
+/** Parses the file `revoked`: one serial number per line, and comments after `#`. The format matches `serialOf`. */
 export const serialsIn = (revoked: string): ReadonlySet<string> =>
   new Set(revoked.split('\n').map((line) => normalSerial(line.replace(/#.*/, '').trim())));
 
-/** Programs print serial numbers with and without leading zeros, colons and capital letters. */
+/** Normalizes a serial number, because tools print them with or without leading zeros, colons and capital letters. */
 const normalSerial = (text: string): string => text.replaceAll(':', '').toLowerCase().replace(/^0+/, '');

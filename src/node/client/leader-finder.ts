@@ -205,7 +205,7 @@ export class LeaderFinder {
 
   async #open(address: string, signal: AbortSignal): Promise<Connection> {
     const { discover, access, beforeDial, ...options } = this.#options;
-    const discovery = discover ? { toldOfWorkers: (addresses: readonly string[]) => this.#learn(addresses) } : {};
+    const discovery = discover ? { onWorkers: (addresses: readonly string[]) => this.#learn(addresses) } : {};
     const note = (refusal: ScriptoriumError | null): void => {
       if (this.#refusals.has(address)) this.#refusals.set(address, refusal);
     };

@@ -1,4 +1,7 @@
-/** Lets a closing link send its queue. That may take long on a slow network, so only a link that stalls is cut. */
+/**
+ * Gives a closing link time to send its queued data. That can take long on a slow network, so there is no fixed
+ * timeout: the link is aborted only when it stops making progress.
+ */
 import type { Link } from './transport.ts';
 
 const POLL_MILLIS = 1000;

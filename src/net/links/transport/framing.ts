@@ -1,4 +1,7 @@
-/** Turns the bytes of a connection into WebSocket frames and back. Either the library `ws` does that, or the addon does. */
+/**
+ * The interface of the layer that turns a connection's bytes into WebSocket messages and back. `SocketLink` uses it.
+ * ws-frames.ts implements it with the library `ws`, and native-framing.ts with the C++ addon.
+ */
 import type { NativeLink } from '../../../base/addon/addon.ts';
 import type { ListenOptions } from './transport.ts';
 
@@ -8,7 +11,10 @@ export const BINARY = 2;
 export const CLOSE = 8;
 export const PONG = 10;
 
-/** All bytes are valid only during the call, except for a message that covers all of its memory. */
+/**
+ * The events of a connection. A buffer is valid only during the call that delivers it. The exception is a message that
+ * fills its whole `ArrayBuffer`: the handler may keep such a message.
+ */
 export interface FramingHandlers {
   message(bytes: Buffer): void;
   ping(bytes: Buffer): void;
@@ -17,36 +23,38 @@ export interface FramingHandlers {
   closing(code: number, reason: string): void;
   /** The peer has broken the protocol. Nothing is read after that. */
   violated(code: number, reason: string): void;
-  /** Bytes have arrived, and their whole frames have been reported. `isInMessage`: they belong to an incomplete message. */
+  /** Called after incoming bytes were processed. `isInMessage` is true if they are part of an incomplete message. */
   read(isInMessage: boolean): void;
-  /** The peer sends nothing more. */
+  /** The peer has closed its sending side of the connection. */
   ended(): void;
 }
 
 export interface Framing {
-  /** Bytes that have arrived. */
+  /** The total number of bytes received so far. */
   readonly received: number;
+  /** The number of bytes that are queued and not yet passed to the operating system. */
   readonly outboxBytes: number;
+  /** The addon's handle of this link; null if the addon does not serve the link. */
   readonly native: NativeLink | null;
-  /** How long the message that is being reported was held back, in milliseconds. */
+  /** How long the addon delayed the message that is now being delivered. See `Links.awaitQuorum`. */
   readonly heldMillis: number;
   start(handlers: FramingHandlers): void;
-  /** Returns false if the connection must be aborted, because too much would wait in it. */
+  /** Queues a message. Returns false if the queue would exceed `maxOutboxBytes`; the caller must then abort the link. */
   send(message: Uint8Array): boolean;
   sendControl(opcode: number, payload: Uint8Array): void;
-  /** Ends this side after what is queued. The socket closes when both sides have ended. */
+  /** Closes the sending side after the queued data. The socket closes when the peer has closed its side too. */
   end(): void;
 }
 
 export interface FramingOptions extends Pick<ListenOptions, 'maxFrameBytes' | 'maxOutboxBytes'> {
   readonly isDialled: boolean;
   /**
-   * Whether a large message is sent in fragments, with a pong between them. uWebSockets.js does not report a part of a frame,
-   * but it does report a pong, and so sees that the sender is alive. Default: false.
+   * Whether to send a large message in fragments, with a pong between them. A receiver that uses uWebSockets.js does not
+   * see partly received messages, but it does see the pongs, and so knows that the sender is alive. Default: false.
    */
   readonly sendsFragments?: boolean;
-  /** What is sent before all frames: the answer to the upgrade, or nothing. */
+  /** The HTTP response to the WebSocket upgrade, which is sent before any frame. Empty on the dialling side. */
   readonly answer: string;
-  /** What has arrived behind the head of the upgrade. */
+  /** Bytes that were already read after the HTTP headers of the upgrade. They are the start of the first frame. */
   readonly rest: Buffer;
 }

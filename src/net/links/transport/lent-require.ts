@@ -1,15 +1,16 @@
 /**
  * Lets `ws` load in an application that was bundled into an ES module.
  *
- * `ws` is CommonJS, and asks for Node's own modules with `require`. An ES module has no such function, so esbuild's bundle looks
- * for a global one, and throws if there is none. This file defines one when it is imported. Its importer imports `ws` next, and
- * then takes the function away again. Modules are evaluated without a pause, so the application never sees it.
+ * `ws` is CommonJS, and loads Node's built-in modules with `require`. An ES module has no `require`, so esbuild's output
+ * looks for a global one, and throws if there is none. Importing this file defines that global. ws-library.ts imports
+ * `ws` next, and then calls `takeRequireBack` to remove the global. These modules are evaluated in one synchronous run,
+ * so the application never sees the global.
  */
 import { createRequire } from 'node:module';
 
 function lendRequire(): () => void {
   if ('require' in globalThis) return () => {};
-  // Only Node's own modules are asked for, so the path does not matter.
+  // `ws` requires only built-in modules, so the base path does not matter.
   Object.assign(globalThis, { require: createRequire('/') });
   return () => void Reflect.deleteProperty(globalThis, 'require');
 }

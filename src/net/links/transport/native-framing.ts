@@ -1,6 +1,9 @@
 /**
- * Links whose bytes the addon reads and writes (native/addon/addon_links.h). Node's socket stays open beside the addon's
- * copy of its descriptor, and reads nothing: it holds the connection's place in the port, and to destroy it ends the link.
+ * Native links: connections whose WebSocket frames the C++ addon reads and writes (native/addon/addon_links.h).
+ *
+ * After the WebSocket upgrade, the addon duplicates the socket's file descriptor and does all further I/O. Node's socket
+ * stays open but stops reading. It still counts against the port's connection limit, and destroying it ends the link.
+ * The addon delivers events in batches, by writing them to a shared buffer and calling one listener.
  */
 import type { Socket } from 'node:net';
 import { addon, type NativeLink, type NativeLinks } from '../../../base/addon/addon.ts';
@@ -9,10 +12,11 @@ import { descriptorOf, handleOf } from '../../socket-handle.ts';
 import { NativeTlsSocket, tcpSocketOf } from '../../tls/native-socket.ts';
 import { BINARY, type Framing, type FramingHandlers, type FramingOptions } from './framing.ts';
 
-/** Holds the events of one call of the listener. A larger message comes in memory of its own. */
+/** The size of the shared buffer for events. A message that does not fit is delivered in a buffer of its own. */
 const EVENTS_BYTES = 512 * 1024;
-/** u32 link, u32 length, u16 kind, u16 close code, u32 microseconds for which it was held. */
+/** An event's header: u32 link id, u32 payload length, u16 kind, u16 close code, u32 microseconds held back. */
 const EVENT_HEADER_BYTES = 16;
+// The kinds of event.
 const MESSAGE = 1;
 const PING = 2;
 const PONG = 3;
@@ -26,14 +30,17 @@ export class NativeFramings {
   readonly links: NativeLinks;
   readonly #events = Buffer.allocUnsafeSlow(EVENTS_BYTES);
   readonly #open = new Map<number, NativeFraming>();
-  /** The addon holds it only while a link is open. */
+  /** Kept in a field so that it is not garbage-collected: the addon holds it strongly only while a link is open. */
   readonly #listener = (bytes: number, own: Buffer | undefined): void => this.#report(bytes, own);
 
   constructor() {
     this.links = new (addon().NativeLinks)(this.#events, this.#listener);
   }
 
-  /** Returns null if the addon cannot have the connection. One without TLS can then still be used. */
+  /**
+   * Hands a connection over to the addon. Returns null if that fails, for example for lack of file descriptors. A
+   * connection without TLS can then still be served in JavaScript.
+   */
   takeOver(stream: Socket | NativeTlsSocket, options: FramingOptions): Framing | null {
     const socket = tcpSocketOf(stream);
     const handle = handleOf(socket);
@@ -42,7 +49,7 @@ export class NativeFramings {
     const session = stream instanceof NativeTlsSocket ? stream.release() : null;
     if (session === null && stream !== socket) return null; // TLS has ended, and the link must not go on without it
     const buffered: Buffer[] = [];
-    for (let more = stream.read(); more !== null; more = stream.read()) buffered.push(more);
+    for (let chunk = stream.read(); chunk !== null; chunk = stream.read()) buffered.push(chunk);
     const { isDialled, maxFrameBytes, maxOutboxBytes, answer } = options;
     const rest = Buffer.concat([options.rest, ...buffered]);
     const id = this.links.open(
@@ -58,6 +65,7 @@ export class NativeFramings {
       if (buffered.length > 0) stream.unshift(Buffer.concat(buffered));
       return null;
     }
+    // Only the addon may read from now on, so also keep Node from starting to read again.
     handle.readStop();
     handle.readStart = () => 0;
     const framing = new NativeFraming(socket, { links: this.links, id });
@@ -69,6 +77,7 @@ export class NativeFramings {
     return framing;
   }
 
+  /** Dispatches the events in the first `bytes` of the shared buffer. `own` is the payload of an oversized message. */
   #report(bytes: number, own: Buffer | undefined): void {
     const events = this.#events;
     for (let at = 0; at < bytes; ) {

@@ -1,4 +1,4 @@
-/** Opens the connection below a dialled link: plain TCP, or TLS by Node.js or by the addon. */
+/** Opens the connection for a link that we dial: plain TCP, TLS by Node.js, or TLS by the C++ addon. */
 import { connect, isIP, type OnReadOpts, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { hostAndPort, namesWorker, splitAddress } from '../../address.ts';
@@ -8,12 +8,15 @@ import type { Credentials } from '../../tls/credentials.ts';
 import { NativeTlsSocket } from '../../tls/native-socket.ts';
 import { tunnels } from '../../tunnels.ts';
 
-/** A server may move, so its certificate is checked for its name in the cluster and not for its host. */
+/** Turns off Node's host name check. A server may move, so we check the server's id in its certificate instead. */
 const anyHost = (): undefined => undefined;
 
 export type Stream = Socket | NativeTlsSocket;
 
-/** With `onread`, the stream emits no `data`. It cannot be combined with the addon's TLS. */
+/**
+ * Starts to connect to `address`, with TLS if there are `credentials`. With `isNative`, the addon does the TLS. With
+ * `onread`, the stream reads into the caller's buffers and emits no `data` events; the addon's TLS does not support that.
+ */
 export function openStream(
   address: string,
   credentials: Credentials | null,
@@ -25,7 +28,7 @@ export function openStream(
   const end = { ...(path === undefined ? { host, port, lookup } : { path }), ...(onread && { onread }) };
   if (credentials === null) return connect(end);
   const named = isIP(host) === 0 ? { servername: host } : null;
-  // A worker accepts no native links, so it need not hear of that offer.
+  // Only one ALPN name is offered. For a worker that name replaces the offer of a native link, which workers never accept.
   const protocol = namesWorker(address) ? WORKER_PROTOCOL : undefined;
   if (isNative) return new NativeTlsSocket(connect(end), credentials.settings, named?.servername ?? '', protocol);
   const offer = protocol === undefined ? null : { ALPNProtocols: [protocol] };

@@ -1,52 +1,58 @@
 /**
- * The memory into which a dialled socket reads.
+ * Provides the memory into which a dialled socket reads.
  *
- * By default, Node.js allocates a new buffer for every read, and reads at most 64 KiB at a time. For a client that reads large
- * records, that adds about half to its processor time (decision 0062). With the socket option `onread`, Node.js reads into memory
- * that we give it instead.
+ * By default, Node.js allocates a new buffer for every read, and reads at most 64 KiB at a time. For a client that reads
+ * large records, that adds about half to its processor time (decision 0062). With the socket option `onread`, Node.js
+ * reads into our buffers instead.
  *
- * `ws` keeps the chunks of a message until the message is complete, so that memory cannot be overwritten at once. Each read
- * therefore goes behind the one before it, and a buffer that is full waits until a later message has been delivered. Only then
- * is it used again.
+ * The library `ws` keeps the chunks of a message until the message is complete, so a chunk must not be overwritten at
+ * once. Each read is therefore placed after the previous one in the current buffer. A full buffer returns to the pool
+ * only after a later read has completed a message.
  */
 import { EventEmitter } from 'node:events';
 import type { OnReadOpts } from 'node:net';
+import { assert } from '../../../core/assert.ts';
 import { BufferPool } from '../../../base/buffer-pool.ts';
 
-/** A connection that brings little at a time reads into small buffers, so that many idle connections hold little memory. */
+/** A connection with little traffic reads into small buffers, so that many idle connections hold little memory. */
 const SMALL_BYTES = 16 * 1024;
 const LARGE_BYTES = 256 * 1024;
-/** A read of this size shows that much is arriving. A full TLS record counts. */
+/** A read of at least this size marks the connection as busy. It is below 16 KiB, so that a full TLS record counts. */
 const LARGE_READ_BYTES = 8 * 1024;
-/** Further full buffers are left to the garbage collector. A peer that sends only pings would otherwise make the list grow. */
+/**
+ * The most full buffers that are kept for reuse; further ones are left to the garbage collector. Without this limit, a
+ * peer that sends only pings and never a message would make the list grow for ever.
+ */
 const MAX_FULL_BUFFERS = 32;
 
 const pool = new BufferPool(16 * LARGE_BYTES);
 
-/** Emits `data` in place of the socket that was opened with `onread`. */
+/** The read buffers of one socket. A socket with `onread` emits no `data` events, so this object emits them instead. */
 export class ReadBuffers extends EventEmitter {
   #current = pool.take(SMALL_BYTES);
   #usedBytes = 0;
   #lastReadBytes = 0;
   readonly #full: Buffer[] = [];
 
-  /** For `net.connect` or `tls.connect`. */
+  /** Pass this as the option `onread` of `net.connect` or `tls.connect`. */
   readonly onread: OnReadOpts = {
     buffer: () => this.#freeSpace(),
     callback: (length) => {
       const start = this.#usedBytes;
       this.#usedBytes += length;
+      assert(this.#usedBytes < this.#current.length, 'a read stays within the space that was offered for it');
       this.#lastReadBytes = length;
       this.emit('data', this.#current.subarray(start, start + length));
       return true;
     },
   };
 
-  /** To be called within a `data` event: nobody needs the chunks of the earlier events any more. */
+  /** Returns the full buffers to the pool. Call it during a `data` event, once no earlier chunk is needed any more. */
   releaseEarlierChunks(): void {
     if (this.#full.length > 0) for (const buffer of this.#full.splice(0)) pool.give(buffer);
   }
 
+  /** Returns the memory for the next read. Switches to a new buffer if too little of the current one is left. */
   #freeSpace(): Buffer {
     const isBusy = this.#lastReadBytes >= LARGE_READ_BYTES;
     if (this.#current.length - this.#usedBytes <= (isBusy ? SMALL_BYTES : LARGE_READ_BYTES)) {
@@ -54,7 +60,9 @@ export class ReadBuffers extends EventEmitter {
       this.#current = pool.take(isBusy ? LARGE_BYTES : SMALL_BYTES);
       this.#usedBytes = 0;
     }
-    // The last byte stays unused. So no message covers all of a buffer, and `keptFrame` copies every message that lies in one.
+    assert(this.#current.length - this.#usedBytes > LARGE_READ_BYTES, 'a read buffer has room for the next read');
+    // Leave the last byte unused, so that no message fills a whole buffer. `keptFrame` (transport.ts) does not copy a
+    // message that fills its buffer, and this buffer will be overwritten.
     return this.#current.subarray(this.#usedBytes, -1);
   }
 }

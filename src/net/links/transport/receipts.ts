@@ -1,10 +1,11 @@
 /**
- * Keep-alive: on a slow link, a sender's ping waits behind its own data, so it could not tell its peer from a dead one.
- * Therefore a side that receives much and sends nothing says so unasked, with a pong (RFC 6455 §5.5.3).
+ * Keeps a slow link from looking dead to its sender. The sender's pings wait behind its own data, so their answers come
+ * too late. Therefore a side that receives much and sends nothing sends a "receipt" from time to time: an unsolicited
+ * WebSocket pong (RFC 6455 §5.5.3). This class decides when a receipt is due.
  */
 import { systemClock } from '../../../base/clock.ts';
 
-/** A sign of life is due after this many bytes. */
+/** A receipt is due after this many bytes were received without anything being sent. */
 export const MARK_BYTES = 64 * 1024;
 /** Keeps a fast link from sending a receipt for each batch. */
 const MIN_INTERVAL_MILLIS = 25;
@@ -13,7 +14,7 @@ export class Receipts {
   #unansweredBytes = 0;
   #lastAt = Number.NEGATIVE_INFINITY;
 
-  /** Whatever this side sends is a sign of life. */
+  /** Call this whenever this side sends a frame. Any frame shows that this side is alive, so no receipt is needed. */
   sent(): void {
     this.#unansweredBytes = 0;
   }

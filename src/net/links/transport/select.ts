@@ -1,10 +1,10 @@
 /**
- * Chooses what serves a server's links. By default, the addon serves those between workers and scribes, and Node's sockets
- * serve all others.
+ * Chooses the transport of a client or a server. By default, the C++ addon serves the links between workers and scribes
+ * ("native" links), and Node's sockets serve all others.
  *
- * uWebSockets.js is an optional package, and is loaded only when it is asked for by name. It cannot dial, does not tell whose
- * certificate a client has, and cannot take over a connection from a shared port. So Node's sockets always dial, and always
- * listen on a shared port.
+ * uWebSockets.js is an optional package, which is loaded only if the transport `uws` is chosen. It cannot dial, cannot
+ * report a client's certificate, and cannot take over a connection from a port that a scribe and a worker share. So
+ * Node's sockets are always used for dialling and for shared ports.
  */
 import { addon, type NativeLinks } from '../../../base/addon/addon.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -18,13 +18,13 @@ import type { Uws } from './uws-types.ts';
 import { type Dialling, dialWs, listenWs } from './ws.ts';
 
 /**
- * What serves a server's links. With `auto`, the addon serves the links between workers and scribes, and Node's sockets serve
- * the others. With `ws`, Node's sockets serve all links. With `uws`, the optional package uWebSockets.js serves all links that
- * the server accepts.
+ * The transport of a server's links. With `auto`, the addon serves the links between workers and scribes, and Node's
+ * sockets serve the others. With `ws`, Node's sockets serve all links. With `uws`, the optional package uWebSockets.js
+ * serves all links that the server accepts.
  */
 export type TransportChoice = 'auto' | 'uws' | 'ws';
 
-/** The makers publish on GitHub only. Each release has binaries for a few versions of Node.js: see SECURITY.md. */
+/** uWebSockets.js is published only on GitHub. Each release supports a few versions of Node.js: see SECURITY.md. */
 const UWS_RELEASE = process.versions.node.startsWith('20.')
   ? 'github:uNetworking/uWebSockets.js#v20.52.0'
   : 'github:uNetworking/uWebSockets.js#v20.67.0';
@@ -36,8 +36,8 @@ function whyNotLoaded(error: Error): string {
 }
 
 /**
- * Makes the transport of a client, or of a `server`. Rejects with BAD_OPTION if `choice` is `uws` and its binary does not load,
- * or if there are certificates.
+ * Creates the transport of a server with the role `server`, or of a client if `server` is undefined. Rejects with
+ * BAD_OPTION if `choice` is `uws`, and either the library does not load or `security` has certificates.
  */
 export async function selectTransport(
   choice: TransportChoice,
@@ -61,7 +61,7 @@ interface Parts {
   readonly security: Security;
   readonly share: PortShare | undefined;
   readonly native: NativeFramings | null;
-  /** The same, if accepted links may be native too. */
+  /** Equal to `native` on a scribe, and null elsewhere: only scribes accept native links. */
   readonly accepting: NativeFramings | null;
   readonly nativeUnavailableReason: string | null;
 }
@@ -75,7 +75,7 @@ class WebSocketTransport implements Transport {
   readonly #parts: Parts;
   readonly #uws: Uws | null;
 
-  /** `uws`: null if uWebSockets.js is not wanted. */
+  /** `uws` is the loaded library uWebSockets.js, or null to listen with Node's sockets. */
   constructor(parts: Parts, uws: Uws | null) {
     this.#parts = parts;
     this.#uws = uws;
@@ -113,21 +113,21 @@ export async function requireUws(): Promise<Uws> {
   return library;
 }
 
-/** A port without TLS may say nothing to a TLS handshake. */
+/** The timeout of the attempt with TLS. It is short, because a port without TLS may never answer a TLS handshake. */
 const SECURE_MILLIS = 1500;
 
-/** Tries a connection with TLS, and then one without, for peers that have no certificates yet. */
+/** Dials with TLS, and without TLS if that fails. Used while certificates are optional, as some peers have none yet. */
 function dialEither(options: DialOptions, dialling: Dialling): () => void {
-  let isOver = false;
+  let isCancelled = false;
   const dialPlain = (reason: string): void => {
-    if (isOver) return;
+    if (isCancelled) return;
     const failed: DialOptions['failed'] = (other, isRefused) =>
       options.failed(`with TLS: ${reason}; without: ${other}`, isRefused);
     cancel = dialWs({ ...options, failed }, { ...dialling, credentials: null });
   };
   let cancel = dialWs({ ...options, failed: dialPlain }, { ...dialling, timeoutMillis: SECURE_MILLIS });
   return () => {
-    isOver = true;
+    isCancelled = true;
     cancel();
   };
 }

@@ -1,4 +1,7 @@
-/** A link on one of Node's sockets, after the upgrade to WebSocket: its close handshake, pings and signs of life. */
+/**
+ * Implements `Link` on one of Node's sockets, after the upgrade to WebSocket. A `Framing` encodes and decodes the frames.
+ * This class adds the close handshake, answers pings, and sends receipts (receipts.ts).
+ */
 import type { Socket } from 'node:net';
 import type { NativeLink } from '../../../base/addon/addon.ts';
 import { countsOf, type TcpCounts } from '../../socket-handle.ts';
@@ -22,13 +25,13 @@ export class SocketLink implements Link {
   readonly #socket: Socket;
   readonly #framing: Framing;
   readonly #receipts = new Receipts();
-  /** What had arrived when `#receipts` was last told. */
+  /** The value of `received` when bytes were last counted for `#receipts`. */
   #counted = 0;
   #handlers: LinkHandlers | undefined;
   #closing = false;
   #closeCode: number | undefined;
   #peersReason = '';
-  #drained = (): void => {};
+  #stopWatchingDrain = (): void => {};
 
   constructor(socket: Socket, framing: Framing, peer: Required<Pick<Link, 'remote' | 'certified' | 'isPeerNative'>>) {
     this.remote = peer.remote;
@@ -39,7 +42,7 @@ export class SocketLink implements Link {
     this.#framing = framing;
   }
 
-  /** Sends one frame on several links of one transport. The native ones among them take one call of the addon. */
+  /** Sends one frame on several links of one transport. All native links among them share one call of the addon. */
   static sendToAll(links: readonly Link[], frame: Uint8Array): void {
     const ids: number[] = [];
     let native: NativeLink | null = null;
@@ -51,7 +54,7 @@ export class SocketLink implements Link {
         link.#receipts.sent();
       }
     }
-    // The addon itself aborts a link in which too much would wait.
+    // The result needs no check: the addon itself aborts a link whose send queue would overflow.
     native?.links.send(BINARY, frame, ...ids);
   }
 
@@ -82,7 +85,7 @@ export class SocketLink implements Link {
     socket.on('error', () => socket.destroy());
     socket.on('close', () => {
       this.#closing = true;
-      this.#drained();
+      this.#stopWatchingDrain();
       this.#handlers?.closed(this.#closeCode ?? CLOSE_ABNORMAL, this.#peersReason);
     });
     this.#framing.start({
@@ -91,9 +94,9 @@ export class SocketLink implements Link {
       },
       ping: (bytes) => {
         this.#pong(bytes);
-        this.#heard();
+        this.#reportAlive();
       },
-      pong: () => this.#heard(),
+      pong: () => this.#reportAlive(),
       closing: (code, reason) => {
         this.#peersReason = closeReason(reason);
         this.#end(code, reason);
@@ -120,6 +123,7 @@ export class SocketLink implements Link {
 
   close(code: number, reason: string): void {
     if (!this.#beginClosing(code)) return;
+    // The two dots are placeholders for the 16-bit close code.
     const payload = Buffer.from(`..${closeReason(reason)}`, 'latin1');
     payload.writeUInt16BE(code);
     this.#framing.sendControl(CLOSE, code === CLOSE_NO_CODE ? NOTHING : payload);
@@ -138,26 +142,29 @@ export class SocketLink implements Link {
   #read(isInMessage: boolean): void {
     const before = this.#counted;
     this.#counted = this.received;
-    if (isInMessage) this.#heard();
+    if (isInMessage) this.#reportAlive();
     if (this.#receipts.isDueAfter(this.#counted - before)) this.#pong(NOTHING);
   }
 
-  /** Receiving a large frame can take longer than an election timeout, so each part of it is a sign of life. */
-  #heard(): void {
+  /** Reports that the peer is alive. A large frame can take longer than an election timeout, so each part counts. */
+  #reportAlive(): void {
     if (!this.#closing) this.#handlers?.partial?.();
   }
 
-  /** Queued data is a sign of life too. So a peer that pings and never reads cannot make the queue grow. */
+  /**
+   * Sends a pong, unless other data is queued, which shows just as well that this side is alive. This also keeps a peer
+   * that pings and never reads from making the queue grow.
+   */
   #pong(bytes: Uint8Array): void {
     if (!this.#closing && this.outboxBytes === 0) this.#framing.sendControl(PONG, bytes);
   }
 
-  /** Returns false if the link was closing before. */
+  /** Marks the link as closing, and destroys it later if it stalls. Returns false if the link was already closing. */
   #beginClosing(code: number): boolean {
     if (this.#closing) return false;
     this.#closing = true;
     this.#closeCode = code;
-    this.#drained = watchDrain(this, () => this.#socket.destroy());
+    this.#stopWatchingDrain = watchDrain(this, () => this.#socket.destroy());
     return true;
   }
 

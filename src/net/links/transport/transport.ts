@@ -1,4 +1,11 @@
-/** The interface of all transports: binary frames over a link that may break at any moment and lose frames (R15). */
+/**
+ * The interface of all transports. A transport listens and dials, and yields links. A link delivers binary frames in
+ * order, but may break at any moment, and then loses the frames in flight (R15).
+ *
+ * select.ts chooses the transport. ws.ts is the default, on Node's sockets: it opens a connection (open-stream.ts,
+ * upgrade.ts) and wraps it in a `SocketLink`. That link's frames are encoded by the library `ws` (ws-frames.ts), or by
+ * the C++ addon (native-framing.ts), which makes the link "native". uws.ts listens with the library uWebSockets.js.
+ */
 
 import type { NativeLink, NativeLinks } from '../../../base/addon/addon.ts';
 import type { ScriptoriumError } from '../../../base/errors.ts';
@@ -20,17 +27,17 @@ export interface Link {
   readonly received: number;
   /** The peer's address as the operating system reports it, for logs only. */
   readonly remote: string;
-  /** Whom the peer's certificate names; null without TLS. */
+  /** The role and id in the peer's certificate; null without TLS. */
   readonly certified: CertifiedName | null;
-  /** True if the transport never reuses a received frame that covers all of its memory: `keptFrame` need not copy it. */
+  /** True if a received frame that fills its whole `ArrayBuffer` is never overwritten, so `keptFrame` need not copy it. */
   readonly givesFramesAway?: boolean;
   /** Set if the addon reads and writes this link. */
   readonly native?: NativeLink | null;
-  /** True if the peer has said that its addon does so too. With TLS, one side may be native alone. */
+  /** True if the peer has announced that its end of the link is native. With TLS, the two ends may differ. */
   readonly isPeerNative?: boolean;
-  /** How long the frame that is being reported was held back for a quorum, in milliseconds. Only native links do that. */
+  /** How long the addon delayed the frame that is now being delivered. See `Links.awaitQuorum`. */
   readonly heldMillis?: number;
-  /** What the kernel counted on this connection; null if it does not tell. uWebSockets.js offers no way to ask it. */
+  /** Returns the kernel's TCP counters for this connection, or null if unavailable. Absent with uWebSockets.js. */
   counts?(): TcpCounts | null;
   /**
    * Closes the link after its queue is sent. `reason` has at most 120 bytes. Messages that still arrive are dropped. The
@@ -42,8 +49,8 @@ export interface Link {
 }
 
 /**
- * Returns a received frame in memory that stays valid after the `message` call. A frame that shares its memory with others
- * is always copied: it would keep all of that memory alive.
+ * Returns a received frame in memory that stays valid after the `message` call, copying the frame if necessary. A frame
+ * that is part of a larger buffer is always copied, because keeping it would keep the whole buffer alive.
  */
 export const keptFrame = (link: Link, frame: Uint8Array): Uint8Array =>
   link.givesFramesAway === true && frame.length === frame.buffer.byteLength ? frame : Buffer.from(frame);
@@ -68,8 +75,9 @@ export interface ListenOptions {
   readonly maxOutboxBytes: number;
   /** Maximum number of connections; default no limit. At the limit, those without a finished handshake are closed. */
   readonly maxConnections?: number;
+  /** Called for each new link, before any message arrives. Returns the handlers for the events of the link. */
   accept(link: Link): LinkHandlers;
-  /** Called once after a link that `accept` was given has closed. */
+  /** Called once for each accepted link, after it has closed. */
   closed?(link: Link): void;
   /** Called when a TLS handshake has failed, before there was a link. */
   refused?(remote: string, error: ScriptoriumError): void;
@@ -88,20 +96,20 @@ export interface DialOptions {
   readonly maxOutboxBytes: number;
   /** Called once when the link is open, before any message arrives. Returns the handlers for the events of the link. */
   opened(link: Link): LinkHandlers;
-  /** `isRefused`: somebody is there, and one side does not accept the other's certificate, or the lack of one. */
+  /** Called if no link could be opened. `isRefused` means that one side rejected the other's certificate, or had none. */
   failed(reason: string, isRefused?: boolean): void;
 }
 
 export interface Transport {
   /** `tls` is `ws` with certificates. */
   readonly name: 'uws' | 'ws' | 'tls' | 'memory';
-  /** The links between workers and scribes are among these, as far as the other side agrees. */
+  /** The addon's object that serves this server's native links. Absent if the server has none. */
   readonly nativeLinks?: NativeLinks;
   /** True if any caller may ask for a native link, which takes two descriptors. */
   readonly acceptsNative?: boolean;
-  /** True if another server listens on the same port, and needs half of its descriptors. */
+  /** True if another server shares the port, so that each of the two may use half of the port's file descriptors. */
   readonly sharesPort?: boolean;
-  /** Why a server has no native links. */
+  /** Why this server cannot have native links. Absent if it can, and for a client. */
   readonly nativeUnavailableReason?: string;
   /** Starts to listen. Rejects with PORT_IN_USE, ADDRESS_UNAVAILABLE or BAD_OPTION. */
   listen(options: ListenOptions): Promise<Listener>;

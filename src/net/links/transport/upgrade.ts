@@ -1,6 +1,6 @@
 /**
- * The opening handshake of WebSocket (RFC 6455 §4), on a bare socket. It needs neither `node:http` nor a library, whose ways
- * to hand over a socket differ in Bun and Deno.
+ * The opening handshake of WebSocket (RFC 6455 §4), on a bare socket. It uses neither `node:http` nor a library, because
+ * those hand a socket over differently in Bun and Deno. The "head" of an HTTP message is its first line and its headers.
  */
 import { createHash } from 'node:crypto';
 import type { EventEmitter } from 'node:events';
@@ -10,32 +10,35 @@ import { WORKER_HEADER } from '../../first-bytes.ts';
 
 const MAX_HEAD_BYTES = 16 * 1024;
 const KEY_SUFFIX = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
-/** In the answer to a caller without a fit certificate: why it is refused. */
+/** A response header that says why the caller's certificate, or its lack of one, was refused. */
 const REFUSAL_HEADER = 'scriptorium-refusal';
-/** In a request: the dialler can read and write the link natively. In the answer: the acceptor does so too. */
+/** In a request, this header offers a native link (one that the C++ addon serves). In a response, it accepts the offer. */
 const NATIVE_HEADER = 'scriptorium-native';
-/** In an answer: the acceptor notices the parts of a frame as they arrive, so a large message needs no fragments. */
+/** A response header that says that the acceptor notices partly received messages, so they need not be fragmented. */
 const WHOLE_HEADER = 'scriptorium-whole';
 const MAX_REFUSAL_CHARACTERS = 400;
-/** What a head of HTTP, or the beginning of one, can be. Anything else is refused at once, such as a TLS handshake. */
+/** Matches text that can be the start of an HTTP head. Anything else, such as a TLS handshake, is refused at once. */
 const MAY_BE_HEAD = /^[A-Z][\t\r\n -~\x80-\xff]*$/;
 
 export interface Head {
   readonly firstLine: string;
-  /** By their names in lower case. */
+  /** The header values, by lower-case name. */
   readonly headers: ReadonlyMap<string, string>;
-  /** What has arrived behind the head. */
+  /** Bytes that were read after the end of the head. */
   readonly rest: Buffer;
 }
 
-/** Calls `done` at most once: with null if what arrives is no HTTP. `done` must take over the reading of `socket`. */
+/**
+ * Reads an HTTP head from `socket`, and calls `done` at most once. `done` gets null if the bytes are not HTTP or the head
+ * is too long. `done` must take over reading the socket.
+ */
 export function readHead(socket: EventEmitter, done: (head: Head | null) => void): void {
   let text = '';
   const read = (bytes: Buffer): void => {
     const before = text.length;
     text += bytes.toString('latin1', 0, MAX_HEAD_BYTES - before);
     const end = text.indexOf('\r\n\r\n', Math.max(0, before - 3));
-    // The first character stands for all that were checked before.
+    // Check only the new bytes. The head's first character is put before them, because the pattern begins with it.
     const isText = MAY_BE_HEAD.test(text.slice(0, 1) + text.slice(before, end < 0 ? undefined : end));
     if (isText && end < 0 && text.length < MAX_HEAD_BYTES) return;
     socket.off('data', read);
@@ -83,7 +86,7 @@ export interface DialFailure {
   readonly isRefused: boolean;
 }
 
-/** Returns null if `head` accepts the request that had this key. */
+/** Checks the response to an upgrade request that had this `key`. Returns null if the upgrade was accepted. */
 export function failureIn(head: Head | null, key: string): DialFailure | null {
   const status = /^HTTP\/1\.[01] (\d{3})/.exec(head?.firstLine ?? '')?.[1];
   if (head === null || status === undefined) return { reason: 'the answer is no HTTP', isRefused: false };
@@ -97,11 +100,11 @@ export function failureIn(head: Head | null, key: string): DialFailure | null {
 const rejection = (status: string, body: string, ...lines: readonly string[]): string =>
   message(`HTTP/1.1 ${status}`, ...lines, 'Connection: close', `Content-Length: ${body.length}`) + body;
 
-/** The answer to a caller without a fit certificate. */
+/** Returns the HTTP response for a caller whose certificate is missing or not accepted. */
 export const refusal = (reason: string): string =>
   rejection('403 Forbidden', '', `${REFUSAL_HEADER}: ${printable(reason)}`);
 
-/** Returns the answer to a request that is no upgrade to WebSocket; null for one that is. */
+/** Returns the HTTP error response for a request, or null if the request is a valid upgrade to WebSocket. */
 export function rejectionOf(head: Head | null): string | null {
   if (head === null) return rejection('400 Bad Request', '');
   const { firstLine, headers } = head;
@@ -115,6 +118,7 @@ export function rejectionOf(head: Head | null): string | null {
 
 const keyIn = ({ headers }: Head): string => headers.get('sec-websocket-key') ?? '';
 
+/** Returns the HTTP response that accepts a valid upgrade request. */
 export const acceptanceOf = (head: Head, isNative: boolean): string =>
   message(
     'HTTP/1.1 101 Switching Protocols',

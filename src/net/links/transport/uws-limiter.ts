@@ -1,6 +1,7 @@
 /**
- * Limits the connections to a port of uWebSockets.js, which retries in a busy loop when file descriptors run out. If
- * there are too many strangers (connections that have not sent a request yet), the oldest is closed.
+ * Limits the connections to a port of uWebSockets.js, because that library spins in a busy loop when file descriptors run
+ * out. A connection counts as unauthenticated until it has been upgraded to WebSocket. If there are too many such
+ * connections, the oldest is closed. This file also has two checks of the system's state that the transport `uws` needs.
  */
 import { closeSync, openSync, readFileSync } from 'node:fs';
 
@@ -17,44 +18,51 @@ export class UwsLimiter {
   readonly #links: ReadonlySet<unknown>;
   /** Number of open connections that are not WebSocket links. */
   #unauthenticatedCount = 0;
-  /** Connections without a request, oldest first. Emptied if one sends a request or closes, as we cannot tell which. */
+  /**
+   * Connections that have not sent a request, oldest first. When one of them sends a request or closes, the library does
+   * not say which, and its handle becomes invalid. So the whole list is then emptied.
+   */
   #unauthenticated: UnauthenticatedSocket[] = [];
-  #turningOut = false;
+  /** True while this limiter closes a connection. It knows which one that is, so the list need not be emptied. */
+  #isEvicting = false;
 
   constructor(capacity: number, links: ReadonlySet<unknown>) {
     this.#capacity = capacity;
     this.#links = links;
   }
 
-  /** Count the connections that are not WebSockets. `change` is 1 when such a connection opens, -1 when it closes. */
+  /** Call this when a connection that is not a WebSocket opens (`change` is 1) or closes (`change` is -1). */
   passed(connection: UnauthenticatedSocket, change: number): void {
     this.#unauthenticatedCount += change;
     if (change < 0) {
-      if (!this.#turningOut) this.#unauthenticated = [];
+      if (!this.#isEvicting) this.#unauthenticated = [];
       return;
     }
     this.#unauthenticated.push(connection);
     const max = Math.max(MIN_UNAUTHENTICATED, this.#capacity * UNAUTHENTICATED_SHARE);
     const isFull = this.#unauthenticatedCount + this.#links.size > this.#capacity;
     const isCrowded = isFull || this.#unauthenticated.length > max || this.#unauthenticatedCount > 2 * max;
-    // Strangers that are no longer listed cannot be closed, and must not keep the newcomer out. They stay few all the same,
-    // since the list is emptied only when a stranger leaves.
+    // Connections that were dropped from the list can no longer be closed, and must not lock the new connection out.
+    // Their number stays small, because the list is emptied only when a connection closes or sends a request.
     const isSpared = this.#unauthenticated.length === 1 && this.#links.size < this.#capacity;
     if (!isCrowded || isSpared) return;
-    this.#turningOut = true;
+    this.#isEvicting = true;
     this.#unauthenticated.shift()?.close();
-    this.#turningOut = false;
+    this.#isEvicting = false;
   }
 
+  /** Call this when any connection has sent an HTTP request. */
   asked(): void {
     this.#unauthenticated = [];
   }
 
+  /** Call this when a connection has been upgraded to WebSocket. */
   linked(): void {
     this.#unauthenticatedCount -= 1;
   }
 }
 
+/** Whether this process can open one more file descriptor. */
 export function hasDescriptors(): boolean {
   try {
     closeSync(openSync('/dev/null', 'r'));

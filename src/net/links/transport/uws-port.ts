@@ -1,4 +1,4 @@
-/** Loads uWebSockets.js, and has one of its apps listen. */
+/** Loads the optional library uWebSockets.js, and opens a port for one of its apps (the library's word for a server). */
 
 import { createServer } from 'node:net';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -6,9 +6,10 @@ import { listen as listenTcp } from '../../listen.ts';
 import { hasDescriptors } from './uws-limiter.ts';
 import type { ListenSocket, TemplatedApp, Uws } from './uws-types.ts';
 
-/** In a variable, so that a bundler does not look for this optional, native package. */
+/** The name is computed, so that a bundler does not try to include this optional native package. */
 const PACKAGE = ['uWebSockets', 'js'].join('.');
 const EXCLUSIVE_PORT = 1;
+/** The interval between checks for free file descriptors. */
 const DESCRIPTORS_MILLIS = 500;
 
 export async function loadUws(): Promise<Uws | Error> {
@@ -21,7 +22,7 @@ export async function loadUws(): Promise<Uws | Error> {
 }
 
 /**
- * Has an app of uWebSockets.js listen. Port 0 picks a free one. `stop` ends the listening, and leaves connections open.
+ * Makes a uWebSockets.js app listen. Port 0 picks a free port. `stop` stops listening, and leaves connections open.
  * @throws PORT_IN_USE, ADDRESS_UNAVAILABLE, BAD_OPTION.
  */
 export async function listenOn(
@@ -34,28 +35,28 @@ export async function listenOn(
   let socket = await bind(app, host, wanted);
   if (socket === false) {
     app.close();
-    await freePort(host, wanted); // the library gives no reason, but Node does
+    await freePort(host, wanted); // The library gives no reason for the failure, so let Node try and throw its error.
     throw new ScriptoriumError('PORT_IN_USE', `cannot listen on ${host}:${wanted}: another process used it`);
   }
   const port = library.us_socket_local_port(socket);
-  const deafen = (): void => {
+  const stopAccepting = (): void => {
     if (socket !== false) library.us_listen_socket_close(socket);
     socket = false;
   };
   let isStopped = false;
   // If no file descriptor is free, uWebSockets.js retries `accept` in a busy loop. So close the port until one is free.
   const watch = setInterval(() => {
-    if (!hasDescriptors()) deafen();
+    if (!hasDescriptors()) stopAccepting();
     else if (socket === false)
       void bind(app, host, port).then((again) => {
         socket = again;
-        if (isStopped) deafen();
+        if (isStopped) stopAccepting();
       });
   }, DESCRIPTORS_MILLIS).unref();
   const stop = (): void => {
     isStopped = true;
     clearInterval(watch);
-    deafen();
+    stopAccepting();
   };
   return { port, stop };
 }

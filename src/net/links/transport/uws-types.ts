@@ -1,6 +1,6 @@
 /**
- * The parts of uWebSockets.js that this project calls. They are declared here because that package is optional: the sources must
- * compile where it is not installed. The tests of the transport `uws` run every one of them against the real library.
+ * The types of the parts of uWebSockets.js that this project calls. They are declared here because the package is
+ * optional, and the sources must compile without it. The tests of the transport `uws` check them against the library.
  */
 
 /** The module uWebSockets.js. */
@@ -16,14 +16,14 @@ export type ListenSocket = object;
 export interface TemplatedApp {
   /** `done` gets false if the port cannot be opened. */
   listen(host: string, port: number, flags: number, done: (socket: ListenSocket | false) => void): void;
-  /** `change` is 1 when a connection of HTTP opens, and -1 when it closes. */
+  /** Calls `handler` when an HTTP connection opens (`change` is 1) or closes (`change` is -1). */
   filter(handler: (connection: HttpResponse, change: number) => void): void;
   any(pattern: string, handler: (response: HttpResponse, request: HttpRequest) => void): void;
   ws<UserData>(pattern: string, behavior: WebSocketBehavior<UserData>): void;
   close(): void;
 }
 
-/** Valid only during the callback that brings it. */
+/** An HTTP request. It is valid only during the callback that receives it. */
 export interface HttpRequest {
   getCaseSensitiveMethod(): string;
   getUrl(): string;
@@ -33,7 +33,7 @@ export interface HttpRequest {
   forEach(handler: (name: string, value: string) => void): void;
 }
 
-/** Every method throws once the response is complete or its connection is lost. */
+/** The response to an HTTP request. Every method throws once the response is complete or its connection is lost. */
 export interface HttpResponse {
   writeStatus(status: string): HttpResponse;
   writeHeader(name: string, value: string): void;
@@ -41,7 +41,7 @@ export interface HttpResponse {
   end(body?: Uint8Array | string, closesConnection?: boolean): void;
   endWithoutBody(): void;
   tryEnd(chunk: Uint8Array, totalBytes: number): [isTaken: boolean, isDone: boolean];
-  /** Whatever `write` sends leaves in one system call. */
+  /** Calls `write`, and sends everything that it writes in one system call. */
   cork(write: () => void): void;
   close(): void;
   onAborted(handler: () => void): void;
@@ -66,12 +66,12 @@ interface WebSocketBehavior<UserData> {
   close(socket: WebSocket<UserData>, code: number, reason: ArrayBuffer): void;
 }
 
-/** Every method throws once the connection has closed. */
+/** A WebSocket connection. Every method throws once the connection has closed. */
 export interface WebSocket<UserData> {
   getUserData(): UserData;
   getRemoteAddressAsText(): ArrayBuffer;
   getBufferedAmount(): number;
-  /** Returns 1 if the message has left, 0 if it is queued, and 2 if it was dropped. */
+  /** Returns 1 if the message was sent, 0 if it was queued, and 2 if it was dropped. */
   send(message: Uint8Array, isBinary: boolean): number;
   ping(): void;
   cork(write: () => void): void;

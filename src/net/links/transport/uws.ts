@@ -35,13 +35,14 @@ class UwsLink implements Link {
   /** The connection's handle; undefined once closed, because uWebSockets.js throws if a closed handle is used. */
   #socket: WebSocket<UserData> | undefined;
   #closing = false;
-  #draining: { readonly code: number; readonly reason: string; said(): void } | null = null;
+  /** Set while a closing link sends its queue: the close frame to send afterwards, and how to stop `watchDrain`. */
+  #draining: { readonly code: number; readonly reason: string; stopWatching(): void } | null = null;
   #closeCode: number | undefined;
   readonly #receipts = new Receipts();
   readonly #gatherer = new WriteGatherer((frames) => {
     this.#socket?.cork(() => frames.every((frame) => this.#write(frame)));
   });
-  /** Number of frames, pings and pongs received. Counts no bytes: uWebSockets.js reports only complete frames. */
+  /** The number of frames, pings and pongs received. Bytes cannot be counted: the library reports only whole frames. */
   #received = 0;
 
   constructor(socket: WebSocket<UserData>, maxOutboxBytes: number) {
@@ -84,19 +85,23 @@ class UwsLink implements Link {
     // Closing runs the `closed` handler at once, but callers expect `close` to return first. So close the socket later.
     queueMicrotask(() => {
       if (this.#socket === undefined) return;
-      this.#draining = { code, reason: closeReason(reason), said: watchDrain(this, () => this.#socket?.close()) };
+      const stopWatching = watchDrain(this, () => this.#socket?.close());
+      this.#draining = { code, reason: closeReason(reason), stopWatching };
       this.drained();
     });
   }
 
-  /** `isFragment`: this is the pong that a dialler puts between the fragments of a large frame. */
+  /**
+   * Called for each ping or pong, which shows that the peer is alive. `isFragment` is true for the pong that a dialler
+   * puts between the fragments of a large message. Such a pong means that `MARK_BYTES` more bytes have arrived.
+   */
   mark(isFragment: boolean): void {
     this.#received += 1;
     if (!this.#closing) this.#handlers?.partial?.();
     if (isFragment) this.#acknowledge(MARK_BYTES);
   }
 
-  /** The receipt is a ping here, because uWebSockets.js cannot send a pong. */
+  /** Sends a receipt if one is due (see receipts.ts). It is a ping here, because uWebSockets.js cannot send a pong. */
   #acknowledge(bytes: number): void {
     if (this.#receipts.isDueAfter(bytes)) this.#socket?.ping();
   }
@@ -112,14 +117,14 @@ class UwsLink implements Link {
   /** Called when queued data was sent. Ends a closing link once its queue is empty, because `end` drops queued data. */
   drained(): void {
     if (this.#draining === null || this.outboxBytes > 0) return;
-    const { code, reason, said } = this.#draining;
-    said();
+    const { code, reason, stopWatching } = this.#draining;
+    stopWatching();
     this.#draining = null;
     this.#socket?.end(code, reason);
   }
 
   closed(code: number, reason: string): void {
-    this.#draining?.said();
+    this.#draining?.stopWatching();
     this.#draining = null;
     this.#socket = undefined;
     this.#closing = true;
@@ -202,7 +207,7 @@ function route(app: TemplatedApp, options: ListenOptions, links: Set<UwsLink>): 
   });
 }
 
-/** Waits until all links have sent their last data, because `app.close` drops data in flight. */
+/** Closes all links and the app. `app.close` drops data in flight, so this first waits up to 4 s for it to be sent. */
 async function closeAll(app: TemplatedApp, links: ReadonlySet<UwsLink>, port: number): Promise<void> {
   for (const link of links) link.close(CLOSE_GOING_AWAY, 'closing');
   for (let waited = 0; waited < CLOSE_MILLIS && !(links.size === 0 && hasDrained(port)); waited += CLOSE_POLL_MILLIS)

@@ -1,16 +1,17 @@
 /**
- * Gathered writes. The first frame of a tick leaves at once. Small ones that follow it wait until the tick ends, and then
- * share a system call and a TLS record (decision 0062).
+ * Combines small writes on one link. The first frame in a tick of the event loop is written at once, to keep latency low.
+ * Small frames that follow wait until the tick ends, and then share one system call and one TLS record (decision 0062).
  */
 import { systemClock } from '../../../base/clock.ts';
+import { assert } from '../../../core/assert.ts';
 
-/** Up to this size, to copy a frame is cheaper than to write it apart. */
+/** Up to this size, copying a frame is cheaper than writing it separately. */
 export const MAX_COPIED_BYTES = 2048;
-/** One TLS record. Its frames leave early, so that the peer works on them while this side makes more. */
+/** At this size, which fills a TLS record, frames are written early. The peer can then work while we produce more. */
 const FULL_BYTES = 16 * 1024;
 
 export class WriteGatherer {
-  /** Size of the frames that wait. */
+  /** The total size of the frames that wait to be written. */
   bytes = 0;
   readonly #write: (frames: readonly Uint8Array[]) => void;
   #frames: Uint8Array[] = [];
@@ -20,13 +21,17 @@ export class WriteGatherer {
     this.#write = write;
   }
 
-  /** Returns true if it keeps a copy of `frame`. Otherwise all earlier frames are written, and the caller writes this one. */
+  /**
+   * Returns true if it has taken a copy of `frame`, to be written with others. Returns false if the caller must write
+   * the frame itself now. In that case, all earlier frames have already been written.
+   */
   gather(frame: Uint8Array): boolean {
     if (frame.length > MAX_COPIED_BYTES) {
       this.flush();
       return false;
     }
     if (!this.#isInTick) {
+      assert(this.#frames.length === 0, 'no gathered frame waits when a frame is written directly');
       this.#isInTick = true;
       systemClock.afterThis(this.#tickEnded);
       return false;
@@ -37,9 +42,11 @@ export class WriteGatherer {
     return true;
   }
 
+  /** Writes the waiting frames now. */
   flush(): void {
     const frames = this.#frames;
     if (frames.length === 0) return;
+    assert(this.bytes < FULL_BYTES + MAX_COPIED_BYTES, 'gathered frames are written as soon as they fill a TLS record');
     this.#frames = [];
     this.bytes = 0;
     this.#write(frames);

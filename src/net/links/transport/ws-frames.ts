@@ -1,8 +1,9 @@
 /**
- * Reads and writes the WebSocket frames of one of Node's sockets with the library `ws`. This serves every link that is not
- * native and that uWebSockets.js has not accepted. It begins after the opening handshake, and `SocketLink` stands above it.
+ * Reads and writes the WebSocket frames of one of Node's sockets with the library `ws`, after the opening handshake.
+ * `SocketLink` uses it for every link that the C++ addon does not serve.
  *
- * A peer can make it hold one message at most: a larger one is refused by its declared length, before it arrives.
+ * A peer can make this code buffer at most one message of `maxFrameBytes`. A larger message is refused by its declared
+ * length, before its content arrives.
  */
 import type { Socket } from 'node:net';
 import { CLOSE_POLICY, CLOSE_PROTOCOL_ERROR, CLOSE_TOO_BIG, CLOSE_UNSUPPORTED } from './close-codes.ts';
@@ -12,28 +13,30 @@ import { MARK_BYTES } from './receipts.ts';
 import { MAX_COPIED_BYTES, WriteGatherer } from './write-gatherer.ts';
 import { Receiver, Sender } from './ws-library.ts';
 
-/** Goes between two fragments. Its one byte tells it from a receipt, and from the answer to one. */
+/** The payload of the pong between two fragments. Its one byte distinguishes it from the empty pongs of receipts.ts. */
 const MARK = new Uint8Array(1);
 
 /**
- * Every piece of a message costs memory besides its bytes, so the pieces are bounded too. A fragment keeps its whole chunk
- * alive; our diallers make none below `MARK_BYTES`.
+ * These two constants limit the number of pieces in which a message may arrive: WebSocket fragments, and chunks (reads
+ * from the socket).
  *
- * Chunks also cost time. `ws` joins them without a pause, and that takes disproportionately long when they are very many. A
- * leader that stands still for so long loses its lead. `MIN_MEAN_CHUNK_BYTES` keeps them few, and is less than a full TCP
- * segment carries on a path with the smallest packets that IPv6 allows.
+ * Fragments cost memory, because each keeps its whole chunk alive. Our diallers send fragments of `MARK_BYTES`.
+ *
+ * Chunks cost time. `ws` joins them synchronously, and very many chunks block the thread so long that a leader loses its
+ * leadership. So the chunks of a message of maximum size must average `MIN_MEAN_CHUNK_BYTES`. That is less than one full
+ * TCP segment, even with the smallest packets that IPv6 allows.
  */
 const SPARE_PIECES = 64;
 const MIN_MEAN_CHUNK_BYTES = 1024;
 
-/** The close code and the reason for an error of `ws`, by its documented `code`. Every other error is a malformed frame. */
+/** Maps the error codes of `ws` to a close code and a reason. Any other error counts as a malformed frame. */
 const VIOLATIONS: Readonly<Record<string, readonly [code: number, reason: string]>> = {
   WS_ERR_UNSUPPORTED_MESSAGE_LENGTH: [CLOSE_TOO_BIG, 'message too large'],
   WS_ERR_UNSUPPORTED_DATA_PAYLOAD_LENGTH: [CLOSE_TOO_BIG, 'message too large'],
   WS_ERR_TOO_MANY_BUFFERED_PARTS: [CLOSE_POLICY, 'message in too many pieces'],
 };
 
-/** Only browsers need a mask that cannot be guessed. With a mask of zeros, neither side has to touch the payload. */
+/** Only browsers need an unpredictable WebSocket mask. With a mask of zeros, neither side has to touch the payload. */
 function generateMask(mask: Buffer): void {
   mask[0] = mask[1] = mask[2] = mask[3] = 0;
 }
@@ -51,7 +54,7 @@ export class WsFraming implements Framing {
     if (this.#socket.writable) this.#socket.write(Buffer.concat(pieces));
   });
 
-  /** `buffers`: those into which the socket reads; null if the socket emits `data` itself. */
+  /** `buffers` are the buffers into which the socket reads, or null if the socket emits `data` events itself. */
   constructor(socket: Socket, options: FramingOptions, buffers: ReadBuffers | null) {
     this.#socket = socket;
     this.#options = options;
@@ -74,30 +77,30 @@ export class WsFraming implements Framing {
     });
     /** Whether the chunk that is being read has completed a message, a ping or a pong. */
     let hasReported = false;
-    let isOver = false;
+    let hasStoppedReading = false;
     const refuse = (code: number, reason: string): void => {
-      if (isOver) return;
-      isOver = true;
+      if (hasStoppedReading) return;
+      hasStoppedReading = true;
       handlers.violated(code, reason);
     };
     receiver.on('message', (message: Buffer, isBinary: boolean) => {
       hasReported = true;
       if (!isBinary) refuse(CLOSE_UNSUPPORTED, 'text frame');
-      if (isOver) return;
+      if (hasStoppedReading) return;
       handlers.message(message);
       this.#buffers?.releaseEarlierChunks();
     });
     receiver.on('ping', (payload: Buffer) => {
       hasReported = true;
-      if (!isOver) handlers.ping(payload);
+      if (!hasStoppedReading) handlers.ping(payload);
     });
     receiver.on('pong', () => {
       hasReported = true;
-      if (!isOver) handlers.pong();
+      if (!hasStoppedReading) handlers.pong();
     });
     receiver.on('conclude', (code: number, reason: Buffer) => {
-      if (isOver) return;
-      isOver = true;
+      if (hasStoppedReading) return;
+      hasStoppedReading = true;
       handlers.closing(code, reason.toString());
     });
     receiver.on('error', ({ code = '' }: NodeJS.ErrnoException) =>
@@ -106,8 +109,8 @@ export class WsFraming implements Framing {
     const read = (chunk: Buffer): void => {
       this.received += chunk.length;
       hasReported = false;
-      if (!isOver) receiver.write(chunk);
-      handlers.read(!hasReported && !isOver);
+      if (!hasStoppedReading) receiver.write(chunk);
+      handlers.read(!hasReported && !hasStoppedReading);
     };
     this.#socket.on('end', () => handlers.ended());
     if (rest.length > 0) read(rest);
@@ -129,7 +132,7 @@ export class WsFraming implements Framing {
 
   end(): void {
     this.#gatherer.flush();
-    if (!this.#socket.writableEnded) this.#socket.end(); // a second call makes an error, with its stack, and drops it
+    if (!this.#socket.writableEnded) this.#socket.end(); // A second call would create an Error, which is costly.
   }
 
   #frame(opcode: number, payload: Uint8Array, fin = true): Uint8Array[] {

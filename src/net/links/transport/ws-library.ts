@@ -1,9 +1,9 @@
 /**
  * The two classes of the library `ws` that links use: `Receiver` reads frames, and `Sender.frame` makes them.
  *
- * The library's class `WebSocket` cannot be used, because it insists on making the opening handshake with `node:http`. Links
- * must choose between the library and the addon after that handshake, and Bun's `node:http` takes no socket from its caller.
- * The package exports both classes but has no types for them, so what we rely on is declared here.
+ * The library's class `WebSocket` cannot be used, because it always makes the opening handshake itself, with `node:http`.
+ * We choose between the library and the C++ addon only after that handshake, and Bun's `node:http` cannot use a socket
+ * that we supply. The package exports both classes without types, so this file declares the parts that we rely on.
  */
 // biome-ignore-all assist/source/organizeImports: lent-require.ts must be evaluated just before `ws`
 import { createRequire } from 'node:module';
@@ -32,18 +32,18 @@ interface FrameOptions {
 }
 
 interface WsLibrary {
-  /** Emits `message`, `ping`, `pong` and `conclude` from within `write`, and `error` for a frame that breaks the protocol. */
+  /** Emits `message`, `ping`, `pong` and `conclude` (a close frame) during `write`, and `error` for a bad frame. */
   readonly Receiver: new (
     options: ReceiverOptions,
   ) => Writable;
-  /** `frame` returns the pieces of one frame. With a mask of zeros, the payload is one of them, and is not copied. */
+  /** `frame` returns the buffers that make up one frame. With a mask of zeros, the payload is not copied. */
   readonly Sender: { frame(payload: Uint8Array, options: FrameOptions): Uint8Array[] };
 }
 
 function load(): WsLibrary {
   const library = imported as unknown as WsLibrary;
   if (typeof library.Sender.frame === 'function') return library;
-  // Bun answers the name `ws` with a module of its own, in which both classes only throw. The package is found by its path.
+  // Bun replaces the package `ws` with its own module, in which both classes only throw. Load the real one by its path.
   const require = createRequire(import.meta.url);
   return require(join(dirname(require.resolve('ws/package.json')), 'index.js'));
 }

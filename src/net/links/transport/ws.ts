@@ -1,6 +1,6 @@
 /**
- * The transport `ws`: WebSocket on Node's sockets. It always dials, and it listens unless the transport `uws` was chosen.
- * `SocketLink` takes over a connection after the upgrade.
+ * The transport `ws`: WebSocket on Node's sockets. All dialling uses it, and so does listening unless the transport `uws`
+ * was chosen. This file opens a connection and upgrades it to WebSocket. `SocketLink` then takes the connection over.
  */
 
 import type { TLSSocket } from 'node:tls';
@@ -41,14 +41,16 @@ const NOT_TAKEN = 'no further file can be opened, or the connection has ended';
 
 export interface Dialling {
   readonly credentials?: Credentials | null;
-  /** Without this, no link is native. */
+  /** The addon's support for native links, which it reads and writes itself. If absent, the link is not native. */
   readonly native?: NativeFramings | null;
   readonly timeoutMillis?: number;
 }
 
 /**
- * Whoever has made the TLS handshake keeps the connection. One without TLS is native if both sides say so. `optionsIf` is told
- * whether it is. Returns null if a connection that must be native has ended, or finds no descriptor.
+ * Chooses whether the addon or the library `ws` serves a connection. A TLS connection stays with the code that made its
+ * TLS handshake: the addon or Node. A connection without TLS goes to the addon if both sides offered that (`bothAgree`).
+ * `optionsIf` returns the options for either choice. Returns null if the addon made the TLS handshake but cannot take
+ * the connection, because it has ended or no file descriptor is left.
  */
 function framingOf(
   stream: Stream,
@@ -62,9 +64,10 @@ function framingOf(
   return taken ?? new WsFraming(stream, optionsIf(false), buffers);
 }
 
+/** Starts to open a link. The returned function cancels the attempt, or closes the link once it is open. */
 export function dialWs(options: DialOptions, dialling: Dialling = {}): () => void {
   const { credentials = null, native = null, timeoutMillis = UPGRADE_TIMEOUT_MILLIS } = dialling;
-  // The addon's TLS reads for itself. Bun and Deno are left to read in their own way.
+  // Our own read buffers are not used with the addon's TLS, which has its own, nor in Bun and Deno.
   const isNativeTls = native !== null && credentials !== null;
   const buffers = isNativeTls || RUNTIME !== 'Node.js' ? null : new ReadBuffers();
   const socket = openStream(options.address, credentials, native !== null, buffers?.onread);
@@ -97,7 +100,7 @@ export function dialWs(options: DialOptions, dialling: Dialling = {}): () => voi
       return fail(error.message, true);
     }
     const { maxFrameBytes, maxOutboxBytes, address: remote } = options;
-    // uWebSockets.js serves no TLS.
+    // Only uWebSockets.js needs fragments (see `sendsFragments` in framing.ts), and it never serves TLS.
     const sendsFragments = credentials === null && !takesWholeMessages(head!);
     const framingOptions = {
       maxFrameBytes,
@@ -115,6 +118,7 @@ export function dialWs(options: DialOptions, dialling: Dialling = {}): () => voi
   return () => (link === undefined ? fail('cancelled') : link.close(CLOSE_GOING_AWAY, 'closing'));
 }
 
+/** Opens a port and accepts links on it. With `native`, a caller may ask for a link that the addon serves. */
 export async function listenWs(
   options: ListenOptions,
   security: Security = LOOPBACK_ONLY,
@@ -174,7 +178,7 @@ export async function listenWs(
   return { host: port.host, port: port.port, close: () => closeAll(port, links) };
 }
 
-/** Lets the links send what they have queued. */
+/** Closes the port and its links. A link that has not sent its queued data after 4 s is aborted. */
 async function closeAll(port: Port, links: ReadonlySet<Link>): Promise<void> {
   const closed = port.close();
   for (const link of links) link.close(CLOSE_GOING_AWAY, 'closing');
