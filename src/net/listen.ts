@@ -40,7 +40,7 @@ export function listen(server: Server, host: string, port: number): Promise<numb
       if (isLoopback(host) || !isLoopback(bound.address)) return resolve(bound.port);
       // The host name resolved to a loopback address, so other machines could not reach the server.
       server.close();
-      const why = `${host} is ${bound.address} on this machine (see /etc/hosts), where no other one reaches it`;
+      const why = `${host} is ${bound.address} on this machine (see /etc/hosts), which other machines cannot reach`;
       reject(new ScriptoriumError('BAD_OPTION', `${why}; listen on 0.0.0.0:${port}, and advertise ${host}:${port}`));
     });
   });

@@ -50,8 +50,8 @@ export interface PortOptions {
    */
   readonly admitsScribes?: boolean;
   /**
-   * Maximum number of connections. At the limit, a new connection evicts one that was not admitted yet (see `Port.admit`).
-   * With TLS there are four more places, which are reserved for callers with an admin's certificate.
+   * Maximum number of connections. At the limit, a new connection evicts one that was not admitted yet (see
+   * `Port.admit`). With TLS there are four more places, which are reserved for callers with an admin's certificate.
    */
   readonly capacity: number;
   /** Whether to close connections that have not been admitted (see `Port.admit`) after 5 to 10 seconds. */
@@ -71,8 +71,8 @@ export interface PortOptions {
    */
   refused?(remote: string, error: ScriptoriumError): void;
   /**
-   * Returns the text to send to a caller whose certificate is refused, or that does not use TLS. The caller can then tell
-   * a refusal from a server that is down. Anything that such a caller sends is discarded.
+   * Returns the text to send to a caller whose certificate is refused, or that does not use TLS. The caller can then
+   * tell a refusal from a server that is down. Anything that such a caller sends is discarded.
    * @defaultValue none: the connection is closed without a reply
    */
   refusal?(reason: string): string;
@@ -110,7 +110,9 @@ const HANDSHAKE_MILLIS = 5000;
  */
 const MAX_HANDSHAKES = 128;
 const HANDSHAKE_TIMEOUT = 'ERR_TLS_HANDSHAKE_TIMEOUT';
-/** Error codes that mean that the caller left during the handshake, as a port scanner does. No certificate is at fault. */
+/**
+ * Error codes that mean that the caller left during the handshake, as a port scanner does. No certificate is at fault.
+ */
 const LEFT: readonly (string | undefined)[] = ['ECONNRESET', HANDSHAKE_TIMEOUT];
 
 /**
@@ -221,7 +223,8 @@ class SecurePort {
       if (isNative) this.#shakeHandsNatively(socket);
       else if (isTls(first)) this.#shakeHands(socket);
       else if (this.#credentials.isOptional) this.#acceptPlain(socket);
-      else this.#turnAway(socket, badCertificate('it came without TLS, and the server wants a certificate'));
+      else
+        this.#turnAway(socket, badCertificate('the caller connected without TLS, and the server wants a certificate'));
     });
   }
 
@@ -278,7 +281,9 @@ class SecurePort {
     this.#refused(remote, new ScriptoriumError(code, explainTls(error), { cause: error }));
   }
 
-  /** Checks the caller's certificate after a handshake by Node or the addon, and calls `connected` if it is accepted. */
+  /**
+   * Checks the caller's certificate after a handshake by Node or the addon, and calls `connected` if it is accepted.
+   */
   #checkPeer<Secure extends SecureSocket>(
     socket: Secure,
     connected: (socket: Secure, name: CertifiedName | null) => void,

@@ -13,8 +13,8 @@ const TICK_MILLIS = 100;
 /** A gap of this length between two ticks counts as a stall. */
 const STALL_MILLIS = 500;
 /**
- * After a stall, the process has caught up once this many turns of the event loop pass without a request. Many turns are
- * needed, because each turn accepts only one of the waiting connections.
+ * After a stall, the process has caught up once this many turns of the event loop pass without a request. Many turns
+ * are needed, because each turn accepts only one of the waiting connections.
  */
 const QUIET_TURNS = 64;
 /** Catching up ends after this time at the latest, because a busy server never has enough quiet turns. */
@@ -71,8 +71,8 @@ export interface RequestHandlers {
 }
 
 /**
- * Passes a client's input to `received`, except input that the client gave up on while this process was stalled. `early`
- * holds the bytes that were already read from the socket.
+ * Passes a client's input to `received`, except input that the client gave up on while this process was stalled.
+ * `early` holds the bytes that were already read from the socket.
  */
 export function readRequests(socket: Socket, early: readonly Buffer[], { received, ended }: RequestHandlers): void {
   let withheld: Buffer[] = [];

@@ -34,7 +34,9 @@ export interface Access {
   keepTo?(clusterId: string): void;
 }
 
-/** The path of a directory with `tls.key`, `tls.crt` and `ca.crt`, or credentials that this process has already loaded. */
+/**
+ * The path of a directory with `tls.key`, `tls.crt` and `ca.crt`, or credentials that this process has already loaded.
+ */
 export type TlsOption = string | Security;
 
 /** Widens the option `tls` for internal callers, which may pass loaded credentials in place of a directory. */

@@ -1,7 +1,7 @@
 /**
  * Lets the scribe and the worker of a node share one port (decision 0112). The first bytes of a connection say which of
- * the two the caller wants (first-bytes.ts), and the socket is passed to that server. Nothing is authenticated here: the
- * chosen server makes the handshake, with its own certificate and its own limits.
+ * the two the caller wants (first-bytes.ts), and the socket is passed to that server. Nothing is authenticated here:
+ * the chosen server makes the handshake, with its own certificate and its own limits.
  */
 import { createServer, type Socket } from 'node:net';
 import { ScriptoriumError } from '../base/errors.ts';
@@ -33,8 +33,9 @@ export class PortShare {
   }
 
   /**
-   * Passes future connections to `accept`, as paused sockets with all their bytes unread. The returned function detaches
-   * `accept`, and resolves when all those sockets have closed. Throws PORT_IN_USE if another server is attached.
+   * Passes future connections to `accept`, as paused sockets with all their bytes unread. The returned function
+   * detaches `accept`, and resolves when all those sockets have closed. Throws PORT_IN_USE if another server is
+   * attached.
    */
   attach(accept: (socket: Socket) => void): () => Promise<void> {
     if (this.#accept !== null)

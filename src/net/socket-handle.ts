@@ -1,4 +1,7 @@
-/** Access to the internal handle and file descriptor of a Node socket. These are undocumented, so any part may be absent. */
+/**
+ * Access to the internal handle and file descriptor of a Node socket. These are undocumented, so any part may be
+ * absent.
+ */
 import type { Socket } from 'node:net';
 import { type TcpCounts, tcpCounts } from '../base/addon/addon.ts';
 

@@ -4,7 +4,8 @@
  * A link is a WebSocket connection that carries binary frames (docs/internals/wire-format.md). A peer is another
  * server, and a client is any other caller. The server's driver tells `Links` which addresses to dial, sends protocol
  * messages through it, and is called back when links come and go and when messages arrive. `Links` keeps at most one
- * link to each peer. It closes a link on malformed input. `send` may lose a message, which the protocol tolerates (R15).
+ * link to each peer. It closes a link on malformed input. `send` may lose a message, which the protocol tolerates
+ * (R15).
  *
  * The rest of src/net:
  * - links/ has the parts of this class: redialling (dialer.ts), the handshake (handshaking.ts), decoding and keep-alive
@@ -101,8 +102,8 @@ export interface LinksStatus {
    */
   readonly nativeUnavailableReason?: string | null;
   /**
-   * The ids of the workers (for a scribe) or scribes (for a worker) whose link is not native at both ends. Absent in the
-   * status of an older server.
+   * The ids of the workers (for a scribe) or scribes (for a worker) whose link is not native at both ends. Absent in
+   * the status of an older server.
    */
   readonly notNativeWith?: readonly string[];
   /** The servers that this server has a link to, with the bytes that wait to be sent to each. */
@@ -351,7 +352,9 @@ export class Links {
     return new ScriptoriumError('BAD_CERTIFICATE', `${why}; \`scriptorium certificate\` makes a new one`);
   }
 
-  /** Returns the status of all links. A scribe passes `whyNoFastPath` if something keeps it from using its fast path. */
+  /**
+   * Returns the status of all links. A scribe passes `whyNoFastPath` if something keeps it from using its fast path.
+   */
   status(whyNoFastPath: string | null = null): LinksStatus {
     return {
       transport: this.#options.transport.name,
@@ -512,7 +515,7 @@ export class Links {
   }
 
   #reportFull(cause?: ScriptoriumError): void {
-    this.#alarms.raise(FULL_PORT, 'its port has no place for further links', { cause, forMillis: RECURRING_MILLIS });
+    this.#alarms.raise(FULL_PORT, 'its port has reached the limit on links', { cause, forMillis: RECURRING_MILLIS });
   }
 
   #admitPeer(
@@ -576,7 +579,9 @@ export class Links {
   #isCopy(newcomer: PeerLink, older: PeerLink): boolean {
     if (newcomer.peer.role !== 'scribe' || newcomer.listensAt === older.listensAt || !older.isAlive) return false;
     const { scribeId, storageUuid } = newcomer.peer;
-    const what = `two scribes run on copies of one directory: ${scribeId} at ${older.listensAt}, and at ${newcomer.listensAt}, which is not served`;
+    const what =
+      `two scribes run on copies of one directory: ${scribeId} at ${older.listensAt}, ` +
+      `and at ${newcomer.listensAt}, which is not served`;
     this.#alarms.raise(DUPLICATE_SERVER, what, { key: storageUuid, forMillis: DUPLICATE_MILLIS });
     return true;
   }
@@ -630,7 +635,7 @@ export class Links {
       const members = this.#members;
       for (const link of this.#accepted)
         if (isOutsider(link.certified, members))
-          link.close(CLOSE_POLICY, 'FORBIDDEN: this scribe is no member any more');
+          link.close(CLOSE_POLICY, 'FORBIDDEN: this scribe is not a member any more');
     });
   }
 }
@@ -642,8 +647,9 @@ function identifyPeer(other: LinkIdentity): { key: PeerKey; peer: Peer } {
   const { role, id, key, address } = other;
   if (role === 'scribe') return { key: scribeKey(key), peer: { role, storageUuid: key, scribeId: id } };
   if (role === 'client') throw new ScriptoriumError('HANDSHAKE_FAILED', 'a client cannot be a peer');
-  if (address === null) throw new ScriptoriumError('HANDSHAKE_FAILED', 'a worker has to say where it listens');
-  // A log reader (see permission.ts) greets as a worker. Prefix its key, so that it cannot replace a real worker's link.
+  if (address === null) throw new ScriptoriumError('HANDSHAKE_FAILED', "a worker's handshake must include its address");
+  // A log reader (see permission.ts) greets as a worker. Prefix its key, so that it cannot replace a real worker's
+  // link.
   return {
     key: workerKey(id === LOG_READER ? `${LOG_READER}:${key}` : key),
     peer: { role, identity: { workerId: id, incarnation: key, address } },

@@ -1,6 +1,7 @@
 /**
  * A link to another server after the handshake. It decodes incoming messages, and closes the link if a message is
- * malformed or not allowed for the sender's role (N08). It also pings a quiet peer, and closes the link to a silent one.
+ * malformed or not allowed for the sender's role (N08). It also pings a quiet peer, and closes the link to a silent
+ * one.
  */
 
 import type { Clock } from '../../base/clock.ts';
@@ -165,8 +166,9 @@ export class PeerLink implements LinkHandlers {
     this.#silentSweeps = received === this.#received ? this.#silentSweeps + 1 : 0;
     this.#received = received;
     const dialled = this.wanted !== null;
-    // A scribe's fast path handles appends inside the addon, so `message` does not see them. On such a link any incoming
-    // bytes count as a message. Otherwise we would ping a busy leader, and its pong would interrupt the fast path.
+    // A scribe's fast path handles appends inside the addon, so `message` does not see them. On such a link any
+    // incoming bytes count as a message. Otherwise we would ping a busy leader, and its pong would interrupt the fast
+    // path.
     const mayUseFastPath = !dialled && this.link.native != null;
     this.#quietSweeps = mayUseFastPath && this.#silentSweeps === 0 ? 0 : this.#quietSweeps + 1;
     if (this.#quietSweeps >= (dialled ? PING_AFTER_SWEEPS : ACCEPTOR_PINGS_AFTER_SWEEPS)) this.link.send(PING);
@@ -181,7 +183,7 @@ export class PeerLink implements LinkHandlers {
     const tooNew = whyTooNew(this.protocol, message);
     if (tooNew !== null) throw tooNew;
     if (this.#allowed.has(message.kind)) return message;
-    throw new ScriptoriumError('BAD_FRAME', `a ${this.peer.role} does not say ${message.kind} here`);
+    throw new ScriptoriumError('BAD_FRAME', `a ${this.peer.role} may not send ${message.kind} on this link`);
   }
 
   #end(code: number, reason: string): void {

@@ -123,7 +123,7 @@ export function checkCaller(
   members: readonly ScribeMember[],
 ): void {
   if (certified === null) return;
-  if (isOutsider(certified, members)) throw forbidden(`scribe ${certified.id} is no member of this cluster`);
+  if (isOutsider(certified, members)) throw forbidden(`scribe ${certified.id} is not a member of this cluster`);
   if (caller.role === 'client') return;
   if (caller.role !== 'worker' || caller.id !== LOG_READER) checkServer(certified, caller, members);
   else if (!USERS.includes(certified.role))

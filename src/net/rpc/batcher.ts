@@ -23,8 +23,8 @@ export interface BatcherOptions<Batch> {
 }
 
 /**
- * Collects items into batches, in order. A batch is sent when the current tick ends, or earlier if the next item does not
- * fit or has different options.
+ * Collects items into batches, in order. A batch is sent when the current tick ends, or earlier if the next item does
+ * not fit or has different options.
  */
 export class Batcher<Batch extends object> {
   readonly #owner: BatcherOptions<Batch>;

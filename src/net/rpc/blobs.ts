@@ -1,6 +1,6 @@
 /**
- * Writes a blob to a quorum of scribes, and reads a blob from any scribes that have it. A blob travels in pieces: runs of
- * 4 KiB blocks, each with a checksum (wire/blob.ts). objects.ts and data-blobs.ts build on this file.
+ * Writes a blob to a quorum of scribes, and reads a blob from any scribes that have it. A blob travels in pieces: runs
+ * of 4 KiB blocks, each with a checksum (wire/blob.ts). objects.ts and data-blobs.ts build on this file.
  */
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import {
@@ -24,7 +24,9 @@ export type BlobSource = Callee<Extract<BlobCall, { kind: 'readBlob' }>>;
 
 /** The most pieces of one upload that a scribe writes at once. More would delay the log's writes to the same disk. */
 const PIECES_TO_WRITE = 2;
-/** An upload to a scribe fails if this many pieces wait for that scribe, in all uploads together. This bounds memory. */
+/**
+ * An upload to a scribe fails if this many pieces wait for that scribe, in all uploads together. This bounds memory.
+ */
 const MAX_PIECES_BEHIND = 32;
 /** For each scribe, the number of pieces of all uploads that it has not acknowledged yet. */
 const behindOf = new WeakMap<BlobHolder, { pieces: number }>();
@@ -49,10 +51,13 @@ class Upload {
     if (!behindOf.has(link)) behindOf.set(link, { pieces: 0 });
   }
 
-  /** Queues a call. Resolves when it and all earlier calls have ended. Never rejects: a failure is stored in `error`. */
+  /**
+   * Queues a call. Resolves when it and all earlier calls have ended. Never rejects: a failure is stored in `error`.
+   */
   send(call: BlobCall): Promise<void> {
     const all = behindOf.get(this.link)!;
-    if (all.pieces >= MAX_PIECES_BEHIND) this.error ??= new ScriptoriumError('UNREACHABLE', 'it is too slow');
+    if (all.pieces >= MAX_PIECES_BEHIND)
+      this.error ??= new ScriptoriumError('UNREACHABLE', 'this scribe is too far behind the others');
     if (this.error !== null) return Promise.resolve();
     this.behind++;
     all.pieces++;
@@ -77,10 +82,10 @@ class Upload {
 }
 
 /**
- * Writes a blob from its encoded pieces, at the pace of the fastest `quorum` scribes. Slower scribes fetch the blob later
- * from the other scribes. For a snapshot or a bundle, `describe` is called after the last piece and returns the
- * descriptor. Resolves with the scribes that have stored the blob durably. If they are fewer than `quorum`, rejects with
- * the errors of the others.
+ * Writes a blob from its encoded pieces, at the pace of the fastest `quorum` scribes. Slower scribes fetch the blob
+ * later from the other scribes. For a snapshot or a bundle, `describe` is called after the last piece and returns the
+ * descriptor. Resolves with the scribes that have stored the blob durably. If they are fewer than `quorum`, rejects
+ * with the errors of the others.
  */
 export async function writeBlob(
   links: readonly BlobHolder[],
@@ -96,7 +101,7 @@ export async function writeBlob(
   // Nothing refers to a blob until a quorum has it. So the outcome is `not-executed`, even if some scribes keep a copy.
   const tooFew = (): Error =>
     failure(
-      `it takes ${quorum} of ${all.length} scribes to store this`,
+      `it takes ${quorum} of ${all.length} scribes to store a blob`,
       all.filter(({ error }) => error !== null),
       'not-executed',
     );
@@ -131,12 +136,12 @@ export const ownDisk = (
 export const isCorrupt = (error: unknown): boolean => isScriptoriumError(error) && error.code === 'CORRUPT';
 
 /**
- * Reads up to MAX_PIECE_BLOCKS blocks and checks their checksums. If every copy is damaged somewhere, the range is split
- * in halves recursively, so that each block can come from a copy in which it is intact.
+ * Reads up to MAX_PIECE_BLOCKS blocks and checks their checksums. If every copy is damaged somewhere, the range is
+ * split in halves recursively, so that each block can come from a copy in which it is intact.
  *
- * Rejects with RANGE_GONE if no scribe has the blob, with CORRUPT if a block is damaged in every copy, or with a scribe's
- * error. If `onLost` is given, a block that is damaged in every copy does not reject. Instead `onLost` is called, and
- * the block is returned as zeros with a checksum that does not match.
+ * Rejects with RANGE_GONE if no scribe has the blob, with CORRUPT if a block is damaged in every copy, or with a
+ * scribe's error. If `onLost` is given, a block that is damaged in every copy does not reject. Instead `onLost` is
+ * called, and the block is returned as zeros with a checksum that does not match.
  */
 export async function readPiece(
   sources: readonly BlobSource[],
@@ -170,9 +175,13 @@ export async function readPiece(
   return { data: Buffer.concat([front.data, back.data]), sums: Buffer.concat([front.sums, back.sums]) };
 }
 
-/** How much `readBlob` reads ahead. With more, replies on a slow link would be so late that a second scribe is asked. */
+/**
+ * How much `readBlob` reads ahead. With more, replies on a slow link would be so late that a second scribe is asked.
+ */
 const AHEAD_BYTES = 2 * 1024 * 1024;
-/** While all scribes are fast, the read-ahead is this many times larger, so that each wake-up handles several pieces. */
+/**
+ * While all scribes are fast, the read-ahead is this many times larger, so that each wake-up handles several pieces.
+ */
 const BURST = 3;
 
 /** Yields the first `size` bytes of a blob in pieces of `stepBytes`, reading ahead. Throws as `readPiece` does. */

@@ -1,8 +1,8 @@
 /**
  * A client's link to one server, with request numbers that match replies to requests. The server is usually a worker,
- * but tools and other servers also call scribes this way. While requests are unanswered, the connection pings the server,
- * and gives up if the server stays silent. It never reconnects or retries. When the link ends, the unanswered requests
- * may or may not have been executed, so they fail with the outcome `unknown`.
+ * but tools and other servers also call scribes this way. While requests are unanswered, the connection pings the
+ * server, and gives up if the server stays silent. It never reconnects or retries. When the link ends, the unanswered
+ * requests may or may not have been executed, so they fail with the outcome `unknown`.
  */
 
 import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
@@ -43,8 +43,8 @@ const MAX_OUTBOX_BYTES = MAX_QUEUED_BYTES + MAX_FRAME_BYTES;
 export const DIAL_MILLIS = 10_000;
 
 /**
- * The interval between checks for a silent server. The server counts as lost after several checks in a row without data.
- * No check runs while this process is paused, so a pause is not mistaken for silence.
+ * The interval between checks for a silent server. The server counts as lost after several checks in a row without
+ * data. No check runs while this process is paused, so a pause is not mistaken for silence.
  */
 const SWEEP_MILLIS = 100;
 /** Round trips to wait in addition to `responseTimeoutMillis` before a silent worker counts as lost. */
@@ -98,7 +98,7 @@ export class Connection {
   readonly #givesUpSweeps: number;
   #received = 0;
   #cancelSweep: (() => void) | null = null;
-  readonly #onWorkers: ConnectionOptions['toldOfWorkers'];
+  readonly #onWorkers: ConnectionOptions['onWorkers'];
 
   private constructor(options: ConnectionOptions, link: Link, welcome: Welcome, roundTripMillis: number) {
     const { address, responseTimeoutMillis = DEFAULT_RESPONSE_TIMEOUT_MILLIS, onWorkers } = options;
@@ -194,7 +194,9 @@ export class Connection {
     });
   }
 
-  /** Sends a request, and rejects if the reply reports a failure. Without a reply in `timeoutMillis`, closes the link. */
+  /**
+   * Sends a request, and rejects if the reply reports a failure. Without a reply in `timeoutMillis`, closes the link.
+   */
   async call(call: ClientCall, timeoutMillis?: number): Promise<Answer> {
     const replied = this.request((request) => encodeRequest(Object.assign({}, call, { request })));
     const cancel =

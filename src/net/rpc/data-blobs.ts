@@ -34,32 +34,35 @@ export interface DataBlobStore {
    */
   write(id: number, bytes: readonly Uint8Array[]): Promise<void>;
   /**
-   * Like `write`, but does not send the bytes. It appends a plan to the log instead, which tells each scribe how to copy
-   * the bytes from its own log and data blobs. Only the leader can do this. `plans` are outputs of `DataBlobPlan`, which
-   * are concatenated, and have at most MAX_PLAN_BYTES in total.
+   * Like `write`, but does not send the bytes. It appends a plan to the log instead, which tells each scribe how to
+   * copy the bytes from its own log and data blobs. Only the leader can do this. `plans` are outputs of `DataBlobPlan`,
+   * which are concatenated, and have at most MAX_PLAN_BYTES in total.
    *
-   * Also rejects with RANGE_GONE, BEYOND_TAIL or CORRUPT if too many scribes lack the plan's sources, for example because
-   * they have dropped that part of the log. So keep the bytes until this resolves, and on failure `write` them under
-   * another id.
+   * Also rejects with RANGE_GONE, BEYOND_TAIL or CORRUPT if too many scribes lack the plan's sources, for example
+   * because they have dropped that part of the log. So keep the bytes until this resolves, and on failure `write` them
+   * under another id.
    */
   assemble(id: number, plans: readonly Uint8Array[]): Promise<void>;
   /**
-   * Reads a range from any scribe, and checks its checksums. Rejects with RANGE_GONE if every scribe says that it has no
-   * such data blob, with CORRUPT if no copy is intact, and with UNREACHABLE or CONNECTION_LOST if a scribe that might have
-   * it did not answer. Whole blocks are transferred, so a range that is aligned to BLOB_BLOCK_BYTES wastes nothing.
+   * Reads a range from any scribe, and checks its checksums. Rejects with RANGE_GONE if every scribe says that it has
+   * no such data blob, with CORRUPT if no copy is intact, and with UNREACHABLE or CONNECTION_LOST if a scribe that
+   * might have it did not answer. Whole blocks are transferred, so a range that is aligned to BLOB_BLOCK_BYTES wastes
+   * nothing.
    */
   read(id: number, offset: number, length: number): Promise<Uint8Array>;
   /**
-   * Returns a read token with which `Client.readRanges` gets these ranges directly from a scribe. The token is valid for
-   * 15 to 60 s. The client receives every whole block of BLOB_BLOCK_BYTES that the ranges touch. Returns null if no scribe
-   * accepts read tokens now. Rejects with TOO_LARGE if a range is empty, or the ranges do not touch 1 to 768 blocks.
+   * Returns a read token with which `Client.readRanges` gets these ranges directly from a scribe. The token is valid
+   * for 15 to 60 s. The client receives every whole block of BLOB_BLOCK_BYTES that the ranges touch. Returns null if no
+   * scribe accepts read tokens now. Rejects with TOO_LARGE if a range is empty, or the ranges do not touch 1 to 768
+   * blocks.
    */
   readTokenFor(ranges: readonly DataBlobRange[]): Promise<Uint8Array | null>;
   /**
-   * Sends the scribes the catalog of data blobs that are needed as of the committed log index `index`. The scribes delete
-   * the data blobs with id <= `through` that are neither `live` nor `open`, and fetch the `live` ones that they lack.
-   * Resolves when a quorum has the catalog; the other scribes get it from that quorum. A service's store rejects with
-   * BAD_OPTION if the catalog is malformed, or would delete a data blob to which out-of-line values are still added.
+   * Sends the scribes the catalog of data blobs that are needed as of the committed log index `index`. The scribes
+   * delete the data blobs with id <= `through` that are neither `live` nor `open`, and fetch the `live` ones that they
+   * lack. Resolves when a quorum has the catalog; the other scribes get it from that quorum. A service's store rejects
+   * with BAD_OPTION if the catalog is malformed, or would delete a data blob to which out-of-line values are still
+   * added.
    */
   retain(catalog: DataBlobCatalog): Promise<void>;
   /** Closes its connections to the scribes. */
@@ -83,7 +86,8 @@ const OTHERS_MILLIS = 2000;
 
 /**
  * Waits for the scribes to build a data blob from its plan. Resolves as `askQuorum` does, but at the latest
- * `OTHERS_MILLIS` after a quorum has either succeeded or reported missing sources. The caller can then fall back to `write`.
+ * `OTHERS_MILLIS` after a quorum has either succeeded or reported missing sources. The caller can then fall back to
+ * `write`.
  */
 function assembleOn(scribes: readonly Peer[], quorum: number, call: BlobCall): Promise<Gathered<Peer>> {
   const answers: Peer[] = [];
@@ -201,7 +205,7 @@ class ScribeDataBlobs implements DataBlobStore {
     const call = { kind: 'retainDataBlobs', catalog } as const;
     const { answers, failed } = await askQuorum(scribes, quorum, (scribe) => ask(scribe, call, 'noted'));
     if (answers.length < quorum)
-      throw failure('too few scribes have heard which data blobs to keep', failed, 'unknown');
+      throw failure('too few scribes have confirmed which data blobs to keep', failed, 'unknown');
   }
 
   close(): void {
@@ -286,7 +290,9 @@ export interface FoundDataBlob {
   readonly sources: readonly BlobSource[];
 }
 
-/** Lists the scribes' data blobs. Once `enough` have answered, or too many have failed, it waits only briefly for more. */
+/**
+ * Lists the scribes' data blobs. Once `enough` have answered, or too many have failed, it waits only briefly for more.
+ */
 export const listDataBlobs = (holders: readonly BlobHolder[], enough: number): Promise<Gathered<DataBlobList>> =>
   askQuorum(holders, enough, async (holder) => ({
     holder,
@@ -301,8 +307,8 @@ export const listDataBlobsOfAll = async (holders: readonly BlobHolder[]): Promis
   (await Promise.all(holders.map((holder) => listDataBlobs([holder], 1)))).flatMap(({ answers }) => answers);
 
 /**
- * Returns the ids of the live data blobs of which no answering scribe has an intact copy. Rejects with CHANGE_REFUSED if
- * `quorum` scribes do not answer, because they may be the only scribes that know which data blobs are live.
+ * Returns the ids of the live data blobs of which no answering scribe has an intact copy. Rejects with CHANGE_REFUSED
+ * if `quorum` scribes do not answer, because they may be the only scribes that know which data blobs are live.
  */
 export const dataBlobsOnNoScribe = (
   access: Access,
@@ -314,14 +320,14 @@ export const dataBlobsOnNoScribe = (
     if (links.length - answers.length >= quorum)
       throw new ScriptoriumError(
         'CHANGE_REFUSED',
-        'too few scribes tell which data blobs they have; bring them back, and ask again',
+        'too few scribes have reported which data blobs they have; bring them back, and ask again',
       );
     return findDataBlobs(wholeIn({ answers }), newestCatalog(answers)).lost;
   });
 
 /**
- * Returns the ids of the data blobs of which only `scribe` has a complete, intact copy. This waits for `scribe` until its
- * link fails. A slow scribe among `others` counts as having no copies.
+ * Returns the ids of the data blobs of which only `scribe` has a complete, intact copy. This waits for `scribe` until
+ * its link fails. A slow scribe among `others` counts as having no copies.
  */
 export const dataBlobsOnlyOn = (
   access: Access,
@@ -341,8 +347,8 @@ const wholeIn = ({ answers }: Pick<Gathered<DataBlobList>, 'answers'>): readonly
   answers.map((list) => ({ ...list, dataBlobs: list.dataBlobs.filter(({ isWhole }) => isWhole) }));
 
 /**
- * Merges the lists of several scribes. `found` has the listed data blobs that `catalog` does not declare dead, sorted by
- * id. `lost` has the ids of the live data blobs that are on no list.
+ * Merges the lists of several scribes. `found` has the listed data blobs that `catalog` does not declare dead, sorted
+ * by id. `lost` has the ids of the live data blobs that are on no list.
  */
 export function findDataBlobs(
   lists: readonly DataBlobList[],
@@ -369,10 +375,10 @@ export function findDataBlobs(
 }
 
 /**
- * Waits until the scribe `leaving` can be removed without endangering data blobs. Each live data blob must be on a quorum
- * of the scribes that stay, or on all of them that answer. Cold data blobs (ids up to `coldThrough`) are exempt, because
- * the archive has them. Rejects with CHANGE_REFUSED if copies are still missing after a few seconds. This waits for the
- * leaving scribe until its link fails, because that scribe may have the only copy.
+ * Waits until the scribe `leaving` can be removed without endangering data blobs. Each live data blob must be on a
+ * quorum of the scribes that stay, or on all of them that answer. Cold data blobs (ids up to `coldThrough`) are exempt,
+ * because the archive has them. Rejects with CHANGE_REFUSED if copies are still missing after a few seconds. This waits
+ * for the leaving scribe until its link fails, because that scribe may have the only copy.
  */
 export function awaitReplicated(
   access: Access,
@@ -399,7 +405,8 @@ export function awaitReplicated(
       if (systemClock.now() >= end)
         throw new ScriptoriumError(
           'CHANGE_REFUSED',
-          `without ${leaving}, too few scribes would have ${short.length} data blobs; try again when \`status\` shows none missing`,
+          `without ${leaving}, too few scribes would have ${short.length} data blobs; ` +
+            'try again when `status` shows none missing',
         );
       await pause(POLL_MILLIS);
     }

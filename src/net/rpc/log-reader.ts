@@ -1,10 +1,10 @@
 /**
  * Reads the log from scribes over the network, for tools, change feeds and the archive.
  *
- * `readScribeLog` reads one scribe's log. `readClusterLog` reads the committed log, and moves to another scribe when one
- * fails or lags. Each request names the index and term of the last entry that was read, and the scribe checks both (R6).
- * So the result has no gaps or repeats, even if it comes from several scribes. Up to a limit, a scribe does not drop the
- * entries that a connected reader still needs.
+ * `readScribeLog` reads one scribe's log. `readClusterLog` reads the committed log, and moves to another scribe when
+ * one fails or lags. Each request names the index and term of the last entry that was read, and the scribe checks both
+ * (R6). So the result has no gaps or repeats, even if it comes from several scribes. Up to a limit, a scribe does not
+ * drop the entries that a connected reader still needs.
  */
 
 import { pause, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
@@ -30,13 +30,17 @@ const STALL_MILLIS = 1000;
 const RETRY_MILLIS = 100;
 /** A read fails after this long without progress, unless it follows the log for ever. */
 const GIVE_UP_MILLIS = 15_000;
-/** How long to wait for silent scribes when all others have dropped the next entry. A silent scribe may still have it. */
+/**
+ * How long to wait for silent scribes when all others have dropped the next entry. A silent scribe may still have it.
+ */
 const GONE_MILLIS = 2000;
 /** The bytes to request at once. Large requests are faster on a busy scribe, where each request waits for its turn. */
 const READ_BYTES = 4 * 1024 * 1024;
 /** The bytes that a throttled reader requests at once if the round trip is short. */
 const THROTTLED_READ_BYTES = 128 * 1024;
-/** A throttled request grows by `THROTTLED_READ_BYTES` per this much round-trip time, so distance costs no throughput. */
+/**
+ * A throttled request grows by `THROTTLED_READ_BYTES` per this much round-trip time, so distance costs no throughput.
+ */
 const THROTTLED_MILLIS = 2;
 const LINK_MILLIS = 4000;
 /** Milliseconds to wait for the answer of a connected scribe. A dead connection is detected much earlier. */
@@ -50,15 +54,16 @@ export interface LogReaderOptions extends Access {
   /** Called before each request. If it returns true, the request is small, so that it does not keep a server busy. */
   readonly isThrottled?: () => boolean;
   /**
-   * Whether batches with an out-of-line value or a plan must include that content. If false, they may come as stubs. The
-   * default is true for `readScribeLog`, and false for `readClusterLog`.
+   * Whether batches with an out-of-line value or a plan must include that content. If false, they may come as stubs.
+   * The default is true for `readScribeLog`, and false for `readClusterLog`.
    */
   readonly withBulk?: boolean;
 }
 
 /**
- * Yields the batches of one scribe's durable log, in order. The newest batches may not be committed. Throws RANGE_GONE if
- * the next entries were dropped, CORRUPT if the scribe cannot read them, and BEYOND_TAIL if its log lacks the entry `after`.
+ * Yields the batches of one scribe's durable log, in order. The newest batches may not be committed. Throws RANGE_GONE
+ * if the next entries were dropped, CORRUPT if the scribe cannot read them, and BEYOND_TAIL if its log lacks the entry
+ * `after`.
  */
 export async function* readScribeLog(options: LogReaderOptions): AsyncGenerator<Batch, void, undefined> {
   const link = await ReadLink.open({ withBulk: true, ...options });
@@ -104,9 +109,9 @@ export interface ReadingEnd {
 type Reading = Omit<LogReaderOptions, 'address' | 'after'>;
 
 /**
- * Yields the committed log of a running cluster after the entry `after`. Switches scribes when one fails, hangs or lags,
- * and discovers new members. Throws RANGE_GONE if the scribes have dropped the next entry. Unless `until` is Infinity,
- * also throws UNREACHABLE, CORRUPT or BEYOND_TAIL if no scribe delivers the next entry in time.
+ * Yields the committed log of a running cluster after the entry `after`. Switches scribes when one fails, hangs or
+ * lags, and discovers new members. Throws RANGE_GONE if the scribes have dropped the next entry. Unless `until` is
+ * Infinity, also throws UNREACHABLE, CORRUPT or BEYOND_TAIL if no scribe delivers the next entry in time.
  */
 export async function* readClusterLog(
   access: Reading,
@@ -130,9 +135,9 @@ export async function* readClusterLog(
 const storedThrough = ({ commitIndex, durableIndex }: ScribeStatus): Index => Math.min(commitIndex, durableIndex);
 
 /**
- * Returns the committed batch that contains the entry `index`, for a caller that does not know the entry's term. Returns
- * null if all scribes that have committed the entry have dropped it or cannot read it. Rejects with UNREACHABLE, or with
- * the reason of `signal`.
+ * Returns the committed batch that contains the entry `index`, for a caller that does not know the entry's term.
+ * Returns null if all scribes that have committed the entry have dropped it or cannot read it. Rejects with
+ * UNREACHABLE, or with the reason of `signal`.
  */
 export async function readBatchAt(
   access: Access,
@@ -164,8 +169,8 @@ export async function readBatchAt(
 }
 
 /**
- * Reads the batches after the index of `guess`. The term of `guess` may be too high. The scribe then refuses with a hint
- * that has the right term, and the read is repeated with that term.
+ * Reads the batches after the index of `guess`. The term of `guess` may be too high. The scribe then refuses with a
+ * hint that has the right term, and the read is repeated with that term.
  */
 async function readAfter(options: LogReaderOptions, guess: EntryId): Promise<ReadReply> {
   const link = await ReadLink.open({ ...options, withBulk: true, isThrottled: () => true });
@@ -184,7 +189,9 @@ class ClusterReader {
   readonly #scribes: StatusWatch;
   /** The last entry that was handed to the caller. */
   #prev: EntryId;
-  /** When the caller began to wait for the next batch. Infinity while the caller is busy, which is no scribe's fault. */
+  /**
+   * When the caller began to wait for the next batch. Infinity while the caller is busy, which is no scribe's fault.
+   */
   #waitsSince = systemClock.now();
   /** The current stall timeout. It doubles when a request is given up, so that a slow network still makes progress. */
   #stallMillis = STALL_MILLIS;
@@ -236,7 +243,9 @@ class ClusterReader {
       .map(({ address }) => address);
   }
 
-  /** Picks the next scribe to read from: one that was never abandoned, or else the one that was abandoned longest ago. */
+  /**
+   * Picks the next scribe to read from: one that was never abandoned, or else the one that was abandoned longest ago.
+   */
   #choose(): string | null {
     const { answers } = this.#scribes;
     const isAtEnd = answers.every(({ status }) => status.commitIndex <= this.#prev.index);
@@ -295,8 +304,8 @@ class ClusterReader {
   }
 
   /**
-   * Polls all scribes once a second while reading from `address`. Aborts `visit` if that scribe does not deliver entries
-   * that another scribe had already committed at the previous poll.
+   * Polls all scribes once a second while reading from `address`. Aborts `visit` if that scribe does not deliver
+   * entries that another scribe had already committed at the previous poll.
    */
   #watch(address: string, end: Index, visit: AbortController): void {
     /** The highest commit index of another scribe at the previous poll; 0 if no other scribe has the next entry. */
@@ -326,8 +335,8 @@ class ClusterReader {
 }
 
 /**
- * Yields the committed batches of each reply of one scribe, and polls for more until `end` is reached. Throws RANGE_GONE,
- * CORRUPT, BEYOND_TAIL or UNREACHABLE.
+ * Yields the committed batches of each reply of one scribe, and polls for more until `end` is reached. Throws
+ * RANGE_GONE, CORRUPT, BEYOND_TAIL or UNREACHABLE.
  */
 async function* committedOver(
   link: ReadLink,

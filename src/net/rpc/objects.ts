@@ -1,9 +1,10 @@
 /**
- * Stores objects on a quorum of scribes, and reads them back from any scribes that have them. An object is a snapshot or a
- * bundle of code. Its descriptor has its size, its hash and some metadata, and its id is the hash of the descriptor.
+ * Stores objects on a quorum of scribes, and reads them back from any scribes that have them. An object is a snapshot
+ * or a bundle of code. Its descriptor has its size, its hash and some metadata, and its id is the hash of the
+ * descriptor.
  *
- * A function that takes `scribes` (their addresses) opens its own links and closes them again. Aborting `signal` makes the
- * function reject with the signal's reason.
+ * A function that takes `scribes` (their addresses) opens its own links and closes them again. Aborting `signal` makes
+ * the function reject with the signal's reason.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -27,7 +28,8 @@ import { ask, askAny, askQuorum, failure, type Gathered, Peers, withPeers } from
 
 /**
  * Returns the addresses of the scribes that store blobs, and how many of them must have a blob. During a change of
- * members, `quorum` is so large that any `quorum` of `scribes` includes a commit quorum of both the old and the new voters.
+ * members, `quorum` is so large that any `quorum` of `scribes` includes a commit quorum of both the old and the new
+ * voters.
  */
 export function storageOf(configuration: Configuration): { scribes: string[]; quorum: number } {
   const scribes = votersOf(configuration).map(({ address }) => address);
@@ -37,9 +39,9 @@ export function storageOf(configuration: Configuration): { scribes: string[]; qu
 }
 
 /**
- * Stores an object, and resolves with its id when `quorum` scribes have it durably. If `meta` is a function, it is called
- * after the last block, with the object's size and hash. Rejects with TOO_LARGE if the metadata is too large, or with the
- * scribes' errors, such as NO_SPACE or UNREACHABLE, if too few can store the object.
+ * Stores an object, and resolves with its id when `quorum` scribes have it durably. If `meta` is a function, it is
+ * called after the last block, with the object's size and hash. Rejects with TOO_LARGE if the metadata is too large, or
+ * with the scribes' errors, such as NO_SPACE or UNREACHABLE, if too few can store the object.
  */
 export function writeObject(
   access: Access,
@@ -86,8 +88,8 @@ export async function* readObject(
 }
 
 /**
- * Reads a whole object into memory. Rejects with TOO_LARGE if it has more than `maxBytes`, RANGE_GONE if no scribe has it,
- * CORRUPT if no copy is good, or a scribe's error.
+ * Reads a whole object into memory. Rejects with TOO_LARGE if it has more than `maxBytes`, RANGE_GONE if no scribe has
+ * it, CORRUPT if no copy is good, or a scribe's error.
  */
 export function loadObject(
   access: Access,
@@ -113,8 +115,8 @@ export function loadObject(
 }
 
 /**
- * Returns the ids of the bundles with this code hash (32 hex digits). If none is found and fewer than half of the scribes
- * have answered, rejects with the errors of the others.
+ * Returns the ids of the bundles with this code hash (32 hex digits). If none is found and fewer than half of the
+ * scribes have answered, rejects with the errors of the others.
  */
 export async function findBundles(
   access: Access,
@@ -163,23 +165,26 @@ export async function listObjects(
   return { ...gathered, asked: holders.length };
 }
 
-/** Call this before concluding that an object does not exist. Throws unless at least half of the scribes have answered. */
+/**
+ * Call this before concluding that an object does not exist. Throws unless at least half of the scribes have answered.
+ */
 export function checkAbsence({ answers, failed, asked }: Listings): void {
   if (answers.length === 0 || 2 * answers.length < asked)
-    throw failure('too few scribes tell what they have stored', failed, 'not-executed');
+    throw failure('too few scribes have reported what they have stored', failed, 'not-executed');
 }
 
 const tooLarge = (what: string, bytes: number, limit: number): ScriptoriumError =>
   new ScriptoriumError('TOO_LARGE', `${what} of ${bytes} bytes; the limit is ${limit}`);
 
 /**
- * Fetches an object's descriptor. Rejects with RANGE_GONE if every scribe says that it has no such object, and otherwise
- * with the error of a scribe that failed.
+ * Fetches an object's descriptor. Rejects with RANGE_GONE if every scribe says that it has no such object, and
+ * otherwise with the error of a scribe that failed.
  */
 export async function describeObject(holders: readonly BlobHolder[], id: ObjectId): Promise<Descriptor> {
   const descriptor = await askAny(holders, `object ${id}`, holders.length, async (holder) => {
     const { descriptor } = await ask(holder, { kind: 'describeObject', id }, 'objectDescription');
-    if (idOf(descriptor) !== id) throw new ScriptoriumError('CORRUPT', 'it describes another object');
+    if (idOf(descriptor) !== id)
+      throw new ScriptoriumError('CORRUPT', 'the scribe sent the descriptor of another object');
     return descriptor;
   });
   // Learn the scribes' zones now, so that even the first blocks are read from a scribe in the caller's zone.
@@ -198,9 +203,9 @@ export async function describeObject(holders: readonly BlobHolder[], id: ObjectI
 const suspects = new Map<ObjectId, number>();
 
 /**
- * Yields the pieces of an object, and checks its hash. Throws as `readPiece` and `checkedPieces` do. Pieces normally come
- * from several sources, so a wrong hash does not show which copy is bad. The following calls for that object therefore
- * read from one source at a time, each in turn.
+ * Yields the pieces of an object, and checks its hash. Throws as `readPiece` and `checkedPieces` do. Pieces normally
+ * come from several sources, so a wrong hash does not show which copy is bad. The following calls for that object
+ * therefore read from one source at a time, each in turn.
  */
 export async function* piecesOfObject(
   sources: readonly BlobSource[],

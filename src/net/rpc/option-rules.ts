@@ -16,7 +16,9 @@ const addresses = ({ accepts }: Rule): Rule =>
   );
 
 export const ADDRESSES = addresses(ADDRESS);
-/** Like `ADDRESSES`, but also accepts the form `host:port/worker`, in which a status reports a worker on a shared port. */
+/**
+ * Like `ADDRESSES`, but also accepts the form `host:port/worker`, in which a status reports a worker on a shared port.
+ */
 export const WORKER_ADDRESSES = addresses(matching('host:port', SERVER_ADDRESS_PATTERN));
 
 export const WORKER_ID = rule(

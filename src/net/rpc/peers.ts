@@ -1,13 +1,14 @@
 /**
- * Makes requests to several servers at once. This is the main file of net/rpc, the calling side of requests and replies.
+ * Makes requests to several servers at once. This is the main file of net/rpc, the calling side of requests and
+ * replies.
  *
- * `Connection` (connection.ts) is one link to a server. `Peer` reopens such a link when needed, and `Peers` is a pool of
- * them. There are three ways to ask: `askQuorum` asks all servers and waits for enough answers, `askAny` needs one answer
- * and prefers fast servers, and a poll fetches every server's status. In each, a slow or silent server must not hold up
- * the answers of the others for long.
+ * `Connection` (connection.ts) is one link to a server. `Peer` reopens such a link when needed, and `Peers` is a pool
+ * of them. There are three ways to ask: `askQuorum` asks all servers and waits for enough answers, `askAny` needs one
+ * answer and prefers fast servers, and a poll fetches every server's status. In each, a slow or silent server must not
+ * hold up the answers of the others for long.
  *
- * blobs.ts, objects.ts, snapshots.ts, data-blobs.ts and read-tokens.ts use these to move stored data. log-reader.ts reads
- * the log, and status-queries.ts observes a cluster. serve.ts is the server's end of a client's link.
+ * blobs.ts, objects.ts, snapshots.ts, data-blobs.ts and read-tokens.ts use these to move stored data. log-reader.ts
+ * reads the log, and status-queries.ts observes a cluster. serve.ts is the server's end of a client's link.
  */
 import { type Clock, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -32,7 +33,9 @@ import {
   statusOver,
 } from './status-queries.ts';
 
-/** The time limit of one call. It detects a stalled disk, which pings do not: the scribe's process still answers them. */
+/**
+ * The time limit of one call. It detects a stalled disk, which pings do not: the scribe's process still answers them.
+ */
 const TIMEOUT_MILLIS = 60_000;
 /**
  * How long a server may be silent before its link is given up. It is long, because on a slow link a pong waits behind
@@ -41,7 +44,9 @@ const TIMEOUT_MILLIS = 60_000;
 const SILENCE_MILLIS = 5000;
 /** How long `askQuorum` waits for the rest once enough scribes have answered, so that they need not catch up later. */
 const GRACE_MILLIS = 200;
-/** A scribe that misses `GRACE_MILLIS` is a straggler for `forMillis`, or until it answers. It gets only `graceMillis`. */
+/**
+ * A scribe that misses `GRACE_MILLIS` is a straggler for `forMillis`, or until it answers. It gets only `graceMillis`.
+ */
 const STRAGGLER = { graceMillis: 20, forMillis: 10_000 };
 /** How long a scribe's zone is cached. The scribe may have been down, or another scribe may have taken its address. */
 const ZONE_MILLIS = 30_000;
@@ -58,7 +63,10 @@ export interface Callee<Call = ClientCall> {
   call(call: Call): Promise<ClientAnswer>;
   /** Whether the callee is known to be in the caller's zone. */
   isNear?(): boolean;
-  /** Looks up the callee's zone for `isNear`. Resolves when that has succeeded or failed. Null if the caller has no zone. */
+  /**
+   * Looks up the callee's zone for `isNear`. Resolves when that has succeeded or failed. Null if the caller has no
+   * zone.
+   */
   locate?(): Promise<void> | null;
 }
 
@@ -108,7 +116,9 @@ export class Peer implements Callee {
     return askedAt(this.address, this.#link().then(statusOver));
   }
 
-  /** Whether the server is in the caller's zone. Never waits: it starts a look-up, and returns false until that ends. */
+  /**
+   * Whether the server is in the caller's zone. Never waits: it starts a look-up, and returns false until that ends.
+   */
   isNear(): boolean {
     void this.locate();
     return this.#isNear;
@@ -202,12 +212,16 @@ export class Peers {
     return [...new Set(addresses)].map((address) => this.#called.get(address)!);
   }
 
-  /** Polls these addresses, and returns the scribes that answer. A slow scribe's status may be from the previous poll. */
+  /**
+   * Polls these addresses, and returns the scribes that answer. A slow scribe's status may be from the previous poll.
+   */
   async scribes(addresses: readonly string[]): Promise<FoundScribe[]> {
     return scribesAmong(await this.#poll(addresses));
   }
 
-  /** Polls these addresses, and returns the workers that answer. A slow worker's status may be from the previous poll. */
+  /**
+   * Polls these addresses, and returns the workers that answer. A slow worker's status may be from the previous poll.
+   */
   async workers(addresses: readonly string[]): Promise<PeerAnswer<WorkerStatus>[]> {
     const asked = await this.#poll(addresses);
     return asked.flatMap(({ address, status }) => (status === null || isScribe(status) ? [] : { address, status }));
@@ -241,7 +255,8 @@ export class Peers {
     if (this.#isClosed) return [];
     const all = [...new Set(addresses)].map((address) => this.#use(address));
     let opened = 0;
-    for (const polled of all) if (!polled.question) this.#ask(polled, polled.peer.hasLink ? 0 : APART_MILLIS * opened++);
+    for (const polled of all)
+      if (!polled.question) this.#ask(polled, polled.peer.hasLink ? 0 : APART_MILLIS * opened++);
     await Promise.all(all.map(({ isSilent, question }) => (isSilent ? null : question?.inTime)));
     return all.flatMap(({ last }) => last ?? []);
   }
@@ -333,8 +348,8 @@ export class StatusWatch {
   }
 
   /**
-   * Asks all known scribes for their status, then any new members that they list, and so on. Each round waits for all its
-   * requests, but only briefly once any scribe has answered.
+   * Asks all known scribes for their status, then any new members that they list, and so on. Each round waits for all
+   * its requests, but only briefly once any scribe has answered.
    */
   async poll(): Promise<void> {
     const asked = new Set<string>();

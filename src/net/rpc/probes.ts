@@ -16,7 +16,9 @@ export interface LinkStats {
   readonly isLowerBound: boolean;
 }
 
-/** A server's use of resources. Most fields are running totals, so subtract two readings to measure a benchmark's load. */
+/**
+ * A server's use of resources. Most fields are running totals, so subtract two readings to measure a benchmark's load.
+ */
 export interface Usage extends ProcessTimes {
   /** A histogram of the time spent in each stage of a write. A scribe reports only the stage `fsync`. */
   readonly stages: WorkerStatus['stages'];
@@ -117,7 +119,9 @@ function isUsage(reported: Partial<Usage>): reported is Usage {
   return (
     areNumbers(nowMillis, processors?.totalMillis, processors?.busyMillis, processors?.stolenMillis, ...optional) &&
     stages instanceof Object &&
-    Object.values(stages).every((stage) => Object.entries(stage ?? {}).every(([at, count]) => areNumbers(+at, count))) &&
+    Object.values(stages).every((stage) =>
+      Object.entries(stage ?? {}).every(([at, count]) => areNumbers(+at, count)),
+    ) &&
     Array.isArray(threads) &&
     threads.every((thread) => typeof thread?.name === 'string' && areNumbers(thread.runMillis, thread.waitMillis))
   );

@@ -2,8 +2,8 @@
  * Issues and uses read tokens (wire/read-token.ts), with which a client reads data blobs directly from the scribes.
  *
  * A worker fetches a secret key from each scribe, and signs the permitted ranges with each key (`ReadTokenIssuer`). The
- * client shows the token to any of those scribes (`TokenReader`). A token is only a shortcut, because a worker can deliver
- * the same bytes. So neither side waits long for a scribe that it cannot reach.
+ * client shows the token to any of those scribes (`TokenReader`). A token is only a shortcut, because a worker can
+ * deliver the same bytes. So neither side waits long for a scribe that it cannot reach.
  */
 import { idleClock, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { Semaphore } from '../../base/concurrency.ts';
@@ -55,7 +55,9 @@ export class ReadTokenIssuer {
   }
 }
 
-/** Reads a token's ranges from one of the token's scribes, and checks the checksums. Returns the blocks, still encoded. */
+/**
+ * Reads a token's ranges from one of the token's scribes, and checks the checksums. Returns the blocks, still encoded.
+ */
 export async function redeem({ ranges, scribes }: ReadToken, scribe: Peer): Promise<Uint8Array> {
   const { mac } = scribes.find(({ address }) => address === scribe.address)!;
   const { piece } = await ask(scribe, { kind: 'readRanges', ranges, mac }, 'blobPiece');
@@ -110,7 +112,7 @@ export class TokenReader {
   async read(readToken: ReadToken, isWanted: () => boolean): Promise<Uint8Array> {
     const peers = this.#peers.at([...new Set(readToken.scribes.map(({ address }) => address))]);
     const readFrom = async (scribe: Peer): Promise<Uint8Array> => {
-      if (!isWanted()) throw new ScriptoriumError('CLOSED', 'nobody waits for these ranges any more');
+      if (!isWanted()) throw new ScriptoriumError('CLOSED', 'the read of these ranges was cancelled');
       this.#asked.push(scribe);
       return await redeem(readToken, scribe).finally(() => this.#asked.splice(this.#asked.indexOf(scribe), 1));
     };

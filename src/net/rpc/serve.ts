@@ -9,7 +9,8 @@ import type { Link, LinkHandlers } from '../links/transport/transport.ts';
 
 /**
  * Returns the handlers for a client's link. They answer pings and `padding` (filler that measures a link's speed)
- * themselves, and pass all other permitted requests to `handle`. A request's bytes are valid only until `handle` returns.
+ * themselves, and pass all other permitted requests to `handle`. A request's bytes are valid only until `handle`
+ * returns.
  */
 export const answerRequests = (
   link: Link,

@@ -29,8 +29,8 @@ export interface ServerOptions {
    */
   readonly insecure?: boolean;
   /**
-   * The network transport. With `auto`, the C++ addon serves the links between workers and scribes, and the library `ws`
-   * serves the others. With `ws` or `uws` the addon serves no links, so scribes have no fast path. `uws` needs the
+   * The network transport. With `auto`, the C++ addon serves the links between workers and scribes, and the library
+   * `ws` serves the others. With `ws` or `uws` the addon serves no links, so scribes have no fast path. `uws` needs the
    * optional package uWebSockets.js, and does not support TLS.
    * @defaultValue `auto`
    */

@@ -34,9 +34,9 @@ function checkLease(millis: number): void {
 }
 
 /**
- * Overrides a server's settings for `leaseMillis`, replacing any earlier override. `{}` ends the override. Resolves with
- * all settings now in force. After BAD_OPTION or FORBIDDEN, nothing was changed. After CONNECTION_LOST, the override may
- * be in force until its lease ends.
+ * Overrides a server's settings for `leaseMillis`, replacing any earlier override. `{}` ends the override. Resolves
+ * with all settings now in force. After BAD_OPTION or FORBIDDEN, nothing was changed. After CONNECTION_LOST, the
+ * override may be in force until its lease ends.
  */
 export async function overrideSettings(
   address: string,
@@ -97,7 +97,7 @@ export class SettingsLease {
   override(settings: Settings, leaseMillis: number): Settings {
     const { names, clock, log } = this.#options;
     checkLease(leaseMillis);
-    if (Object.keys(settings).length === 0) return this.#end('the configured settings hold again');
+    if (Object.keys(settings).length === 0) return this.#end('the configured settings are in force again');
     this.#inForce = this.#apply(settings);
     const before = this.#held;
     before?.cancel();

@@ -1,8 +1,8 @@
 /**
  * Stores, lists and reads snapshots of the state machine, which the scribes keep as objects (see objects.ts).
  *
- * A worker first stores a snapshot, then checks that it restores the state, and then marks it as verified. Scribes list a
- * snapshot, copy it to each other, and drop the log that it replaces only once it is verified.
+ * A worker first stores a snapshot, then checks that it restores the state, and then marks it as verified. Scribes list
+ * a snapshot, copy it to each other, and drop the log that it replaces only once it is verified.
  */
 import { systemClock } from '../../base/clock.ts';
 import type { Blocks } from '../../wire/checked-blocks.ts';
@@ -17,8 +17,8 @@ import { ask, askQuorum, failure, withPeers } from './peers.ts';
 export type Described = Omit<Snapshot, keyof Totals>;
 
 /**
- * Stores a snapshot, and resolves with its manifest when a quorum has it. `check` is called after the last block, and may
- * throw to abandon the snapshot. Rejects with TOO_LARGE or the scribes' errors, such as NO_SPACE or UNREACHABLE.
+ * Stores a snapshot, and resolves with its manifest when a quorum has it. `check` is called after the last block, and
+ * may throw to abandon the snapshot. Rejects with TOO_LARGE or the scribes' errors, such as NO_SPACE or UNREACHABLE.
  */
 export async function storeSnapshot(
   access: Access,
@@ -40,9 +40,9 @@ export async function storeSnapshot(
 }
 
 /**
- * Marks a stored snapshot as verified, and resolves when a quorum has recorded that durably. The retention says how much
- * older log the scribes keep; a later call replaces it. After an error the outcome is unknown, because a mark that has
- * reached one scribe spreads to all.
+ * Marks a stored snapshot as verified, and resolves when a quorum has recorded that durably. The retention says how
+ * much older log the scribes keep; a later call replaces it. After an error the outcome is unknown, because a mark that
+ * has reached one scribe spreads to all.
  */
 export function markVerified(
   access: Access,
@@ -94,8 +94,8 @@ export interface ListedSnapshot {
 }
 
 /**
- * Returns the verified snapshots of the scribes that answer, newest first. If no snapshot is found and fewer than half of
- * the scribes have answered, rejects with the errors of the others.
+ * Returns the verified snapshots of the scribes that answer, newest first. If no snapshot is found and fewer than half
+ * of the scribes have answered, rejects with the errors of the others.
  */
 export async function listSnapshots(
   access: Access,
@@ -118,8 +118,8 @@ export async function listSnapshots(
 }
 
 /**
- * Yields the checked blocks of a snapshot, verified or not. Throws RANGE_GONE if no scribe has it, CORRUPT if no copy is
- * good, or a scribe's error.
+ * Yields the checked blocks of a snapshot, verified or not. Throws RANGE_GONE if no scribe has it, CORRUPT if no copy
+ * is good, or a scribe's error.
  */
 export const readSnapshot = (
   access: Access,

@@ -38,7 +38,10 @@ export function firstCluster(security?: Security): Access {
     keepTo(clusterId) {
       if (known === ANY_CLUSTER) known = clusterId;
       if (known === clusterId) return;
-      throw new ScriptoriumError('WRONG_CLUSTER', `it belongs to cluster ${clusterId}, and ${known} answered first`);
+      throw new ScriptoriumError(
+        'WRONG_CLUSTER',
+        `the server belongs to cluster ${clusterId}, but ${known} answered first`,
+      );
     },
   };
 }
@@ -64,7 +67,9 @@ export async function connectTo(
   }
 }
 
-/** Calls `use` with a new connection, and closes it afterwards. For repeated requests, use `Peers` (peers.ts) instead. */
+/**
+ * Calls `use` with a new connection, and closes it afterwards. For repeated requests, use `Peers` (peers.ts) instead.
+ */
 export async function withConnection<T>(
   address: string,
   access: Access,
@@ -87,8 +92,8 @@ export const askStatus = (address: string, access: Access): Promise<ScribeStatus
   withConnection(address, access, statusOver);
 
 /**
- * Returns a server's status, and how its clock differs from ours. Rejects if the request fails, and with UNREACHABLE if a
- * part of the status is missing.
+ * Returns a server's status, and how its clock differs from ours. Rejects if the request fails, and with UNREACHABLE if
+ * a part of the status is missing.
  */
 export async function askStatusAndClock(
   address: string,
@@ -139,10 +144,12 @@ async function askForJson(connection: Connection, call: ClientCall, timeoutMilli
   return answer.kind === 'statusReply' && isObject(answer.status) ? (answer.status as object) : null;
 }
 
-/** Returns the status of the server at the other end. If it gives none within 4 s, closes the connection and rejects. */
+/**
+ * Returns the status of the server at the other end. If it gives none within 4 s, closes the connection and rejects.
+ */
 export async function statusOver(connection: Connection): Promise<ScribeStatus | WorkerStatus> {
   const status = await askForJson(connection, { kind: 'status' }, ANSWER_MILLIS);
-  if (status === null) throw new ScriptoriumError('UNREACHABLE', `${connection.address} tells no status`);
+  if (status === null) throw new ScriptoriumError('UNREACHABLE', `${connection.address} gave no valid status`);
   return status as ScribeStatus | WorkerStatus;
 }
 
@@ -158,21 +165,26 @@ export async function askOnce(
   throw new ScriptoriumError('BAD_FRAME', `${address} gives a wrong answer to ${call.kind}`, { outcome: 'unknown' });
 }
 
-/** The time limit of a disk probe. It suffices for a disk that takes 200 ms for each write, or writes 2 MiB a second. */
+/**
+ * The time limit of a disk probe. It suffices for a disk that takes 200 ms for each write, or writes 2 MiB a second.
+ */
 const PROBE_MILLIS = 30_000;
 
 /**
- * Asks a scribe to benchmark its disk, as the command `probe-disk` does. That takes a few seconds, and slows down the log.
- * Rejects with FORBIDDEN, with NO_SPACE if the disk has little room, or with an error of the disk or the link.
+ * Asks a scribe to benchmark its disk, as the command `probe-disk` does. That takes a few seconds, and slows down the
+ * log. Rejects with FORBIDDEN, with NO_SPACE if the disk has little room, or with an error of the disk or the link.
  */
 export async function probeDiskOf(address: string, access: Access): Promise<NativeDiskProbe> {
   const probe = await askOnce(address, access, { kind: 'probeDisk' }, PROBE_MILLIS);
   const { rows } = probe as Partial<NativeDiskProbe>;
   if (Array.isArray(rows) && rows.every((row) => typeof row?.bytes === 'number')) return probe as NativeDiskProbe;
-  throw new ScriptoriumError('BAD_FRAME', `${address} tells nothing about its disk`, { outcome: 'unknown' });
+  throw new ScriptoriumError('BAD_FRAME', `${address} gave no valid measurements of its disk`, { outcome: 'unknown' });
 }
 
-/** Asks a scribe to time a few synced writes. Returns null on failure. The scribe stops after 1 s, even if its disk hangs. */
+/**
+ * Asks a scribe to time a few synced writes. Returns null on failure. The scribe stops after 1 s, even if its disk
+ * hangs.
+ */
 export async function measureDisk(address: string, access: Access): Promise<DiskTimes | null> {
   const reported = await askOnce(address, access, { kind: 'measureDisk' }).catch(() => ({}));
   const { p50Micros, maxMicros } = reported as Partial<DiskTimes>;
@@ -208,7 +220,9 @@ export const workerIn = ({ status }: Asked): WorkerStatus | null =>
 export const refusalAmong = (asked: readonly Asked[]): ScriptoriumError | null =>
   asked.find(({ refusal }) => refusal !== null)?.refusal ?? null;
 
-/** Throws a server's refusal if no server gave a status and one refused the caller in a way that retrying cannot fix. */
+/**
+ * Throws a server's refusal if no server gave a status and one refused the caller in a way that retrying cannot fix.
+ */
 export function checkAdmitted(asked: readonly Asked[]): void {
   const refusal = asked.map((result) => result.refusal).find(isRefusal);
   if (refusal !== undefined && asked.every(({ status }) => status === null)) throw refusal;
@@ -287,7 +301,7 @@ export async function awaitLeader(
   let firstSeen: WorkerStatus | undefined;
   while (systemClock.now() < end) {
     if (signal?.aborted === true)
-      throw new ScriptoriumError('ABORTED', 'nobody waits for a leader any more', { outcome: 'not-executed' });
+      throw new ScriptoriumError('ABORTED', 'the wait for a leader was aborted', { outcome: 'not-executed' });
     const asked = await askEach([...known], access);
     checkAdmitted(asked);
     const statuses = asked.flatMap((result) => workerIn(result) ?? []);

@@ -1,7 +1,7 @@
 /**
- * A server's recent history for its status: events such as elections and lost links, and samples of its load and latency.
- * The history is kept in memory and has a fixed maximum size. Times are reported as ages, because the clocks of two
- * servers may differ.
+ * A server's recent history for its status: events such as elections and lost links, and samples of its load and
+ * latency. The history is kept in memory and has a fixed maximum size. Times are reported as ages, because the clocks
+ * of two servers may differ.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Durations } from '../../base/durations.ts';
@@ -48,7 +48,9 @@ export interface Activity {
   readonly p50Micros: readonly number[];
   /** The 99th percentile of the latency in each interval. */
   readonly p99Micros: readonly number[];
-  /** The maximum latency. It shows an outage that `p99Micros` hides, because under load few batches wait through one. */
+  /**
+   * The maximum latency. It shows an outage that `p99Micros` hides, because under load few batches wait through one.
+   */
   readonly maxMicros: readonly number[];
 }
 

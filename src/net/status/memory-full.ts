@@ -1,4 +1,6 @@
-/** Decides when the memory of a state machine counts as full. The leader then refuses commands, and `status` says so. */
+/**
+ * Decides when the memory of a state machine counts as full. The leader then refuses commands, and `status` says so.
+ */
 
 import { ScriptoriumError } from '../../base/errors.ts';
 import { formatShare } from '../../base/format.ts';
@@ -12,6 +14,7 @@ export const isFull = (memory: MemoryUse | null): memory is MemoryUse => memory 
 export function memoryFull({ share, limitBytes }: MemoryUse): ScriptoriumError {
   const use = `the state needs ${formatShare(share)} of the ${Math.round(limitBytes / MEBIBYTE)} MiB that it may take`;
   const remedy =
-    'remove data with `evenIfFull`, or give workers a larger container or heap (NODE_OPTIONS=--max-old-space-size=<MiB>)';
+    'remove data with `evenIfFull`, or give workers a larger container or heap ' +
+    '(NODE_OPTIONS=--max-old-space-size=<MiB>)';
   return new ScriptoriumError('MEMORY_FULL', `${use}; ${remedy}`);
 }

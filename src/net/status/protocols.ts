@@ -6,8 +6,9 @@ import { REMEMBERED_MILLIS } from '../links/older-workers.ts';
 import type { ScribeStatus } from './status.ts';
 
 /**
- * Returns a description of each server that is not known to speak `protocol`. These are the members (voters or not) that
- * speak an older version or have no status in `scribes`, and the older workers that those scribes or the leader remember.
+ * Returns a description of each server that is not known to speak `protocol`. These are the members (voters or not)
+ * that speak an older version or have no status in `scribes`, and the older workers that those scribes or the leader
+ * remember.
  */
 export function serversLackingProtocol(
   protocol: number,

@@ -95,7 +95,9 @@ export const servicesOf = ({ services }: ServicesStatus): readonly (readonly [st
 /** A server's status combines two lists of alarms: the server's own, and those about its certificates. */
 const MAX_ALARMS_OF_PEER = 2 * MAX_ALARMS;
 
-/** Returns the well-formed alarms in a server's status, limited in number and length. The field `alarms` may be absent. */
+/**
+ * Returns the well-formed alarms in a server's status, limited in number and length. The field `alarms` may be absent.
+ */
 export function alarmsOf({ alarms }: { readonly alarms?: unknown }): readonly Alarm[] {
   if (!Array.isArray(alarms)) return [];
   return alarms

@@ -8,7 +8,9 @@ import type { Severity } from '../../base/alarms/alarms.ts';
 /** The severity of the worst alarm, or `good` without any. */
 export type Health = 'good' | Severity;
 
-/** One value at the top of the dashboard and of `top`. For example: label `Mail`, value `12`, note `waiting to be sent`. */
+/**
+ * One value at the top of the dashboard and of `top`. For example: label `Mail`, value `12`, note `waiting to be sent`.
+ */
 export interface StatusTile {
   /** What is measured. */
   readonly label: string;
@@ -81,7 +83,8 @@ export function gauge(name: string, help: string, value: number | readonly Metri
 }
 
 /**
- * Returns a metric whose value only rises until the service restarts. `value` is a number or a list of samples with labels.
+ * Returns a metric whose value only rises until the service restarts. `value` is a number or a list of samples with
+ * labels.
  * @example const metrics = () => [counter('mail_sent_total', 'Mails that were sent.', 340)];
  */
 export function counter(name: string, help: string, value: number | readonly MetricSample[]): ServiceMetric {
@@ -95,8 +98,8 @@ export interface ServicesStatus {
 }
 
 /**
- * The services whose statistics are top-level fields of a worker's status, and not under `services`. Older versions look
- * for them there, and a status must never lose a field.
+ * The services whose statistics are top-level fields of a worker's status, and not under `services`. Older versions
+ * look for them there, and a status must never lose a field.
  */
 export const TOP_LEVEL_STATS: readonly string[] = ['logs', 'timers', 'archive'];
 
@@ -114,8 +117,8 @@ export function servicesStatus(statuses: Iterable<readonly [string, ServiceStatu
 }
 
 /**
- * Returns the statistics that the service `name` reports in a worker's status, or undefined if it reports none. The type
- * `Stats` is not checked at run time.
+ * Returns the statistics that the service `name` reports in a worker's status, or undefined if it reports none. The
+ * type `Stats` is not checked at run time.
  * @example const count = statsOf<{ count: number }>(worker.status(), 'logs')?.count;
  */
 export function statsOf<Stats>(status: ServicesStatus | null | undefined, name: string): Stats | undefined {

@@ -49,7 +49,10 @@ export interface DataBlobsStatus {
   readonly held: number;
   /** The total size of those data blobs. */
   readonly bytes: number;
-  /** Bytes of data blobs that the scribe wants to drop once they are archived; 0 without tiering. Absent in old versions. */
+  /**
+   * Bytes of data blobs that the scribe wants to drop once they are archived; 0 without tiering. Absent in old
+   * versions.
+   */
   readonly excessBytes?: number;
   /** How many bytes of cold data blobs the scribe has room to store again. Absent in older versions. */
   readonly spareBytes?: number;
@@ -147,8 +150,8 @@ export interface ScribeStatus extends SettingsStatus {
   /** Number of damaged log batches repaired since this scribe started. */
   readonly repaired: number;
   /**
-   * The scribe's newest verified, undamaged snapshot, or null if it has none. `index` and `term` identify the last entry
-   * that the snapshot covers. `machine` is the name of the state machine that made it, and `bytes` is its size.
+   * The scribe's newest verified, undamaged snapshot, or null if it has none. `index` and `term` identify the last
+   * entry that the snapshot covers. `machine` is the name of the state machine that made it, and `bytes` is its size.
    */
   readonly snapshot: (EntryId & Pick<Snapshot, 'machine' | 'bytes'>) | null;
   /** The snapshots and bundles of code on the scribe's disk. */
@@ -183,9 +186,13 @@ export interface FollowingScribe {
   readonly scribeId: string;
   /** The last index that the scribe has reported as durable. */
   readonly durableIndex: number;
-  /** True if the scribe has lost entries that it had acknowledged, so that the leader no longer counts it for a quorum. */
+  /**
+   * True if the scribe has lost entries that it had acknowledged, so that the leader no longer counts it for a quorum.
+   */
   readonly isFenced: boolean;
-  /** The scribe's median time to acknowledge a batch, for each interval of `history.activity`; 0 if there was no batch. */
+  /**
+   * The scribe's median time to acknowledge a batch, for each interval of `history.activity`; 0 if there was no batch.
+   */
   readonly delaysMicros: readonly number[];
 }
 
@@ -226,8 +233,8 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   /** The major version of Node.js on the leader that answered the last applied commands. Absent if the log lacks it. */
   readonly answeringNodeMajor?: number;
   /**
-   * Set while the code that this worker was started with (`wanted`) waits to be deployed; otherwise null. If this worker
-   * leads and its attempt to deploy has failed, `refusal` gives the reason and the remedy.
+   * Set while the code that this worker was started with (`wanted`) waits to be deployed; otherwise null. If this
+   * worker leads and its attempt to deploy has failed, `refusal` gives the reason and the remedy.
    */
   readonly deploy: { readonly wanted: string; readonly refusal: string | null } | null;
   /** The result of `Engine.status`. Absent if the worker runs a state machine and not an engine. */
@@ -235,8 +242,9 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   /** How much memory the state needs, as last measured; null until the first garbage collection. */
   readonly memory: MemoryUse | null;
   /**
-   * This worker's newest state hashes, oldest first. Each is the checksum of all results, followed by the state machine's
-   * `digest` if it has one. They are reported for tools such as `stress`; workers compare their states through the log.
+   * This worker's newest state hashes, oldest first. Each is the checksum of all results, followed by the state
+   * machine's `digest` if it has one. They are reported for tools such as `stress`; workers compare their states
+   * through the log.
    */
   readonly digests: readonly StateDigest[];
   /** The number of client sessions in the state. Sessions make sure that a repeated call is applied only once (C01). */
@@ -275,7 +283,9 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly heartbeatMillis: number;
   /** How long a leader may be silent before an election (R8). */
   readonly electionTimeoutMillis: number;
-  /** The length of the leader's lease (R22), or 0 if leases are off. While `held`, reads need no round trip to scribes. */
+  /**
+   * The length of the leader's lease (R22), or 0 if leases are off. While `held`, reads need no round trip to scribes.
+   */
   readonly lease: { readonly millis: number; readonly held: boolean };
   /** Network connections of this worker, and why other servers cannot be reached; null while the worker restarts. */
   readonly links: LinksStatus | null;
@@ -285,7 +295,9 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly maxBatchesInFlight: number;
   /** What this leader knows of each scribe; empty unless this worker leads. */
   readonly scribes: readonly FollowingScribe[];
-  /** A histogram for each stage of a write. It maps a duration in microseconds to a count of batches since the start. */
+  /**
+   * A histogram for each stage of a write. It maps a duration in microseconds to a count of batches since the start.
+   */
   readonly stages: Readonly<Record<string, Readonly<Record<number, number>>>>;
   /** The worker's recent events and load. */
   readonly history: HistoryStatus;

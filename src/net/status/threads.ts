@@ -25,7 +25,9 @@ interface ThreadTimes {
 export interface ProcessTimes {
   /** When these times were read, on the process's monotonic clock. */
   readonly nowMillis: number;
-  /** Totals since boot for the processors that this process may use. `busyMillis` includes time stolen by a hypervisor. */
+  /**
+   * Totals since boot for the processors that this process may use. `busyMillis` includes time stolen by a hypervisor.
+   */
   readonly processors: Readonly<Record<'busyMillis' | 'stolenMillis' | 'totalMillis', number>>;
   readonly residentBytes?: number;
   readonly threads: readonly ThreadTimes[];

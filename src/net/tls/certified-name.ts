@@ -1,6 +1,7 @@
 /**
- * The identity in a certificate: cluster, role and id. It is stored as a URI among the subject alternative names, such as
- * `scriptorium://0123456789abcdef0123456789abcdef/scribe/a`. Host names in a certificate play no part in authorization.
+ * The identity in a certificate: cluster, role and id. It is stored as a URI among the subject alternative names, such
+ * as `scriptorium://0123456789abcdef0123456789abcdef/scribe/a`. Host names in a certificate play no part in
+ * authorization.
  */
 import type { X509Certificate } from 'node:crypto';
 import { HEX_128, ID_PATTERN } from '../../wire/fields.ts';
@@ -35,6 +36,8 @@ export function nameIn(certificate: X509Certificate): CertifiedName | null {
 export const hostsIn = (certificate: X509Certificate): readonly string[] =>
   alternativeNames(certificate).flatMap((name) => /^(?:DNS|IP Address):([^"]+)$/.exec(name)?.[1] ?? []);
 
-/** Splits the list of alternative names. Node quotes a name that contains a comma, and such a name must not be split. */
+/**
+ * Splits the list of alternative names. Node quotes a name that contains a comma, and such a name must not be split.
+ */
 const alternativeNames = ({ subjectAltName = '' }: X509Certificate): readonly string[] =>
   (subjectAltName.match(/(?:[^,"]|"(?:[^"\\]|\\.)*")+/g) ?? []).map((name) => name.trim());

@@ -1,6 +1,7 @@
 /**
- * Signs and verifies bundles of state machine code. Workers fetch code from the scribes and run it. A worker's signature
- * shows that the code came from a worker, so that whoever controls a scribe cannot make workers run other code.
+ * Signs and verifies bundles of state machine code. Workers fetch code from the scribes and run it. A worker's
+ * signature shows that the code came from a worker, so that whoever controls a scribe cannot make workers run other
+ * code.
  */
 import { sign, verify, type X509Certificate } from 'node:crypto';
 import { nameIn } from './certified-name.ts';
@@ -30,7 +31,7 @@ export function whyNotSigned(credentials: Credentials, content: Uint8Array, sign
     if (signer === undefined) return 'it is not signed';
     const bytes = Buffer.from(signature.slice(0, signature.indexOf('\n')), 'base64');
     if (!verify(hashFor(signer), signed(content), signer.publicKey, bytes)) return 'its signature is wrong';
-    return nameIn(signer)?.role === 'worker' ? credentials.whyNotSigner(shown) : 'its signer is no worker';
+    return nameIn(signer)?.role === 'worker' ? credentials.whyNotSigner(shown) : 'its signer is not a worker';
   } catch {
     return 'its signature is malformed';
   }

@@ -81,12 +81,13 @@ function shownWith(certificate: X509Certificate): Chain {
 
 /**
  * Builds the chain from `shown[0]` towards its root, taking issuers from `authorities` and the rest of `shown`. An
- * authority that was renewed with the same key has two certificates that both fit. We prefer one that is valid now, then
- * one that is among `authorities`, and then the one that expires last.
+ * authority that was renewed with the same key has two certificates that both fit. We prefer one that is valid now,
+ * then one that is among `authorities`, and then the one that expires last.
  */
 function chainOf(shown: Chain, authorities: Chain, nowMillis: number): Chain {
   const rank = (certificate: X509Certificate): number =>
-    (startOf(certificate) <= nowMillis && nowMillis < endOf(certificate) ? 2 : 0) + (authorities.includes(certificate) ? 1 : 0);
+    (startOf(certificate) <= nowMillis && nowMillis < endOf(certificate) ? 2 : 0) +
+    (authorities.includes(certificate) ? 1 : 0);
   const issuers = [...authorities, ...shown.slice(1)].sort((a, b) => rank(b) - rank(a) || endOf(b) - endOf(a));
   const chain = shown.slice(0, 1);
   for (let last = chain[0]; last !== undefined && chain.length < MAX_LENGTH; ) {
@@ -98,7 +99,8 @@ function chainOf(shown: Chain, authorities: Chain, nowMillis: number): Chain {
   return chain;
 }
 
-const isTrusted = (chain: Chain, authorities: Chain): boolean => chain.some((certificate) => authorities.includes(certificate));
+const isTrusted = (chain: Chain, authorities: Chain): boolean =>
+  chain.some((certificate) => authorities.includes(certificate));
 
 /** Throws if an authority's root is not in `ca.crt`. TLS needs the root, so that authority would admit nobody. */
 function checkRoots(authorities: Chain, shown: Chain): void {
@@ -118,7 +120,8 @@ function whyNotNow(chain: Chain, subject: string, nowMillis: number): string | n
   for (const [position, certificate] of chain.entries()) {
     const name = position === 0 ? subject : `the authority ${certificate.subject.replaceAll('\n', ', ')} of ${subject}`;
     if (endOf(certificate) <= nowMillis) return `${name} has ended on ${certificate.validTo}`;
-    if (nowMillis < startOf(certificate)) return `${name} is not valid before ${certificate.validFrom}; check the clock`;
+    if (nowMillis < startOf(certificate))
+      return `${name} is not valid before ${certificate.validFrom}; check the clock`;
   }
   return null;
 }
@@ -131,7 +134,8 @@ function missingPurpose(chain: Chain, { role }: CertifiedName): string | null {
   const needed: (keyof typeof PURPOSES)[] =
     role === 'scribe' || role === 'worker' ? ['clientAuth', 'serverAuth'] : ['clientAuth'];
   // Node puts the extended key usage in `keyUsage`, as numeric OIDs. A certificate without it serves any purpose.
-  // Deno puts the names of the plain key usage there instead, so we ignore those. The handshake still checks the purpose.
+  // Deno puts the names of the plain key usage there instead, so we ignore those. The handshake still checks the
+  // purpose.
   const isMissing = (purpose: keyof typeof PURPOSES): boolean =>
     chain.some(({ keyUsage }) => keyUsage?.some((usage) => /^\d/.test(usage)) && !keyUsage.includes(PURPOSES[purpose]));
   return needed.find(isMissing) ?? null;
@@ -184,7 +188,9 @@ export class Credentials {
     this.#stop = seen === null ? () => {} : followFiles(filesIn(directory), seen, () => this.#readAgain());
   }
 
-  /** Loads a directory. Rejects with BAD_CERTIFICATE if a file is missing or malformed, or the certificate is unusable. */
+  /**
+   * Loads a directory. Rejects with BAD_CERTIFICATE if a file is missing or malformed, or the certificate is unusable.
+   */
   static async open(directory: string, log: Logger): Promise<Credentials> {
     const seen = await timesOf(filesIn(directory));
     const material = await read(directory).catch(async () => {
@@ -195,7 +201,9 @@ export class Credentials {
     return new Credentials(directory, log, material, seen);
   }
 
-  /** Creates credentials without files, for a process that issues its own certificates and renews them with `replace`. */
+  /**
+   * Creates credentials without files, for a process that issues its own certificates and renews them with `replace`.
+   */
   static inMemory(files: CertificateFiles, log: Logger): Credentials {
     return new Credentials(MEMORY, log, materialOf(MEMORY, files), null);
   }
@@ -241,7 +249,9 @@ export class Credentials {
     return this.#material.context;
   }
 
-  /** Throws BAD_CERTIFICATE unless our certificate is valid and has the identity `server`, as other servers will demand. */
+  /**
+   * Throws BAD_CERTIFICATE unless our certificate is valid and has the identity `server`, as other servers will demand.
+   */
   checkServes(server: CertifiedName): void {
     const { chain } = this.#material;
     const { role, id } = this.name;
@@ -249,7 +259,8 @@ export class Credentials {
     if (role !== server.role || id !== server.id)
       throw unusable(
         this.directory,
-        `tls.crt is for ${role} ${id}; \`scriptorium certificate ${server.role} ${server.id}\` makes one for this server`,
+        `tls.crt is for ${role} ${id}; ` +
+          `\`scriptorium certificate ${server.role} ${server.id}\` makes one for this server`,
       );
     const why = this.#whyNot(chain);
     if (why !== null) throw unusable(this.directory, why);
@@ -318,16 +329,20 @@ export class Credentials {
     this.#expiryTimer = null;
     const now = systemClock.wallMillis();
     for (const [socket, { endsMillis }] of this.#guarded)
-      if (endsMillis <= now) this.#end(socket, 'the certificate with which it was opened, or its authority, ends');
+      if (endsMillis <= now) this.#end(socket, "the peer's certificate, or an authority of it, expires");
       else this.#scheduleExpiry(endsMillis);
   }
 
-  /** Returns null if the holder of `shown[0]` is trusted as a signer, and otherwise the reason. Dates are not checked. */
+  /**
+   * Returns null if the holder of `shown[0]` is trusted as a signer, and otherwise the reason. Dates are not checked.
+   */
   whyNotSigner(shown: Chain): string | null {
     const chain = this.#chainOf(shown);
     // No TLS handshake has verified this chain, so check that each issuer is an authority. Otherwise any holder of a
     // certificate could use its own key to issue a worker's certificate.
-    return chain.slice(1).every(({ ca }) => ca) ? this.#whyNotTrusted(chain) : 'its signer has no authority as issuer';
+    return chain.slice(1).every(({ ca }) => ca)
+      ? this.#whyNotTrusted(chain)
+      : "its signer's issuer is not an authority";
   }
 
   /** Returns why a chain is not acceptable now, because of trust or dates; otherwise null. */

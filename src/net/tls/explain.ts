@@ -1,18 +1,18 @@
 /** Explains in plain words why a TLS connection failed. OpenSSL's own messages mostly point into its source code. */
 
 const REASONS: ReadonlyMap<string | undefined, string> = new Map([
-  ['ERR_SSL_HTTP_REQUEST', 'it came without TLS'],
+  ['ERR_SSL_HTTP_REQUEST', 'the caller connected without TLS'],
   ['ERR_SSL_WRONG_VERSION_NUMBER', 'the server has no certificates, and speaks no TLS'],
-  ['ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE', 'it has no certificate'],
+  ['ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE', 'the caller has no certificate'],
   ['ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED', 'the server wants a certificate'],
   ['ERR_SSL_TLSV1_ALERT_UNKNOWN_CA', 'the other side does not know the authority of this certificate'],
   ['ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED', 'the other side says that this certificate has ended'],
-  ['DEPTH_ZERO_SELF_SIGNED_CERT', 'its certificate is of an unknown authority'],
-  ['SELF_SIGNED_CERT_IN_CHAIN', 'its certificate is of an unknown authority'],
-  ['UNABLE_TO_VERIFY_LEAF_SIGNATURE', 'its certificate is of an unknown authority'],
-  ['UNABLE_TO_GET_ISSUER_CERT_LOCALLY', 'its certificate is of an unknown authority'],
-  ['UNABLE_TO_GET_ISSUER_CERT', 'its certificate is of an unknown authority'],
-  ['CERT_SIGNATURE_FAILURE', 'its certificate is of an unknown authority'],
+  ['DEPTH_ZERO_SELF_SIGNED_CERT', 'its certificate was signed by an unknown authority'],
+  ['SELF_SIGNED_CERT_IN_CHAIN', 'its certificate was signed by an unknown authority'],
+  ['UNABLE_TO_VERIFY_LEAF_SIGNATURE', 'its certificate was signed by an unknown authority'],
+  ['UNABLE_TO_GET_ISSUER_CERT_LOCALLY', 'its certificate was signed by an unknown authority'],
+  ['UNABLE_TO_GET_ISSUER_CERT', 'its certificate was signed by an unknown authority'],
+  ['CERT_SIGNATURE_FAILURE', 'its certificate was signed by an unknown authority'],
   ['CERT_HAS_EXPIRED', 'its certificate, or an authority of it, has ended'],
   ['CERT_NOT_YET_VALID', 'its certificate, or an authority of it, is not valid yet; check the clocks'],
   ['INVALID_PURPOSE', 'its certificate lacks the extended key usage serverAuth or clientAuth'],
@@ -29,6 +29,8 @@ export const explainTls = (error: TlsError): string => REASONS.get(codeOf(error)
 /** Whether the other side answered, and the connection failed because of certificates or because one side lacks TLS. */
 export const isAboutCertificates = (error: TlsError): boolean => REASONS.has(codeOf(error));
 
-/** If `error` says that a server's certificate belongs to another cluster, returns that cluster's id; otherwise null. */
+/**
+ * If `error` says that a server's certificate belongs to another cluster, returns that cluster's id; otherwise null.
+ */
 export const foreignClusterIn = ({ message }: Error): string | null =>
   /^the certificate of (?:scribe|worker) \S+ is for the cluster (\w+)$/.exec(message)?.[1] ?? null;

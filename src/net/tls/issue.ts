@@ -1,6 +1,6 @@
 /**
- * Issues the certificates of a cluster, with the library @peculiar/x509. A certificate identifies its holder by a URI and
- * not by a host name, so a server can move to another host and keep its certificate.
+ * Issues the certificates of a cluster, with the library @peculiar/x509. A certificate identifies its holder by a URI
+ * and not by a host name, so a server can move to another host and keep its certificate.
  *
  * The library is slow to load, so other files import this file only when they need a new certificate.
  */
@@ -61,9 +61,9 @@ export async function createAuthority(clusterId: string, days: number): Promise<
 }
 
 /**
- * Derives a certificate authority from a cluster's shared secret. Every holder of the secret gets the same key and name,
- * and so accepts the certificates that the others issue. The derivation must never change, or servers of different
- * versions would refuse each other.
+ * Derives a certificate authority from a cluster's shared secret. Every holder of the secret gets the same key and
+ * name, and so accepts the certificates that the others issue. The derivation must never change, or servers of
+ * different versions would refuse each other.
  */
 export async function deriveAuthority(secret: Uint8Array): Promise<CertificateWithKey> {
   // Derive 128 bits more than the curve's order has, so that the remainder is uniform (FIPS 186-5, A.2.1).
@@ -121,13 +121,13 @@ export async function issueCertificate(
 }
 
 /**
- * Imports the authority's key for signing. An operator may have made the key with other tools, so Node's parser reads it
- * first: that parser knows every form of PEM.
+ * Imports the authority's key for signing. An operator may have made the key with other tools, so Node's parser reads
+ * it first: that parser knows every form of PEM.
  */
 async function signingKeyOf(authority: CertificateWithKey): Promise<webcrypto.CryptoKey> {
   const key = createPrivateKey(authority.key);
   if (key.asymmetricKeyType !== 'ec')
-    throw new ScriptoriumError('BAD_CERTIFICATE', "the authority's key is no ECDSA key");
+    throw new ScriptoriumError('BAD_CERTIFICATE', "the authority's key is not an ECDSA key");
   const jwk = key.export({ format: 'jwk' });
   return await webcrypto.subtle.importKey('jwk', jwk, { ...KEY, namedCurve: String(jwk.crv) }, false, ['sign']);
 }

@@ -2,8 +2,8 @@
  * A TLS connection whose session belongs to the C++ addon (native/link/tls.h). It is used for a connection that will
  * become a native link, which the addon reads and writes itself, because Node cannot hand its own TLS sessions over.
  *
- * Until the addon takes the connection, this stream imitates a `TLSSocket`. The same code can thus check the peer, do the
- * WebSocket upgrade and explain failures for both kinds of connection.
+ * Until the addon takes the connection, this stream imitates a `TLSSocket`. The same code can thus check the peer, do
+ * the WebSocket upgrade and explain failures for both kinds of connection.
  */
 import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -33,7 +33,9 @@ const VERDICTS: ReadonlyMap<number, string> = new Map([
   [26, 'INVALID_PURPOSE'],
 ]);
 
-/** Caches the addon's TLS contexts, since parsing a key is slower than a handshake. Reloaded settings are a new object. */
+/**
+ * Caches the addon's TLS contexts, since parsing a key is slower than a handshake. Reloaded settings are a new object.
+ */
 const contexts = new WeakMap<SecureContextOptions, object>();
 
 function contextOf(settings: SecureContextOptions): object {
@@ -52,9 +54,9 @@ function certificateOf(encoded: Buffer): X509Certificate {
 const failure = (code: string, message: string): Error => Object.assign(new Error(message), { code });
 
 /**
- * Emits `secureConnect` after the handshake. If the peer's certificate is invalid, the dialling side fails with an error
- * instead, but the accepting side must check `authorized` itself. The stream applies no back-pressure to its input, so
- * the reader must consume or discard all data.
+ * Emits `secureConnect` after the handshake. If the peer's certificate is invalid, the dialling side fails with an
+ * error instead, but the accepting side must check `authorized` itself. The stream applies no back-pressure to its
+ * input, so the reader must consume or discard all data.
  */
 export class NativeTlsSocket extends Duplex implements SecureSocket {
   /** The underlying TCP socket. */
@@ -67,8 +69,8 @@ export class NativeTlsSocket extends Duplex implements SecureSocket {
   #isEstablished = false;
 
   /**
-   * Starts the handshake on `below`. On the dialling side, `serverName` is the host name to send, or empty for none, and
-   * `protocol` is the ALPN name to offer. On the accepting side, `serverName` is null.
+   * Starts the handshake on `below`. On the dialling side, `serverName` is the host name to send, or empty for none,
+   * and `protocol` is the ALPN name to offer. On the accepting side, `serverName` is null.
    */
   constructor(below: Socket, settings: SecureContextOptions, serverName: string | null, protocol = NATIVE_PROTOCOL) {
     super({ allowHalfOpen: true });
@@ -130,7 +132,8 @@ export class NativeTlsSocket extends Duplex implements SecureSocket {
   #exchange(arrived: Buffer, toSend: Buffer): void {
     if (this.#session === undefined || this.destroyed) return;
     const { plain, encrypted, isEstablished, isEnded, failure: reason } = this.#session.exchange(arrived, toSend);
-    // We write little before the takeover. So a full queue means that the peer provokes TLS replies and never reads them.
+    // We write little before the takeover. So a full queue means that the peer provokes TLS replies and never reads
+    // them.
     if (encrypted !== null && this.below.writableNeedDrain)
       this.destroy(failure('ECONNRESET', 'the peer does not read'));
     else if (encrypted !== null && this.below.writable) this.below.write(encrypted);

@@ -78,6 +78,6 @@ test('N09: a scribe that is removed loses its link, and gets no new one', async 
   await stays.untilCount('up', 1);
   members = [member('a1')];
   await stays.untilCount('down', 1);
-  await stays.until(() => stays.logged.some((line) => line.includes('node-a2 is no member')));
+  await stays.until(() => stays.logged.some((line) => line.includes('node-a2 is not a member')));
   assert.equal(stays.count('up'), 1);
 });

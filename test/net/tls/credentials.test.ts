@@ -137,7 +137,7 @@ test('only an unchanged signature of a worker of this cluster counts', async (co
   assert.match(`${whyNotSigned(reader, Buffer.from('export default 2'), good)}`, /wrong/);
   assert.match(`${whyNotSigned(reader, CODE, '')}`, /not signed/);
   for (const role of ['scribe', 'client', 'admin'] as const)
-    assert.match(`${whyNotSigned(reader, CODE, await signedBy(authority, { role }))}`, /no worker/);
+    assert.match(`${whyNotSigned(reader, CODE, await signedBy(authority, { role }))}`, /not a worker/);
   const foreign = await signedBy(authority, { role: 'worker', clusterId: 'c2'.repeat(16) });
   assert.match(`${whyNotSigned(reader, CODE, foreign)}`, /for the cluster/);
   const selfMade = await signedBy(await newAuthority(), { role: 'worker' });

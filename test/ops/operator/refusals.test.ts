@@ -51,7 +51,7 @@ test('without a fit certificate, an operator learns that, and formats nothing', 
       /refused: .*unknown authority/,
     ],
     [await certified(await newAuthority(), { clusterId }), 'BAD_CERTIFICATE', /unknown authority/],
-    [await certified(authority, { clusterId, role: 'scribe', id: 'gone' }), 'FORBIDDEN', /no member/],
+    [await certified(authority, { clusterId, role: 'scribe', id: 'gone' }), 'FORBIDDEN', /not a member/],
   ] as const) {
     const contacts = { ...(await accessWith(tls)), scribes: [scribe.address, '127.0.0.1:1'], workers: [] };
     await assert.rejects(assertNotStarted(file, 's0', contacts, true), { code: 'CHANGE_REFUSED', message });

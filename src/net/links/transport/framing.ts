@@ -39,7 +39,9 @@ export interface Framing {
   /** How long the addon delayed the message that is now being delivered. See `Links.awaitQuorum`. */
   readonly heldMillis: number;
   start(handlers: FramingHandlers): void;
-  /** Queues a message. Returns false if the queue would exceed `maxOutboxBytes`; the caller must then abort the link. */
+  /**
+   * Queues a message. Returns false if the queue would exceed `maxOutboxBytes`; the caller must then abort the link.
+   */
   send(message: Uint8Array): boolean;
   sendControl(opcode: number, payload: Uint8Array): void;
   /** Closes the sending side after the queued data. The socket closes when the peer has closed its side too. */
@@ -49,8 +51,8 @@ export interface Framing {
 export interface FramingOptions extends Pick<ListenOptions, 'maxFrameBytes' | 'maxOutboxBytes'> {
   readonly isDialled: boolean;
   /**
-   * Whether to send a large message in fragments, with a pong between them. A receiver that uses uWebSockets.js does not
-   * see partly received messages, but it does see the pongs, and so knows that the sender is alive. Default: false.
+   * Whether to send a large message in fragments, with a pong between them. A receiver that uses uWebSockets.js does
+   * not see partly received messages, but it does see the pongs, and so knows that the sender is alive. Default: false.
    */
   readonly sendsFragments?: boolean;
   /** The HTTP response to the WebSocket upgrade, which is sent before any frame. Empty on the dialling side. */

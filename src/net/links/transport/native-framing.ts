@@ -1,9 +1,9 @@
 /**
  * Native links: connections whose WebSocket frames the C++ addon reads and writes (native/addon/addon_links.h).
  *
- * After the WebSocket upgrade, the addon duplicates the socket's file descriptor and does all further I/O. Node's socket
- * stays open but stops reading. It still counts against the port's connection limit, and destroying it ends the link.
- * The addon delivers events in batches, by writing them to a shared buffer and calling one listener.
+ * After the WebSocket upgrade, the addon duplicates the socket's file descriptor and does all further I/O. Node's
+ * socket stays open but stops reading. It still counts against the port's connection limit, and destroying it ends the
+ * link. The addon delivers events in batches, by writing them to a shared buffer and calling one listener.
  */
 import type { Socket } from 'node:net';
 import { addon, type NativeLink, type NativeLinks } from '../../../base/addon/addon.ts';

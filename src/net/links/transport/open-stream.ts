@@ -15,7 +15,8 @@ export type Stream = Socket | NativeTlsSocket;
 
 /**
  * Starts to connect to `address`, with TLS if there are `credentials`. With `isNative`, the addon does the TLS. With
- * `onread`, the stream reads into the caller's buffers and emits no `data` events; the addon's TLS does not support that.
+ * `onread`, the stream reads into the caller's buffers and emits no `data` events; the addon's TLS does not support
+ * that.
  */
 export function openStream(
   address: string,
@@ -28,7 +29,8 @@ export function openStream(
   const end = { ...(path === undefined ? { host, port, lookup } : { path }), ...(onread && { onread }) };
   if (credentials === null) return connect(end);
   const named = isIP(host) === 0 ? { servername: host } : null;
-  // Only one ALPN name is offered. For a worker that name replaces the offer of a native link, which workers never accept.
+  // Only one ALPN name is offered. For a worker that name replaces the offer of a native link, which workers never
+  // accept.
   const protocol = namesWorker(address) ? WORKER_PROTOCOL : undefined;
   if (isNative) return new NativeTlsSocket(connect(end), credentials.settings, named?.servername ?? '', protocol);
   const offer = protocol === undefined ? null : { ALPNProtocols: [protocol] };

@@ -1,9 +1,9 @@
 /**
  * Provides the memory into which a dialled socket reads.
  *
- * By default, Node.js allocates a new buffer for every read, and reads at most 64 KiB at a time. For a client that reads
- * large records, that adds about half to its processor time (decision 0062). With the socket option `onread`, Node.js
- * reads into our buffers instead.
+ * By default, Node.js allocates a new buffer for every read, and reads at most 64 KiB at a time. For a client that
+ * reads large records, that adds about half to its processor time (decision 0062). With the socket option `onread`,
+ * Node.js reads into our buffers instead.
  *
  * The library `ws` keeps the chunks of a message until the message is complete, so a chunk must not be overwritten at
  * once. Each read is therefore placed after the previous one in the current buffer. A full buffer returns to the pool
@@ -11,8 +11,8 @@
  */
 import { EventEmitter } from 'node:events';
 import type { OnReadOpts } from 'node:net';
-import { assert } from '../../../core/assert.ts';
 import { BufferPool } from '../../../base/buffer-pool.ts';
+import { assert } from '../../../core/assert.ts';
 
 /** A connection with little traffic reads into small buffers, so that many idle connections hold little memory. */
 const SMALL_BYTES = 16 * 1024;

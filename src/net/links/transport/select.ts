@@ -49,7 +49,7 @@ export async function selectTransport(
   if (choice === 'uws' && credentials !== null)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      'transport uws: uWebSockets.js does not tell whose certificate a client has',
+      "transport uws: uWebSockets.js cannot report a client's certificate, so it cannot serve TLS",
     );
   const nativeUnavailableReason = server === undefined ? null : whyNotNative(choice, security);
   const native = server !== undefined && nativeUnavailableReason === null ? new NativeFramings() : null;

@@ -1,6 +1,6 @@
 /**
- * Implements `Link` on one of Node's sockets, after the upgrade to WebSocket. A `Framing` encodes and decodes the frames.
- * This class adds the close handshake, answers pings, and sends receipts (receipts.ts).
+ * Implements `Link` on one of Node's sockets, after the upgrade to WebSocket. A `Framing` encodes and decodes the
+ * frames. This class adds the close handshake, answers pings, and sends receipts (receipts.ts).
  */
 import type { Socket } from 'node:net';
 import type { NativeLink } from '../../../base/addon/addon.ts';

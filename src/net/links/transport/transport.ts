@@ -29,7 +29,9 @@ export interface Link {
   readonly remote: string;
   /** The role and id in the peer's certificate; null without TLS. */
   readonly certified: CertifiedName | null;
-  /** True if a received frame that fills its whole `ArrayBuffer` is never overwritten, so `keptFrame` need not copy it. */
+  /**
+   * True if a received frame that fills its whole `ArrayBuffer` is never overwritten, so `keptFrame` need not copy it.
+   */
   readonly givesFramesAway?: boolean;
   /** Set if the addon reads and writes this link. */
   readonly native?: NativeLink | null;
@@ -40,8 +42,8 @@ export interface Link {
   /** Returns the kernel's TCP counters for this connection, or null if unavailable. Absent with uWebSockets.js. */
   counts?(): TcpCounts | null;
   /**
-   * Closes the link after its queue is sent. `reason` has at most 120 bytes. Messages that still arrive are dropped. The
-   * `closed` handler is called later, never from within `close` or `send`.
+   * Closes the link after its queue is sent. `reason` has at most 120 bytes. Messages that still arrive are dropped.
+   * The `closed` handler is called later, never from within `close` or `send`.
    */
   close(code: number, reason: string): void;
   /** Ends the connection immediately and drops all data in flight. The `closed` handler is called later. */
@@ -96,7 +98,9 @@ export interface DialOptions {
   readonly maxOutboxBytes: number;
   /** Called once when the link is open, before any message arrives. Returns the handlers for the events of the link. */
   opened(link: Link): LinkHandlers;
-  /** Called if no link could be opened. `isRefused` means that one side rejected the other's certificate, or had none. */
+  /**
+   * Called if no link could be opened. `isRefused` means that one side rejected the other's certificate, or had none.
+   */
   failed(reason: string, isRefused?: boolean): void;
 }
 

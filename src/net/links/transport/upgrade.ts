@@ -1,6 +1,7 @@
 /**
- * The opening handshake of WebSocket (RFC 6455 §4), on a bare socket. It uses neither `node:http` nor a library, because
- * those hand a socket over differently in Bun and Deno. The "head" of an HTTP message is its first line and its headers.
+ * The opening handshake of WebSocket (RFC 6455 §4), on a bare socket. It uses neither `node:http` nor a library,
+ * because those hand a socket over differently in Bun and Deno. The "head" of an HTTP message is its first line and its
+ * headers.
  */
 import { createHash } from 'node:crypto';
 import type { EventEmitter } from 'node:events';
@@ -12,7 +13,9 @@ const MAX_HEAD_BYTES = 16 * 1024;
 const KEY_SUFFIX = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
 /** A response header that says why the caller's certificate, or its lack of one, was refused. */
 const REFUSAL_HEADER = 'scriptorium-refusal';
-/** In a request, this header offers a native link (one that the C++ addon serves). In a response, it accepts the offer. */
+/**
+ * In a request, this header offers a native link (one that the C++ addon serves). In a response, it accepts the offer.
+ */
 const NATIVE_HEADER = 'scriptorium-native';
 /** A response header that says that the acceptor notices partly received messages, so they need not be fragmented. */
 const WHOLE_HEADER = 'scriptorium-whole';
@@ -29,8 +32,8 @@ export interface Head {
 }
 
 /**
- * Reads an HTTP head from `socket`, and calls `done` at most once. `done` gets null if the bytes are not HTTP or the head
- * is too long. `done` must take over reading the socket.
+ * Reads an HTTP head from `socket`, and calls `done` at most once. `done` gets null if the bytes are not HTTP or the
+ * head is too long. `done` must take over reading the socket.
  */
 export function readHead(socket: EventEmitter, done: (head: Head | null) => void): void {
   let text = '';
@@ -89,12 +92,12 @@ export interface DialFailure {
 /** Checks the response to an upgrade request that had this `key`. Returns null if the upgrade was accepted. */
 export function failureIn(head: Head | null, key: string): DialFailure | null {
   const status = /^HTTP\/1\.[01] (\d{3})/.exec(head?.firstLine ?? '')?.[1];
-  if (head === null || status === undefined) return { reason: 'the answer is no HTTP', isRefused: false };
+  if (head === null || status === undefined) return { reason: 'the answer is not HTTP', isRefused: false };
   const why = head.headers.get(REFUSAL_HEADER);
   if (why !== undefined) return { reason: `refused: ${printable(why)}`, isRefused: true };
   if (status !== '101') return { reason: `Unexpected server response: ${status}`, isRefused: false };
   const isAccepted = head.headers.get('sec-websocket-accept') === acceptValueOf(key);
-  return isAccepted ? null : { reason: 'the answer is no upgrade to WebSocket', isRefused: false };
+  return isAccepted ? null : { reason: 'the answer is not a valid upgrade to WebSocket', isRefused: false };
 }
 
 const rejection = (status: string, body: string, ...lines: readonly string[]): string =>

@@ -1,7 +1,8 @@
 /**
- * Limits the connections to a port of uWebSockets.js, because that library spins in a busy loop when file descriptors run
- * out. A connection counts as unauthenticated until it has been upgraded to WebSocket. If there are too many such
- * connections, the oldest is closed. This file also has two checks of the system's state that the transport `uws` needs.
+ * Limits the connections to a port of uWebSockets.js, because that library spins in a busy loop when file descriptors
+ * run out. A connection counts as unauthenticated until it has been upgraded to WebSocket. If there are too many such
+ * connections, the oldest is closed. This file also has two checks of the system's state that the transport `uws`
+ * needs.
  */
 import { closeSync, openSync, readFileSync } from 'node:fs';
 
@@ -19,8 +20,8 @@ export class UwsLimiter {
   /** Number of open connections that are not WebSocket links. */
   #unauthenticatedCount = 0;
   /**
-   * Connections that have not sent a request, oldest first. When one of them sends a request or closes, the library does
-   * not say which, and its handle becomes invalid. So the whole list is then emptied.
+   * Connections that have not sent a request, oldest first. When one of them sends a request or closes, the library
+   * does not say which, and its handle becomes invalid. So the whole list is then emptied.
    */
   #unauthenticated: UnauthenticatedSocket[] = [];
   /** True while this limiter closes a connection. It knows which one that is, so the list need not be emptied. */

@@ -1,4 +1,6 @@
-/** Loads the optional library uWebSockets.js, and opens a port for one of its apps (the library's word for a server). */
+/**
+ * Loads the optional library uWebSockets.js, and opens a port for one of its apps (the library's word for a server).
+ */
 
 import { createServer } from 'node:net';
 import { ScriptoriumError } from '../../../base/errors.ts';

@@ -22,9 +22,9 @@ const MARK = new Uint8Array(1);
  *
  * Fragments cost memory, because each keeps its whole chunk alive. Our diallers send fragments of `MARK_BYTES`.
  *
- * Chunks cost time. `ws` joins them synchronously, and very many chunks block the thread so long that a leader loses its
- * leadership. So the chunks of a message of maximum size must average `MIN_MEAN_CHUNK_BYTES`. That is less than one full
- * TCP segment, even with the smallest packets that IPv6 allows.
+ * Chunks cost time. `ws` joins them synchronously, and very many chunks block the thread so long that a leader loses
+ * its leadership. So the chunks of a message of maximum size must average `MIN_MEAN_CHUNK_BYTES`. That is less than one
+ * full TCP segment, even with the smallest packets that IPv6 allows.
  */
 const SPARE_PIECES = 64;
 const MIN_MEAN_CHUNK_BYTES = 1024;

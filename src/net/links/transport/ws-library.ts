@@ -1,9 +1,10 @@
 /**
  * The two classes of the library `ws` that links use: `Receiver` reads frames, and `Sender.frame` makes them.
  *
- * The library's class `WebSocket` cannot be used, because it always makes the opening handshake itself, with `node:http`.
- * We choose between the library and the C++ addon only after that handshake, and Bun's `node:http` cannot use a socket
- * that we supply. The package exports both classes without types, so this file declares the parts that we rely on.
+ * The library's class `WebSocket` cannot be used, because it always makes the opening handshake itself, with
+ * `node:http`. We choose between the library and the C++ addon only after that handshake, and Bun's `node:http` cannot
+ * use a socket that we supply. The package exports both classes without types, so this file declares the parts that we
+ * rely on.
  */
 // biome-ignore-all assist/source/organizeImports: lent-require.ts must be evaluated just before `ws`
 import { createRequire } from 'node:module';

@@ -1,6 +1,7 @@
 /**
- * The transport `ws`: WebSocket on Node's sockets. All dialling uses it, and so does listening unless the transport `uws`
- * was chosen. This file opens a connection and upgrades it to WebSocket. `SocketLink` then takes the connection over.
+ * The transport `ws`: WebSocket on Node's sockets. All dialling uses it, and so does listening unless the transport
+ * `uws` was chosen. This file opens a connection and upgrades it to WebSocket. `SocketLink` then takes the connection
+ * over.
  */
 
 import type { TLSSocket } from 'node:tls';
@@ -37,7 +38,7 @@ import { WsFraming } from './ws-frames.ts';
 
 const UPGRADE_TIMEOUT_MILLIS = 5000;
 const CLOSE_MILLIS = 4000;
-const NOT_TAKEN = 'no further file can be opened, or the connection has ended';
+const NOT_TAKEN = 'no file descriptor is left, or the connection has ended';
 
 export interface Dialling {
   readonly credentials?: Credentials | null;
@@ -48,9 +49,9 @@ export interface Dialling {
 
 /**
  * Chooses whether the addon or the library `ws` serves a connection. A TLS connection stays with the code that made its
- * TLS handshake: the addon or Node. A connection without TLS goes to the addon if both sides offered that (`bothAgree`).
- * `optionsIf` returns the options for either choice. Returns null if the addon made the TLS handshake but cannot take
- * the connection, because it has ended or no file descriptor is left.
+ * TLS handshake: the addon or Node. A connection without TLS goes to the addon if both sides offered that
+ * (`bothAgree`). `optionsIf` returns the options for either choice. Returns null if the addon made the TLS handshake
+ * but cannot take the connection, because it has ended or no file descriptor is left.
  */
 function framingOf(
   stream: Stream,
