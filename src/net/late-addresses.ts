@@ -6,7 +6,7 @@ import type { Logger } from '../base/log.ts';
 import { splitAddress } from './address.ts';
 import { listen } from './listen.ts';
 
-/** The wait is limited so that a misspelt address makes the process exit, which its supervisor then shows. */
+/** The wait is limited, so that a misspelt address makes the process exit and the operator notices. */
 export const WAIT_MILLIS = 60_000;
 /** Polling is needed, because Node has no event for a new network address or host name. */
 const RETRY_MILLIS = 250;

@@ -63,7 +63,7 @@ export interface PortOptions {
    * @internal
    */
   connectedNatively?(socket: NativeTlsSocket, name: CertifiedName | null): void;
-  /** If given, a port without TLS passes this a connection for which it has no room, instead of closing it. */
+  /** Called for a connection for which the port has no room, which is then not closed. Ignored with TLS. */
   full?(socket: Socket): void;
   /**
    * Called when a TLS handshake has failed, or the caller's certificate was refused after the handshake.

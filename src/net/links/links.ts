@@ -4,8 +4,7 @@
  * A link is a WebSocket connection that carries binary frames (docs/internals/wire-format.md). A peer is another
  * server, and a client is any other caller. The server's driver tells `Links` which addresses to dial, sends protocol
  * messages through it, and is called back when links come and go and when messages arrive. `Links` keeps at most one
- * link to each peer. It closes a link on malformed input. `send` may lose a message, which the protocol tolerates
- * (R15).
+ * link to each peer. It closes a link on malformed input. `send` may lose a message; the protocol tolerates that (R15).
  *
  * The rest of src/net:
  * - links/ has the parts of this class: redialling (dialer.ts), the handshake (handshaking.ts), decoding and keep-alive
@@ -76,7 +75,7 @@ export interface LinksOptions {
   /** Who may connect. By default, only processes on this machine may. */
   readonly security?: Security | undefined;
   readonly clusterId: string;
-  /** The identity that this node sends in handshakes. The port in its address may be 0 until the node listens. */
+  /** The identity that this server sends in handshakes. The port in its address may be 0 until the server listens. */
   readonly identity: LinkIdentity & { readonly role: PeerRole };
   readonly log: Logger;
   /** Where alarms are raised. By default, alarms are only logged. */
@@ -230,7 +229,7 @@ export class Links {
     return listener;
   }
 
-  /** Dials these addresses, and closes the links that this node has dialled to other addresses. */
+  /** Dials these addresses, and closes the links that this server has dialled to other addresses. */
   want(addresses: ReadonlySet<string>): void {
     if (this.#closed) return;
     for (const [address, wanted] of this.#wanted) {

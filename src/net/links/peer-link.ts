@@ -1,7 +1,7 @@
 /**
  * A link to another server after the handshake. It decodes incoming messages, and closes the link if a message is
- * malformed or not allowed for the sender's role (N08). It also pings a quiet peer, and closes the link to a silent
- * one.
+ * malformed or not allowed for the sender's role (N08). It also pings the peer when the link is idle, and closes the
+ * link if the peer does not answer.
  */
 
 import type { Clock } from '../../base/clock.ts';
@@ -75,7 +75,7 @@ export class PeerLink implements LinkHandlers {
   /** Number of half-second checks since any data arrived from the peer. */
   #silentSweeps = 0;
   #received = 0;
-  /** The last append from this peer, which `partial` repeats as a heartbeat. Its batches may no longer be read. */
+  /** The last append from this peer, which `partial` repeats as a heartbeat. The memory of its batches is invalid. */
   #lastAppend: Append | null = null;
   /** Start of the current 60 ms interval. While a large message arrives, each such interval counts as a heartbeat. */
   #partsSince = 0;
@@ -147,7 +147,7 @@ export class PeerLink implements LinkHandlers {
     return this.#silentSweeps <= PING_AFTER_SWEEPS;
   }
 
-  /** True if the link is so new that the peer may have dialled this node at the same moment. */
+  /** True if the link is so new that the peer may have dialled this server at the same moment. */
   get isFresh(): boolean {
     return this.#sweeps < FRESH_SWEEPS;
   }

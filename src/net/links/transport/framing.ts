@@ -36,7 +36,7 @@ export interface Framing {
   readonly outboxBytes: number;
   /** The addon's handle of this link; null if the addon does not serve the link. */
   readonly native: NativeLink | null;
-  /** How long the addon delayed the message that is now being delivered. See `Links.awaitQuorum`. */
+  /** How long the addon held the current message back to wait for a quorum. See `awaitQuorum` in links.ts. */
   readonly heldMillis: number;
   start(handlers: FramingHandlers): void;
   /**

@@ -37,7 +37,7 @@ export interface Link {
   readonly native?: NativeLink | null;
   /** True if the peer has announced that its end of the link is native. With TLS, the two ends may differ. */
   readonly isPeerNative?: boolean;
-  /** How long the addon delayed the frame that is now being delivered. See `Links.awaitQuorum`. */
+  /** How long the addon held the current frame back to wait for a quorum. See `awaitQuorum` in links.ts. */
   readonly heldMillis?: number;
   /** Returns the kernel's TCP counters for this connection, or null if unavailable. Absent with uWebSockets.js. */
   counts?(): TcpCounts | null;
@@ -105,7 +105,7 @@ export interface DialOptions {
 }
 
 export interface Transport {
-  /** `tls` is `ws` with certificates. */
+  /** The name that a status shows. `tls` means the transport `ws` with certificates. */
   readonly name: 'uws' | 'ws' | 'tls' | 'memory';
   /** The addon's object that serves this server's native links. Absent if the server has none. */
   readonly nativeLinks?: NativeLinks;
