@@ -9,27 +9,30 @@ export interface BuildMachineOptions {
   readonly out: string | URL;
 }
 
-/** What `buildMachine` has written. */
+/** The result of `buildMachine`. */
 export interface BuildMachineResult {
-  /** The hash of the code, as `status` shows it for a machine without settings: 32 hex digits. Workers that bundle the source come to the same. */
+  /**
+   * The hash of the code, as 32 hex digits. `status` shows this hash for a machine without settings. Workers that
+   * bundle the source themselves compute the same hash.
+   */
   readonly hash: string;
   /** The absolute path of the built module. */
   readonly out: string;
-  /** The absolute path of its type declarations, which refer to the source. */
+  /** The absolute path of the built module's type declarations, which refer to the source. */
   readonly declarations: string;
 }
 
 /**
- * Does what `scriptorium build` does. It bundles a state machine with all that it imports, and writes a module of plain data with
- * type declarations beside it. An application imports that in place of the source, and then needs no bundler at run time.
- * It replaces what an earlier build has written, and no other file.
+ * Bundles a state machine with all its imports, like `scriptorium build`. Writes a module of plain data, with type
+ * declarations beside it. An application imports that module in place of the source, and then needs no bundler at run
+ * time. Files from an earlier build are replaced, but no other file is overwritten.
  * @example
  *   await buildMachine({ module: 'src/seats.ts', out: 'src/seats.built.js' });
- * @throws BAD_OPTION, also if the machine is not a module of its own or uses its host; STATE_MACHINE_FAILED if a file of the
- * module is missing or has an error.
+ * @throws BAD_OPTION, also if the machine is not a module of its own or uses its host's environment;
+ * STATE_MACHINE_FAILED if a file of the module is missing or has an error.
  */
 export async function buildMachine(options: BuildMachineOptions): Promise<BuildMachineResult> {
-  // No bundler follows this import, so the bundle of an application gains nothing by it.
+  // Bundlers cannot follow this import, so the build code does not end up in an application's bundle.
   const { writeBuiltMachine } = await import(
     /* webpackIgnore: true */ installedFile('embed/write-built-machine.js').href
   );

@@ -1,6 +1,10 @@
 /**
- * Runs a scribe, a worker or both, which know their cluster only by its peers and a secret. `startNode` and every command with
- * `--peers` go through here; they differ only in the further options that they give to the servers.
+ * Runs a scribe, a worker or both, given only the addresses of their peers and the cluster's secret. `startNode` and
+ * every command with `--peers` use this file; they differ only in the further options that they give to the servers.
+ *
+ * The scribe starts first. If its directory is blank, it forms a new cluster with its peers, or prepares to join their
+ * cluster. The worker then finds out the cluster's id, and starts on the same port. The steps themselves are in
+ * ops/bootstrap.
  */
 
 import { setMaxListeners } from 'node:events';
@@ -29,16 +33,18 @@ import { checkReachable, type OptionNames, ownPeer, peersAt } from '../ops/boots
 import { form, readVolume, type Volume } from '../ops/bootstrap/volume.ts';
 import type { JournalIdentity } from '../storage/journal-types.ts';
 
+/** The port of a worker that has no scribe beside it and was given no address. */
 const WORKER_PORT = 7120;
 const CHECK_MILLIS = 5000;
 const POLL_MILLIS = { min: 10, max: 250 };
 /** The id of a scribe that was first started without an address. */
 const FIRST = 'first';
 
-/** The options of a server that follow from the peers. */
+/** The network options of a server, as derived from the address, the peers and the secret. */
 interface Place {
   readonly host: string;
   readonly port: number;
+  /** The server's side of a port that the scribe and the worker share. */
   readonly share?: PortShare | undefined;
   readonly advertise: string | undefined;
   readonly tls: Security;
@@ -54,37 +60,48 @@ export interface WorkerPlace extends Place {
   readonly scribes: readonly string[];
 }
 
+/** The directory of the scribe, and the caller's function that starts the scribe. */
 export interface ScribeRole extends Volume {
   start(place: ScribePlace): Promise<ScribeNode>;
 }
 
+/** The options of the worker, and the caller's function that starts the worker. */
 export interface WorkerRole {
-  /** Default: that of the scribe beside it, or else a new one. */
+  /** The worker's id. Default: the id of the scribe beside it, or else a newly generated id. */
   readonly id?: string | undefined;
+  /** The URL of the cluster's archive, if it has an archive. */
   readonly archive: string | undefined;
+  /** The ids of earlier clusters in the archive, beside which the user allows a new, empty cluster to start. */
   readonly startEmptyBeside: readonly string[];
   start(place: WorkerPlace): Promise<WorkerNode>;
 }
 
+/** Which servers to run, and where. `address`, `listen` and `peers` have the meanings of the options in settings.ts. */
 export interface Plan {
   readonly address: string | undefined;
   readonly listen: string | undefined;
   readonly peers: readonly string[];
-  /** It is closed with the servers. */
+  /** The cluster's secret, or null for a single node on a loopback address. `Servers.stop` closes it. */
   readonly secret: Secret | null;
   readonly scribe: ScribeRole | null;
   readonly worker: WorkerRole | null;
+  /** The names by which error messages refer to the options. */
   readonly names: OptionNames;
   readonly log: Logger;
 }
 
-/** Two pods may have the same name, one after the other or in different namespaces. */
+/**
+ * Returns the host's name with a random suffix. The name alone is not unique, since two pods may have the same name.
+ */
 export const newWorkerId = (): string =>
   `${hostname()
     .replace(/\..*|[^\w-]/g, '')
     .slice(-40)}-${randomHex(2)}`;
 
-/** The address of a pod or of a host behind NAT may be none of its own, so only a loopback address is taken as it is. */
+/**
+ * Returns the host to listen on for an advertised host: all interfaces, unless it is a loopback address. In a pod or
+ * behind NAT, the advertised address may not belong to any local interface.
+ */
 const listeningHost = (host: string): string => (isLoopback(host) ? host : host.includes(':') ? '::' : '0.0.0.0');
 
 function listenOf({ listen }: Plan, address: string): { readonly host: string; readonly port: number } {
@@ -92,7 +109,10 @@ function listenOf({ listen }: Plan, address: string): { readonly host: string; r
   return { host: listen === undefined ? listeningHost(host) : host, port };
 }
 
-/** `own` is absent without a scribe, and for one that has no address yet. Throws BAD_OPTION. */
+/**
+ * Splits the peers into this node's scribe (`own`) and the others. `own` is absent if the node has no scribe, or the
+ * scribe has no address yet. Throws BAD_OPTION if the options are inconsistent.
+ */
 function peersOf(plan: Plan): { readonly own?: Peer | undefined; readonly others: readonly Peer[] } {
   const { address, listen, peers, secret, scribe, names } = plan;
   const bad = (name: string, why: string) => new ScriptoriumError('BAD_OPTION', `${name}: ${why}`);
@@ -106,7 +126,7 @@ function peersOf(plan: Plan): { readonly own?: Peer | undefined; readonly others
   if (scribe !== null && own === undefined && all.length > 0)
     throw bad(
       names.peers,
-      `none of them is called like this host, ${hostname()}; say with ${names.address} which one it is`,
+      `none of them is called like this host, ${hostname()}; say with ${names.address} which peer this node is`,
     );
   if (scribe !== null && own === undefined && listen !== undefined)
     throw bad(names.listen, `it needs ${names.address}`);
@@ -117,17 +137,18 @@ function peersOf(plan: Plan): { readonly own?: Peer | undefined; readonly others
   return { own, others };
 }
 
+/** The running scribe and worker of one node. */
 export class Servers {
-  /** Null until it runs, or without the role. */
+  /** Null until the scribe runs, or if the node has no scribe. The same holds for `worker`. */
   scribe: ScribeNode | null = null;
   worker: WorkerNode | null = null;
-  /** `host:port` at which others reach these servers. A worker that was given none has it once it runs. */
+  /** `host:port` at which other nodes reach these servers. For a worker without an address, empty until it starts. */
   address: string;
-  /** The worker's certificate; until it runs, the scribe's; before that, one for no cluster. */
+  /** The newest TLS credentials: at first valid for no cluster, then the scribe's, and finally the worker's. */
   security: Security = LOOPBACK_ONLY;
   /** Resolves when all roles run. Rejects with the cause of `failed`, or with CLOSED after `stop`. */
   readonly started: Promise<void>;
-  /** Resolves with the cause if a server cannot start or go on. Call `stop` then. */
+  /** Resolves with the cause if a server cannot start or cannot continue. The owner must then call `stop`. */
   readonly failed: Promise<unknown>;
   readonly #plan: Plan;
   readonly #peering: Peering;
@@ -141,7 +162,7 @@ export class Servers {
   readonly #watches: PeriodicTask[] = [];
   #stopping: Promise<void> | null = null;
 
-  /** Resolves when all roles run, or as soon as that depends on others. If it rejects, nothing is left running. */
+  /** Resolves when all roles run, or begin to wait for their peers. If this rejects, nothing is left running. */
   static async start(plan: Plan): Promise<Servers> {
     const servers = new Servers(plan);
     try {
@@ -156,7 +177,7 @@ export class Servers {
   private constructor(plan: Plan) {
     const { own, others } = peersOf(plan);
     const { signal } = this.#controller;
-    setMaxListeners(0, signal); // one for each peer that is being asked
+    setMaxListeners(0, signal); // each query to a peer adds a listener
     this.#plan = plan;
     this.address = own?.address ?? plan.address ?? '';
     this.#peering = new Peering({ ...plan, others, signal });
@@ -171,9 +192,12 @@ export class Servers {
     this.started.catch(this.#fail);
   }
 
-  /** Null if all roles do their work. A scribe that has no vote yet does not, so a rolling restart waits for it. */
+  /**
+   * Returns why the node is not ready, or null if it is. A scribe that has no vote yet is not ready, so that a rolling
+   * restart waits for it.
+   */
   whyNotReady(): string | null {
-    if (this.#stopping !== null) return 'it was stopped';
+    if (this.#stopping !== null) return 'the node was stopped';
     const status = this.scribe?.status();
     const joining = status !== undefined && wantsToJoin(status) ? this.#joiner.why : null;
     if (!this.#hasStarted) return this.#peering.waiter.why ?? 'it is starting';
@@ -181,8 +205,9 @@ export class Servers {
   }
 
   /**
-   * Resolves with true when `holds`, or with false if the servers end. It looks whenever they announce a change. Nothing announces
-   * that a copy has caught up, since that would burden each append, so it also looks in between, ever more rarely.
+   * Resolves with true once `holds` returns true, or with false if the servers stop or fail. The condition is checked
+   * whenever the servers announce a change, and also by polling at growing intervals. Polling is needed because a
+   * server does not announce that it has caught up with the log; that would slow down every append.
    */
   async until(holds: () => boolean): Promise<boolean> {
     let millis = POLL_MILLIS.min;
@@ -193,7 +218,7 @@ export class Servers {
     return false;
   }
 
-  /** Ends what is under way, lets the worker hand over the lead, and frees the port and the directory. */
+  /** Aborts a start in progress, lets the worker transfer leadership, and frees the port and the directory. */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;
@@ -208,7 +233,7 @@ export class Servers {
     await this.#joining;
     this.#plan.secret?.close();
     const closed = this.#port?.close();
-    // A server that has failed to stop may keep its connections for ever.
+    // Throw without waiting for the port, because a server that failed to stop may keep its connections open for ever.
     if (errors.length > 0) throw errors[0];
     await closed;
   }
@@ -228,6 +253,7 @@ export class Servers {
     this.#hasStarted = true;
   }
 
+  /** Ends any wait for peers before the next step of the start. Throws if the node was stopped meanwhile. */
   #proceed(): void {
     this.#peering.waiter.end();
     this.#controller.signal.throwIfAborted();
@@ -243,7 +269,9 @@ export class Servers {
     const hosts = [splitAddress(own.address).host];
     this.security = await peering.securityOf({ clusterId: NO_CLUSTER, role: 'scribe', id: own.scribeId }, hosts);
     const localVolume = { ...role, own, listen };
-    // The separate workers of a single scribe call it until it has another cluster, so that one cannot wait for silence.
+    // If a blank scribe has no peers, they may have been left out by mistake. With `mayBeMissed`, the scribe forms a
+    // new cluster only after no server of another cluster has called it for a while. A scribe with separate workers
+    // cannot wait for that, because its old workers keep calling until it has formed the new cluster.
     const isAlone = (this.#plan.worker === null ? this.#plan.peers : peering.others).length === 0;
     const mayBeMissed = given !== undefined && isAlone && peering.secret !== null;
     let formatted = await readVolume(role);
@@ -263,9 +291,11 @@ export class Servers {
     void scribe.failed.then(this.#fail);
     this.#joining = this.#join(scribe).catch(this.#fail);
     const compare = async () => reportUnlisted(peering, scribe);
-    this.#watches.push(periodicJob(scribe.metrics.alarms, 'it cannot compare its peers', CHECK_MILLIS, compare));
+    const failure = 'the scribe cannot compare its peers with the members';
+    this.#watches.push(periodicJob(scribe.metrics.alarms, failure, CHECK_MILLIS, compare));
   }
 
+  /** Makes a scribe that has no vote yet a voting member of its cluster. */
   async #join(scribe: ScribeNode): Promise<void> {
     if (!wantsToJoin(scribe.status())) return;
     const { clusterId } = scribe;
@@ -278,7 +308,7 @@ export class Servers {
     const peering = this.#peering;
     const id = given ?? this.scribe?.status().scribeId ?? newWorkerId();
     if (this.scribe === null) {
-      // A port that is taken is reported now, and not once the scribes have come.
+      // Open the port briefly, so that a port in use is reported now, and not after the wait for the scribes.
       if (this.address !== '') await (await openSharedPort(listenOf(this.#plan, this.address))).close();
       this.security = await peering.securityOf({ clusterId: NO_CLUSTER, role: 'worker', id });
     }
@@ -314,7 +344,8 @@ export class Servers {
     this.security = tls;
     void worker.failed.then(this.#fail);
     if (peering.others.length === 0) return;
-    const watch = periodicJob(worker.alarms, 'it cannot ask its peers for their cluster', CHECK_MILLIS, async () => {
+    const failure = 'the worker cannot ask its peers for their cluster';
+    const watch = periodicJob(worker.alarms, failure, CHECK_MILLIS, async () => {
       const error = await whyLeftBehind(peering, worker, scribes.length);
       if (error !== null) this.#fail(error);
     });

@@ -1,4 +1,7 @@
-/** The node's end of the application's calls. Answers each of them once. */
+/**
+ * Executes the application's calls in the node's thread, and sends exactly one answer to each. The other end is
+ * channel/caller.ts. Calls that arrive before the worker runs wait here, in order, until their deadline.
+ */
 import type { MessagePort } from 'node:worker_threads';
 import { systemClock } from '../base/clock.ts';
 import { ScriptoriumError } from '../base/errors.ts';
@@ -31,8 +34,9 @@ export class Callee {
   readonly #hasWorker: boolean;
   readonly #frames: FrameWriter;
   readonly #aborts = new Map<number, AbortController>();
-  /** Those that wait for the cluster to form. */
+  /** Enforces the deadlines of calls that wait for the node to become ready. */
   readonly #calls = new Calls();
+  /** The calls that wait for the worker to start. Each resolves with the milliseconds left of its deadline. */
   readonly #early = new Set<Call<number>>();
 
   constructor(port: MessagePort, servers: Servers, log: Logger, hasWorker: boolean) {
@@ -44,9 +48,10 @@ export class Callee {
     const begin = (): void => {
       for (const call of this.#early) call.resolve(call.remainingMillis);
     };
-    servers.started.then(begin, () => {}); // `servers.failed` tells of that
+    servers.started.then(begin, () => {}); // a failure to start is reported through `servers.failed`
   }
 
+  /** Starts the calls in a frame. Once all its writes have ended, a large frame's buffer is sent back for reuse. */
   receiveFrame(frame: Frame): void {
     const writes: Promise<void>[] = [];
     readFrame(frame, (item) => (item.flags & READS ? this.#read(item) : writes.push(this.#write(item))));
@@ -81,7 +86,9 @@ export class Callee {
     this.#calls.rejectAll(why);
   }
 
-  /** Resolves when the call has ended. Until then, each attempt takes the commands from the frame. */
+  /**
+   * Proposes the commands of one call. The frame must stay intact until this resolves, because retries read from it.
+   */
   #write(item: Received): Promise<void> {
     const { id, flags, count } = item;
     const commands = new EncodedCommands(item.bytes, count);
@@ -96,7 +103,8 @@ export class Callee {
 
   #read(item: Received): void {
     const { id, flags, count } = item;
-    // A copy: a query may wait for minutes, and the worker may still hold it after its call has ended.
+    // The queries are copied out of the frame, because the worker may hold a query for minutes, even after its call
+    // ends.
     const queries = queriesIn(Buffer.from(item.bytes));
     const answer = (value: number, bytes: Uint8Array): void => this.#answer({ id, flags, count, value, bytes });
     const refuse = (position: number, error: unknown): void =>
@@ -138,7 +146,7 @@ export class Callee {
     const deadlineMillis = await caughtUp(options);
     const end = systemClock.now() + deadlineMillis;
     await servers.worker?.ready({ ...options, deadlineMillis });
-    // The first session waits until the leader has stored the code. By then, this node may be behind or without a leader.
+    // `worker.ready` may wait long for the leader to store the code. Check again that this node is still caught up.
     await caughtUp({ ...options, deadlineMillis: Math.max(1, Math.ceil(end - systemClock.now())) });
   }
 

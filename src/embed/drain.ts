@@ -1,10 +1,17 @@
-/** Lets the application finish what it does through a node, before that stops. */
+/**
+ * The first phase of `node.stop()`: ends the application's long-running loops, such as consumers, and waits for them
+ * and for all open calls. Then it closes the caller, so that further calls are refused.
+ */
 import { setStallAwareTimeout, systemClock } from '../base/clock.ts';
 import type { Caller } from './channel/caller.ts';
 
-/** A call of the application may take several of the node, one after the other. Under steady load there is always a next one. */
+/**
+ * How often to wait for the open calls. One operation of the application may make several calls in a row, so waiting
+ * once is not enough. The number is limited, because under steady load there is always another call.
+ */
 const MAX_ROUNDS = 4;
 
+/** An activity of the application that was registered with `onStop`. */
 interface Loop {
   end(): void;
   readonly ended: Promise<void>;
@@ -15,13 +22,15 @@ export class Drain {
   readonly #report: (error: unknown) => void;
   readonly #loops = new Set<Loop>();
 
-  /** `report` gets what a loop throws when it is told to end. */
+  /** `report` is called with any error that a loop's `end` function throws. */
   constructor(caller: Caller, report: (error: unknown) => void) {
     this.#report = report;
     this.#caller = caller;
   }
 
-  /** See `LogService.onStop`. */
+  /**
+   * Registers a loop, whose `end` is called at the stop. The loop must call the returned function once it has ended.
+   */
   add(end: () => void): () => void {
     let done: () => void;
     const ended = new Promise<void>((resolve) => {
@@ -35,7 +44,7 @@ export class Drain {
     };
   }
 
-  /** Afterwards the caller is closed. Resolves with false if the time was up first. */
+  /** Drains for at most `millis`, and then closes the caller. Resolves with false if the time ran out. */
   async run(millis: number): Promise<boolean> {
     let cancel = (): void => {};
     const timeUp = new Promise<boolean>((resolve) => {
@@ -50,7 +59,8 @@ export class Drain {
   async #drain(): Promise<void> {
     await this.#endLoops();
     for (let round = 0; round < MAX_ROUNDS; round++) {
-      await new Promise<void>((resolve) => systemClock.soon(resolve)); // batches leave at the end of their tick
+      // Let the current tick end, because batched calls are sent only then.
+      await new Promise<void>((resolve) => systemClock.soon(resolve));
       await Promise.all([this.#endLoops(), this.#caller.settled()]);
     }
     this.#close();

@@ -1,13 +1,19 @@
-/** Finds the files of this package from which threads start, also for a copy of it within an application's bundle. */
-// Renamed, because bundles are often given a first line that imports the plain name.
+/**
+ * Finds the installed files of scriptorium. Threads must be started from real files, so this is needed when an
+ * application's bundler has copied this code into a bundle.
+ */
+// The import is renamed, because bundles often get a banner line that also imports `createRequire`.
 import { createRequire as requireFrom } from 'node:module';
 import { pathToFileURL } from 'node:url';
 import { ScriptoriumError } from '../base/errors.ts';
 import { VERSION } from '../base/version.ts';
 
-/** `path` is relative to dist/src. Throws NOT_BUILT in a bundle unless the same version is installed where that can import it. */
+/**
+ * Returns the URL of an installed file. `path` is relative to dist/src. Inside an application's bundle, throws
+ * NOT_BUILT unless the same version of scriptorium is installed where the bundle can import it.
+ */
 export function installedFile(path: string): URL {
-  // A bundle in CommonJS has no URL.
+  // A CommonJS bundle has no `import.meta.url`.
   const here = import.meta.url ?? __filename;
   if (here.endsWith('/embed/installed.js')) return new URL(`../${path}`, here);
   const require = requireFrom(here);
@@ -17,8 +23,10 @@ export function installedFile(path: string): URL {
     found = require(manifest).version;
     if (found === VERSION) return new URL(`dist/src/${path}`, pathToFileURL(manifest));
   } catch {
-    // It is not installed.
+    // Scriptorium is not installed. The error below reports that.
   }
-  const why = `a bundle cannot hold the threads and the native journal of scriptorium ${VERSION}, and ${found} is installed beside ${here}`;
+  const why =
+    `a bundle cannot hold the threads and the native journal of scriptorium ${VERSION}, ` +
+    `and ${found} is installed beside ${here}`;
   throw new ScriptoriumError('NOT_BUILT', `${why}; install version ${VERSION} there`);
 }

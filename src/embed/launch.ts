@@ -1,4 +1,4 @@
-/** What `startNode` does. */
+/** The implementation of `startNode`: checks the options, bundles the state machine, and starts the node's thread. */
 import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { checkArgument, LOGGER, OBJECT } from '../base/options.ts';
@@ -27,7 +27,10 @@ export async function launch(options: NodeOptions): Promise<EmbeddedNode> {
   return node;
 }
 
-/** What the application's logger throws is an uncaught exception, and interrupts nothing that the node does. */
+/**
+ * Wraps the application's logger so that each call runs in its own microtask. If the logger throws, the error becomes
+ * an uncaught exception, and does not interrupt the node's code.
+ */
 function detached(log: Logger): Logger {
   const at = (level: keyof Logger) => (fields: object, message: string) =>
     queueMicrotask(() => log[level](fields, message));

@@ -1,4 +1,7 @@
-/** Runs a task of `whileLeader`: once in each term in which this node leads, and never twice at a time. */
+/**
+ * Runs a task that the application has passed to `node.whileLeader`. The task is called in each term in which this node
+ * leads, and is retried with a growing pause if it throws. A call never starts before the previous call has ended.
+ */
 import { setMaxListeners } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
 import { onAbort } from '../base/abort.ts';
@@ -6,8 +9,9 @@ import { systemClock } from '../base/clock.ts';
 
 const FIRST_PAUSE_MILLIS = 100;
 const LONGEST_PAUSE_MILLIS = 10_000;
+/** A task that keeps running after its signal was aborted is reported at this interval. */
 const LINGER_MILLIS = 10_000;
-const LINGERS = 'it goes on although its signal is aborted, and is not called again before it has ended';
+const LINGERS = 'the task goes on although its signal is aborted, and is not called again before it has ended';
 
 export class LeaderTask {
   readonly #task: (signal: AbortSignal, term: number) => unknown;
@@ -20,7 +24,7 @@ export class LeaderTask {
     this.#report = report;
   }
 
-  /** `term`: null if this node does not lead. */
+  /** Sets the term in which this node leads, or null if it does not lead. A change aborts the task of the old term. */
   lead(term: number | null): void {
     if (term === this.#current?.term) return;
     const before = this.#current;
@@ -30,14 +34,14 @@ export class LeaderTask {
     before?.controller.abort();
   }
 
-  /** Resolves when the last run has ended. */
+  /** Aborts the task, and resolves when its last call has ended. */
   end(): Promise<void> {
     this.lead(null);
     return this.#running;
   }
 
   async #run(signal: AbortSignal, term: number): Promise<void> {
-    // After a blocked event loop, the end of this term may be among the messages that are still unread.
+    // Let pending messages arrive first. If the event loop was blocked, one of them may say that this term has ended.
     await new Promise<void>((resolve) => systemClock.soon(resolve));
     setMaxListeners(0, signal); // the task may give it to any number of calls
     for (let millis = FIRST_PAUSE_MILLIS; !signal.aborted; millis = Math.min(2 * millis, LONGEST_PAUSE_MILLIS)) {
@@ -45,14 +49,17 @@ export class LeaderTask {
         await this.#call(signal, term);
         return;
       } catch (error) {
-        if (signal.aborted) return; // whatever was given the signal throws now
+        if (signal.aborted) return; // errors are expected after an abort, so they are not reported
         this.#report(error);
       }
       await setTimeout(millis, null, { signal }).catch(() => {});
     }
   }
 
-  /** A task that ignores its signal works beside that of the next leader. One that hangs leaves later terms without any. */
+  /**
+   * Calls the task, and reports it if it keeps running after an abort. Such a task overlaps with the task of the next
+   * leader. If it hangs, it also keeps this node from running the task in later terms.
+   */
   async #call(signal: AbortSignal, term: number): Promise<void> {
     const task = this.#task;
     let reminder: NodeJS.Timeout | undefined;

@@ -1,14 +1,17 @@
-/** Turns what an application names as its state machine into plain data, from which another thread can load it. */
+/** Turns the option `machine` of `startNode` into plain data, from which the node's thread can load the machine. */
 import { NAMED_LOGS } from '../apps/logs/module.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import { encodeSettings } from '../base/machine-settings.ts';
 import type { Bundle } from '../node/machine/code.ts';
 import type { MachineOptions } from '../node/machine/host.ts';
 
-/** Without `bundle`, the worker bundles the module itself. */
+/** A state machine's options and its code. If `bundle` is absent, the worker loads or bundles the module itself. */
 export type MachineSource = MachineOptions & { readonly bundle?: Bundle };
 
-/** Rejects with BAD_OPTION, or with STATE_MACHINE_FAILED if a file of the module is missing or has an error. */
+/**
+ * Bundles the state machine, and checks that neither its code nor its settings contain the cluster's `secret`. Rejects
+ * with BAD_OPTION, or with STATE_MACHINE_FAILED if a file of the module is missing or has an error.
+ */
 export async function sourceOf(machine: unknown, secret?: unknown, settings?: unknown): Promise<MachineSource> {
   const hasOptions = typeof machine === 'object' && machine !== null && 'module' in machine;
   const options = (hasOptions ? machine : { module: machine }) as MachineOptions;
@@ -19,7 +22,7 @@ export async function sourceOf(machine: unknown, secret?: unknown, settings?: un
     );
   if (options.version !== undefined && encodeSettings(settings) !== undefined)
     throw new ScriptoriumError('BAD_OPTION', `the state machine "${options.name}" takes no settings; leave them out`);
-  // The copy of it in an application's bundle does not know where its module is.
+  // If the application is bundled, its copy of NAMED_LOGS has a wrong module URL. Use the URL of the installed module.
   if (options.name === NAMED_LOGS.name && options.version === NAMED_LOGS.version)
     return { ...options, module: NAMED_LOGS.module };
   if (options.version !== undefined && options.module instanceof URL) return options;
@@ -35,10 +38,10 @@ export async function sourceOf(machine: unknown, secret?: unknown, settings?: un
   throw new ScriptoriumError('BAD_OPTION', `machine: ${why}; keep the secret out of the files that it imports`);
 }
 
-/** How a program may have written it. */
+/** Returns the encodings in which the secret might appear in source code or settings. */
 function spellingsOf(secret: unknown): readonly string[] {
   if (typeof secret !== 'string' && !(secret instanceof Uint8Array)) return [];
   const texts = (['utf8', 'hex', 'base64'] as const).map((encoding) => Buffer.from(secret).toString(encoding).trim());
-  // A shorter one is refused anyway, and may be any word.
+  // Ignore short texts. They could match ordinary words, and a short secret is refused later anyway.
   return texts.filter((text) => text.length >= 32);
 }

@@ -1,4 +1,7 @@
-/** The node's thread, as the application's thread sees it: starts it, hears it, and ends it. */
+/**
+ * The application's handle on the node's thread, whose program is thread.ts. It starts and stops that thread, and
+ * dispatches the messages that come from it.
+ */
 import {
   MessageChannel,
   type MessagePort,
@@ -20,35 +23,38 @@ import type { MachineSource } from './machine-source.ts';
 import type { Requests } from './requests.ts';
 import type { NodeSettings } from './servers.ts';
 
+/** The `workerData` of the node's thread. */
 export interface ThreadData {
   readonly port: MessagePort;
-  /** See `redirectOutput`. */
+  /** A shared counter of the bytes of log output that the application's thread has yet to write (channel/output.ts). */
   readonly unread: Int32Array;
   readonly settings: Omit<NodeSettings, 'machine'>;
-  /** A URL cannot be cloned. */
+  /** The state machine, or null if there is none. `module` is a string, because a URL cannot be cloned. */
   readonly source: (Omit<MachineSource, 'module'> & { readonly module: string }) | null;
 }
 
 interface Observer {
+  /** Called when the leader, the members or the alarms have changed. */
   viewed(view: View): void;
-  /** Called at most once. The thread then ends by itself. */
+  /** Called at most once, when the node has failed. The thread then ends by itself. */
   failed(error: Error): void;
 }
 
 /**
- * The application's other flags are not for the node: with `--input-type` no file loads, `--inspect-brk` would hold the thread,
- * and what `--import` and `--require` load would run again, also around the state machine.
+ * The Node.js flags that the node's thread inherits from the application. Other flags could break the thread: with
+ * `--input-type` no file loads, `--inspect-brk` would pause the thread, and the modules of `--import` and `--require`
+ * would run again, even in the state machine's thread.
  */
 const INHERITED_FLAGS =
   /^--(preserve-symlinks|enable-source-maps|no-warnings|dns-result-order=|experimental-sqlite|(cpu|heap)-prof($|.*=))/;
-/** A worker's last snapshot may take 25 s. */
+/** The thread is terminated if it takes longer than this to stop. A worker's final snapshot may take 25 s. */
 const STOP_MILLIS = 40_000;
 
 export class NodeThread {
   readonly caller: Caller;
-  /** Rejects only after the thread has ended, so that the start can be tried again at once. */
+  /** Resolves when the node has started. Rejects only after the thread has ended, so a retry can follow at once. */
   readonly started: Promise<void>;
-  /** Empty until it has started. */
+  /** The node's `host:port`. Empty until the node has started. */
   address = '';
   observer: Observer | null = null;
   readonly #worker: Worker;
@@ -83,7 +89,7 @@ export class NodeThread {
     });
   }
 
-  /** Runs one of `REQUESTS` in the thread. */
+  /** Runs the function `name` of `REQUESTS` (see requests.ts) in the node's thread, and resolves with its result. */
   request<Name extends keyof Requests>(
     name: Name,
     input: Parameters<Requests[Name]>[1],
@@ -117,12 +123,12 @@ export class NodeThread {
   };
 
   #ended(cause: unknown): void {
-    // What the thread has answered before its end still counts.
+    // Deliver the messages that the thread sent before it ended.
     for (let last = receiveMessageOnPort(this.#port); last !== undefined; last = receiveMessageOnPort(this.#port))
       this.#receive(last.message);
     this.#port.close();
     if (!this.#isStopping || cause !== undefined) {
-      const message = `its thread died${cause === undefined ? '' : ` (${String(cause)})`}; start the node again`;
+      const message = `the node's thread died${cause === undefined ? '' : ` (${String(cause)})`}; start the node again`;
       this.#fail(new ScriptoriumError('CLOSED', message, { cause }));
     }
     this.caller.abandon();

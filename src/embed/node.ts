@@ -1,4 +1,18 @@
-/** What the application holds of an embedded node. The servers themselves run in another thread. */
+/**
+ * `EmbeddedNode`, the object that `startNode` returns. This is the main file of the folder.
+ *
+ * An embedded node runs a scribe and a worker inside the application's process. A busy application must not delay
+ * heartbeats or elections, so both servers run in a separate thread, the node's thread. `EmbeddedNode` lives in the
+ * application's thread, and forwards each call through a message port. In return, the node's thread sends answers, log
+ * output, and a view of the leader, the members and the alarms.
+ *
+ * - In the application's thread: start-node.ts and launch.ts start a node, node-thread.ts owns its thread, drain.ts
+ *   lets calls finish before a stop, and handlers/ serves HTTP requests and metrics.
+ * - Between the threads: channel/ defines and encodes the messages.
+ * - In the node's thread: thread.ts is the program, callee.ts and requests.ts execute calls, servers.ts and by-peers.ts
+ *   start the servers, and watch-servers.ts sends the view.
+ * - build-machine.ts bundles a state machine ahead of time.
+ */
 import { EventEmitter } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import { type MachineClient, type MachineType, machineClient } from '../apps/typed/client/machine-client.ts';
@@ -34,17 +48,19 @@ export interface NodeEvents {
   leader: [leader: Leader | null];
   /** `node.members` has changed. */
   members: [members: readonly Member[]];
-  /** The first alarm of a code and severity has been raised in this node, or the last one has ended (`isOver`). */
+  /**
+   * The first alarm with a given code and severity was raised in this node, or the last such alarm ended (`isOver`).
+   */
   alarm: [alarm: Alarm & { readonly isOver: boolean }];
-  /** The node cannot go on, and has stopped. Without a listener this ends the process, so that its supervisor starts it again. */
+  /** The node has failed and stopped. Without a listener this ends the process, so that a supervisor can restart it. */
   error: [error: Error];
 }
 
 /** Options of `whileLeader`. */
 export interface WhileLeaderOptions {
   /**
-   * Ends the task for good.
-   * @defaultValue none: it ends when the node stops
+   * Aborting this signal ends the task permanently.
+   * @defaultValue none: the task ends when the node stops
    */
   readonly signal?: AbortSignal;
 }
@@ -63,7 +79,9 @@ const NO_OPTIONS = {};
 const checkTaskOptions = optionsCheck<WhileLeaderOptions>({ signal: SIGNAL });
 const checkStopOptions = optionsCheck<StopOptions>({ drainMillis: integer(0, 600_000) });
 
-/** What `startNode` resolves with. Any node takes any call, and a command takes effect once, also across a failover. */
+/**
+ * The result of `startNode`. Every node accepts every call, and a command takes effect once, even across a failover.
+ */
 export class EmbeddedNode<Of extends MachineType = MachineType>
   extends EventEmitter<NodeEvents>
   implements LogService, MachineClient<Of>
@@ -101,17 +119,17 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
     thread.observer = { viewed: (view) => this.#show(view), failed: (error) => this.#failed(error) };
   }
 
-  /** `host:port` at which the others reach this node. */
+  /** `host:port` at which other nodes reach this node. */
   get address(): string {
     return this.#thread.address;
   }
 
-  /** The leader that this node has last heard of. Null if it knows of none, has stopped, or is only a scribe. */
+  /** The last leader known to this node. Null if the node knows no leader, has stopped, or is only a scribe. */
   get leader(): Leader | null {
     return this.#view.leader;
   }
 
-  /** The nodes that keep the log, whether they run or not. Empty until the cluster has formed. */
+  /** The nodes that store the log, including any that are down. Empty until the cluster has formed. */
   get members(): readonly Member[] {
     return this.#view.members;
   }
@@ -149,15 +167,15 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   }
 
   /**
-   * Resolves when the cluster has formed and has a leader, and this node has caught up. Without `deadlineMillis` it waits
-   * as long as that takes, and warns after 10 s, and then each minute, of what is missing.
+   * Resolves when the cluster has formed and has a leader, and this node has caught up. Without `deadlineMillis` it
+   * waits as long as that takes, and logs a warning about what is missing after 10 s and then every minute.
    * @example await node.ready({ deadlineMillis: 30_000 });
    * @throws DEADLINE_BEFORE_SEND or NO_QUORUM at the deadline, with what is missing; BAD_OPTION, CLOSED.
    */
   async ready(options: CallOptions = NO_OPTIONS): Promise<void> {
     checkCallOptions(options);
     const { signal, deadlineMillis } = options;
-    // A stop does not wait for peers that may never come.
+    // `stop` aborts this wait. Otherwise it would wait for peers that may never come.
     const own = new AbortController();
     const abort = (): void => own.abort(signal?.reason);
     const releases = [onAbort(signal, abort), this.onStop(abort)];
@@ -174,7 +192,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   }
 
   /**
-   * The state of this node's servers. It asks no other node.
+   * Resolves with the status of this node's scribe and worker. No other node is contacted.
    * @example const httpStatus = (await node.status()).notReady === null ? 200 : 503;
    * @throws CLOSED.
    */
@@ -184,8 +202,8 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   }
 
   /**
-   * A handler for the application's server with `/livez` and `/readyz`, and for those whom `allow` lets in, `/status`, `/metrics`
-   * and the dashboard at `/`. None of them changes anything.
+   * Returns a handler for the application's HTTP server. It serves `/livez` and `/readyz` to everybody. Requests that
+   * `allow` accepts can also get `/status`, `/metrics` and the dashboard at `/`. All these pages are read-only.
    * @example const handler = node.admin({ prefix: '/admin', allow: isOperator });
    * @throws BAD_OPTION.
    */
@@ -194,8 +212,8 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   }
 
   /**
-   * A handler for the application's server that serves named logs and events as Durable Streams, at `/v1/stream/NAME`. Mount it
-   * before any body parser. What the options do not allow gets 403.
+   * Returns a handler for the application's HTTP server that serves named logs and events as Durable Streams, at
+   * `/v1/stream/NAME`. Mount it before any body parser. A request that the options do not allow gets status 403.
    * @example const handler = node.streams({ read: ['news'] });
    * @throws BAD_OPTION.
    */
@@ -204,8 +222,9 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   }
 
   /**
-   * Adds the node's metrics to a `Registry` of prom-client until it stops, with its address as the label `node`. They are read at
-   * each scrape. Those of the process are left to the application, and so is any name that it has taken.
+   * Adds the node's metrics to a `Registry` of prom-client until the node stops. They have the node's address as the
+   * label `node`, and are read at each scrape. Process metrics are not added, nor any name that the registry has
+   * already.
    * @example await node.registerMetrics(registry);
    * @throws BAD_OPTION.
    */
@@ -214,11 +233,12 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   }
 
   /**
-   * Calls `task` whenever this node becomes the leader, and aborts its signal when it no longer is. If it returns, it is done for
-   * this term. If it throws, that is an alarm, and it is called again after a pause of up to 10 s. Resolves when it has ended for good.
+   * Calls `task` whenever this node becomes the leader, and aborts the task's signal when the node stops leading. A
+   * task that returns is not called again in the same term. A task that throws raises an alarm, and is called again
+   * after a pause of up to 10 s. The promise resolves when the task has ended permanently.
    *
-   * A node that is cut off, paused or busy learns late that it was replaced, so the tasks of two nodes can overlap. Where that
-   * matters, pass `term` along as a fencing token: whoever has seen a higher one must refuse it.
+   * A node that is cut off, paused or busy learns late that it was replaced, so the tasks of two nodes can overlap.
+   * Where that matters, pass `term` along as a fencing token: a receiver that has seen a higher term must refuse it.
    * @example void node.whileLeader((signal, term) => exportOrders({ signal, fence: term }));
    * @throws BAD_OPTION.
    */
@@ -243,15 +263,16 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   }
 
   /**
-   * Ends `work`, `consume`, `follow`, `watch` and `whileLeader` without an error, and waits for their handlers, which may still make
-   * calls, and for the calls in flight. Then it refuses calls with CLOSED, transfers leadership and stops. If nobody takes over, it
-   * first takes a snapshot, for up to 25 s. Port and directory are free when this resolves.
+   * Stops the node. First it ends `work`, `consume`, `follow`, `watch` and `whileLeader` without an error. It waits for
+   * their handlers, which may still make calls, and for the calls in flight. Then it refuses calls with CLOSED,
+   * transfers leadership and stops. If no other node takes over, it first takes a snapshot, for up to 25 s. The port
+   * and the directory are free when the promise resolves.
    * @example process.once('SIGTERM', () => node.stop());
    * @throws BAD_OPTION.
    */
   async stop(options: StopOptions = NO_OPTIONS): Promise<void> {
     checkStopOptions(options);
-    // The application's functions that this calls at once may call `stop` again, and must find it under way.
+    // `#stopping` is set before `#stop` runs, because `#stop` calls the application, which may call `stop` again.
     let begin = (): void => {};
     this.#stopping ??= new Promise((resolve) => {
       begin = () => resolve(this.#stop(options.drainMillis ?? DRAIN_MILLIS));
@@ -299,7 +320,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
     return this.leader?.isSelf === true ? this.leader.term : null;
   }
 
-  /** Each event has a microtask of its own, so that a listener that throws takes nothing else with it. */
+  /** Adopts a new view and emits events for the changes, each in its own microtask in case a listener throws. */
   #show(view: View): void {
     const before = this.#view;
     this.#view = view;
@@ -312,7 +333,10 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   }
 }
 
-/** One alarm of each kind that only the first view has. The texts do not count: their numbers change all the time. */
+/**
+ * Returns one alarm for each combination of code and severity that is in the first view but not in the second. Messages
+ * are not compared, because the numbers in them change all the time.
+ */
 function onlyIn(one: View, other: View): Iterable<Alarm> {
   const kindOf = ({ code, severity }: Alarm): string => `${severity} ${code}`;
   const byKind = new Map(one.alarms.map((alarm) => [kindOf(alarm), alarm]));
@@ -320,5 +344,5 @@ function onlyIn(one: View, other: View): Iterable<Alarm> {
   return byKind.values();
 }
 
-/** Callers get the same type from every `LogService`. */
+/** Wraps bytes in a Buffer without copying, because every other `LogService` also returns Buffers. */
 const asBuffer = ({ buffer, byteOffset, length }: Uint8Array): Buffer => Buffer.from(buffer, byteOffset, length);

@@ -1,12 +1,19 @@
-/** Lets a node that is alone answer its first call with the code that it was started with, as after a reload. */
+/**
+ * Delays the start of a single-node cluster until its new code is deployed. A restarted worker first runs the code that
+ * its log names. Without this wait, a developer who edits the state machine and restarts the application could get the
+ * first answers from the old code.
+ */
 import { readdirSync } from 'node:fs';
 import { systemClock } from '../base/clock.ts';
 import type { NodeSettings, Servers } from './servers.ts';
 
-/** The dry run of a large state takes longer, and the old code serves meanwhile. */
+/** The longest wait. If the dry run of a large state takes longer, the old code serves until the deploy is done. */
 const MAX_WAIT_MILLIS = 30_000;
 
-/** Among several nodes, a deploy waits for the others to be restarted. Ask before the servers make the directory. */
+/**
+ * Whether the node has no other peers and restarts with existing data. With peers, waiting would be pointless, because
+ * a deploy needs them to restart too. Call this before the servers create files in the directory.
+ */
 export const restartsAlone = ({ directory, address, peers = [] }: NodeSettings): boolean =>
   Array.isArray(peers) && peers.every((peer) => peer === address) && hasFiles(directory);
 
@@ -18,7 +25,7 @@ function hasFiles(directory = ''): boolean {
   }
 }
 
-/** False if a deploy depends on other servers, or on an operator. */
+/** Returns false if a deploy would have to wait for other servers, or for an operator. */
 function canDeployAlone({ scribe, worker }: Servers): boolean {
   if (scribe === null || worker === null) return true;
   const { configuration, noSpace, workers } = scribe.status();
@@ -27,13 +34,14 @@ function canDeployAlone({ scribe, worker }: Servers): boolean {
   return !(noSpace || isHalted || hasOthers);
 }
 
-/** Resolves when no deploy is pending, none can be expected, or it was refused, which the worker logs. */
+/** Resolves when the worker runs its own code, the deploy was refused or cannot happen, or MAX_WAIT_MILLIS are over. */
 export async function ownCodeRuns(servers: Servers): Promise<void> {
   const end = systemClock.now() + MAX_WAIT_MILLIS;
   await servers.until(() => {
     if (systemClock.now() >= end || !canDeployAlone(servers)) return true;
     if (servers.whyNotReady() !== null) return false;
-    // Only a worker that has applied the log knows which code that names.
+    // The worker knows whether a deploy is needed only once it has applied the log. A pending deploy has a null
+    // refusal.
     const { worker } = servers;
     return worker === null || (worker.summary.isCurrent && worker.status().deploy?.refusal !== null);
   });

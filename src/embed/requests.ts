@@ -1,4 +1,7 @@
-/** What the application's thread can ask of the node's, beside commands and queries. Inputs and results are cloned. */
+/**
+ * The functions that the application's thread can run in the node's thread, apart from ordinary commands and queries.
+ * `NodeThread.request` calls them by name. Their inputs and results are copied by structured cloning.
+ */
 
 import { FAILING_LEADER_TASK } from '../base/alarms/kinds.ts';
 import type { Logger } from '../base/log.ts';
@@ -13,7 +16,7 @@ export interface RequestContext {
   readonly log: Logger;
   /** Aborted if the caller stops waiting. */
   readonly signal: AbortSignal;
-  /** Calls `use` once the worker runs, with what is left of the deadline. Else rejects at the deadline, and says why. */
+  /** Calls `use` with the remaining deadline once the worker runs. Rejects if the worker does not run in time. */
   withWorker<Result>(use: (worker: WorkerNode, options: CallOptions) => Promise<Result>): Promise<Result>;
   ready(): Promise<void>;
 }
@@ -24,7 +27,7 @@ export interface NodeStatus {
   readonly notReady: string | null;
   /** What `scriptorium status --json` shows of the scribe; null until it runs, or without that role. */
   readonly scribe: ScribeStatus | null;
-  /** The same for the worker. */
+  /** The status of the worker; null until it runs, or if the node has no worker. */
   readonly worker: WorkerStatus | null;
 }
 
@@ -54,7 +57,7 @@ export const REQUESTS = {
   proposeOutOfLine: ({ withWorker }: RequestContext, { command, ...rest }: OutOfLineInput) =>
     withWorker(async (worker, options) => {
       const { index, result } = await worker.propose(command, { ...options, ...rest });
-      return { index, result: new Uint8Array(result) }; // a view would be cloned with all that is around it
+      return { index, result: new Uint8Array(result) }; // copied, since cloning a view would clone its entire buffer
     }),
 
   readRanges: ({ withWorker }: RequestContext, readToken: Uint8Array) =>

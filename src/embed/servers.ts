@@ -1,4 +1,4 @@
-/** Checks the settings of a node, and starts its scribe and its worker in this thread. */
+/** Checks the settings of an embedded node, and starts its scribe and its worker. This runs in the node's thread. */
 import { resolve } from 'node:path';
 import type { Logger } from '../base/log.ts';
 import {
@@ -26,6 +26,7 @@ import type { NodeSettings } from './settings.ts';
 
 export type { NodeSettings, Servers };
 
+/** The names by which error messages refer to the options. The command line has other names for the same options. */
 const NAMES: OptionNames = {
   directory: 'directory',
   address: 'address',
@@ -43,7 +44,7 @@ const checkSettings = optionsCheck<NodeSettings>({
   address: ADDRESS,
   listen: ADDRESS,
   peers: arrayOf('an array of host:port', ADDRESS),
-  secret: ANYTHING, // a rule would quote it
+  secret: ANYTHING, // checked later, because the error message of a rule would quote the secret
   roles: arrayOf("['scribe'], ['worker'] or both", oneOf('scribe', 'worker'), 1),
   machine: ANYTHING,
   archive: ARCHIVE,
@@ -66,7 +67,7 @@ interface Context {
   readonly bundle?: Bundle | undefined;
 }
 
-/** Resolves when the servers run, or as soon as that depends on the peers. What fails later goes to `failed`. */
+/** Resolves when the servers run, or begin to wait for their peers. `Servers.failed` reports any later failure. */
 export async function startServers(settings: NodeSettings, context: Context): Promise<Servers> {
   checkSettings(settings);
   workerTiming(settings);

@@ -1,4 +1,4 @@
-/** What the servers of a node are started with. It is plain data, so that it can be sent to a thread. */
+/** The options of an embedded node's servers. They are plain data, so that they can be sent to the node's thread. */
 import type { MachineOptions } from '../node/machine/host.ts';
 import type { BareWorkerOptions } from '../node/worker/options.ts';
 import type { ArchiveOptions } from '../ops/archive/service/open.ts';
@@ -17,13 +17,14 @@ export interface NodeSettings
     | 'maxBatchesInFlight'
   > {
   /**
-   * Where this node keeps its copy of the log. It is made if it is missing. An empty one is filled by the peers before it votes.
+   * The directory for this node's copy of the log. It is created if it is missing. A node with an empty directory
+   * copies the log from its peers before it votes.
    * @defaultValue none, which only a node without a scribe may have
    */
   readonly directory?: string | undefined;
   /**
-   * `host:port` at which the others reach this node, spelt as in their `peers`.
-   * @defaultValue the peer that is called like this host; without peers, a free port of 127.0.0.1
+   * `host:port` at which other nodes reach this node, spelt as in their `peers`.
+   * @defaultValue the peer that has this host's name; without peers, a free port of 127.0.0.1
    */
   readonly address?: string | undefined;
   /**
@@ -32,15 +33,16 @@ export interface NodeSettings
    */
   readonly listen?: string | undefined;
   /**
-   * The addresses of all nodes that have a scribe, with or without this one. The first start needs all of them. To grow, start
-   * all nodes with the longer list.
+   * The addresses of all nodes that have a scribe. This node's own address is optional. The first start needs all these
+   * nodes to run. To grow the cluster, start all nodes with the longer list.
    * @defaultValue none: a cluster of one
    */
   readonly peers?: readonly string[] | undefined;
   /**
-   * At least 32 random bytes, as from `openssl rand -hex 32`, the same on all nodes. All certificates are made from it, so its
-   * holder can do everything. White space around it does not count.
-   * @defaultValue none, which only a cluster of one on a loopback address may have: every user of this machine can then connect
+   * At least 32 random bytes, as from `openssl rand -hex 32`, the same on all nodes. All certificates are derived from
+   * the secret, so it gives full access to the cluster. White space around it is ignored.
+   * @defaultValue none, which only a cluster of one on a loopback address may have: every user of this machine can then
+   * connect
    */
   readonly secret?: string | Uint8Array | undefined;
   /**
@@ -59,7 +61,8 @@ export interface NodeSettings
    */
   readonly archive?: ArchiveOptions | undefined;
   /**
-   * The ids of the earlier clusters in `archive`. Without them a new cluster does not begin empty, since all disks may have been lost.
+   * The ids of the earlier clusters in `archive`, to confirm that a new, empty cluster is wanted. Without them, a new
+   * cluster refuses to start beside such an archive, because empty disks may mean that the data must be restored.
    */
   readonly startEmptyBeside?: readonly string[] | undefined;
   /**

@@ -1,4 +1,4 @@
-/** Loads what a node needs only when one is started. */
+/** The public function `startNode`. The node's code (launch.ts) is imported on the first call, to keep imports fast. */
 import type { MachineType } from '../apps/typed/client/machine-client.ts';
 import type { SettingsOf, SettingsOption } from '../apps/typed/format/definition.ts';
 import type { Logger } from '../base/log.ts';
@@ -11,8 +11,9 @@ import type { NodeSettings } from './servers.ts';
 /** Options of `startNode`. */
 export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<NodeSettings, 'machine'> {
   /**
-   * The state machine, which is a module of its own: what you import from that module, its file URL, or what `scriptorium build`
-   * has made of it. Or options such as `NAMED_LOGS`, whose `module` may be any of those three.
+   * The state machine, which must be in a module of its own. Pass the machine as imported from that module, the
+   * module's file URL, or the output of `scriptorium build`. Or pass options such as `NAMED_LOGS`, with any of these as
+   * `module`.
    * @defaultValue none, for a node that is only a scribe
    */
   readonly machine?:
@@ -21,33 +22,35 @@ export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<
     | URL
     | (Omit<MachineOptions, 'module' | 'settings'> & { readonly module: Of | BuiltMachine<Of> | URL });
   /**
-   * The values that the state machine reads as `settings`, such as a price: a plain object of JSON values, at most 16 KiB.
-   * They are stored in the log with the code, so they must hold no secret. Once all running nodes were started with other
-   * settings, those are deployed like new code. `startNode` rejects with BAD_OPTION if the machine's schema refuses them.
+   * The values that the state machine reads as `settings`, such as a price: a plain object of JSON values, at most 16
+   * KiB. They are stored in the log with the code, so they must hold no secret. Once all running nodes were started
+   * with other settings, the new settings are deployed like new code. `startNode` rejects with BAD_OPTION if the
+   * machine's schema refuses them.
    * @defaultValue `{}`
    */
   readonly settings?: SettingsOf<Of> | undefined;
   /**
-   * Is called in the application's thread. The node never waits for it.
+   * Receives the node's log messages, in the application's thread. The node never waits for the logger.
    * @defaultValue warnings and errors go to standard error
    */
   readonly logger?: Logger;
 }
 
 /**
- * Starts a scribe and a worker in a thread of this process. The same call forms the cluster, joins it, restarts, or replaces a lost
- * disk. It resolves once the port listens, and does not wait for peers: `ready` does, and calls do until their deadline.
- * A node without peers that is restarted with other code first deploys that, for up to 30 s.
+ * Starts a scribe and a worker in a thread of this process. The same call forms a cluster, joins it, restarts a node,
+ * or replaces a lost disk. It resolves once the port listens, and does not wait for peers. `ready` waits for them, and
+ * so does each call, until its deadline. A node without peers that is restarted with new code first deploys that code,
+ * for up to 30 s.
  * @example
  *   const node = await startNode({ directory: 'data', address: '127.0.0.1:7100', machine });
  *   await node.commands.hold({ seat: 'A1', user: 'ada' });
- * @throws BAD_OPTION, PORT_IN_USE, ADDRESS_UNAVAILABLE, LOCKED, NOT_BUILT; STATE_MACHINE_FAILED if the module cannot be bundled.
- * What fails later is the node's event `error`.
+ * @throws BAD_OPTION, PORT_IN_USE, ADDRESS_UNAVAILABLE, LOCKED, NOT_BUILT; STATE_MACHINE_FAILED if the module cannot be
+ * bundled. Later failures are emitted as the node's event `error`.
  */
 export async function startNode<Of extends MachineType = MachineType>(
   options: NodeOptions<Of> & SettingsOption<NoInfer<Of>>,
 ): Promise<EmbeddedNode<Of>> {
-  // No bundler follows this import, so a node always runs from the installed files, which its threads need.
+  // Bundlers cannot follow this import. So a node always runs from the installed files, which its threads need.
   const { launch } = await import(/* webpackIgnore: true */ installedFile('embed/launch.js').href);
   return await launch(options);
 }

@@ -1,4 +1,7 @@
-/** The thread in which an embedded node runs its scribe and its worker, so that a busy application delays neither. */
+/**
+ * The program of the node's thread, in which an embedded node runs its scribe and its worker, so that a busy
+ * application delays neither. node-thread.ts starts this thread, and is the other end of `port`.
+ */
 import { setEnvironmentData, workerData } from 'node:worker_threads';
 import { shown } from '../base/alarms/alarms.ts';
 import { systemClock } from '../base/clock.ts';
@@ -20,7 +23,7 @@ const { port, unread, settings, source } = workerData as ThreadData;
 const log = redirectOutput(port, unread);
 const post = (message: FromThread): void => port.postMessage(message);
 const fail = (error: unknown): void => post({ kind: 'failed', error: encodeError(error) });
-/** Ends this thread alone, after the last answers have left. */
+/** Ends the thread after the last answers have been sent. In a worker thread, `process.exit` ends only that thread. */
 const end = (): void => void systemClock.soon(() => process.exit());
 
 async function start(): Promise<Servers> {
@@ -37,8 +40,9 @@ async function start(): Promise<Servers> {
 }
 
 /**
- * The worker loads its state machine only when it has found its peers, and `startNode` does not wait for those. To refuse wrong or
- * missing settings at the start, the machine is loaded once beforehand. Code that never names settings is spared that.
+ * Loads the state machine once in a temporary thread, so that `startNode` rejects if the machine refuses its settings.
+ * The worker would notice too late, since it loads the machine only after finding its peers, and `startNode` does not
+ * wait for that. The check is skipped if there are no settings and the code never mentions the word.
  */
 async function checkSettings(machine: MachineOptions, bundle: Bundle): Promise<void> {
   if (bundle.settings === undefined && !/\bsettings\b/.test(bundle.text)) return;

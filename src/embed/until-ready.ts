@@ -1,11 +1,14 @@
-/** Waits for a node without a deadline. A program that gave up would end, and take its vote from the peers that it waits for. */
+/**
+ * Implements `node.ready()` without a deadline. There is no default deadline, because an application that gave up would
+ * exit, and its peers may need its vote to become ready themselves.
+ */
 import { isScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 
 const FIRST_MILLIS = 10_000;
 const REPEAT_MILLIS = 60_000;
 
-/** Asks again at each deadline of `ready`, and says what was missing. */
+/** Calls `ready` until it succeeds. Each time that its deadline passes, logs a warning with the reason. */
 export async function untilReady(
   ready: (deadlineMillis: number) => Promise<unknown>,
   signal: AbortSignal,

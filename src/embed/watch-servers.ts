@@ -1,4 +1,7 @@
-/** In the node's thread: notices what the application has events for. */
+/**
+ * Watches the scribe and the worker in the node's thread, and reports each change of the leader, the members or the
+ * alarms. `EmbeddedNode` turns these reports into events for the application.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { onChange } from '../base/changes.ts';
 import { idleClock, systemClock } from '../base/clock.ts';
@@ -8,18 +11,18 @@ import { hostAndPort } from '../net/address.ts';
 import { EMPTY_VIEW, type Member, type View } from './channel/view.ts';
 import type { Servers } from './servers.ts';
 
-/** For what nobody announces: a leader's long silence, an alarm that expires, the members without a worker. */
+/** The polling interval for changes that raise no notification, such as a silent leader or an expired alarm. */
 const CHECK_MILLIS = 1000;
 
-/** Calls `tell` with each new view, until the thread ends. */
-export function watchServers(servers: Servers, tell: (view: View) => void): void {
-  let told = EMPTY_VIEW;
+/** Calls `report` with each new view, until the thread ends. */
+export function watchServers(servers: Servers, report: (view: View) => void): void {
+  let reported = EMPTY_VIEW;
   let isScheduled = false;
   const compare = (): void => {
     isScheduled = false;
-    const view = viewOf(servers, told);
-    if (!isDeepStrictEqual(view, told)) tell(view);
-    told = view;
+    const view = viewOf(servers, reported);
+    if (!isDeepStrictEqual(view, reported)) report(view);
+    reported = view;
   };
   const changed = (): void => {
     if (!isScheduled) systemClock.afterThis(compare);

@@ -1,4 +1,7 @@
-/** What `buildMachine` and `scriptorium build` do. */
+/**
+ * The implementation of `buildMachine` and `scriptorium build`. It bundles a state machine, and writes the bundle and
+ * its type declarations to files. It overwrites only files that an earlier build has written.
+ */
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { basename, dirname, relative, resolve } from 'node:path';
@@ -35,7 +38,7 @@ export async function writeBuiltMachine(options: BuildMachineOptions): Promise<B
     refuseToReplace(declarations);
 
   const bundle = await bundleModule(pathToFileURL(source));
-  // A build does not run the module. But a wrong file, such as a helper's, should not pass until the release is started.
+  // A build does not run the module. Check its text instead, so that a wrong file is noticed before it is deployed.
   if ((await runtimeOf(bundle)) === null && !DEFAULT_EXPORT.test(bundle.text))
     throw new ScriptoriumError('BAD_OPTION', `${source} has no state machine; name the module that exports yours`);
   await mkdir(dirname(out), { recursive: true });
@@ -44,7 +47,10 @@ export async function writeBuiltMachine(options: BuildMachineOptions): Promise<B
   return { hash: bundle.hash, out, declarations };
 }
 
-/** `source` is relative to the file that is printed. TypeScript finds `seats.ts` by the name `seats.js` under all settings. */
+/**
+ * Returns the text of the declaration file. `source` is the machine's path relative to that file. The import ends in
+ * `.js`, because TypeScript resolves `seats.js` to `seats.ts` under all compiler settings.
+ */
 function printDeclarations(source: string): string {
   const specifier = `${source.startsWith('../') ? '' : './'}${source.replace(/\.([cm]?)tsx?$/, '.$1js')}`;
   return `${DECLARATIONS_FIRST_LINE}import type { BuiltMachine, ExportedMachine } from 'scriptorium/machine';
@@ -55,7 +61,7 @@ export default machine;
 `;
 }
 
-/** A bundler that watches the file never reads half of it. */
+/** Writes a file atomically, so that a bundler that watches the file never reads half of it. */
 async function replaceFile(path: string, text: string): Promise<void> {
   const temporary = `${path}.${process.pid}.tmp`;
   await writeFile(temporary, text);

@@ -1,4 +1,8 @@
-/** A whole cluster for one test, in the test's own process. */
+/**
+ * `testCluster`: a real cluster for one test, in the test's own process, with a clock that the test controls. This file
+ * has the public interface and the clock. servers.ts kills, restarts and upgrades the servers, and rig.ts provides
+ * their ports and directories. The folder check/ has the other tool for tests, `checkMachine`, which needs no cluster.
+ */
 
 import { type Clock, pause, systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -20,7 +24,7 @@ import { Servers } from './servers.ts';
 /** Options of `testCluster`. */
 export interface TestClusterOptions<Of extends Machine = Machine> {
   /**
-   * Let logged time also pass by itself. Without this it stands still, so no timer fires because a test was slow.
+   * Let the cluster's time also pass by itself. By default it stands still, so no timer fires because a test was slow.
    * @defaultValue false
    */
   readonly realTime?: boolean;
@@ -43,29 +47,30 @@ export interface TestClock {
   /** The timestamp that the next command gets, in milliseconds since 1970. */
   readonly now: number;
   /**
-   * Moves the time forward by whole milliseconds, and resolves when all timers that are due by then have fired. Each fires
-   * at its own due time, so a timer that sets itself again repeats. That takes a log entry for each due time. Services whose
-   * `wakeAt` has come, and consumers whose records are due, are woken at the end, and not waited for.
+   * Moves the time forward by whole milliseconds, and resolves when all timers that are due by then have fired. Each
+   * timer fires at its own due time, so a timer that sets itself again repeats. Each due time takes one log entry.
+   * Services whose `wakeAt` has come, and consumers whose records are due, are woken at the end, but not awaited.
    * @example await cluster.clock.advance(60_000);
-   * @throws BAD_OPTION, CLOSED; STATE_MACHINE_FAILED if timers set each other without delay for 1,000 entries; COMMAND_FAILED,
-   * with its error, if a timer has thrown since the last call. The clock then stays where it has come to, and can go on.
+   * @throws BAD_OPTION, CLOSED; STATE_MACHINE_FAILED if timers set each other without delay for 1,000 entries;
+   * COMMAND_FAILED, with the timer's error, if a timer has thrown since the last call. After an error, the clock stays
+   * at the time that it has reached, and can be advanced again.
    */
   advance(millis: number): Promise<void>;
 }
 
 /** One scribe and two workers, with a client. */
 export interface TestCluster<Of extends Machine = Machine> {
-  /** The typed client. It works on after `killLeader`, `restart` and `deploy`. */
+  /** The typed client. It keeps working after `killLeader`, `restart` and `deploy`. */
   readonly client: MachineClient<Of>;
-  /** The byte-level client: for a byte-level state machine, or for code under test that takes a `Client` or a worker. */
+  /** The byte-level client: for a byte-level state machine, or for code under test that takes a `Client` or worker. */
   readonly service: LogService;
   /** `host:port` of the workers, for `Client.connect`. */
   readonly workers: readonly string[];
   /** The cluster's time, which the test moves to make timers fire. */
   readonly clock: TestClock;
   /**
-   * Ends the leading worker without notice. Resolves when the other one leads, and the first is back with a state that it
-   * has built from the log.
+   * Kills the leading worker, as in a crash. Resolves when the other worker leads, and the killed worker has restarted
+   * and rebuilt its state from the log.
    * @example await cluster.killLeader();
    * @throws CLOSED; NO_LEADER after a minute; STATE_MACHINE_FAILED.
    */
@@ -73,14 +78,15 @@ export interface TestCluster<Of extends Machine = Machine> {
   /**
    * Takes a snapshot if the state machine can, ends all servers, and starts them from what is on the disk.
    * @example await cluster.restart();
-   * @throws CLOSED; NO_LEADER after a minute; STATE_MACHINE_FAILED; SNAPSHOT_REFUSED if the state does not survive its snapshot.
+   * @throws CLOSED; NO_LEADER after a minute; STATE_MACHINE_FAILED; SNAPSHOT_REFUSED if the state does not survive its
+   * snapshot.
    */
   restart(): Promise<void>;
   /**
-   * Restarts one worker after the other with new code or new settings, and resolves when they serve, with a client of their type.
-   * Without `settings`, those that are in force stay.
+   * Restarts one worker after the other with new code or new settings. Resolves when both workers run the new code,
+   * with a client that has the new machine's type. Without the option `settings`, the current settings are kept.
    * @example const seats = await cluster.deploy(version2);
-   * @throws CHANGE_REFUSED if it does not take over the state, as when a migration throws. The old code then serves on.
+   * @throws CHANGE_REFUSED if the new code cannot take over, as when a migration throws. The old code keeps serving.
    * Also BAD_OPTION, CLOSED; STATE_MACHINE_FAILED if the module cannot be loaded; NO_LEADER after a minute.
    */
   deploy<Next extends Machine = Of>(
@@ -107,8 +113,8 @@ const LAST_MILLIS = 8.64e15;
 
 /**
  * Starts a real cluster in this process, on free ports and in a temporary directory, and resolves when it serves.
- * @param machine - What `defineMachine` has returned, or the URL of any state machine's module. The
- * workers bundle its source, so it may be TypeScript, and the test's mocks do not reach it.
+ * @param machine - The result of `defineMachine`, or the URL of any state machine's module. The module is bundled from
+ * its source, so it may be TypeScript, and the test's mocks do not affect it.
  * @example
  *   await using cluster = await testCluster(seats);
  *   await cluster.client.commands.hold({ seat: 'A1', user: 'ann' });
@@ -141,7 +147,7 @@ export async function testCluster<Of extends Machine = Machine>(
     await close();
     throw error;
   });
-  // To a byte-level state machine, the command that fires timers would mean something else.
+  // Only typed machines have timers. A byte-level state machine would misread the command that fires them.
   const hasTimers = servers.workers.some((worker) => statsOf<TimersStatus>(worker.status(), 'timers') !== undefined);
   const pending = (): number =>
     Math.max(0, ...servers.workers.map((worker) => statsOf<TimersStatus>(worker.status(), 'timers')?.pending ?? 0));
@@ -175,6 +181,7 @@ export async function testCluster<Of extends Machine = Machine>(
   };
 }
 
+/** Runs asynchronous operations one after another, in the order of the calls. */
 class OneAtATime {
   #last: Promise<unknown> = Promise.resolve();
   #isClosed = false;
@@ -185,7 +192,7 @@ class OneAtATime {
       return work();
     });
     this.#last = ended.catch(() => {});
-    // A promise of its own, so that a failure which the test does not await is still reported.
+    // Return a new promise without a handler, so that a failure which the test does not await is still reported.
     return ended.then();
   }
 
@@ -196,26 +203,30 @@ class OneAtATime {
 }
 
 const FIRE = Uint8Array.of(FIRE_TIMERS);
-/** Entries at one instant, beyond those that its backlog needs, after which timers are taken to set each other for ever. */
+/** After this many entries at one instant, beyond those for pending timers, timers count as an endless chain. */
 const MAX_CHAIN_ENTRIES = 1000;
+/** The pause before trying again when timers cannot fire until records of named logs are flushed. */
 const FLUSH_PAUSE_MILLIS = 50;
 
 interface Timers {
   readonly service: LogService;
-  /** How many failed attempts the test was told of. */
+  /** The number of timer failures that were already reported to the test. */
   failed: number;
   pending(): number;
 }
 
-/** The logged time of a test cluster. Timeouts and elections must never follow it. */
+/** The clock for log timestamps and services in a test cluster. Timeouts and elections must keep using real time. */
 class MovableClock {
   readonly #startMillis = systemClock.wallMillis();
   readonly #startedAt: number | null;
   #advancedMillis = 0;
-  /** Each ends the sleep of a service that waits for a logged time. */
+  /** A function for each pending `setTimer`, which fires it early. Services set these timers to wait for a log time. */
   readonly #sleepers = new Set<() => void>();
 
-  /** For the workers. Its monotonic time keeps to its date, or the log's time would pass while the date stands still. */
+  /**
+   * The clock for the workers. Its monotonic time equals its wall time. Log timestamps also follow the monotonic time,
+   * so they would otherwise advance while the wall time stands still.
+   */
   readonly source: Clock = {
     ...systemClock,
     now: () => this.nowMillis,
@@ -244,7 +255,10 @@ class MovableClock {
     return this.#startMillis + this.#advancedMillis + elapsed;
   }
 
-  /** Stops at each due time on the way, so that a timer which sets the next one repeats. `timers`: null if there are none. */
+  /**
+   * Advances the time, and stops at each due time on the way, so that a timer that sets itself again repeats. `timers`
+   * is null if the state machine has no timers.
+   */
   async advance(millis: number, timers: Timers | null): Promise<void> {
     const end = this.nowMillis + millis;
     while (timers !== null) {
@@ -261,7 +275,7 @@ class MovableClock {
   }
 }
 
-/** Resolves with the next due time. */
+/** Fires all timers that are due now. Resolves with the next due time, or with null if no timer is pending. */
 async function fireAllDue(timers: Timers): Promise<number | null> {
   for (let left = MAX_CHAIN_ENTRIES + timers.pending() / MAX_FIRED_PER_ENTRY; left > 0; ) {
     const { nowMillis, nextMillis, failed, mustWait } = FIRED.decode((await timers.service.propose(FIRE)).result);
@@ -275,6 +289,7 @@ async function fireAllDue(timers: Timers): Promise<number | null> {
     if (mustWait) await pause(FLUSH_PAUSE_MILLIS);
     else left--;
   }
-  const message = `timers have set each other without delay for ${MAX_CHAIN_ENTRIES} entries, so time cannot pass; end the chain, or give it a delay`;
+  const problem = `timers have set each other without delay for ${MAX_CHAIN_ENTRIES} entries, so time cannot pass`;
+  const message = `${problem}; end the chain, or give it a delay`;
   throw new ScriptoriumError('STATE_MACHINE_FAILED', message, { outcome: 'executed' });
 }

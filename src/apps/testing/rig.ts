@@ -1,4 +1,7 @@
-/** Real scribes and workers in this process, started and stopped one by one. It must leave no directory, port or thread behind. */
+/**
+ * A test rig that starts and stops real scribes and workers in this process, one by one. It gives them free ports and a
+ * temporary directory. `close` leaves no directory, port or thread behind.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,7 +14,7 @@ import type { WorkerNode, WorkerOverrides } from '../../node/worker/node.ts';
 import { type ClusterFile, createCluster, formatScribe } from '../../ops/operator/files/cluster-file.ts';
 import { type LaunchOptions, launchWorker } from '../../start-worker.ts';
 
-/** The smallest segments, on any file system. */
+/** The format of a test scribe's journal: the smallest segments, and no need for direct I/O. */
 export const FORMAT = { allowBuffered: true, segmentBytes: 16 * 1024 * 1024 } as const;
 
 export interface RigOptions {
@@ -24,9 +27,9 @@ export interface RigOptions {
 }
 
 export class Rig {
-  /** It may be replaced until scribes are formatted, such as by that of a restored cluster. */
+  /** The cluster's id and members. A test may replace it before `format`, such as with a restored cluster's file. */
   file!: ClusterFile;
-  /** The servers that were started last under each number or id, whether or not they still run. */
+  /** The scribes by number, and below the workers by id. Each is the latest instance, which may have stopped. */
   readonly scribes: ScribeNode[] = [];
   readonly workers = new Map<string, WorkerNode>();
   readonly #host: string;
@@ -38,7 +41,7 @@ export class Rig {
     process.once('exit', this.#removeDirectory);
   }
 
-  /** Formats and starts nothing. */
+  /** Creates a rig and its cluster file. It does not format or start any server. */
   static async create({ scribes = 1, quorums, host = '127.0.0.1' }: RigOptions = {}): Promise<Rig> {
     const rig = new Rig(host);
     const members = [];
@@ -52,7 +55,7 @@ export class Rig {
     return { clusterId: this.file.clusterId, scribes: this.file.scribes.map(({ address }) => address) };
   }
 
-  /** A server has the same port at each start. */
+  /** Returns the port of the server `id`. A server gets the same port at each start. */
   async portOf(id: string): Promise<number> {
     if (!this.#ports.has(id)) this.#ports.set(id, freePorts(1));
     return (await this.#ports.get(id)!)[0]!;
@@ -62,7 +65,7 @@ export class Rig {
     return addressOf(this.#host, await this.portOf(id));
   }
 
-  /** A place in the rig's directory. That of a scribe is called by its id. */
+  /** Returns a path in the rig's temporary directory. A scribe's directory is named after the scribe's id. */
   pathOf(name: string): string {
     return join(this.#directory, name);
   }
@@ -72,14 +75,14 @@ export class Rig {
       await formatScribe(this.file, scribeId, this.pathOf(scribeId), FORMAT);
   }
 
-  /** The scribe must not be running. It need not be a member. */
+  /** Starts the scribe `s<number>`, which must not be running. It need not be a member of the cluster. */
   async startScribe(number: number, options: Partial<ScribeNodeOptions> = {}): Promise<ScribeNode> {
     const place = { directory: this.pathOf(`s${number}`), host: this.#host, port: await this.portOf(`s${number}`) };
     this.scribes[number] = await ScribeNode.start({ ...place, allowBuffered: true, ...options });
     return this.scribes[number];
   }
 
-  /** Stops the worker of this id if it runs. Does not wait for the new one to be ready. */
+  /** Starts a worker, after stopping any running worker with this id. Does not wait for the new worker to be ready. */
   async startWorker(
     workerId: string,
     options: Partial<LaunchOptions> & Pick<LaunchOptions, 'machine'>,
@@ -92,7 +95,7 @@ export class Rig {
     return worker;
   }
 
-  /** Workers end as in a crash, since nobody is left to take over. */
+  /** Stops all servers. Workers are killed, because no worker would be left to take over leadership. */
   async stopAll(): Promise<void> {
     const workers = [...this.workers.values()];
     this.workers.clear();

@@ -1,4 +1,4 @@
-/** What `testCluster` does to its servers: kills, restarts and deploys, each of which ends when they serve again. */
+/** The servers of a `testCluster`. Each kill, restart and deploy resolves only when the cluster serves again. */
 
 import { type Clock, pause, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -9,7 +9,7 @@ import type { WorkerNodeOptions } from '../../start-worker.ts';
 import type { Release } from '../typed/release/release.ts';
 import { Rig } from './rig.ts';
 
-/** One to lead, and one to take over. A second scribe would show nothing of a state machine. */
+/** One worker leads, and the other can take over. One scribe is enough, as scribes never run the state machine. */
 const WORKERS = ['w1', 'w2'];
 const POLL_MILLIS = 5;
 const TIMEOUT_MILLIS = 60_000;
@@ -79,7 +79,7 @@ export class Servers {
     await this.#startAll();
   }
 
-  /** Restarts one worker after the other with `next`. If the cluster refuses it, they go back to the old release. */
+  /** Restarts one worker after the other with `next`. If the deploy fails, restarts them with the old release. */
   async deploy(next: Release): Promise<void> {
     const old = this.#release;
     try {
@@ -91,7 +91,8 @@ export class Servers {
         return statuses.every(({ code }) => code === next.bundle.hash) || undefined;
       });
     } catch (error) {
-      // A worker whose machine has another name gives up or applies nothing. The other worker has gone on serving.
+      // CODE_MISSING means that the new machine has another name. That failure is not fatal: the other worker still
+      // serves.
       const isOtherMachine = isScriptoriumError(error) && error.code === 'CODE_MISSING';
       if (isOtherMachine) this.#failure = null;
       await this.#roll(old);
@@ -99,7 +100,7 @@ export class Servers {
     }
   }
 
-  /** Makes all that waits for the servers reject, so that they can be closed. */
+  /** Makes every operation that waits for the servers reject with CLOSED, so that `close` need not wait for it. */
   interrupt(): void {
     this.#failure = { cause: new ScriptoriumError('CLOSED', 'the test cluster was closed', { outcome: 'unknown' }) };
   }
@@ -112,7 +113,7 @@ export class Servers {
     this.#release = release;
     for (const id of WORKERS) {
       await this.#rig.workers.get(id)?.stop();
-      this.#rig.workers.delete(id); // if it does not start again, nobody must wait for it
+      this.#rig.workers.delete(id); // so that nothing waits for the stopped worker if its restart fails
       await this.#startWorker(id);
       await this.#allReady();
     }
@@ -120,7 +121,7 @@ export class Servers {
 
   async #startAll(): Promise<void> {
     this.#watch(await this.#rig.startScribe(0, { transport: 'ws', logger: this.#options.logger }));
-    // A worker that is still starting when another fails could not be stopped.
+    // Let all starts settle before reporting a failure, because `close` cannot stop a worker that is still starting.
     const starts = WORKERS.map((id) => this.#startWorker(id));
     await Promise.allSettled(starts);
     await Promise.all(starts);
@@ -131,7 +132,7 @@ export class Servers {
     const { clock, logger, services } = this.#options;
     const { module, bundle } = this.#release;
     const machine = { module };
-    // A bundle needs none of a test runner's loaders, and with them each thread would take a second to start.
+    // The threads get no flags. A bundle needs none of a test runner's loaders, which would add a second to each start.
     const overrides = { clock, bundle, execArgv: [] };
     this.#watch(await this.#rig.startWorker(id, { transport: 'ws', machine, logger, services }, overrides));
   }
@@ -142,14 +143,17 @@ export class Servers {
 
   async #allReady(): Promise<void> {
     await this.#until('a worker is not ready', () => {
-      const reasons = this.workers.flatMap((one) => one.whyNotReady() ?? []);
+      const reasons = this.workers.flatMap((worker) => worker.whyNotReady() ?? []);
       const [, mismatch] = reasons.find((reason) => reason.includes(WRONG_MACHINE))?.split(`${WRONG_MACHINE}: `) ?? [];
       if (mismatch !== undefined) throw new ScriptoriumError('CODE_MISSING', mismatch);
       return reasons.length === 0 || undefined;
     });
   }
 
-  /** Servers announce no change of their status, so it is polled. Rejects with the cause if one has given up. */
+  /**
+   * Polls `find` until it returns a value. Rejects with the cause if a server has failed. After TIMEOUT_MILLIS, rejects
+   * with NO_LEADER and a message that begins with `otherwise`.
+   */
   async #until<T>(otherwise: string, find: () => T | undefined): Promise<T> {
     for (const end = systemClock.now() + TIMEOUT_MILLIS; systemClock.now() < end; await pause(POLL_MILLIS)) {
       if (this.#failure !== null) throw this.#failure.cause;

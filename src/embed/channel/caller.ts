@@ -1,6 +1,8 @@
 /**
- * The application's end of the calls to the node's thread. That thread numbers them, repeats them after a failover and watches
- * their deadlines, so none of this depends on when the application's event loop runs (decision 0114).
+ * Sends the application's calls to the node's thread, and resolves their promises when the answers arrive. It runs in
+ * the application's thread; the other end is ../callee.ts. The node's thread gives calls their session numbers, retries
+ * them after a failover and enforces their deadlines, so that a busy application cannot disturb any of that (decision
+ * 0114).
  */
 import type { MessagePort, TransferListItem } from 'node:worker_threads';
 import { BufferPool } from '../../base/buffer-pool.ts';
@@ -17,33 +19,36 @@ import { EVEN_IF_FULL, type Frame, FrameWriter, type Item, MAY_ABORT, READS, rea
 import type { Answer, ToThread } from './messages.ts';
 import { SharedReads } from './shared-reads.ts';
 
+/** Commands or queries of one tick are combined into calls of up to this size. */
 const MAX_CALL_BYTES = 128 * 1024;
-/** The thread holds at most this much of each `Queue`. Further calls wait here, in order, until their deadline. */
+/** Each `Queue` has at most this many bytes in the node's thread. Further calls wait here until their deadline. */
 const MAX_SENT_BYTES = 32 * 1024 * 1024;
+/** The most memory that is kept in buffers that the node's thread has returned for reuse. */
 const MAX_SPARE_BYTES = 8 * 1024 * 1024;
-/** An estimate of what a call takes there, beside its bytes. */
+/** The estimated memory that a call takes in the node's thread, in addition to its payload. */
 const CALL_BYTES = 512;
-/** A thread that hangs misses deadlines too. So long after one, the call is given up here. */
+/** If the node's thread hangs, it cannot enforce deadlines. So a call also fails here, this long after its deadline. */
 const GRACE_MILLIS = 1000;
 const MAX_ID = 2 ** 30 - 1;
 const NO_BYTES = new Uint8Array(0);
 
+/** A call of one of the functions in ../requests.ts. */
 export interface OutgoingRequest {
   readonly name: string;
   readonly input: unknown;
   readonly transfer: readonly TransferListItem[];
-  /** True if it may change something, so that its outcome is unknown without an answer. */
+  /** True if the request may change the state. Its outcome is then unknown if no answer arrives. */
   readonly writes: boolean;
 }
 
 /**
- * Writes, queries and other requests have one each. Otherwise queries that wait for a write could keep that write out, and writes
- * that wait for a quorum would fail the probes of a healthy process.
+ * Flow control for one kind of call. Writes, queries and other requests have separate queues. In a shared queue,
+ * queries that wait for a write could block that write, and writes that wait for a quorum could block health probes.
  */
 class Queue {
   readonly unsent = new Set<Outgoing>();
   sentBytes = 0;
-  /** True while calls wait for space in the thread. */
+  /** True while calls wait because MAX_SENT_BYTES is reached. */
   isFull = false;
 }
 
@@ -122,12 +127,12 @@ export class Caller {
     await Promise.all(open.map(({ call }) => new Promise<void>((resolve) => call.onEnd(resolve))));
   }
 
-  /** Further calls reject with CLOSED. */
+  /** Makes all further calls reject with CLOSED. Open calls can still be answered. */
   close(why: string): void {
     this.#whyClosed ??= why;
   }
 
-  /** No answer will come any more. */
+  /** Rejects all open calls. Call this when the node's thread has ended, so that no more answers can arrive. */
   abandon(): void {
     this.#whyClosed ??= 'the node was stopped';
     this.#sent.clear();
@@ -189,7 +194,8 @@ export class Caller {
 
   #send(outgoing: Outgoing, now: number): void {
     const { id, call, request, queue } = outgoing;
-    // The rest of the caller's tick, however long, is not the cluster's fault.
+    // The time between the call and the end of the application's tick does not count against the deadline, because the
+    // cluster did not cause that delay. Time spent in a full queue does count.
     const deadlineMillis = Math.max(1, Math.round(call.deadlineAt - (queue.isFull ? now : call.beganAt)));
     outgoing.value = deadlineMillis;
     if (request === null) this.#frames.add(outgoing);

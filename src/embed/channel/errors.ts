@@ -1,4 +1,6 @@
-/** Errors between threads. Structured cloning alone would lose `code`, `outcome` and every other field. */
+/**
+ * Encodes errors for sending between threads. Structured cloning alone would lose `code`, `outcome` and other fields.
+ */
 import { inspect, types } from 'node:util';
 import { type ErrorCode, ScriptoriumError } from '../../base/errors.ts';
 
@@ -10,7 +12,7 @@ export interface EncodedError {
   readonly cause: EncodedError | undefined;
 }
 
-/** Causes may form a circle. */
+/** The chain of causes is cut at this length, because it may be circular. */
 const MAX_CAUSES = 4;
 
 export function encodeError(thrown: unknown, causes = MAX_CAUSES): EncodedError {

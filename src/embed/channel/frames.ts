@@ -1,34 +1,45 @@
 /**
- * Commands, queries and their answers, as they cross between the application's thread and the node's. Those of one tick share
- * a frame, so the other thread wakes once. Cloning an object for each would cost more than the call itself.
+ * Encodes commands, queries and their answers for the message port between the application's thread and the node's
+ * thread. All items of one tick are written into one binary message, a frame, so that the other thread wakes only once.
+ * Cloning an object for each item would cost more than the call itself.
  */
 import type { MessagePort } from 'node:worker_threads';
 import type { BufferPool } from '../../base/buffer-pool.ts';
 
+/** One call or one answer in a frame. */
 export interface Item {
+  /** The id of the call. An answer repeats it. */
   readonly id: number;
   readonly flags: number;
   /** How many commands or queries the call has. */
   readonly count: number;
-  /** Of a call: its deadline in milliseconds. Of an answer: the index of the first command, or the position of the query. */
+  /**
+   * In a call, the deadline in milliseconds from now. In an answer to commands, the log index of the first command. In
+   * an answer to a query, the position of that query in its call.
+   */
   readonly value: number;
   readonly bytes: Uint8Array;
 }
 
-/** Its bytes are a view of the frame. */
+/** An item that was read from a frame. Its bytes are a view of the frame, not a copy. */
 export type Received = Item & { readonly bytes: Buffer };
 
+/** Flag: the call has the option `evenIfFull`. */
 export const EVEN_IF_FULL = 1;
+/** Flag: the call has an abort signal. */
 export const MAY_ABORT = 2;
+/** Flag: the call consists of queries, and not of commands. */
 export const READS = 4;
 
-/** A small frame travels as text, which needs no memory outside the heap. */
+/** A small frame is sent as a Latin-1 string, which avoids allocating memory outside the heap. */
 export type Frame = Uint8Array<ArrayBuffer> | string;
 
 const HEADER_BYTES = 24;
-/** Whoever keeps one answer keeps its whole frame. A larger item has a frame of its own. */
+/** Frames are limited, because keeping one answer keeps its whole frame in memory. A larger item gets its own frame. */
 const MAX_FRAME_BYTES = 256 * 1024;
-/** The memory of larger frames of calls goes back to the application's thread. For smaller ones that is not worth a message. */
+/**
+ * The node's thread returns the buffer of a frame of at least this size for reuse. Smaller buffers are not worth it.
+ */
 export const MIN_REUSED_BYTES = 32 * 1024;
 const smallFrame = Buffer.allocUnsafeSlow(2048);
 
@@ -50,7 +61,7 @@ export class FrameWriter {
     return this.#bytes === 0;
   }
 
-  /** The item's bytes must stay as they are until `flush`. */
+  /** Adds an item to the next frame. The item's bytes are not copied until `flush`, and must not change before. */
   add(item: Item): void {
     const bytes = HEADER_BYTES + item.bytes.length;
     if (this.#bytes + bytes > MAX_FRAME_BYTES) this.flush();

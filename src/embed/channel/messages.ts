@@ -1,4 +1,7 @@
-/** What the two threads of an embedded node say to each other, beside frames. One port carries it all, so it keeps its order. */
+/**
+ * The messages between the application's thread and the node's thread, apart from the frames in frames.ts. One port
+ * carries both messages and frames, so they arrive in the order in which they were sent.
+ */
 import type { Logger } from '../../base/log.ts';
 import type { EncodedError } from './errors.ts';
 import type { View } from './view.ts';
@@ -11,12 +14,12 @@ export interface Request {
   readonly deadlineMillis: number;
 }
 
-/** Every call is answered once, also after `abort`. */
+/** A message to the node's thread. That thread answers every call exactly once, even after an `abort`. */
 export type ToThread = Request | { readonly kind: 'abort'; readonly id: number } | { readonly kind: 'stop' };
 
 export type Answer =
   | { readonly kind: 'result'; readonly id: number; readonly result: unknown }
-  /** With `position`, only that query of the call has failed. */
+  /** If `position` is set, only the query at that position in the call has failed. */
   | { readonly kind: 'error'; readonly id: number; readonly position?: number; readonly error: EncodedError };
 
 export type Output =
@@ -26,7 +29,7 @@ export type Output =
 export type FromThread =
   | Answer
   | Output
-  /** The memory of a frame of calls that nobody reads any more. */
+  /** Returns the buffer of a frame of calls that is no longer needed, so that the application's thread can reuse it. */
   | { readonly kind: 'spare'; readonly memory: ArrayBuffer }
   | { readonly kind: 'started'; readonly address: string }
   | { readonly kind: 'view'; readonly view: View }

@@ -1,6 +1,7 @@
 /**
- * Logs and printed text of the node's thread and of those below it. The application's thread writes them, and nobody waits for
- * that: through Node's own streams, a state machine that prints would stand still while the application is busy.
+ * Forwards the log messages and the printed text of the node's thread, and of the threads that it starts, to the
+ * application's thread, which writes them. The sender never waits, and drops output if too much is pending. With Node's
+ * own streams, a state machine that prints would be blocked while the application is busy.
  */
 import { inspect } from 'node:util';
 import type { MessagePort } from 'node:worker_threads';
@@ -9,12 +10,15 @@ import { cloneable } from './errors.ts';
 import type { Output } from './messages.ts';
 
 const MAX_UNREAD_BYTES = 4 * 1024 * 1024;
-/** An estimate. */
+/** The estimated size of a message, in addition to any printed bytes. */
 const MESSAGE_BYTES = 512;
 
 const sizeOf = (output: Output): number => MESSAGE_BYTES + (output.kind === 'print' ? output.bytes.length : 0);
 
-/** In the node's thread. `unread`: a number in shared memory, the bytes that the application's thread has yet to write. */
+/**
+ * Redirects stdout and stderr of the node's thread to `port`, and returns a logger that also writes to `port`. `unread`
+ * is a counter in shared memory of the bytes that the application's thread has yet to write.
+ */
 export function redirectOutput(port: MessagePort, unread: Int32Array): Logger {
   let dropped = 0;
   const post = (output: Output): void => {
@@ -22,7 +26,7 @@ export function redirectOutput(port: MessagePort, unread: Int32Array): Logger {
     port.postMessage(output);
   };
   const send = (output: Output): void => {
-    // Chatter must not crowd out warnings.
+    // Other output may use only half of the limit, so that there is still room for warnings and errors.
     const isWarning = output.kind === 'log' && (output.level === 'warn' || output.level === 'error');
     if (Atomics.load(unread, 0) > (isWarning ? MAX_UNREAD_BYTES : MAX_UNREAD_BYTES / 2)) {
       dropped++;
@@ -34,7 +38,7 @@ export function redirectOutput(port: MessagePort, unread: Int32Array): Logger {
     post(output);
   };
   for (const stream of ['stdout', 'stderr'] as const) {
-    // The stream itself must stay: Node.js calls private methods of it.
+    // Replace only the write method and not the stream, because Node.js calls private methods of the stream.
     process[stream]._writev = (chunks, done) => {
       for (const { chunk, encoding } of chunks)
         send({ kind: 'print', stream, bytes: new Uint8Array(Buffer.from(chunk, encoding)) });
@@ -46,7 +50,7 @@ export function redirectOutput(port: MessagePort, unread: Int32Array): Logger {
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
 }
 
-/** In the application's thread. */
+/** Writes output from the node's thread. Called in the application's thread. */
 export function writeOutput(output: Output, unread: Int32Array, log: Logger): void {
   Atomics.sub(unread, 0, sizeOf(output));
   if (output.kind === 'log') log[output.level](output.fields, output.message);
@@ -55,12 +59,15 @@ export function writeOutput(output: Output, unread: Int32Array, log: Logger): vo
 
 const ignore = (): void => {};
 
-/** A pipe whose reader has gone must not end the process. The stream emits its error right after this callback. */
+/**
+ * Writes to a stream and ignores errors, so that a closed pipe does not end the process. A stream emits its `error`
+ * event right after the write callback, so the callback can still add a listener.
+ */
 function print(stream: NodeJS.WriteStream, text: string | Uint8Array): void {
   stream.write(text, (error) => error && stream.off('error', ignore).once('error', ignore));
 }
 
-/** For a node without a logger. */
+/** Returns the default logger of a node, which prints warnings and errors to stderr. */
 export function stderrLogger(name = 'node'): Logger {
   const at = (level: string) => (fields: object, message: string) => {
     const details = inspect(fields, { breakLength: Number.POSITIVE_INFINITY });

@@ -1,11 +1,12 @@
 /**
- * Queries of one tick with equal options. They travel as one call with one deadline, so that each costs only its promise. Unlike
- * commands they are answered one by one, since some wait for a change.
+ * Combines the queries of one tick that have equal options into one call to the node's thread. They share a message and
+ * a deadline, so that each query costs little more than its promise. Unlike the commands of a call, the queries are
+ * answered individually, because some queries wait for a change of the state.
  */
 import { EncodedCommands } from '../../node/client/encoded-commands.ts';
 import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 
-/** Resolving with a rejected promise works like rejecting. */
+/** An answer, or a rejected promise. Resolving with the latter rejects, so no `reject` function has to be stored. */
 type Outcome = Uint8Array | Promise<never>;
 
 export class SharedReads {
@@ -23,7 +24,7 @@ export class SharedReads {
     return new Promise(this.#keep);
   }
 
-  /** Returns true for the last answer. */
+  /** Settles the promise of the query at `position`. Returns true if all queries are now answered. */
   answer(position: number, answer: Uint8Array | Error): boolean {
     this.#callers[position]?.(ArrayBuffer.isView(answer) ? answer : Promise.reject(answer));
     this.#callers[position] = null;
@@ -36,6 +37,7 @@ export class SharedReads {
   };
 }
 
+/** Splits the encoded queries of a call. The results are views of `section`. */
 export function queriesIn(section: Buffer): Buffer[] {
   const queries: Buffer[] = [];
   for (let end = 0; end < section.length; ) {

@@ -1,13 +1,13 @@
-/** What an embedded node tells its application unasked. */
+/** The view of the cluster that the node's thread sends to the application's thread whenever the view changes. */
 import type { Alarm } from '../../base/alarms/alarms.ts';
 
 /** The leader, as far as a node knows. */
 export interface Leader {
-  /** `host:port` of its node. */
+  /** `host:port` of the leader's node. */
   readonly address: string;
-  /** Each later leader has a higher one. */
+  /** The leader's term. Each later leader has a higher term. */
   readonly term: number;
-  /** True if it is this node. */
+  /** True if this node is the leader. */
   readonly isSelf: boolean;
 }
 
@@ -15,7 +15,7 @@ export interface Leader {
 export interface Member {
   /** `host:port` of the node. */
   readonly address: string;
-  /** False while it still copies the log. */
+  /** False while the node is still copying the log, and has no vote yet. */
   readonly isVoter: boolean;
 }
 

@@ -1,4 +1,11 @@
-/** What a node adds to the application's own HTTP server and metrics. */
+/**
+ * Implements `node.admin()`, `node.streams()` and `node.registerMetrics()`, which plug an embedded node into the
+ * application's own HTTP server and metrics registry. This code runs in the application's thread.
+ *
+ * incoming.ts and node-connection.ts adapt requests from `fetch`-style servers and from `node:http` to one interface.
+ * streams.ts serves Durable Streams, and registry.ts serves prom-client. Admin pages and metrics are produced in the
+ * node's thread, by requests.ts.
+ */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { FAILED_REQUEST, SHOWN_MILLIS } from '../../apps/streams/http/calls.ts';
 import { ROOT } from '../../apps/streams/paths.ts';
@@ -26,14 +33,14 @@ const NOT_FOUND = plain(
   404,
   'not executed: there is no such path, or the handler lacks the option `prefix` or `allow`',
 );
-const FORBIDDEN = plain(403, 'this page needs the consent of the option `allow`');
+const FORBIDDEN = plain(403, 'this page is served only if the option `allow` accepts the request');
 const FAILED = plain(500, "not executed: the request could not be checked; see the server's log");
 
 function send({ head, responder }: Incoming, { code, headers, body }: Page): void {
   responder.respond(code, headers, head.method === 'HEAD' ? null : body, false);
 }
 
-/** The library that converts requests is loaded by the first one, because an application may use only `fetch`. */
+/** Returns a listener for `node:http`. Its library is imported on demand, since an application may use only `fetch`. */
 async function nodeListener(handle: (incoming: Incoming) => void) {
   const { fetchListener } = await import('../../net/fetch-listener.ts');
   return fetchListener(
@@ -42,7 +49,7 @@ async function nodeListener(handle: (incoming: Incoming) => void) {
   );
 }
 
-/** The node's thread. */
+/** Runs a function of requests.ts in the node's thread. */
 interface Thread {
   request<Name extends keyof HandlerRequests>(
     name: Name,
@@ -54,7 +61,9 @@ interface Thread {
 export class Handlers {
   readonly #service: LogService;
   readonly #thread: Thread;
-  /** The pages that the node's thread is asked for now. Requests share them, so that a flood of probes does not reach it. */
+  /**
+   * The pages being fetched from the node's thread. Equal requests share a fetch, so probes cannot flood that thread.
+   */
   readonly #pages = new Map<string, Promise<Page>>();
   readonly #registrations = new Set<Registration>();
   #streams: MountedStreams | null = null;
@@ -81,7 +90,8 @@ export class Handlers {
       const isProbe = PROBES.includes(path);
       if (!isProbe && !(await isAllowed())) return send(incoming, FORBIDDEN);
       const page = await this.#page(incoming.head.method, path);
-      // The reason names peers. A probe has no credentials, at which `allow` may well throw.
+      // The reason why a node is not ready names its peers, so only allowed requests may see it. A health probe has no
+      // credentials, which may make `allow` throw; that counts as a refusal.
       const isHidden = isProbe && page.code >= 500 && !(await isAllowed().catch(() => false));
       send(incoming, isHidden ? plain(page.code, 'not ready') : page);
     });
@@ -122,7 +132,7 @@ export class Handlers {
     this.#thread.request('raiseAlarm', [kind, message, { ...options, cause }]).catch(() => {}); // the node has stopped
   };
 
-  /** `owns` and `serve` get the path without the prefix. */
+  /** Builds a handler that calls `serve` for each path that `owns` accepts. Both get the path without the prefix. */
   #handler(
     { prefix = '' }: HandlerOptions,
     owns: (path: string) => boolean,
@@ -167,7 +177,9 @@ export class Handlers {
     });
   }
 
-  /** A node that does not answer must not cost the application its own metrics. */
+  /**
+   * Fetches the node's metrics. A failure gives an empty list, so that the application's own metrics are still served.
+   */
   readonly #metrics = () => this.#thread.request('metrics', this.#streams?.report() ?? null).catch(() => []);
 
   async registerMetrics(registry: MetricsRegistry): Promise<void> {
@@ -178,7 +190,7 @@ export class Handlers {
     await registration.add(this.#metrics);
   }
 
-  /** Registers the metrics that the node has gained, so that the next scrape has them already. */
+  /** Registers any metrics that the node has added since the last scrape, so that the next scrape includes them. */
   refreshMetrics(): void {
     for (const registration of this.#registrations) void registration.add(this.#metrics);
   }

@@ -1,6 +1,7 @@
 /**
- * Turns a `Request` to the application's server into the terms of the HTTP port, and the answer into a `Response`. A request of
- * `node:http` takes the same way once `@hono/node-server` has converted it, and brings its connection along.
+ * Adapts a request to the application's HTTP server to the interfaces that the streams server uses (`RequestHead`,
+ * `Responder`), and turns the answer into a `Response` of the Fetch API. A request from `node:http` is first converted
+ * to a `Request` by `@hono/node-server`. It then takes the same path, but also has a `NodeConnection`.
  */
 import type { ResponseHeaders } from '../../apps/streams/http/exchange.ts';
 import type { RequestEvents, RequestHead, Responder } from '../../apps/streams/http/listener.ts';
@@ -8,13 +9,16 @@ import { headOf } from '../../apps/streams/http/node-request.ts';
 import type { NodeConnection } from './node-connection.ts';
 import type { HttpRequest } from './options.ts';
 
+/** A request, independent of the kind of server that received it. */
 export interface Incoming {
   readonly head: RequestHead;
   readonly request: HttpRequest;
   readonly responder: Responder;
-  /** Whether a middleware has read the body, and has not kept its bytes. */
+  /** Whether a middleware has consumed the body without keeping its bytes. */
   isBodyLost(): boolean;
-  /** Tells `events` the body and the end of the request, also if the client has left before. */
+  /**
+   * Starts to deliver the body and the end of the request to `events`. The end is reported even if the client is gone.
+   */
   connect(events: RequestEvents): void;
 }
 
@@ -37,9 +41,10 @@ export function fromNode(converted: Request, resolve: Resolve, connection: NodeC
   const raw = connection.request;
   const responder = new FetchResponder(converted, resolve, connection);
   return {
-    // Not the URL of `converted`, in which `..` is resolved: the application's middleware has checked the path as it was sent.
+    // The path comes from the raw request, because the application's middleware has checked it in that form. In the URL
+    // of `converted`, `..` is already resolved.
     head: headOf(raw),
-    // Not the raw headers: a middleware may have removed one that no client may set.
+    // Use `headers` and not `rawHeaders`, because a middleware may have removed a header that clients must not set.
     request: {
       raw,
       headers: Object.fromEntries(Object.entries(raw.headers).map(([name, value]) => [name, value?.toString()])),
@@ -50,7 +55,7 @@ export function fromNode(converted: Request, resolve: Resolve, connection: NodeC
   };
 }
 
-/** When so much was written since the server last asked for more, the writer must wait. */
+/** Backpressure: `write` returns false once this many bytes were written since the server last pulled from the body. */
 const MAX_UNTAKEN_BYTES = 16 * 1024;
 
 class FetchResponder implements Responder {
@@ -64,7 +69,8 @@ class FetchResponder implements Responder {
   #isClosed = false;
 
   constructor(request: Request, resolve: Resolve, connection: NodeConnection | null) {
-    // A `Request` has no version of HTTP. `Connection: close` is what nginx sends with 1.0.
+    // HTTP/1.0 has no chunked responses, and needs a length. A `Request` does not reveal its HTTP version, so guess it
+    // from `Connection: close`, which nginx sends with HTTP/1.0.
     this.needsLength =
       connection === null
         ? request.headers.get('connection')?.toLowerCase() === 'close'
@@ -80,7 +86,7 @@ class FetchResponder implements Responder {
     if (isOpen) this.#receive(events).catch(() => this.destroy());
   }
 
-  /** Returns false if the client has left already. */
+  /** Ends the response when the request's signal is aborted. Returns false if the client has already disconnected. */
   #watchSignal(): boolean {
     const { signal } = this.#request;
     signal.addEventListener('abort', this.#onAbort);
@@ -88,14 +94,20 @@ class FetchResponder implements Responder {
     return !signal.aborted;
   }
 
-  /** Servers log a body that fails. One whose client has left they cancel in the same turn, so they get the time for that. */
+  /**
+   * Waits one microtask before it fails the response's body. When a client disconnects, the server cancels the body in
+   * the same turn. If the body failed first, the server would log an error.
+   */
   readonly #onAbort = (): void => queueMicrotask(() => this.destroy());
 
-  /** Where the connection is ours, a refused body is read to its end too, so that its client gets the refusal. */
+  /**
+   * Passes the request's body to `events`. With `node:http`, even the body of a refused request is read to its end, so
+   * that the client receives the refusal.
+   */
   async #receive(events: RequestEvents): Promise<void> {
     if (this.#connection !== null)
       for await (const chunk of this.#connection.bodyOf(this.#request)) events.received(chunk);
-    // To cancel the body would end the connection before a refusal is sent.
+    // The body is never cancelled, because that would close the connection before a refusal can be sent.
     else if (events.isAdmitted)
       for await (const chunk of this.#request.body?.values({ preventCancel: true }) ?? []) {
         if (this.#isClosed) return;
@@ -123,7 +135,8 @@ class FetchResponder implements Responder {
         },
         cancel: () => this.#close(),
       },
-      // The stream asks for more only when the server does. So a chunk that waits in the server still counts as unsent.
+      // Without a buffer, `pull` is called only when the server wants more. A chunk that the server holds stays
+      // counted.
       { highWaterMark: 0 },
     );
     const known = length !== undefined && { 'content-length': String(length) };
@@ -153,7 +166,7 @@ class FetchResponder implements Responder {
     this.#close();
   }
 
-  /** The connection is the server's, so only the response can say that it is cut off. */
+  /** Aborts the response of a `fetch`-style server. The socket is out of reach, so the response itself must fail. */
   #cutOff(): void {
     if (this.#body === undefined)
       this.#resolve(new Response('outcome unknown: the request was ended\n', { status: 504 }));
@@ -162,7 +175,7 @@ class FetchResponder implements Responder {
 
   #close(): void {
     this.#isClosed = true;
-    if (this.#connection !== null) return; // it reports the end itself, when the response has left
+    if (this.#connection !== null) return; // the `NodeConnection` calls `closed` once the response has been sent
     this.#request.signal.removeEventListener('abort', this.#onAbort);
     this.#events?.closed();
   }

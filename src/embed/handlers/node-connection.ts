@@ -1,9 +1,10 @@
 /**
- * What a `Request` and a `Response` cannot say about a request that has come through `node:http`.
+ * Gives the HTTP handlers access to the socket of a request that came through `node:http`.
  *
- * The handlers are written once, for the classes of `fetch`. But those classes hide the connection, and the bounds on slow
- * clients need it: a response counts until it has left, and a client that stalls must be cut off. They also hide what a
- * middleware has done to the request. A server that calls the handler's `fetch` has to do without these guards.
+ * The handlers are written for `Request` and `Response` of the Fetch API, which hide the connection. But the limits on
+ * slow clients need the connection: a response counts against the limits until it is sent, and a client that stalls
+ * must be disconnected. Those classes also hide what a middleware has done to the request. A server that calls the
+ * handler's `fetch` function does not get these protections.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -12,7 +13,10 @@ import { MAX_PIPELINED } from '../../apps/streams/http/node-request.ts';
 
 const openRequests = new WeakMap<Socket, Set<RequestEvents>>();
 
-/** The response to a pipelined request does not notice that its connection is lost. */
+/**
+ * Returns the open requests of a socket, which are all closed when the socket closes. This is needed because the
+ * response to a pipelined request gets no event when its connection is lost.
+ */
 function requestsOn(socket: Socket): Set<RequestEvents> {
   const known = openRequests.get(socket);
   if (known !== undefined) return known;
@@ -25,7 +29,7 @@ function requestsOn(socket: Socket): Set<RequestEvents> {
 }
 
 export class NodeConnection {
-  /** Body parsers of Express keep the bytes in one of the two further fields. */
+  /** The request. Body parsers of Express may store the bytes of the body in `body` or `rawBody`. */
   readonly request: IncomingMessage & { body?: unknown; rawBody?: unknown };
   readonly #response: ServerResponse;
   readonly #socket: Socket;
@@ -41,7 +45,7 @@ export class NodeConnection {
     return this.#response.headersSent;
   }
 
-  /** Whether a middleware has read the body, and has not kept its bytes. */
+  /** Whether a middleware has consumed the body without keeping its bytes. */
   isBodyLost(): boolean {
     const { readableDidRead, readableEnded, readableEncoding } = this.request;
     return readableDidRead ? !readableEnded || this.#keptBody() === undefined : readableEncoding !== null;
@@ -50,7 +54,7 @@ export class NodeConnection {
   /** Returns the chunks of the body. `converted` is this request as a `Request`. */
   bodyOf(converted: Request): AsyncIterable<Uint8Array> | Iterable<Uint8Array> {
     if (this.request.readableEnded) return [this.#keptBody() ?? new Uint8Array()];
-    // A `Request` of the method GET has no body. One that is sent all the same must be dropped, or the connection would stall.
+    // A GET `Request` has no body. If the client sent a body anyway, discard it, or the connection would stall.
     if (converted.body === null) this.request.resume();
     return converted.body ?? [];
   }
@@ -59,7 +63,10 @@ export class NodeConnection {
     return [this.request.rawBody, this.request.body].find(Buffer.isBuffer);
   }
 
-  /** Calls `events.closed` when the response has left or the connection is lost. Returns false if that has happened already. */
+  /**
+   * Calls `events.closed` when the response has been sent or the connection is lost. Returns false if that has already
+   * happened. A connection with too many pipelined requests is closed.
+   */
   watch(events: RequestEvents): boolean {
     const requests = requestsOn(this.#socket);
     if (requests.size >= MAX_PIPELINED) this.#socket.destroy();

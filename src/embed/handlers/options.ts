@@ -1,28 +1,30 @@
-/** The public types of the handlers, and the checks of their options. */
+/** The public types of an embedded node's HTTP handlers and metrics, and the checks of their options. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { FUNCTION, matching, optionsCheck, required, rule, TEXT } from '../../base/options.ts';
 
 /** Answers requests in the application's own HTTP server. */
 export interface HttpHandler {
-  /** For `node:http` and Express. A path that is not its own goes to `next`, or gets 404. */
+  /** For `node:http` and Express. A path that the handler does not serve goes to `next`, or gets 404 without `next`. */
   (request: IncomingMessage, response: ServerResponse, next?: () => void): void;
   /** For Hono, and other servers that use the classes of `fetch`. It needs no `this`, and never rejects. */
   readonly fetch: (request: Request) => Promise<Response>;
 }
 
-/** A request that the application is asked to allow. */
+/** An HTTP request, as passed to the application's functions `allow`, `read` and `write`. */
 export interface HttpRequest {
-  /** By their names in lower case. */
+  /** The request's headers, by their names in lower case. */
   readonly headers: Readonly<Record<string, string | undefined>>;
-  /** What the server gave to the handler, with all that middleware has added, such as a session. Cast it to your server's type. */
+  /**
+   * The server's request object, with all that middleware has added, such as a session. Cast it to your server's type.
+   */
   readonly raw: IncomingMessage | Request;
 }
 
-/** Where a handler is. */
+/** The options that all handlers have. */
 export interface HandlerOptions {
   /**
-   * The path above the handler's own, such as `/admin`, if the server leaves it in the URL. `use` of Express and `mount` of Hono
-   * remove it themselves.
+   * The path at which the handler is mounted, such as `/admin`, if the server leaves that path in the URL. Express's
+   * `use` and Hono's `mount` remove the path themselves, and need no prefix.
    */
   readonly prefix?: string;
 }
@@ -30,8 +32,8 @@ export interface HandlerOptions {
 /** Options of `admin`. */
 export interface AdminHandlerOptions extends HandlerOptions {
   /**
-   * Returns true if the request may see the dashboard, `/status`, `/metrics`, and why the node is not ready. These show addresses,
-   * the names of logs, and errors that may quote data.
+   * Returns true if the request may see the dashboard, `/status`, `/metrics`, and why the node is not ready. These show
+   * addresses, the names of logs, and errors that may quote data.
    * @defaultValue nobody may: only `/livez` and `/readyz` answer
    */
   readonly allow?: (request: HttpRequest) => boolean | Promise<boolean>;
@@ -44,17 +46,17 @@ export type StreamAccess = readonly string[] | ((name: string, request: HttpRequ
 export interface StreamsHandlerOptions extends HandlerOptions {
   /** Which streams may be read, or be the source of a fork. A live read is checked only when it begins. */
   readonly read: StreamAccess;
-  /** Which streams may be created, appended to, closed, trimmed and deleted. Without it, none may. */
+  /** Which streams may be created, appended to, closed, trimmed and deleted. By default, all streams are read-only. */
   readonly write?: StreamAccess;
 }
 
-/** What is used of a `Registry` of prom-client. */
+/** The methods of prom-client's `Registry` that a node uses. */
 export interface MetricsRegistry {
   /** Adds a metric. */
   readonly registerMetric: (metric: never) => void;
-  /** Finds one by its name. */
+  /** Finds a metric by its name. */
   readonly getSingleMetric: (name: string) => unknown;
-  /** Removes one. */
+  /** Removes a metric by its name. */
   readonly removeSingleMetric: (name: string) => void;
 }
 

@@ -1,13 +1,13 @@
-/** The metrics of nodes in an application's registry of prom-client. */
+/** Publishes the metrics of embedded nodes in an application's prom-client registry, for `node.registerMetrics()`. */
 import { collectorOf, type Metric, merged } from '../../ops/admin/exposition.ts';
 import type { MetricsRegistry } from './options.ts';
 
-/** The metrics of one node. Never rejects. */
+/** Fetches the metrics of one node. Never rejects. */
 type Source = () => Promise<readonly Metric[]>;
 
 const registrations = new WeakMap<MetricsRegistry, Registration>();
 
-/** A registry takes each name once, so all nodes of a process share its metrics. */
+/** The metrics of all nodes in one registry. A registry accepts each name only once, so the nodes share collectors. */
 export class Registration {
   readonly #registry: MetricsRegistry;
   readonly #sources = new Set<Source>();
@@ -36,7 +36,10 @@ export class Registration {
     this.#collectors.clear();
   }
 
-  /** A registry lists its metrics before it asks for their values, so one that is found during a scrape is in the next. */
+  /**
+   * Fetches the metrics of all nodes, and registers any new names. A registry lists its metrics before it asks for
+   * their values, so a name that is found during a scrape first appears in the next scrape.
+   */
   async #collect(): Promise<readonly Metric[]> {
     const metrics = merged(...(await Promise.all(Array.from(this.#sources, (source) => source()))));
     if (this.#sources.size === 0) return [];
@@ -49,7 +52,9 @@ export class Registration {
     return metrics;
   }
 
-  /** A scrape asks for all metrics at once, and they share one question to each node. */
+  /**
+   * Returns the samples of one metric. A scrape asks for all metrics at once, so they share one request to each node.
+   */
   async #samplesOf(wanted: string): Promise<Metric['samples']> {
     this.#scrape ??= this.#collect().finally(() => (this.#scrape = null));
     return (await this.#scrape).find(({ name }) => name === wanted)?.samples ?? [];

@@ -1,4 +1,7 @@
-/** The part of the handlers that runs in the node's thread. */
+/**
+ * The functions that the HTTP handlers (handlers.ts) call in the node's thread, where the servers are: rendering admin
+ * pages, reading metrics and raising alarms. They are part of `REQUESTS` in ../requests.ts.
+ */
 import type { AlarmKind, AlarmOptions } from '../../base/alarms/alarms.ts';
 import type { ServiceMetric } from '../../net/status/services.ts';
 import type { WorkerNode } from '../../node/worker/node.ts';
@@ -6,7 +9,7 @@ import { withLabels } from '../../ops/admin/exposition.ts';
 import type { AdminNode } from '../../ops/admin/nodes.ts';
 import type { Answers } from '../../ops/admin/pages.ts';
 
-/** Streams are served in the application's thread, which sends their statistics along. */
+/** The statistics of the streams. They are served in the application's thread, which sends this with its requests. */
 export interface StreamsReport {
   readonly status: object;
   readonly metrics: readonly ServiceMetric[];
@@ -23,7 +26,7 @@ type PageInput = {
   readonly streams: StreamsReport | null;
 };
 
-// A thread has one node.
+// These can be module variables, because a thread runs only one node.
 const ports = {};
 let answers: Promise<Answers> | null = null;
 
@@ -40,7 +43,7 @@ export const HANDLER_REQUESTS = {
     return await pageAt(method, path, await answersOf(servers, streams));
   },
 
-  /** Those of the process are the application's to report. */
+  /** Returns the node's metrics. Process metrics are left out, because the application reports them itself. */
   async metrics({ servers }: Context, streams: StreamsReport | null) {
     const { eventLoopMetric } = await import('../../ops/admin/metrics.ts');
     const own = await (await answersOf(servers, streams)).metrics();

@@ -1,6 +1,9 @@
 /**
- * Durable Streams in the application's server: the handler and the bounds of the HTTP port, behind another admission. There, a
- * request carries a token. Here the application decides, perhaps by a cookie, which browsers also send for the pages of others.
+ * Serves named logs as Durable Streams from the application's own HTTP server, for `node.streams()`.
+ *
+ * The request handler and the limits are the same as on a worker's own HTTP port (apps/streams). Only authorization
+ * differs. On that port, a request carries a token. Here the application decides, perhaps by a cookie. Browsers also
+ * send cookies with requests from other sites, so this file guards against cross-site request forgery.
  */
 import { NOBODY } from '../../apps/streams/http/access.ts';
 import { type Admitted, checkForm, Refusal } from '../../apps/streams/http/admission.ts';
@@ -32,13 +35,14 @@ const NO_LOGS = new Refusal(
   'not executed: streams need the role worker, and a state machine with named logs (scriptorium/logs, or a typed one)',
 );
 
+/** What the streams need from the embedded node. */
 export interface StreamsHost extends Pick<Alarms, 'raise'> {
   readonly service: LogService;
-  /** Whether the state machine has named logs. Waits for the worker, like any call. */
+  /** Resolves with whether the state machine has named logs. Waits until the node's worker runs. */
   hasLogs(signal: AbortSignal): Promise<boolean>;
 }
 
-/** One for a node, so that all its handlers share their bounds and their waiting reads. */
+/** A node has one instance, so that all its stream handlers share the same limits and the same waiting reads. */
 export class MountedStreams {
   readonly #host: StreamsHost;
   readonly #handler: StreamsHandler;
@@ -57,7 +61,7 @@ export class MountedStreams {
     this.#ticker = setInterval(() => this.#calls.dropSlow(), limits.tickMillis).unref();
   }
 
-  /** Ends the live reads, refuses new requests, and resolves when the others are answered. */
+  /** Ends the live reads, refuses new requests, and resolves when the remaining requests are answered. */
   async close(): Promise<void> {
     this.#closing.abort();
     await this.#calls.close();
@@ -69,12 +73,15 @@ export class MountedStreams {
     return { status, metrics: callMetrics(status) };
   }
 
-  /** `path` is without the prefix. Rejects, before anything is executed, if a function of `options` does. */
+  /**
+   * Authorizes a request and starts to serve it. `path` is the URL's path without the handler's prefix. If a function
+   * in `options` throws, this rejects, and nothing has been executed.
+   */
   async serve(incoming: Incoming, path: string, options: StreamsHandlerOptions): Promise<void> {
     const head = { ...incoming.head, path, headers: withOwnSource(incoming.head.headers) };
     let verdict = checkForm(head, this.#calls.limits) ?? (await authorize(head, incoming, options));
     if (!(verdict instanceof Refusal) && incoming.isBodyLost()) {
-      // To write parsed JSON out again would change it: large integers lose digits.
+      // A middleware has parsed the body. Serializing it again could change it, since large integers lose digits.
       this.#calls.failed(BODY_LOST.text);
       verdict = BODY_LOST;
     }
@@ -83,20 +90,23 @@ export class MountedStreams {
 
   async #handle(exchange: Exchange): Promise<void> {
     let refusal = this.#calls.isStopping ? STOPPED : null;
-    // Another state machine would take the requests for commands of its own.
+    // First make sure that the state machine has named logs. Any other machine would misread the commands of streams.
     while (refusal === null && !this.#hasLogs) {
       this.#asking ??= this.#askForLogs().finally(() => (this.#asking = null));
       refusal = await this.#asking;
       if (exchange.isAborted) return;
     }
     if (refusal === null) return await this.#handler.handle(exchange);
-    // An EventSource gives up after an error, but connects again when its stream ends.
+    // A browser's EventSource gives up after an error status, but reconnects after an empty stream with status 200.
     if (refusal === STOPPED && exchange.method === 'GET' && exchange.header('accept') === 'text/event-stream')
       exchange.respond(200, { ...refusal.headers, 'content-type': 'text/event-stream' }, `: 503 ${refusal.text}\n`);
     else exchange.respond(refusal.status, refusal.headers, refusal.text);
   }
 
-  /** Null also if the node still waits for its peers. */
+  /**
+   * Asks the node whether its state machine has named logs. Returns a refusal if streams cannot be served. Returns null
+   * if they can, or if the node is not ready yet; `#hasLogs` distinguishes these two cases.
+   */
   async #askForLogs(): Promise<Refusal | null> {
     try {
       this.#hasLogs = await this.#host.hasLogs(this.#closing.signal);
@@ -110,7 +120,10 @@ export class MountedStreams {
   }
 }
 
-/** A client names the source of a fork by its whole path, whose prefix a server or a proxy may hide from the handler. */
+/**
+ * Strips the mount prefix from the header that names the source stream of a fork. The client sends the whole path, but
+ * the handler may not know the prefix, because a server or a proxy can hide it.
+ */
 function withOwnSource(headers: RequestHead['headers']): RequestHead['headers'] {
   const source = headers.get(FORKED_FROM);
   return source?.includes(ROOT) ? new Map(headers).set(FORKED_FROM, source.slice(source.indexOf(ROOT))) : headers;
@@ -138,7 +151,10 @@ async function authorize(
 
 const FORM_TYPE = /^\s*(text\/plain|application\/x-www-form-urlencoded|multipart\/form-data)/i;
 
-/** Cross-site request forgery: whether a page of another origin has sent a write for which browsers make no CORS preflight. */
+/**
+ * Whether the request may be a cross-site request forgery: a POST from a page of another origin, of a kind for which
+ * browsers send no CORS preflight.
+ */
 function mayBeForged({ method, headers }: RequestHead): boolean {
   if (method !== 'POST' || headers.has('x-requested-with') || !FORM_TYPE.test(headers.get('content-type') ?? ''))
     return false;
@@ -149,8 +165,9 @@ function mayBeForged({ method, headers }: RequestHead): boolean {
 }
 
 /**
- * Leaves CORS to the application, and keeps shared caches out. `no-transform` stops middleware that compresses: it would hold
- * events back, and weaken the ETags that `If-Match` takes.
+ * Adapts response headers to the application's server. Removes the CORS headers, which are the application's business,
+ * and forbids shared caches. `no-transform` disables compression middleware, which would delay events and weaken the
+ * ETags that `If-Match` needs.
  */
 function ownHeaders(headers: ResponseHeaders): ResponseHeaders {
   return {

@@ -1,24 +1,26 @@
 /**
- * Feeds the blocks of a snapshot to the state machine's thread. `restore` is synchronous, so the thread cannot await the
- * next block: it sleeps until a counter in shared memory changes.
+ * Streams the blocks of a snapshot from the worker's thread to the state machine's thread, which restores it. A state
+ * machine's `restore` is synchronous, so its thread cannot await the next block. Instead, that thread blocks until a
+ * counter in shared memory changes.
  */
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 
-/** Number of blocks that are sent before the thread asks for them. Blocks come in bursts, and neither side should wait. */
+/** The number of blocks that are sent before the thread asks for them. This smooths out bursts on both sides. */
 export const BLOCKS_AHEAD = 16;
-/** A block owns its buffer if that has no more than this besides, such as the rest of the frame in which it came. */
+/** A block is transferred without a copy if its buffer has at most this many other bytes, such as a frame's header. */
 const MAX_OTHER_BYTES = 512;
 
-/** The thread's end of the feed. */
+/** The receiving end of the feed, which is sent to the state machine's thread. */
 export interface BlockSource {
   readonly port: MessagePort;
   /** Holds an Int32 that counts the messages sent to `port`. */
   readonly counter: SharedArrayBuffer;
 }
 
-/** The reason for ending the thread when the blocks of a snapshot cannot be read. `cause` is the error of their source. */
+/** The reason for ending the thread when the blocks of a snapshot cannot be read. `cause` is the read error. */
 export class SourceFailed extends Error {}
 
+/** The sending end of the feed, in the worker's thread. */
 export class BlockFeed {
   readonly source: BlockSource;
   readonly #port: MessagePort;
@@ -29,7 +31,7 @@ export class BlockFeed {
   #isClosed = false;
   #wake: () => void = () => {};
 
-  /** `progress` is called when the thread asks for a block or gets one. `isBusy`: the thread has a block to work on. */
+  /** `progress` is called when the thread asks for a block or is sent a block. `isBusy` is false while it must wait. */
   constructor(progress: (isBusy: boolean) => void) {
     const { port1, port2 } = new MessageChannel();
     const counter = new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT);
@@ -46,8 +48,8 @@ export class BlockFeed {
   }
 
   /**
-   * Sends all blocks. One that owns its buffer is moved, and empty afterwards; others are copied. Begins to read them when the
-   * thread asks for the first. Rejects if reading fails.
+   * Sends all blocks, starting when the thread asks for the first block. A block that fills its buffer is transferred,
+   * and is empty afterwards. Other blocks are copied. Rejects if reading `blocks` fails.
    */
   async send(blocks: AsyncIterable<Uint8Array>): Promise<void> {
     while (this.#asked === 0 && !this.#isClosed) await this.#change();
@@ -85,12 +87,12 @@ export class BlockFeed {
 const ownsBuffer = (block: Uint8Array): block is Uint8Array<ArrayBuffer> =>
   block.buffer.byteLength - block.length <= MAX_OTHER_BYTES;
 
-/** Yields the blocks in the state machine's thread, which sleeps until each of them arrives. */
+/** Yields the blocks in the state machine's thread. The thread sleeps until each block arrives. */
 export function* receiveBlocks({ port, counter }: BlockSource): Generator<Uint8Array, void> {
   const sent = new Int32Array(counter);
   for (;;) {
     port.postMessage(null);
-    let seen = Atomics.load(sent, 0); // read before the port, so that no message can come unnoticed in between
+    let seen = Atomics.load(sent, 0); // read before checking the port, or a message sent in between would not wake us
     let received = receiveMessageOnPort(port);
     while (received === undefined) {
       Atomics.wait(sent, 0, seen);

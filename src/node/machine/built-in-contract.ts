@@ -1,7 +1,7 @@
 /**
- * What the state machines of this package know beyond the public contract: where the out-of-line values of commands
- * lie. A state machine gets such commands only if its service stores data blobs, and only a built-in service can do
- * that (see ../worker/built-in-service.ts).
+ * Extends the public contract (contract.ts) for built-in state machines, which also learn where the out-of-line values
+ * of commands are stored. A state machine gets such commands only if its service stores data blobs, and only a built-in
+ * service can do that (see ../worker/built-in-service.ts).
  *
  * The names `body`, `pack` and `packOpened` are a stored format. Bundles are kept in logs, snapshots and archives, and
  * a worker must run them as they were written. "Body" is the former word for an out-of-line value, and "pack" for a

@@ -1,6 +1,6 @@
 /**
- * Bundles a state machine's module with all that it imports. Nothing in the text of a bundle may depend on the directory or
- * the host: workers compare its hash.
+ * Uses esbuild to turn a state machine's module and all its imports into one text, the bundle. Workers identify code by
+ * the hash of that text, so nothing in the text may depend on the directory or the host where it was made.
  */
 
 import { readFileSync, realpathSync } from 'node:fs';
@@ -27,11 +27,12 @@ import { checkOwnModule, wrongPlace } from './programs/own-module.ts';
 const EXTERNAL = 'external';
 
 /**
- * Bundles a state machine's module. Every way to name a machine leads here, so the same checks hold for all. A module that
- * `scriptorium build` has made is only read, and needs no bundler. `onPath` hears of each file before it is read, and of each that
- * a relative import may mean, even if it is missing.
- * @throws BAD_OPTION if the machine is not a module of its own, or is a typed one that uses its host. STATE_MACHINE_FAILED if a
- * file is missing or has an error; the message says where.
+ * Bundles a state machine's module. Every way to specify a machine ends up here, so the same checks apply to all. The
+ * output of `scriptorium build` is already a bundle, so such a module is only read, and esbuild is not needed.
+ * @param onPath - For watching the sources. Called with each file before it is read, and with a path for each relative
+ * import, even if the imported file is missing.
+ * @throws BAD_OPTION if the module also contains the application or a test, or if a typed machine uses its host's
+ * environment. STATE_MACHINE_FAILED if a file is missing or has an error; the message says where.
  */
 export async function bundleModule(module: URL, onPath?: (path: string) => void): Promise<Bundle> {
   let directory = '';
@@ -40,7 +41,8 @@ export async function bundleModule(module: URL, onPath?: (path: string) => void)
     directory = dirname(entry);
     if (await isBuiltModule(entry)) return await readBuiltModule(entry);
     return await bundleSource(entry, onPath).catch((error: unknown) => {
-      // A whole application often cannot be bundled, and may run where there is no bundler. That is not what its user must fix.
+      // Bundling often fails because the module is a whole application. In that case, tell the user to move the state
+      // machine to its own module, which helps more than the bundler's error.
       if (!(error instanceof ScriptoriumError)) checkOwnModule(entry, readFileSync(entry, 'utf8'));
       throw error;
     });
@@ -68,18 +70,21 @@ async function bundleSource(entry: string, onPath?: (path: string) => void): Pro
     const runtime = await runtimeOf(built);
     if (runtime === null) return { hash: hashOf(built.text), ...built, packages: [...packages.values()] };
     if (!hasExports) throw wrongPlace(entry, `${entry} does not export its state machine`);
-    // Only now is the machine known to be a typed one, whose libraries must not reach the environment through an import either.
+    // The bundle has a runtime, so this is a typed machine. Its libraries must not read the environment by importing
+    // `node:process`. If any file has that import, bundle again with a plugin that redirects the import.
     const importsProcess = imports.some(({ specifier }) => PROCESS_MODULE.test(specifier));
     const joined = importsProcess ? await joinFiles(esbuild, entry, [PROCESS_AS_GLOBAL, ...plugins]) : built;
-    // esbuild keeps some line breaks and comments of the source, by which a formatter would make new code. So the text is printed
-    // without any, and then in one layout. Bundles without a runtime keep theirs: their hashes are in the logs of state machines
-    // that have no snapshot, and so cannot be deployed again.
+    // esbuild keeps some line breaks and comments of the source, so reformatting the source would change the hash. To
+    // prevent that, the text is printed without white space, and then again in a uniform layout. Bundles without a
+    // runtime are not normalized (see above): existing logs hold their hashes, and a state machine without snapshots
+    // cannot be upgraded to code with another hash.
     const dense = await printAgain(esbuild, joined.text, joined.map, {
       minifyWhitespace: true,
       define: MARK_HOST_GLOBALS,
     });
     checkHostAccess(dense, imports, directory);
-    // Dense text will not do: a failing `assert` of Node.js 24 parses its line, and throws a SyntaxError if that begins in a template.
+    // The dense text cannot be the final bundle. In Node.js 24, a failing `assert` parses its own source line, and
+    // throws a SyntaxError if that line begins inside a template literal.
     const { code, map } = await printAgain(esbuild, dense.code, dense.map, unmarkHostGlobals(dense.code));
     const text = runtime.seal(code);
     return { hash: hashOf(text), text, map, packages: [...packages.values()] };
@@ -89,7 +94,7 @@ async function bundleSource(entry: string, onPath?: (path: string) => void): Pro
   }
 }
 
-/** Has esbuild join the module with all that it imports. */
+/** Runs esbuild on the module `entry`. Returns the module and all its imports as one text, with a source map. */
 async function joinFiles(
   esbuild: typeof Esbuild,
   entry: string,
@@ -109,7 +114,7 @@ async function joinFiles(
   };
 }
 
-/** A bundle as the body of a CommonJS module. Null if it cannot be one, because it has `await` at the top level. */
+/** Converts a bundle to CommonJS. Returns null if that is impossible, because the bundle has a top-level `await`. */
 export async function asCommonJs({ text }: Bundle): Promise<string | null> {
   const esbuild = privateEsbuild();
   try {
@@ -122,7 +127,7 @@ export async function asCommonJs({ text }: Bundle): Promise<string | null> {
   }
 }
 
-/** A module with all that it imports, as the text of one file that has the same hash on another host. */
+/** Returns the text of one self-contained file that holds the bundled module, and has the same hash on any host. */
 export async function portableModule(path: string): Promise<string> {
   const bundle = await bundleModule(pathToFileURL(path));
   if (bundle.packages.length === 0) return printBuiltModule(bundle, basename(path));
@@ -136,9 +141,9 @@ const SETTINGS = {
   metafile: true,
   platform: 'node',
   format: 'esm',
-  // A fixed target, so that workers on different versions of Node.js make the same bundle and can run each other's.
+  // The target is fixed, so that workers on different versions of Node.js make the same bundle, and can all run it.
   target: 'node20.19',
-  // What Node.js itself would load; the default also has the condition `module`.
+  // Resolve packages as Node.js does. By default, esbuild would also use the export condition `module`.
   conditions: [] as string[],
   outfile: 'bundle.js',
   sourcemap: 'external',
@@ -148,7 +153,7 @@ const SETTINGS = {
   ignoreAnnotations: true,
   loader: { '.wasm': 'binary' },
   banner: { js: `const require = globalThis.${HOST_REQUIRE};` },
-  // Files beside the module are not covered by the hash, so the module is not told where it lies.
+  // The hash does not cover files that lie beside the module. A fake location keeps the module from reading them.
   define: {
     'import.meta.url': JSON.stringify(`file://${NOWHERE}/module.js`),
     'import.meta.filename': JSON.stringify(`${NOWHERE}/module.js`),
@@ -158,7 +163,10 @@ const SETTINGS = {
   },
 } as const satisfies Esbuild.BuildOptions;
 
-/** Leaves out this package and native ones. In their place, the bundle has a line with their name and version. */
+/**
+ * Returns a plugin that keeps scriptorium itself and native packages out of the bundle. Each is replaced by a `require`
+ * call, which for a native package includes the version. The native packages are added to `packages`.
+ */
 function externals(directory: string, packages: Map<string, NativePackage>): Esbuild.Plugin {
   const natives = new Map<string, ReturnType<typeof nativePackageAt>>();
   const setup = (build: Esbuild.PluginBuild): void => {
@@ -184,6 +192,7 @@ function externals(directory: string, packages: Map<string, NativePackage>): Esb
   return { name: EXTERNAL, setup };
 }
 
+/** Returns a plugin that appends each import of a package or of a Node.js module to `imports`. */
 function noteImports(imports: Import[]): Esbuild.Plugin {
   const setup = (build: Esbuild.PluginBuild): void => {
     build.onResolve({ filter: /^[^./]/, namespace: 'file' }, ({ path, importer }) => {
@@ -205,17 +214,20 @@ function reportPaths(onPath: (path: string) => void): Esbuild.Plugin {
   return { name: 'paths', setup };
 }
 
-/** esbuild names each file's path in a comment, and in the label of its wrapper. Lines keep their numbers. */
+/**
+ * Removes the file paths that esbuild writes into comments and into the labels of its module wrappers. No line is added
+ * or removed, so the source map stays valid.
+ */
 function withoutPaths(text: string, paths: readonly string[]): string {
   const known = new Set(paths);
   return text
     .replaceAll(/^\/\/ (.+)$/gm, (line, path) => (known.has(path) ? '//' : line))
     .replaceAll(/^( {2}(?:async )?)("(?:[^"\\\n]|\\.)+")(?=\(.*\) \{$)/gm, (line, start, label) =>
-      known.has(labelled(label)) ? `${start}"module"` : line,
+      known.has(parseLabel(label)) ? `${start}"module"` : line,
     );
 }
 
-/** The new source map leads to the same sources as `map`. */
+/** Reprints a bundle with the given options. The returned source map points to the same original files as `map`. */
 function printAgain(
   esbuild: typeof Esbuild,
   text: string,
@@ -227,7 +239,7 @@ function printAgain(
   return esbuild.transform(withMap, { ...options, target, sourcemap, sourcesContent, legalComments, logLevel });
 }
 
-function labelled(label: string): string {
+function parseLabel(label: string): string {
   try {
     return JSON.parse(label);
   } catch {

@@ -1,30 +1,34 @@
-/** The identity of a state machine's code, and the forms in which a thread is given code to run. */
+/**
+ * Types and helpers for a state machine's code. Code is identified by a hash, which the log records, so that all
+ * workers apply each entry with the same code. User code is a bundle. The built-in state machines, such as named logs,
+ * are not bundled, and have a version number in place of a hash.
+ */
 import { createHash } from 'node:crypto';
 import { ANY_HASH, type CodeUpgrade, type MachineCode } from '../../core/types.ts';
 
 const HEX_DIGITS = 32;
 const VERSION_DIGITS = 8;
 
-/** The name of a global function by which a bundle gets what it does not contain. */
+/** The name of the global function through which a bundle loads Node.js modules, scriptorium and native packages. */
 export const HOST_REQUIRE = '__scriptoriumRequire';
-/** The directory in which a bundle believes it lies. It does not exist. */
+/** The fake directory that a bundle sees as `import.meta.dirname`. It does not exist. */
 export const NOWHERE = '/bundled-state-machine';
 
 /** A module with all that it imports. */
 export interface Bundle {
-  /** Of `settings` and `text`, which also names the versions of `packages`. */
+  /** The hash of `settings` and `text`. The text contains the versions of `packages`, so they are covered too. */
   readonly hash: string;
   /** One ECMAScript module. */
   readonly text: string;
   /** Its source map, with paths relative to the module's directory. */
   readonly map: string;
-  /** What it imports and does not contain. */
+  /** The native packages that the code imports. They are not part of `text`. */
   readonly packages: readonly NativePackage[];
-  /** The settings that it runs with, as JSON with sorted keys. Absent if there are none. */
+  /** The settings that the code runs with, as JSON with sorted keys. Absent if there are none. */
   readonly settings?: string;
 }
 
-/** Code that an operator asks for. No worker may have it with these settings yet, so they travel with its hash. */
+/** Code that an operator wants to upgrade to. The settings are included, because the workers may not know them yet. */
 export interface OfferedCode extends MachineCode {
   readonly settings?: string | undefined;
 }
@@ -39,52 +43,55 @@ export interface NativePackage {
   readonly directory: string;
 }
 
-/** What a thread runs: a bundle, or the URL of a state machine of this package. */
+/** The code that a state machine's thread runs: a bundle, or the URL of a built-in state machine's module. */
 export type Program = Bundle | { readonly module: string };
 
 /**
- * This package is left out of bundles, so their hash does not cover it. An entry point on which the results of state machines
- * depend makes up for that by exporting one of these as `MACHINE_RUNTIME`. Any other library is bundled, and needs none.
+ * A part of scriptorium on which the results of state machines depend, such as the runtime of typed machines.
+ * Scriptorium is left out of bundles, so a bundle's hash would not change when such a runtime changes. The runtime
+ * therefore "seals" each bundle, by adding its own version to the text. An entry point of the package exports its
+ * runtime as `MACHINE_RUNTIME`. Other libraries do not need this, because they are part of the bundle.
  */
 export interface MachineRuntime {
-  /** Whether this bundle, which imports the entry point, runs on the runtime. */
+  /** Whether the bundle `text`, which imports the runtime's entry point, really runs on this runtime. */
   recognizes(text: string): boolean;
-  /** Returns the text with whatever else its hash must cover. */
+  /** Returns the text with the runtime's version added, so that the bundle's hash covers that version. */
   seal(text: string): string;
-  /** What the earlier versions that it still runs would have made of a text that it has sealed. */
+  /** Returns the same code as `sealed`, as sealed by each earlier version of the runtime that is still supported. */
   earlierSeals(sealed: string): string[];
-  /** Calls `evaluate`, which runs the top level of a sealed bundle. Rejects if that was sealed by an unfit version. */
+  /** Calls `evaluate`, which runs a bundle's top level. Rejects if an unsupported version has sealed the bundle. */
   load<Module>(text: string, evaluate: () => Promise<Module>): Promise<Module>;
-  /** A query that throws if the code does not fit the state. A deploy asks it of a copy of the last state, while writes wait. */
+  /** A query that throws if the code does not fit the state. A deploy runs it on a state copy while writes wait. */
   readonly dryRunQuery: Uint8Array;
   /**
-   * Queries that succeed with the old code, of which `read` asks a copy. They do the work of recent calls without an effect; with
-   * null, there are only those that run no call.
+   * Returns probes for the dry run of a deploy: queries that succeed with the old code, and repeat the work of the
+   * `recent` calls without changing the state. If `recent` is null, returns only probes that repeat no call.
+   * `read` runs a query on a copy of the state that has the old code.
    */
   probesFor(recent: RecentCalls | null, read: (query: Uint8Array) => Promise<Uint8Array>): Promise<Uint8Array[]>;
-  /** What became of each call in a command or probe. */
+  /** Decodes the outcome of each call in `request`, which is a command or a probe, from the machine's `answer`. */
   outcomesOf(request: Uint8Array, answer: Uint8Array): DryRunOutcome[];
 }
 
-/** What a state machine was asked shortly before a deploy. */
+/** The commands and queries that a state machine received shortly before a deploy. */
 export interface RecentCalls {
   /** The oldest first. */
   readonly commands: readonly Uint8Array[];
-  /** Each as `read` has got it. */
+  /** The queries, as they were passed to the state machine's `read`. */
   readonly queries: readonly Uint8Array[];
-  /** The log's time at its last entry, in milliseconds since 1970. */
+  /** The timestamp of the last log entry, in milliseconds since 1970. */
   readonly nowMillis: number;
 }
 
-/** What became of one call in the dry run of a deploy. */
+/** The outcome of one call in the dry run of a deploy. */
 export interface DryRunOutcome {
-  /** The error that a bug has thrown; null if the call has returned, or was refused on purpose. */
+  /** The text of an unexpected error. Null if the call returned, or was refused on purpose. */
   readonly failure: string | null;
-  /** Equal for equal answers, and for all failures. */
+  /** A checksum of the answer. All failed calls have the same checksum. */
   readonly checksum: number;
 }
 
-/** Null if no runtime recognizes the bundle. Loads only entry points that the bundle imports. */
+/** Returns the runtime that a bundle runs on, or null if it has none. Loads only entry points that the bundle uses. */
 export async function runtimeOf(program: Program | Pick<Bundle, 'text'>): Promise<MachineRuntime | null> {
   if (!('text' in program)) return null;
   for (const [, specifier = ''] of program.text.matchAll(/require\("(scriptorium\/\w+)"\)/g)) {
@@ -97,23 +104,23 @@ export async function runtimeOf(program: Program | Pick<Bundle, 'text'>): Promis
 export const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, HEX_DIGITS);
 
 /**
- * The same code with these settings, from `encodeSettings`, in place of those that it had. Other settings make another hash, so
- * everything that stores, compares, deploys or replays code does the same for its settings.
+ * Returns the same code with other settings, which come from `encodeSettings`. The settings are part of the hash, so a
+ * change of settings is stored, compared, deployed and replayed exactly like a change of code.
  */
 export function withSettings({ settings: _, ...code }: Omit<Bundle, 'hash'>, settings: string | undefined): Bundle {
   if (settings === undefined) return { ...code, hash: hashOf(code.text) };
-  // JSON has no zero byte, and no module begins with an object and a zero byte, so no two bundles share what is hashed.
+  // The hashed text is unambiguous: JSON contains no zero byte, and no module begins with JSON and a zero byte.
   return { ...code, settings, hash: hashOf(`${settings}\0${code.text}`) };
 }
 
-/** The settings that a program runs with, as `encodeSettings` has written them. */
+/** Returns the settings of a program as JSON, or undefined if it has none. */
 export const settingsTextOf = (program: Program): string | undefined =>
   'text' in program ? program.settings : undefined;
 
-/** A state machine of this package has a declared version in place of a hash. */
+/** Returns the "hash" of a built-in state machine: its version number, padded with zeros to the length of a hash. */
 export const hashOfVersion = (version: number): string => String(version).padStart(HEX_DIGITS, '0');
 
-/** The declared version; null for the code of a bundle. */
+/** Returns the version number of a built-in state machine, or null if the code is a bundle. */
 export const versionOf = ({ hash }: MachineCode): number | null =>
   hash.startsWith('0'.repeat(HEX_DIGITS - VERSION_DIGITS)) ? Number(hash) : null;
 
@@ -127,27 +134,32 @@ export const describeCode = (code: MachineCode): string =>
 /** What `status` shows for a byte-level state machine that has no `name`. */
 export const UNNAMED = 'unnamed state machine';
 
-/** A name as it stands in the log, where it must not look like a path. */
+/** Makes a name fit for the log: at most 60 characters, no control characters, and nothing that looks like a path. */
 export function plainName(name: string): string {
   const plain = [...name.replaceAll(/[\p{C}/\\]/gu, '-')].slice(0, 60).join('');
   return /^\.*$/.test(plain) ? `(${plain})` : plain;
 }
 
 /**
- * The entry that says which state machine the log is for, and which code answers first. It comes before all commands. An
- * engine has no `code`: any version of it may go on.
+ * Returns the naming command: a special code upgrade that precedes all commands in a log. It records which state
+ * machine the log is for, and which code applies the first commands. For an engine, such as Redis, omit `code`, because
+ * any version of the engine may continue the log.
  */
 export function namingCommand(name: string, code?: MachineCode): CodeUpgrade {
   const from = { file: plainName(name), hash: ANY_HASH };
   return { from, to: code ?? from };
 }
 
-/** A naming order replaces no module. In the place of that one's name, it says which version of Node.js answers first. */
+/**
+ * Adds the leader's major version of Node.js to a naming command. The version is stored in `from.file`, which is
+ * otherwise unused, because a naming command replaces no code.
+ */
 export const namedOn = (nodeMajor: number, { from, to }: CodeUpgrade): CodeUpgrade => ({
   from: { ...from, file: `Node.js ${nodeMajor}` },
   to,
 });
 
+/** Returns the version that `namedOn` has stored in a naming command, or undefined if there is none. */
 export function nodeMajorIn({ from }: CodeUpgrade): number | undefined {
   const digits = from.hash === ANY_HASH ? /^Node\.js (\d{1,4})$/.exec(from.file)?.[1] : undefined;
   return digits === undefined ? undefined : Number(digits);

@@ -8,89 +8,94 @@ import type { MachineCode, RestoreMark } from '../../core/types.ts';
 export interface EntryContext {
   /** The entry's position in the log. It grows with each command, and may jump. */
   readonly index: number;
-  /** The term of the leader that appended it. */
+  /** The term of the leader that appended the entry. */
   readonly term: number;
   /** The leader's timestamp of this entry in milliseconds since 1970. It never decreases. Use it instead of a clock. */
   readonly timestampMillis: number;
   /**
-   * Returns a number in [0, 1), the next one with each call, and the same numbers on every worker. Use it instead of other
-   * randomness, but never for secrets: who knows the log can compute them.
+   * Returns the next pseudo-random number in [0, 1). Every worker gets the same numbers. Use it instead of other
+   * randomness, but never for secrets, because anyone who can read the log can compute the numbers.
    */
   random(): number;
 }
 
-/** What new code is told when it takes over the state. */
+/** The second argument of `restore` when new code takes over the state in a code upgrade. */
 export interface CodeChange {
   /** The code that has run so far. */
   readonly from: MachineCode;
-  /** Starts `machine.runDeadlineMillis` anew. For a bounded number of steps, each of which is like a command. */
+  /** Restarts the time limit `machine.runDeadlineMillis`. Call it after each step of a long but finite migration. */
   progressed(): void;
 }
 
-/** The byte contract. All methods are synchronous, and the same commands must give the same state on every worker. */
+/** A byte-level state machine. All methods are synchronous. The same commands must give the same state everywhere. */
 export interface StateMachine {
   /**
-   * The identity of the state machine, such as `counter`. A worker whose machine has another name is refused, and
-   * such code never takes over the state. The file may be called anything. A machine without a name can get one by a deploy; until
-   * then, any code whose `restore` accepts the state takes it over.
+   * The identity of the state machine, such as `counter`; the name of the file does not matter. A worker whose machine
+   * has another name is refused, and code with another name never takes over the state. A machine without a name can
+   * get a name by a deploy. Until then, any code whose `restore` accepts the state can take it over.
    */
   readonly name?: string;
   /**
-   * Applies one committed command, valid only during the call, and returns its result, if any. A thrown error becomes
-   * the result (R33), so it must be deterministic too. A result has at most 4 MiB. All results of one log batch have at
-   * most 16 MiB: a result beyond that is dropped, and its caller gets TOO_LARGE with outcome `executed`.
+   * Applies one committed command and returns its result, if any. The command's bytes are valid only during the call.
+   * A thrown error becomes the result (R33), so errors must be deterministic too. A result has at most 4 MiB. All
+   * results of one log batch have at most 16 MiB together. A result beyond that total is dropped, and its caller gets
+   * TOO_LARGE with outcome `executed`.
    */
   apply(command: Uint8Array, context: EntryContext): Uint8Array | undefined;
   /**
-   * Answers a query from the current state alone, without changing it: no clock, and no counters of this instance.
-   * Snapshots are verified by comparing answers. The answer has at most 4 MiB.
+   * Answers a query without changing the state. The answer must depend on the state alone, and not on a clock or on
+   * counters of this instance, because snapshots are verified by comparing answers. The answer has at most 4 MiB.
    */
   read(query: Uint8Array): Uint8Array;
   /**
    * Yields the whole state in pieces of up to 1 GiB, usually as a generator. Each piece is copied before the next is
-   * asked for. No command is applied until the last one, but queries may be. With `snapshot`, there must be `restore`.
-   * A snapshot may be given up midway. Its iterator is then closed before the next command, so clean up in `finally`.
+   * requested. No command is applied before the last piece, but queries may run between pieces. A state machine with
+   * `snapshot` must also have `restore`. The worker may abandon a snapshot midway. It then closes the iterator before
+   * the next command, so clean up in `finally`.
    */
   snapshot?(): Iterable<Uint8Array>;
   /**
-   * Takes the state from a snapshot. Called at most once, before any command, with all pieces as they were yielded. From
-   * then on, the state machine must answer exactly like the one that made the snapshot. It may keep the pieces.
-   * `change` is given only at a change of code.
+   * Takes the state from a snapshot. Called at most once, before any command, with all pieces as they were yielded.
+   * From then on, the state machine must answer exactly like the one that made the snapshot. It may keep the pieces.
+   * `change` is given only during a code upgrade.
    */
   restore?(pieces: Iterable<Uint8Array>, change?: CodeChange): void;
   /**
    * Returns a text that stands for the whole state, such as a hash that `apply` keeps up to date. Only the first 64
-   * characters count. Called about once a second, after the same log entries on all workers, so that they notice if their
-   * states differ, and to verify each snapshot. It must take much less than a millisecond, and change nothing.
+   * characters count. Called about once a second, after the same log entries on all workers, so that they notice if
+   * their states differ, and to verify each snapshot. It must take much less than a millisecond, and change nothing.
    */
   digest?(): string;
   /**
-   * Returns what workers compare of a result; without it, they compare all of it. Only for results that quote the message of a
-   * built-in error, which versions of Node.js word differently. Of a thrown error, only the `code` is compared. It must not throw.
+   * Returns the part of a result that workers compare with each other. By default they compare the whole result. This
+   * is needed only for results that quote the message of a built-in error, whose wording differs between versions of
+   * Node.js. For a thrown error, workers compare only the `code`. This method must not throw.
    */
   comparable?(result: Uint8Array, command: Uint8Array): Uint8Array;
   /**
-   * The names of the services that must run beside this state machine (see `scriptorium/service`). A worker that lacks one
-   * refuses to load it.
+   * The names of the services that must run beside this state machine (see `scriptorium/service`). A worker that lacks
+   * any of them refuses to load the state machine.
    */
   readonly requiredServices?: readonly string[];
   /**
-   * Only with `requiredServices`: returns what they should know, by their names, such as the next deadline or the keys that have
-   * changed since the last call. Called after each run of entries, and before a service starts. That differs between workers, so
-   * no result may depend on it. It is copied to the main thread by structured cloning: keep it small.
+   * Returns information for the services in `requiredServices`, keyed by service name, such as the next deadline or the
+   * keys that have changed since the last call. Called after each group of applied entries, and before a service
+   * starts. These moments differ between workers, so no result may depend on them. Keep the report small, because it is
+   * copied to the main thread by structured cloning.
    */
   report?(): Readonly<Record<string, unknown>>;
   /**
-   * Called where a restore or a recovery has cut the history, before any command of the new cluster. Clients may still know numbers
-   * that were given out in the part that is lost; no other history has `context.index`. It must not throw.
+   * Called at the log entry where a restore or a recovery has cut off the history, before any command of the new
+   * cluster. Clients may still hold ids that were given out in the lost part. `context.index` occurs in no other
+   * history, so it can serve to make new ids unique. This method must not throw.
    */
   clusterRestored?(mark: RestoreMark, context: EntryContext): void;
-  /** Called instead of `apply` for a command that an operator has had skipped with `scriptorium skip`. It must not throw. */
+  /** Called instead of `apply` for a command that an operator skips with `scriptorium skip`. It must not throw. */
   skipped?(context: EntryContext): void;
 }
 
 /**
- * The default export of a state machine's module: creates it in its initial state. `settings` is the frozen object that the log
- * records with this code, or undefined if there are none. To refuse the settings, throw.
+ * The default export of a state machine's module: creates it in its initial state. `settings` is the frozen object that
+ * the log records with this code, or undefined if there are none. To refuse the settings, throw.
  */
 export type StateMachineFactory = (settings: unknown) => StateMachine;

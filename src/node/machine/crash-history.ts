@@ -1,54 +1,65 @@
 /**
- * Remembers what crashed the state machine. A query that crashed a thread is refused from then on, because clients
- * retry queries. A command stays in the log: if it kills every new thread, the worker must give up (R33, M06).
+ * Remembers what has crashed the state machine's thread, across restarts of that thread. A query that crashed a thread
+ * is refused from then on, because clients retry queries and would crash the next thread too. A command cannot be
+ * refused, because it is in the log. If it crashes every new thread, the worker must give up (R33, M06).
  */
 import { createHash } from 'node:crypto';
 import { ScriptoriumError } from '../../base/errors.ts';
 
 /** The worker gives up if the state machine crashes this many times in a row and applies no new log entry meanwhile. */
-const MAX_CRASHES_IN_VAIN = 3;
+const MAX_CRASHES_WITHOUT_PROGRESS = 3;
 const MAX_FATAL_QUERIES = 1024;
 
 export class CrashHistory {
-  readonly #fatal = new Set<string>();
-  #furthest = 0;
-  #inVain = 0;
+  /** Hashes of the queries that have crashed a thread, the oldest first. */
+  readonly #fatalQueries = new Set<string>();
+  /** The highest log index that any thread has applied. */
+  #highestIndex = 0;
+  /** The number of crashes since `#highestIndex` last grew, not counting crashes that a query caused. */
+  #crashesWithoutProgress = 0;
   #lastAt: number | null = null;
 
+  /** Records that the log is applied up to `index`. Progress beyond all earlier threads resets the count of crashes. */
   applied(index: number): void {
-    if (index <= this.#furthest) return;
-    this.#furthest = index;
-    this.#inVain = 0;
+    if (index <= this.#highestIndex) return;
+    this.#highestIndex = index;
+    this.#crashesWithoutProgress = 0;
   }
 
+  /** Records that `query` has crashed the thread. */
   ofQuery(query: Uint8Array): void {
-    this.#fatal.add(digestOf(query));
-    if (this.#fatal.size > MAX_FATAL_QUERIES) for (const oldest of this.#fatal) return void this.#fatal.delete(oldest);
+    this.#fatalQueries.add(digestOf(query));
+    if (this.#fatalQueries.size > MAX_FATAL_QUERIES)
+      for (const oldest of this.#fatalQueries) return void this.#fatalQueries.delete(oldest);
   }
 
-  /** Counts a thread crash that no query caused: the thread was applying the entry at `index`, or it was idle. */
+  /**
+   * Counts a crash that no query caused. `index` is the log entry that was being applied, or null if there was none.
+   */
   ofLog(index: number | null = null): void {
-    this.#inVain++;
+    this.#crashesWithoutProgress++;
     this.#lastAt = index;
   }
 
-  /** Index of the log entry over which the thread crashed last; null if it was idle. */
+  /** The log index that was being applied at the last such crash, or null if there was none. */
   get lastAt(): number | null {
     return this.#lastAt;
   }
 
-  /** Call this when the worker has stopped before the poison entry, or will skip it. */
+  /** Resets the count of crashes. Call this when the worker has stopped before the poison entry, or will skip it. */
   forgive(): void {
-    this.#inVain = 0;
+    this.#crashesWithoutProgress = 0;
   }
 
+  /** True if the thread keeps crashing without making progress, so that another restart is pointless. */
   get areInVain(): boolean {
-    return this.#inVain >= MAX_CRASHES_IN_VAIN;
+    return this.#crashesWithoutProgress >= MAX_CRASHES_WITHOUT_PROGRESS;
   }
 
+  /** Returns the error with which to refuse `query` if it has crashed a thread before, and otherwise null. */
   refusal(query: Uint8Array): ScriptoriumError | null {
-    if (this.#fatal.size === 0 || !this.#fatal.has(digestOf(query))) return null;
-    const message = 'the state machine of this worker died of this very query; it is not asked again before a restart';
+    if (this.#fatalQueries.size === 0 || !this.#fatalQueries.has(digestOf(query))) return null;
+    const message = "this query has crashed the worker's state machine, so it is refused until the worker restarts";
     return new ScriptoriumError('STATE_MACHINE_FAILED', message);
   }
 }

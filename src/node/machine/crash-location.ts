@@ -1,9 +1,13 @@
-/** Records in shared memory what the state machine's thread is doing, so that the host can read it after a crash. */
+/**
+ * Records in shared memory which command or query the state machine's thread is running. The worker's thread (see
+ * host.ts) reads the record to notice that the state machine is stuck, and to find the cause of a crash.
+ */
 
-/** The shared memory holds two numbers: the current request (0: none), and which command or query in it is running. */
+/** The shared memory holds the two fields of `Place`. A `run` of 0 means that the state machine is not running. */
 const FIELDS = 2;
 
 export interface Place {
+  /** The number of the task that the thread is working on. Tasks are numbered from 1; see tasks.ts. */
   readonly run: number;
   /** For a command, its log index. For a query, its position in the list of queries that were sent to the thread. */
   readonly at: number;

@@ -1,18 +1,20 @@
-/** What a state machine learns about the entry that it applies. */
+/** The context that a state machine's `apply` gets with each command: index, term, time and random numbers. */
 import type { DataBlobRange } from '../../core/types.ts';
 import type { BuiltInEntryContext } from './built-in-contract.ts';
 
 const TWO_32 = 2 ** 32;
 
-/** The `EntryContext` that a worker gives to `apply` for this index, term and timestamp, with the same random numbers. */
+/** An `EntryContext`. Equal index, term and timestamp give equal random numbers, on every worker and in tests. */
 export class Entry implements BuiltInEntryContext {
   /** The entry's position in the log. */
   readonly index: number;
-  /** The term of the leader that appended it. */
+  /** The term of the leader that appended the entry. */
   readonly term: number;
   readonly timestampMillis: number;
   readonly body: BuiltInEntryContext['body'];
+  /** The state of the random generator. Null until it is first needed. */
   #state: number | null = null;
+  /** The number of calls of `reseed`. */
   #stream = 0;
 
   constructor(index: number, term: number, timestampMillis: number, outOfLineValue?: DataBlobRange) {
@@ -27,7 +29,7 @@ export class Entry implements BuiltInEntryContext {
     this.timestampMillis = timestampMillis;
   }
 
-  /** 32 bits that decide the next random numbers. Set it to what it was, to draw the same ones again. */
+  /** The 32-bit state of the random generator. Assigning an earlier value repeats the numbers that followed it. */
   get seed(): number {
     this.#state ??=
       mixed(mixed(mixed(this.index) ^ (this.index / TWO_32)) ^ this.timestampMillis ^ this.term) ^ mixed(this.#stream);
@@ -38,13 +40,13 @@ export class Entry implements BuiltInEntryContext {
     this.#state = seed | 0;
   }
 
-  /** A generator of the kind SplitMix32, seeded by what all workers know of the entry. */
+  /** Returns the next number in [0, 1). The generator is SplitMix32, seeded with index, term and timestamp. */
   random(): number {
     this.#state = (this.seed + 0x9e3779b9) | 0;
     return (mixed(this.#state) >>> 0) / TWO_32;
   }
 
-  /** Goes on with other numbers, which do not depend on how many were drawn so far. */
+  /** Switches to a new sequence of random numbers, which does not depend on how many numbers were drawn so far. */
   reseed(): void {
     this.#stream++;
     this.#state = null;

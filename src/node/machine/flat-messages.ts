@@ -1,18 +1,26 @@
 /**
- * Commands, queries and results, as they move between the worker and the state machine's thread: a flat array of numbers
- * and one buffer, which is moved. Cloning objects would cost more than a small batch does.
+ * Encodes the frequent messages between the worker and the state machine's thread: commands, queries and results. Each
+ * message is a flat array of numbers plus one buffer, which is transferred to the other thread without a copy.
+ * Structured cloning of the objects in tasks.ts would cost more than applying a small batch.
  */
 import type { ApplyOutcome, ApplyTask, FlatResults, MachineBatch, PlacedBatch, ReadTask } from './tasks.ts';
 
+/** An encoded `ApplyTask` or `ReadTask`. `bytes` holds the commands or queries, and `run` is the task's number. */
 export type FlatTask = [bytes: ArrayBuffer, kind: number, run: number, ...fields: number[]];
 
 const APPLY = 0;
 const READ = 1;
+/** The position in a `FlatTask` at which `fields` begin. */
 const FIRST_FIELD = 3;
+/** The position in `FlatResults` at which the sizes of the batches' results begin. */
 const FIRST_SECTION = 4;
+/** Encodes null or undefined in place of a number. */
 const NONE = -1;
 
-/** Copies the batches, since the log keeps them. The buffer is new, so that no command changes under a state machine. */
+/**
+ * Encodes batches as a task. The commands are copied, because the log still needs its own buffers. The buffer of the
+ * task is never reused, so the bytes of a command cannot change while a state machine holds them.
+ */
 export function flattenApply(run: number, batches: readonly MachineBatch[]): FlatTask {
   let size = 0;
   for (const { section } of batches) size += section?.length ?? 0;
@@ -34,7 +42,7 @@ export function flattenApply(run: number, batches: readonly MachineBatch[]): Fla
   return flat;
 }
 
-/** Copies only the queries. Cloning a view would copy the whole buffer that it is part of. */
+/** Encodes queries as a task. They are copied into one buffer, since cloning a view would copy its entire buffer. */
 export function flattenRead({ run, minimumIndex, queries }: ReadTask): FlatTask {
   let size = 0;
   for (const query of queries) size += query.length;
@@ -106,7 +114,7 @@ export function flattenResults({ bytes, stateHashes, thrown, reports, sectionByt
   return flat;
 }
 
-/** The results of each batch. They are Buffers, so that callers get the same type from every worker. */
+/** Returns the encoded results of each batch, or null for a batch without results. Results are always Buffers. */
 export function unflattenResults(flat: FlatResults): (Uint8Array | null)[] {
   const sections: (Uint8Array | null)[] = [];
   let offset = 0;

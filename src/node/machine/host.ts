@@ -1,6 +1,19 @@
 /**
- * Hosts one state machine in its own thread. When the thread dies, its state is lost, and all unanswered and later
- * calls fail with STATE_MACHINE_FAILED. Whether to start another host is for the owner to decide.
+ * Runs one state machine in a thread of its own. This is the main file of the folder.
+ *
+ * A state machine is user code, which may block, crash or run out of memory. The worker must keep sending heartbeats
+ * meanwhile, so the state machine does not share the worker's thread. `MachineHost` (the "host") lives in the worker's
+ * thread. It turns each call into a numbered task, also called a run, and the state machine's thread executes the tasks
+ * in order. When that thread dies, its state is lost, and all unanswered and later calls fail with
+ * STATE_MACHINE_FAILED. The worker then decides whether to start another host.
+ *
+ * - The interface that state machines implement: contract.ts, built-in-contract.ts, entry.ts.
+ * - In the worker's thread: machine-thread.ts starts the thread, watchdog.ts detects a stuck state machine,
+ *   crash-history.ts remembers causes of crashes, and running-code.ts follows the code upgrades in the log.
+ * - Between the threads: tasks.ts defines the messages, and flat-messages.ts, mailbox.ts and block-feed.ts carry them.
+ * - In the state machine's thread: thread.ts is the main loop, runner.ts applies entries, sessions.ts detects repeated
+ *   calls, and result-writer.ts and snapshot-format.ts encode the output.
+ * - code.ts, bundle.ts and programs/ bundle, identify and load code. memory/ measures how much memory the state needs.
  */
 
 import type { MessagePort, ResourceLimits } from 'node:worker_threads';
@@ -45,7 +58,7 @@ import { Watchdog } from './watchdog.ts';
 /** Maximum number of unanswered calls to the state machine's thread. Further calls are refused with OVERLOADED. */
 const MAX_PENDING_RUNS = 1024;
 const LOAD_DEADLINE_MILLIS = 60_000;
-/** The status shows so many state hashes. A busy log has one a second. */
+/** The number of recent state hashes that the worker's status shows. A busy log has one state hash per second. */
 const KEPT_DIGESTS = 10;
 
 const MORE_MEMORY = '; start the worker with a larger heap: NODE_OPTIONS=--max-old-space-size=<MiB>';
@@ -53,19 +66,20 @@ const MORE_MEMORY = '; start the worker with a larger heap: NODE_OPTIONS=--max-o
 /** Which state machine a worker runs, and within which limits. */
 export interface MachineOptions {
   /**
-   * File URL of the module that exports the state machine, or of what `scriptorium build` has made of it. It is read once, at the
-   * start. The machine is what `defineMachine` has returned, or a `StateMachineFactory` that is the default export.
+   * File URL of the module that exports the state machine, or of the output of `scriptorium build`. The file is read
+   * once, at the start. The module exports the result of `defineMachine`, or a `StateMachineFactory` as its default.
    */
   readonly module: URL;
   /**
-   * The name of a state machine of this package, which also has a `version`. Any other machine has its `name` in its code.
+   * The name of a built-in state machine, which also has a `version`. Other machines declare a `name` in their code.
    * @internal
    */
   readonly name?: string;
   /**
-   * Values that the state machine reads, such as a price: a plain object of JSON values, at most 16 KiB. They are stored in the
-   * log with the code, so they must hold no secret, and a worker that is started with other settings deploys them like new code.
-   * A typed machine checks them with its schema. The factory of a byte-level state machine gets them as its argument.
+   * Values that the state machine reads, such as a price: a plain object of JSON values, at most 16 KiB. They are
+   * stored in the log with the code, so they must hold no secret, and a worker that is started with other settings
+   * deploys them like new code. A typed machine checks them with its schema. The factory of a byte-level state machine
+   * gets them as its argument.
    * @defaultValue `{}`
    */
   readonly settings?: object | undefined;
@@ -80,27 +94,31 @@ export interface MachineOptions {
    */
   readonly runDeadlineMillis?: number;
   /**
-   * For a state machine of this package, which is not bundled. It changes whenever a history would be answered differently.
+   * The version of a built-in state machine, which is not bundled and so has no hash. The version must change whenever
+   * the same commands would give different results.
    * @internal
    */
   readonly version?: number;
 }
 
 export interface MachineHostOptions extends MachineOptions, Pick<MachineThreadOptions, 'execArgv'> {
-  /** It is a second copy of the state, and serves nobody. */
+  /** True for a temporary second copy of the state, as used to verify a snapshot. A copy serves no clients. */
   readonly isCopy?: boolean;
-  /** Its thread has a lower priority than the process. */
+  /** Run the state machine's thread at a lower CPU priority than the rest of the process. */
   readonly isBackground?: boolean;
-  /** Shared by all threads of a worker. Without it, the module is bundled as it is now. */
+  /**
+   * The worker's cache of code, shared by all its hosts. If it is absent, `module` is bundled from its current files.
+   */
   readonly library?: CodeLibrary;
-  /** The names of the worker's services. A state machine that requires another is refused. Without it, none is. */
+  /** The names of the worker's services. A state machine that requires any other is refused. If absent, no check. */
   readonly services?: readonly string[];
-  /** For a dry run: an order to replay that is not in the log yet. */
+  /** For a dry run: a code upgrade that replays the log with new code, but is not in the log yet. */
   readonly standIn?: StandIn | undefined;
-  /** Is told of some of the errors that `apply` and `read` throw. */
+  /** Called with a sample of the errors that the state machine's `apply` and `read` throw, for logging. */
   threw?(error: ThrownError): void;
 }
 
+/** A task that was sent to the state machine's thread, and awaits its reply. */
 interface Run {
   readonly task:
     | Exclude<Task, ApplyTask>
@@ -123,27 +141,30 @@ export class MachineHost {
   readonly #crashListeners: ((error: ScriptoriumError) => void)[] = [];
   /** Unanswered calls to the state machine's thread, in order. */
   readonly #pending: Run[] = [];
-  /** Why calls to the state machine are refused: it was stopped, has died or cannot be loaded. Null if calls are accepted. */
+  /**
+   * Why calls are refused: the state machine was stopped, has died or cannot be loaded. Null while it accepts calls.
+   */
   #closed: ScriptoriumError | null = null;
   #crash: ScriptoriumError | null = null;
   #canSnapshot = false;
   /** The `name` of the loaded state machine; null if it has none. */
   #name: string | null = null;
-  /** Those that the loaded state machine names. */
+  /** The names of the services that the loaded state machine requires. */
   requiredServices: readonly string[] = [];
-  /** Those that the loaded state machine runs with, as they were given. */
+  /** The settings of the loaded state machine, as the user gave them. */
   settings: MachineSettings = {};
-  /** Is told after each run of entries, and when other code has taken over. */
+  /** `applied` gets the state machine's report after each `apply`. `changed` is called after a change of code. */
   observer: { applied(reports: Reports): void; changed(): void } | null = null;
-  /** Is told of the state hashes that a run of entries has made, before its call resolves. */
+  /** Called with the state hashes that were computed during a call of `apply`, before that call resolves. */
   onStateHashes: ((stateHashes: readonly StateHash[]) => void) | null = null;
-  /** The version of Node.js that the log had named when the restored snapshot was made; 0 if none. */
+  /** The major version of Node.js that the restored snapshot records for the log's leader; 0 if it records none. */
   restoredNodeMajor = 0;
   /** Null until the thread has loaded the module. */
   #code: RunningCode | null = null;
-  /** What the thread runs. It differs from what the log names while other code stands in. */
+  /** The code in the thread. It differs from `code` while newer code replays the old part of the log (`StandIn`). */
   #loaded: MachineCode;
-  #handedIndex = 0;
+  /** The last log index that was sent to the thread. The thread may not have applied it yet. */
+  #sentIndex = 0;
   #appliedIndex = 0;
 
   protected constructor(options: MachineHostOptions, library: CodeLibrary, crashes: CrashHistory) {
@@ -172,7 +193,10 @@ export class MachineHost {
     this.#loadWatchdog = watchdog('loading', LOAD_DEADLINE_MILLIS);
   }
 
-  /** Rejects with BAD_OPTION if the module exports no state machine, and with STATE_MACHINE_FAILED if loading fails. */
+  /**
+   * Starts a thread and loads the state machine. Rejects with BAD_OPTION if the module exports no state machine, and
+   * with STATE_MACHINE_FAILED if loading fails.
+   */
   static async start(options: MachineHostOptions, crashes = new CrashHistory()): Promise<MachineHost> {
     return await new MachineHost(options, options.library ?? (await CodeLibrary.open(options)), crashes).loaded();
   }
@@ -183,7 +207,7 @@ export class MachineHost {
     return this;
   }
 
-  /** For a second thread with the same state machine, whose errors nobody is told. */
+  /** Options for a second host of the same state machine. They omit `threw`, so that errors are not logged twice. */
   get optionsOfCopy(): MachineHostOptions {
     const { threw: _, ...options } = this.#options;
     return options;
@@ -199,7 +223,7 @@ export class MachineHost {
     return this.#gauge.now;
   }
 
-  /** Number of clients' sessions in the state. */
+  /** The number of client sessions in the state. */
   get sessions(): number {
     return this.#gauge.sessions;
   }
@@ -219,12 +243,12 @@ export class MachineHost {
     return this.#runningCode.logged;
   }
 
-  /** Whether the log, as far as it was applied, says which state machine it is for. */
+  /** Whether an applied log entry has recorded which state machine the log is for. */
   get isNamed(): boolean {
     return this.#runningCode.isNamed;
   }
 
-  /** The name of the state machine that runs now, as `status` and snapshots have it. */
+  /** The name of the running state machine, as shown by `status` and stored in snapshots. */
   get machineName(): string {
     const { own } = this.library;
     return versionOf(own) === null ? plainName(this.#name ?? UNNAMED) : own.file;
@@ -247,19 +271,23 @@ export class MachineHost {
     else queueMicrotask(() => listener(crash));
   }
 
-  /** Applies the batches after those of the last call. Returns the encoded results of each; null if it has none. */
+  /**
+   * Applies batches, which must directly follow the batches of the previous call. Resolves with the encoded results of
+   * each batch, or null for a batch without results.
+   */
   apply(batches: readonly MachineBatch[]): Promise<readonly (Uint8Array | null)[]> {
-    let next = this.#handedIndex + 1;
+    let next = this.#sentIndex + 1;
     for (const { firstIndex, count } of batches) {
       if (firstIndex !== next) {
-        const message = `the state machine expects index ${next}, not ${firstIndex}: its state was lost or entries are missing`;
+        const problem = `the state machine expects index ${next}, not ${firstIndex}`;
+        const message = `${problem}: its state was lost or entries are missing`;
         return Promise.reject(new ScriptoriumError('STATE_MACHINE_FAILED', message));
       }
       next += count;
     }
     const run = this.#nextRun++;
     const flat = flattenApply(run, batches);
-    if (this.#refusal === null) this.#handedIndex = next - 1;
+    if (this.#refusal === null) this.#sentIndex = next - 1;
     const answer = this.#run({ kind: 'apply', run, lastIndex: next - 1 }, [flat[0]], flat);
     return answer as Promise<(Uint8Array | null)[]>;
   }
@@ -283,9 +311,9 @@ export class MachineHost {
   }
 
   /**
-   * Takes a snapshot after all earlier `apply` calls, and yields it in blocks of 256 KiB; the last one is shorter. Until
-   * it has ended, `read` may be called, but a call of `apply` or `snapshot` ends it with an error. Rejects with
-   * STATE_MACHINE_FAILED if the state machine throws, which leaves its state as it was, or if its thread dies.
+   * Takes a snapshot after all earlier `apply` calls, and yields it in blocks of 256 KiB; the last block is shorter.
+   * `read` may be called meanwhile, but a call of `apply` or `snapshot` aborts the snapshot with an error. Rejects with
+   * STATE_MACHINE_FAILED if the thread dies, or if the state machine throws; a throw leaves the state unchanged.
    */
   async *snapshot(): AsyncGenerator<Uint8Array, void> {
     assert(this.#canSnapshot, 'only a state machine with `snapshot` is asked for one');
@@ -300,18 +328,18 @@ export class MachineHost {
 
   /**
    * Restores a new state machine from a snapshot of the state after the log entry `index`. Must be the first call after
-   * `start`; `apply` then goes on with the next entry. Reads `blocks` as fast as the
-   * state machine takes them, and takes over their memory. If they or the state machine throw, the thread is ended. Rejects
-   * with the error of `blocks`, or with STATE_MACHINE_FAILED.
+   * `start`; `apply` then continues with the next entry. `blocks` are read as fast as the state machine consumes them,
+   * and their buffers may be transferred to its thread. If `blocks` throws, this rejects with the same error. If the
+   * state machine throws, this rejects with STATE_MACHINE_FAILED. In both cases the thread is ended.
    */
   async restore(index: number, blocks: AsyncIterable<Uint8Array>): Promise<void> {
-    assert(this.#canSnapshot && this.#handedIndex === 0, 'only a new state machine with `restore` is restored');
+    assert(this.#canSnapshot && this.#sentIndex === 0, 'only a new state machine with `restore` is restored');
     const refusal = this.#refusal;
     if (refusal !== null) throw refusal;
     const feed = new BlockFeed((isBusy) => this.#runWatchdog.progress(isBusy));
     const { source } = feed;
     const restored = this.#run({ kind: 'restore', run: this.#nextRun++, index, source }, [source.port]);
-    this.#handedIndex = index;
+    this.#sentIndex = index;
     feed.send(blocks).catch((cause: unknown) => {
       const failure = new SourceFailed(`its snapshot cannot be read: ${cause}`, { cause });
       this.#thread.terminate(failure);
@@ -329,25 +357,30 @@ export class MachineHost {
   }
 
   /**
-   * Replaces the state machine by that of other code, which takes over the state, as the log entry `index` orders. All calls
-   * of `apply` must have ended, and none may come before this has. `read` may be called. Does nothing if the log has named
-   * other code than `from` before. Rejects with CODE_MISSING if the code cannot be found or loaded
-   * here or the log is for another state machine. Rejects with STATE_MACHINE_FAILED if the new state machine does not take
-   * the state, which ends the thread, and if the state must be built again. `position` is the entry that the state stands for.
+   * Carries out the code upgrade in the log entry `index`: loads the new code, which takes over the state. Does nothing
+   * if the upgrade is outdated, because the log has already switched to other code than `command.from`. No call of
+   * `apply` may overlap with this call, but `read` may.
+   * @param position - The log index that the state corresponds to. It selects the code if a later upgrade replays.
+   * @throws CODE_MISSING if the code cannot be found or loaded here, or the log is for another state machine.
+   * STATE_MACHINE_FAILED if the new code fails to take over the state, which ends the thread. Also STATE_MACHINE_FAILED
+   * if the upgrade requires a replay; a new host must then rebuild the state from the log with the new code.
    */
   async upgradeCode(command: CodeUpgrade, index: number, position = index): Promise<void> {
     if (!this.#runningCode.obeys(command, index)) return;
     const { standIns } = this.library;
     const code = codeInPlaceOf(command.to, position, standIns.concat(this.#options.standIn ?? []));
     if (command.replays === true && !isSameCode(this.#loaded, code)) {
-      if (!standIns.some((one) => one.index === index)) standIns.push({ ...command, index });
+      if (!standIns.some((standIn) => standIn.index === index)) standIns.push({ ...command, index });
       throw new ScriptoriumError('STATE_MACHINE_FAILED', `entry ${index} has ${code.file} build the state again`);
     }
     if (!isSameCode(this.#loaded, code)) await this.replace(code, index, isNamingCommand(command));
     this.#runningCode.replaced(command.to);
   }
 
-  /** Hands the state to a new instance of `code`, also if that runs already. Rejects with CODE_MISSING or STATE_MACHINE_FAILED. */
+  /**
+   * Hands the state to a new instance of `code`, even if the same code already runs. With `isFirst`, the new instance
+   * starts from its own initial state instead. Rejects with CODE_MISSING or STATE_MACHINE_FAILED.
+   */
   async replace(code: MachineCode, index: number, isFirst = false): Promise<void> {
     const program = await this.library.programOf(code);
     const { services } = this.#options;
@@ -363,17 +396,20 @@ export class MachineHost {
     this.settings = decodeSettings(settingsTextOf(program));
     this.#name = name;
     this.#loaded = code;
-    if (isFirst) this.#digests = []; // they are of the initial state of other code
+    if (isFirst) this.#digests = []; // these hashes describe the initial state of the replaced code
     this.observer?.changed();
   }
 
-  /** Has `observer` told a report, although no entry is applied. If the thread dies first, its crash tells of that. */
+  /** Fetches the state machine's report for `observer` without applying an entry. A crash goes only to `onCrash`. */
   requestReport(): void {
     if (this.#pending.some(({ task }) => task.kind === 'report')) return;
     this.#run({ kind: 'report', run: this.#nextRun++ }).catch(() => {});
   }
 
-  /** Resolves with the state hash after all earlier `apply` calls. Must not overlap with `upgradeCode` and its entry. */
+  /**
+   * Resolves with the state hash after all earlier `apply` calls. Do not call this between `upgradeCode` and the
+   * `apply` of the entry that holds the upgrade.
+   */
   async stateHash(): Promise<StateHash> {
     const stateHash = (await this.#run({ kind: 'stateHash', run: this.#nextRun++ })) as StateHash;
     this.#keep(stateHash);
@@ -385,7 +421,7 @@ export class MachineHost {
     this.#digests = [...earlier, asStateDigest(stateHash)].slice(-KEPT_DIGESTS);
   }
 
-  /** Collects garbage, so that `memory` says what the state needs now. Calls wait meanwhile. */
+  /** Collects garbage in the state machine's thread, so that `memory` is up to date. Other calls wait meanwhile. */
   async collectGarbage(): Promise<void> {
     await this.#run({ kind: 'collect', run: this.#nextRun++ });
   }
@@ -399,7 +435,7 @@ export class MachineHost {
   async #ask(queries: readonly Uint8Array[]): Promise<readonly (Uint8Array | ScriptoriumError)[]> {
     if (queries.length === 0) return [];
     try {
-      const task: ReadTask = { kind: 'read', run: this.#nextRun++, minimumIndex: this.#handedIndex, queries };
+      const task: ReadTask = { kind: 'read', run: this.#nextRun++, minimumIndex: this.#sentIndex, queries };
       const flat = flattenRead(task);
       const { bytes: section, count, thrown } = (await this.#run(task, [flat[0]], flat)) as ReadOutcome;
       if (queries[0] !== EMPTY_QUERY) for (const error of thrown) this.#options.threw?.(error);
@@ -408,8 +444,8 @@ export class MachineHost {
       );
     } catch (error) {
       if (!(isScriptoriumError(error) && error.code === 'STATE_MACHINE_FAILED')) throw error;
-      const harmless = new ScriptoriumError('NO_LEADER', `the query was not asked: ${error.message}`, { cause: error });
-      return queries.map((query) => (this.#crashes.refusal(query) === null ? harmless : error));
+      const notRun = new ScriptoriumError('NO_LEADER', `the query was not run: ${error.message}`, { cause: error });
+      return queries.map((query) => (this.#crashes.refusal(query) === null ? notRun : error));
     }
   }
 
@@ -424,10 +460,11 @@ export class MachineHost {
     if (this.#closed !== null || this.#pending.length < MAX_PENDING_RUNS) return this.#closed;
     return new ScriptoriumError(
       'OVERLOADED',
-      `${MAX_PENDING_RUNS} runs wait for the state machine; slow down and retry`,
+      `${MAX_PENDING_RUNS} tasks are waiting for the state machine; slow down and retry`,
     );
   }
 
+  /** Sends a task to the thread, and resolves with its outcome. If `flat` is given, that encoding is sent instead. */
   #run(task: Run['task'], transfer: (ArrayBuffer | MessagePort)[] = [], flat?: FlatTask): Promise<unknown> {
     const refusal = this.#refusal;
     if (refusal !== null) return Promise.reject(refusal);
@@ -455,7 +492,7 @@ export class MachineHost {
     if (position < 0) return; // the host was closed
     const { task, resolve } = (position === 0 ? this.#pending.shift() : this.#pending.splice(position, 1)[0]) as Run;
     this.#progress();
-    // Not by way of a promise: the reply after this one may have a newer report.
+    // The report is delivered synchronously. Through a promise, it could arrive after the next reply's newer report.
     if (task.kind === 'report' && 'outcome' in reply) this.observer?.applied(reply.outcome as Reports);
     if (!Array.isArray(reply)) resolve(reply.outcome);
     else if (task.kind === 'apply') resolve(this.#applied(task.lastIndex, reply));
@@ -501,7 +538,7 @@ export class MachineHost {
   }
 
   async #cannotLoad(code: ErrorCode, reason: string): Promise<void> {
-    // Not the URL of the module: a machine that was built beforehand has no file there.
+    // The message has the file's name and not the module's URL, because no file exists at that URL for a built machine.
     this.#close(
       new ScriptoriumError(code, `the state machine ${this.library.own.file} cannot be loaded: ${reason}`, {
         outcome: 'not-executed',
@@ -522,7 +559,7 @@ export class MachineHost {
     const error = new ScriptoriumError('STATE_MACHINE_FAILED', message, { cause });
     this.#crash = error;
     this.#close(error);
-    void this.#thread.stop(); // the pool would keep a new thread
+    void this.#thread.stop(); // otherwise the thread pool would keep a replacement thread running
     for (const listener of this.#crashListeners) listener(error);
   }
 
@@ -530,9 +567,9 @@ export class MachineHost {
   #notePlace(cause: unknown): string {
     const place = this.#crashLocation.now;
     const tasks = this.#pending.map(({ task }) => task);
-    // Queries may run while a module is loaded, but the code upgrade is what can go wrong.
+    // Queries may run while new code is loading. A crash at that time is blamed on the code upgrade, not on a query.
     const codeUpgrade = tasks.find(({ kind }) => kind === 'codeUpgrade');
-    const task = codeUpgrade ?? tasks.find((one) => one.run === place?.run);
+    const task = codeUpgrade ?? tasks.find(({ run }) => run === place?.run);
     const query = task?.kind === 'read' ? task.queries[place?.at ?? 0] : undefined;
     if (query !== undefined) {
       this.#crashes.ofQuery(query);
@@ -552,7 +589,7 @@ export class MachineHost {
   }
 }
 
-/** The message of an error in a user's module, with the file and line that the stack names first. */
+/** Returns the message of an error from a user's module, followed by the first file and line in its stack. */
 function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const place = /file:\/\/(\/[^\s()]+:\d+)/.exec(error.stack ?? '')?.[1];

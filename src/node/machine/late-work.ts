@@ -1,13 +1,18 @@
-/** Makes timers throw in a state machine (M13), because the timing of later code would differ between workers. */
+/**
+ * Makes the global timer functions throw in the state machine's thread (M13). Work that is scheduled for after `apply`
+ * has returned would run at different points of the log on different workers, and their states would diverge.
+ */
+
 const TIMERS = ['setTimeout', 'setInterval', 'setImmediate', 'queueMicrotask'] as const;
 
 const ORIGINALS = TIMERS.map((name) => [name, globalThis[name]] as const);
 
-/** While code is loaded, it may wait for something. */
+/** Restores the real timer functions. A module may need them while it is loading. */
 export function allowLateWork(): void {
   for (const [name, value] of ORIGINALS) Object.defineProperty(globalThis, name, { value, configurable: true });
 }
 
+/** Replaces the timer functions with functions that throw. */
 export function forbidLateWork(): void {
   for (const name of TIMERS) {
     const forbidden = (): never => {

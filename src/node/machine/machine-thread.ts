@@ -1,6 +1,7 @@
 /**
- * The state machine's thread. Its pool (piscina) starts and ends it, and replaces a dead thread silently, so this class
- * reports each death. The pool's only task hands the thread a port. All other tasks go through that, in order.
+ * Starts and stops the state machine's thread for `MachineHost`. The thread belongs to a pool (piscina) of size one.
+ * The pool silently replaces a dead thread, but the state is then lost, so this class reports each death. The pool runs
+ * only one task, which gives the thread a message port. All real tasks go through that port, in order.
  */
 import { MessageChannel, type MessagePort, type ResourceLimits, receiveMessageOnPort } from 'node:worker_threads';
 import { Piscina } from 'piscina';
@@ -10,10 +11,12 @@ import { type Mailbox, send } from './mailbox.ts';
 import type { MemoryGauge } from './memory/memory-gauge.ts';
 import type { Reply, Task } from './tasks.ts';
 
-/** Node's default of 48 MiB makes pauses of up to 40 ms when a state machine stores values of a few KiB. */
+/**
+ * The size of V8's young generation. Node's default of 48 MiB causes pauses of up to 40 ms with values of a few KiB.
+ */
 const YOUNG_GENERATION_MEBIBYTES = 12;
 
-/** The threads of this process that hold a second copy of a state. */
+/** The threads of this process that hold a temporary second copy of a state, as for verifying a snapshot. */
 const copies = new Set<MachineThread>();
 
 export interface MachineThreadOptions {
@@ -50,13 +53,13 @@ export class MachineThread {
     const sent = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
     this.#mailbox = { port, sent };
     port.on('message', replied);
-    // The port closes before the pool tells of a death, and the process must live until then.
+    // When the thread dies, the port closes before the pool reports the death. Keep the process alive until the report.
     port.on('close', () => {
       for (const thread of this.#pool.threads) thread.ref();
     });
     const report = (cause: unknown): void => {
       if (this.#stopping !== null) return;
-      // What the thread answered before its death still counts.
+      // Deliver the replies that the thread sent before it died.
       for (let last = receiveMessageOnPort(port); last !== undefined; last = receiveMessageOnPort(port))
         replied(last.message);
       died(cause);
@@ -68,11 +71,11 @@ export class MachineThread {
   }
 
   post(task: Task | FlatTask, transfer: readonly (ArrayBuffer | MessagePort)[]): void {
-    this.#gauge.tell(copies.size > 0);
+    this.#gauge.publishHostUse(copies.size > 0);
     send(this.#mailbox, task, transfer);
   }
 
-  /** An idle thread does not keep the process alive. */
+  /** Makes the thread keep the process alive only while the thread is busy. */
   keepAlive(isBusy: boolean): void {
     if (isBusy) this.#mailbox.port.ref();
     else this.#mailbox.port.unref();
@@ -92,7 +95,10 @@ export class MachineThread {
     return this.#stopping;
   }
 
-  /** What the allocator has kept of a copy would count as native memory of the state, and so twice. */
+  /**
+   * Returns the memory of a stopped copy to the system. If the allocator kept that memory, the memory meter would take
+   * it for native memory of the real state, and would count it twice.
+   */
   async #forgetCopy(): Promise<void> {
     if (copies.has(this)) await releaseFreedMemory();
     copies.delete(this);

@@ -1,6 +1,7 @@
 /**
- * Brings tasks to the state machine's thread. The thread sleeps outside its event loop, so that a task wakes it within
- * microseconds, and no timer does (M13). A counter in shared memory tells it that a message has come.
+ * Carries tasks to the state machine's thread. That thread blocks in `Atomics.wait` instead of running its event loop.
+ * A task therefore wakes the thread within microseconds, and no timer can run in it (M13). The sender posts a message,
+ * and then increments a counter in shared memory to wake the thread.
  */
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 
@@ -23,7 +24,7 @@ export function send(
 /** Blocks the thread until there is a message. */
 export function receive({ port, sent }: Mailbox): unknown {
   for (;;) {
-    const seen = Atomics.load(sent, 0); // read before the port, so that no message can come unnoticed in between
+    const seen = Atomics.load(sent, 0); // read before checking the port, or a message sent in between would not wake us
     const received = receiveMessageOnPort(port);
     if (received !== undefined) return received.message;
     Atomics.wait(sent, 0, seen);

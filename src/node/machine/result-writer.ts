@@ -1,6 +1,8 @@
 /**
- * Encodes results as wire/results.ts describes, and checks what a state machine returns or throws (M11). Bytes are
- * copied at once, so that a state machine may reuse its memory.
+ * Collects the results of commands and queries in one buffer, in the format of wire/results.ts. It runs in the state
+ * machine's thread. A return value of the wrong type or size is recorded as an error (M11). Each result is copied at
+ * once, so the state machine may reuse its memory. The error texts in this file become replicated results, so they
+ * must not change.
  */
 import { types } from 'node:util';
 import { MAX_RESULT_BYTES } from '../../core/limits.ts';
@@ -11,6 +13,7 @@ import { codeOfThrown, encodeThrown, type ThrownCode } from '../../wire/thrown-e
 import type { KeptAnswer } from './sessions.ts';
 
 const INITIAL_BYTES = 64 * 1024;
+/** A buffer that has grown beyond this size is replaced by a small buffer after use. */
 const KEPT_BYTES = 1024 * 1024;
 const HEADER_BYTES = 5;
 const INDEX_BYTES = 8;
@@ -33,6 +36,7 @@ export class ResultWriter {
     this.#space = space;
   }
 
+  /** Discards everything that was recorded after the first `byteLength` bytes. */
   cut(byteLength: number): void {
     this.#length = byteLength;
   }
@@ -44,7 +48,7 @@ export class ResultWriter {
     else this.#fail(`the state machine returned ${describeWrong(result)}`);
   }
 
-  /** Records what the state machine threw (R33). */
+  /** Records an error that the state machine threw as the result of the command or query (R33). */
   threw(error: unknown): void {
     this.#fail(textOf(error), codeOfThrown(error));
   }
@@ -54,7 +58,7 @@ export class ResultWriter {
     return this.#bytes;
   }
 
-  /** Repeat the results of a call of `count` commands that took effect earlier. */
+  /** Records the saved results of a call of `count` commands that took effect earlier, and was sent again. */
   repeat({ firstIndex, results }: KeptAnswer, count: number): void {
     const index = Buffer.alloc(INDEX_BYTES);
     index.writeBigUInt64LE(BigInt(firstIndex));
@@ -70,7 +74,7 @@ export class ResultWriter {
     this.#copy(results.subarray(firstEnd));
   }
 
-  /** Record that a call of `count` commands was not applied, because its session was forgotten. */
+  /** Records that a call of `count` commands was not applied, because its session was forgotten. */
   refuse(count: number): void {
     for (let command = 0; command < count; command++) this.#append(RESULT_STATUS.expired, EMPTY);
   }

@@ -1,6 +1,10 @@
 /**
- * Applies committed log entries in order, but not calls that come again. An error that a command throws becomes the
- * result of the command (R33).
+ * Calls the state machine for the tasks that its thread receives (see thread.ts): applies committed entries in order,
+ * answers queries, and takes and restores snapshots.
+ *
+ * The runner adds its own replicated state to that of the state machine. The session table ensures that a call which a
+ * client sends twice is applied only once. A running checksum of all results lets workers detect that they have
+ * diverged. An error that a command throws becomes the result of that command (R33).
  */
 
 import { crc32 } from 'node:zlib';
@@ -35,11 +39,11 @@ const ENOUGH_ANSWER_BYTES = 16 * 1024 * 1024;
 export const MAX_DIGEST_CHARACTERS = 64;
 
 /** The encoded result of an entry that opens a session. */
-const NOTHING = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);
+const SESSION_OPENED = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);
 
 const SKIPPED = 'this command was not applied: it ended the state machine, and an operator had it skipped';
 
-/** The pieces of a snapshot that the state machine has yielded, without the sessions and the checksum before them. */
+/** Yields only the state machine's own pieces of a snapshot. Skips the session table and the checksum before them. */
 export function* machinePieces(blocks: Iterable<Uint8Array>): Generator<Uint8Array, void> {
   const pieces = new PieceReader(blocks);
   new Sessions().restore(pieces);
@@ -54,13 +58,13 @@ export class Runner {
   readonly #thrown = new ThrownErrors();
   readonly #sessions = new Sessions();
   #appliedIndex = 0;
-  /** See `StateHash.results`. It is part of the state. */
+  /** The CRC32 of all results so far (`StateHash.results`). It is stored in snapshots. */
   #checksum = 0;
-  /** The recorded results before this byte are accounted for in the checksum. */
+  /** The offset in `#results` up to which the results are already included in the checksum. */
   #summed = 0;
-  /** The last version of Node.js that the log has named; 0 if none. It is part of the state. */
+  /** The leader's major version of Node.js, as last recorded in the log; 0 if none. It is stored in snapshots. */
   nodeMajor = 0;
-  /** No later entry is a command, or the mark of a restore. It is part of the state once `nodeMajor` is. */
+  /** No command and no restore mark was applied after this index. Snapshots store it once `nodeMajor` is set. */
   lastCommandIndex = 0;
 
   constructor(machine: BuiltInStateMachine, crashLocation: CrashLocation) {
@@ -72,6 +76,7 @@ export class Runner {
     return this.#sessions.size;
   }
 
+  /** Applies the batches, which must directly follow the last applied entry. */
   apply({ run, batches, bytes }: ApplyTask): ApplyOutcome {
     const sectionBytes: (number | null)[] = [];
     let offset = 0;
@@ -80,7 +85,7 @@ export class Runner {
       assert(batch.firstIndex === this.#appliedIndex + 1, `index ${batch.firstIndex} follows ${this.#appliedIndex}`);
       if (batch.sectionBytes === null) {
         sectionBytes.push(null);
-        if (batch.nodeMajor !== undefined) this.#nameVersion(batch.nodeMajor);
+        if (batch.nodeMajor !== undefined) this.#recordNodeVersion(batch.nodeMajor);
         if (batch.opens !== undefined)
           this.#machine.packOpened?.(batch.opens, new Entry(batch.firstIndex, batch.term, batch.timestampMillis));
         if (batch.restored !== undefined)
@@ -110,8 +115,11 @@ export class Runner {
     return { bytes: this.#results.take(), sectionBytes, stateHashes, thrown: this.#thrown.take(), reports };
   }
 
-  /** Builds that log no state hashes have summed otherwise, and some workers may have started from their snapshots. */
-  #nameVersion(nodeMajor: number): void {
+  /**
+   * Records the version of Node.js from a log entry. The first such entry also resets the checksum. Releases from
+   * before these entries computed the checksum differently, and some workers may have started from their snapshots.
+   */
+  #recordNodeVersion(nodeMajor: number): void {
     if (this.nodeMajor === 0) {
       this.#checksum = 0;
       this.lastCommandIndex = this.#appliedIndex;
@@ -147,8 +155,8 @@ export class Runner {
   }
 
   /**
-   * Yields the sessions, the checksum and the state machine's state as blocks of BLOCK_BYTES; the last one is shorter. `apply` must not
-   * be called before it has ended. Throws what the state machine throws.
+   * Yields the sessions, the checksum and the state machine's state in blocks of BLOCK_BYTES; the last is shorter.
+   * `apply` must not be called until the generator has ended. Errors of the state machine are passed on.
    */
   snapshot(): Generator<Uint8Array<ArrayBuffer>, void> {
     return encodeBlocks(this.#pieces());
@@ -167,7 +175,9 @@ export class Runner {
     yield* this.#machine.snapshot();
   }
 
-  /** Takes the state after the entry `index` from a snapshot. Must come before `apply`. After an error, the state is lost. */
+  /**
+   * Restores a snapshot of the state after the entry `index`. Must precede `apply`. An error leaves no usable state.
+   */
   restore(index: number, blocks: Iterable<Uint8Array>): void {
     assert(this.#machine.restore !== undefined && this.#appliedIndex === 0, 'a new state machine is restored');
     const pieces = new PieceReader(blocks);
@@ -176,7 +186,7 @@ export class Runner {
     pieces.end();
   }
 
-  /** Takes all but the state machine's state from the first blocks of a snapshot, for a reader of the log that has no other state. */
+  /** Restores only the sessions and the checksum of a snapshot. This is for log readers that run no state machine. */
   restoreSessions(index: number, blocks: Iterable<Uint8Array>): void {
     this.#restoreOwn(index, new PieceReader(blocks));
   }
@@ -190,7 +200,10 @@ export class Runner {
     this.#appliedIndex = index;
   }
 
-  /** Hands the state over to another state machine. Throws what either of them throws; the old one then still has it. */
+  /**
+   * Hands the state to a new state machine through a snapshot. With `isFirst`, the new machine keeps its initial state
+   * instead. If either machine throws, the error is passed on, and the old machine stays in place.
+   */
   upgradeCode(machine: BuiltInStateMachine, isFirst = false, change?: CodeChange): void {
     if (!isFirst && this.#appliedIndex > 0) {
       assert(machine.restore !== undefined, 'the new state machine has `restore`');
@@ -202,7 +215,7 @@ export class Runner {
     this.#machine = machine;
   }
 
-  /** If the state machine throws, it should do so on all workers, in whatever words. */
+  /** Returns the machine's digest. An error gives a fixed text, because its message may differ between workers. */
   #digest(): string {
     try {
       return String(this.#machine.digest?.()).slice(0, MAX_DIGEST_CHARACTERS);
@@ -211,6 +224,7 @@ export class Runner {
     }
   }
 
+  /** Applies the encoded entries of one batch. A call is one or more consecutive entries under one session header. */
   #applySection(run: number, batch: PlacedBatch, section: Uint8Array): void {
     const { firstIndex, term, timestampMillis, count, skipped } = batch;
     const { buffer, byteOffset } = section; // `subarray` would look up a constructor for each entry
@@ -241,17 +255,18 @@ export class Runner {
       else if (verdict === 'expired') this.#results.refuse(header.count);
       else {
         this.#results.repeat(verdict, header.count);
-        // These results were counted when they were first given.
+        // The checksum included these results when the call was first applied, so it now gets only a fixed text.
         if (header.session > 0) this.#sumInstead(before, 'repeated');
       }
     }
     assert(index === end && offset === section.length, `the batch at ${firstIndex} does not have ${count} entries`);
   }
 
+  /** Decides whether to apply a call. Session 0 asks for a new session, and the answer's index is that session's id. */
   #begin(header: SessionHeader, index: number): Verdict {
     if (header.session > 0) return this.#sessions.begin(header);
     this.#sessions.open(index, header.key);
-    return { firstIndex: index, count: 1, results: NOTHING };
+    return { firstIndex: index, count: 1, results: SESSION_OPENED };
   }
 
   #skip(context: EntryContext): void {
@@ -281,7 +296,7 @@ export class Runner {
     if (end > this.#summed) this.#checksum = crc32(this.#results.bytes.subarray(this.#summed, end), this.#checksum);
   }
 
-  /** The checksum takes `substitute` for the results that were recorded from the byte `start` on. */
+  /** Adds `substitute` to the checksum in place of the results that were recorded from the offset `start` on. */
   #sumInstead(start: number, substitute: Uint8Array | string): void {
     this.#sumUpTo(start);
     if (substitute.length > 0) this.#checksum = crc32(substitute, this.#checksum);

@@ -1,10 +1,11 @@
 /**
- * Which code runs a state machine, and which orders in the log to replace it are obeyed. Every worker decides alike.
+ * Tracks which code runs the state machine, and decides which code upgrades in the log take effect. The decision
+ * depends only on the log, so all workers decide alike.
  *
- * A worker must not apply a log that is for another state machine. The identity of a machine is its `name`. The log has a file's
- * name beside the hash of each bundle, but that is only a label: the same machine is `seats.ts` under tsx and `seats.js` once
- * it is compiled. So a worker loads the code that the log names, as it must anyway, and compares the name that it finds there
- * with that of its own machine. Engines and the machines of this package have no bundle, and their label is their name.
+ * A worker must not apply a log that is for another state machine. A machine's identity is its `name`. The log stores a
+ * file name beside the hash of each bundle, but that is only a label: the same machine is `seats.ts` under tsx and
+ * `seats.js` once compiled. So a worker loads the code that the log names, and compares the `name` in that code with
+ * the name of its own machine. Engines and built-in state machines have no bundle, and their label is their name.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -13,7 +14,7 @@ import { describeCode, isSameCode, versionOf } from './code.ts';
 
 const MODULE_FILE = /\.[cm]?[jt]sx?$/;
 
-/** Whether two names, null for a machine that has none, are known to belong to different state machines. */
+/** Whether two names certainly belong to different state machines. Null stands for a machine without a name. */
 export const areOtherMachines = (one: string | null, other: string | null): boolean =>
   one !== null && other !== null && one !== other;
 
@@ -26,7 +27,7 @@ export function logIsForOtherMachine(logged: string, own: string): ScriptoriumEr
 
 /** The state machine or engine that a worker was started with. */
 interface OwnMachine {
-  /** As `status` shows it. */
+  /** The machine's name, as `status` shows it. */
   readonly name: string;
   readonly isBundled: boolean;
 }
@@ -57,13 +58,13 @@ export class RunningCode {
   }
 
   /**
-   * Returns false for an order in the entry `index` that changes no code, as when another order came first. Throws
-   * CODE_MISSING if the log is for another state machine than this worker has.
+   * Returns true if the code upgrade in the entry `index` must be carried out. Returns false if it changes no code, as
+   * when a competing upgrade came first. Throws CODE_MISSING if the log is for another state machine than the worker's.
    */
   obeys(codeUpgrade: CodeUpgrade, index: number): boolean {
     const { from, to } = codeUpgrade;
     if (isNamingCommand(codeUpgrade)) {
-      // A second leader may have written a name before it knew of the first one. It says nothing.
+      // A naming command records which machine the log is for. Only the first counts; a new leader may write a second.
       if (this.isNamed) return false;
       this.#checkName(to);
       this.#isNamed = to.hash === ANY_HASH;
@@ -75,19 +76,20 @@ export class RunningCode {
     throw new ScriptoriumError('CODE_MISSING', `${written}; start this worker with that module`);
   }
 
-  /** The order was obeyed: this code runs now. */
+  /** Records that a code upgrade was carried out, and that the code `by` runs now. */
   replaced(by: MachineCode): void {
     this.#now = by;
     this.#isLogged = true;
   }
 
+  /** Throws CODE_MISSING if the code in a naming command cannot be the worker's own state machine. */
   #checkName(logged: MachineCode): void {
     const { name, isBundled: isOwnBundled } = this.#ownMachine;
     const isLoggedBundled = versionOf(logged) === null;
     // The names of two bundles are compared when the logged one is loaded.
     if (isOwnBundled && isLoggedBundled) return;
     if (!isLoggedBundled && logged.file === name) return;
-    // A snapshot of an earlier version may have the name of a file and no hash. That says only that it was made by a module.
+    // A snapshot from an earlier release may have a file name and no hash. Any bundled machine may continue from it.
     if (isOwnBundled && logged.hash === ANY_HASH && MODULE_FILE.test(logged.file)) return;
     throw logIsForOtherMachine(logged.file, name);
   }

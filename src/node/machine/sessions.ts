@@ -1,6 +1,8 @@
 /**
- * The session table. It knows which calls have taken effect, so that a call that a client sends again is not applied a
- * second time and gets its first answer (C01). Every worker has the same table, because only log entries change it.
+ * The session table, which makes commands take effect exactly once. A client opens a session and numbers its calls. The
+ * table remembers the answers to calls that have taken effect. If the client sends a call again, the call is not
+ * applied a second time, and gets its first answer (C01). All workers have the same table, because only log entries
+ * change it.
  */
 
 import type { SessionHeader } from '../../wire/batch/session-header.ts';
@@ -12,21 +14,23 @@ import type { PieceReader } from './snapshot-format.ts';
 /** Maximum number of sessions. */
 export const MAX_SESSIONS = 65_536;
 /**
- * Maximum memory for answers without their results. Beyond either limit, the least recently used session is forgotten.
- * This must depend on the log alone, not on results: another version of the state machine may answer at greater length.
+ * Maximum memory of the table, not counting results. Beyond this limit or MAX_SESSIONS, the least recently used session
+ * is forgotten. Results are not counted, because all versions of a state machine must forget the same sessions, and
+ * their results may differ in size.
  */
 const MAX_TABLE_BYTES = 64 * 1024 * 1024;
-/** Memory of an answer without its results. */
+/** The estimated memory of an answer without its results. */
 const ANSWER_BYTES = 200;
-/** Memory for each number between the oldest and the newest answer of a session. */
+/** The memory of one element of `Session.answers`, whether or not the element holds an answer. */
 const SLOT_BYTES = 8;
-/** Maximum distance between the number of a call and the oldest that its client still waits for. */
+/** Maximum distance between the number of a call and the number of the oldest call that its client still waits for. */
 const MAX_SPAN = 256 * 1024;
 
-/** Maximum size of all results. Beyond it, those of the least recently used sessions are dropped, but not their calls. */
+/** Maximum size of all results. Beyond it, the least recently used sessions lose results, but still detect repeats. */
 export const MAX_RESULTS_BYTES = 64 * 1024 * 1024;
-/** A larger result of one command is not kept. The command is still not applied twice. */
+/** The result of a command is not kept if it is larger than this. The command is still not applied twice. */
 export const MAX_KEPT_ANSWER_BYTES = 64 * 1024;
+/** Consecutive equal results of up to this size share one copy. */
 const MAX_SHARED_BYTES = 32;
 /** The array of a session is shortened once this many answers at its start are forgotten. */
 const COMPACT_AFTER = 4096;
@@ -41,8 +45,9 @@ export interface KeptAnswer {
 }
 
 interface Session {
+  /** A random number from the client, which each call repeats. It distinguishes equal session ids of two clusters. */
   readonly key: number;
-  /** All earlier calls have ended: their answers are not needed any more. */
+  /** The lowest call number that the client still waits for. Answers to earlier calls are no longer needed. */
   firstOpen: number;
   /** The answers to the calls from number `base` on. An array, because a Map would cost more than the command. */
   answers: (KeptAnswer | undefined)[];
@@ -50,8 +55,8 @@ interface Session {
 }
 
 /**
- * What to do with a call: apply it, repeat its answer because it has taken effect before, or refuse it because its
- * session was forgotten, and with it whether the call has taken effect.
+ * What to do with a call. `apply`: the call is new. A `KeptAnswer`: the call has taken effect before, so repeat this
+ * answer. `expired`: refuse the call, because its session was forgotten, and it may or may not have taken effect.
  */
 export type Verdict = 'apply' | 'expired' | KeptAnswer;
 
@@ -60,7 +65,7 @@ const NO_ANSWER: KeptAnswer = { firstIndex: 0, count: 0, results: null };
 const NO_BYTES = new Uint8Array(0);
 
 export class Sessions {
-  /** By log index of the entry that opened the session, the least recently used first. */
+  /** The sessions by id, least recently used first. The id is the log index of the entry that opened the session. */
   readonly #sessions = new Map<number, Session>();
   #lastUsed: Session | null = null;
   #tableBytes = 0;
@@ -77,7 +82,7 @@ export class Sessions {
     this.#shrink();
   }
 
-  /** Decides about the call that `header` numbers. After `apply`, the caller must call `applied`. */
+  /** Decides what to do with the call in `header`. If the verdict is `apply`, call `applied` after applying it. */
   begin({ session: number, key, sequence, firstOpen, count }: SessionHeader): Verdict {
     const session = this.#sessions.get(number);
     if (session === undefined || session.key !== key) return 'expired';
@@ -93,14 +98,14 @@ export class Sessions {
     return sequence - session.base < MAX_SPAN ? 'apply' : 'expired';
   }
 
-  /** The results of the call are the bytes of `results` from `start` to `end`. */
+  /** Remembers the answer to an applied call. Its encoded results are the bytes of `results` from `start` to `end`. */
   applied(header: SessionHeader, firstIndex: number, results: Buffer, start = 0, end = results.length): void {
     const { session: number, sequence, count } = header;
     const session = this.#sessions.get(number);
     if (session === undefined) return;
     let kept: Uint8Array | null = null;
     if (end - start <= MAX_KEPT_ANSWER_BYTES) kept = this.#keep(results, start, end);
-    // The commands of a call may have different callers: none loses its result because of the others.
+    // The commands of one call may come from different callers, so drop only the results that are too large themselves.
     else if (count > 1)
       kept = this.#keep(withoutLargeResults(results.subarray(start, end), count, MAX_KEPT_ANSWER_BYTES));
     this.#add(session, sequence - session.base, { firstIndex, count, results: kept });
@@ -126,7 +131,7 @@ export class Sessions {
     }
   }
 
-  /** Fills a new table with the pieces of another one. From then on, both decide alike about every call. */
+  /** Fills an empty table from the pieces that `snapshot` has yielded. Throws if they do not form a valid table. */
   restore(pieces: PieceReader): void {
     const next = (): ByteReader => new ByteReader(pieces.next() ?? NO_BYTES);
     const count = next().u32();
@@ -159,7 +164,7 @@ export class Sessions {
     const last = this.#lastKept;
     let equal = end - start === last.length && last.length <= MAX_SHARED_BYTES;
     for (let at = 0; equal && at < last.length; at++) equal = results[start + at] === last[at];
-    if (!equal) this.#lastKept = new Uint8Array(results.subarray(start, end)); // a Buffer would keep 8 KiB of a pool
+    if (!equal) this.#lastKept = new Uint8Array(results.subarray(start, end)); // a Buffer would pin its 8 KiB pool
     return this.#lastKept;
   }
 
@@ -172,7 +177,7 @@ export class Sessions {
     }
   }
 
-  /** Drops results until a quarter of their memory is free, so that this is seldom needed. */
+  /** Drops results until a quarter of MAX_RESULTS_BYTES is free, so that this scan is seldom needed. */
   #dropResults(): void {
     for (const { answers } of this.#sessions.values()) {
       for (const answer of answers) {
@@ -184,7 +189,7 @@ export class Sessions {
     }
   }
 
-  /** Forget the answers to all calls before `firstOpen`. */
+  /** Forgets the answers to all calls before `firstOpen`. */
   #forget(session: Session, firstOpen: number): void {
     if (firstOpen <= session.firstOpen) return;
     const { answers, base } = session;

@@ -1,7 +1,8 @@
 /**
- * Format of a snapshot: a `u8` version, then pieces, each as a `u32` length (little-endian) and its bytes, then END in
- * place of a length. These bytes are cut into blocks of BLOCK_BYTES; the last block is shorter. The last four bytes of
- * each block are the CRC32 of everything before them, so that missing, swapped and damaged blocks are noticed.
+ * Encodes and decodes snapshots. A snapshot is a sequence of pieces, which are byte arrays such as a state machine's
+ * `snapshot` yields. The format is a `u8` version, then each piece as a `u32` length (little-endian) and its bytes,
+ * then END in place of a length. These bytes are cut into blocks of BLOCK_BYTES; the last block is shorter. Each block
+ * ends with the CRC32 of all data up to that point, so that missing, reordered and damaged blocks are noticed.
  */
 import { types } from 'node:util';
 import { crc32 } from 'node:zlib';
@@ -15,7 +16,7 @@ const MAX_PIECE_BYTES = 1024 * 1024 * 1024;
 const END = 0xffff_ffff;
 const NO_BYTES = new Uint8Array(0);
 
-/** Encodes pieces as blocks. Each piece is copied before the next is asked for. Every block has its own memory. */
+/** Encodes pieces as blocks. Each piece is copied before the next is requested. Every block has its own buffer. */
 export function* encodeBlocks(pieces: Iterable<Uint8Array>): Generator<Uint8Array<ArrayBuffer>, void> {
   const writer = new BlockWriter();
   for (const part of encode(pieces)) {
@@ -45,7 +46,7 @@ class BlockWriter {
   #end = 0;
   #checksum = 0;
 
-  /** Adds the bytes from `start` on, as far as there is room. Returns their number. */
+  /** Copies as many of the bytes from `start` on as fit into the current block. Returns how many were copied. */
   add(bytes: Uint8Array, start: number): number {
     const count = Math.min(bytes.byteLength - start, BLOCK_BYTES - CHECKSUM_BYTES - this.#end);
     this.#block.set(count === bytes.byteLength ? bytes : bytes.subarray(start, start + count), this.#end);
@@ -64,7 +65,7 @@ class BlockWriter {
   }
 }
 
-/** Reads the pieces from blocks. Checks each block before it is used, and allocates no more than has arrived. */
+/** Decodes pieces from blocks. Checks each block before using it. Allocates a piece only once all of it has arrived. */
 export class PieceReader {
   readonly #blocks: Iterator<Uint8Array>;
   /** The current block without its checksum. */
@@ -93,7 +94,7 @@ export class PieceReader {
     for (let piece = this.next(); piece !== null; piece = this.next()) yield piece;
   }
 
-  /** Throws if a piece has not been read, or if anything follows the last one. */
+  /** Throws if a piece is still unread, or if any bytes follow the end marker. */
   end(): void {
     if (this.next() !== null) throw new Error('a piece of the snapshot was not read');
     if (this.#offset < this.#block.length || this.#blocks.next().done !== true) throw damaged('bytes follow its end');

@@ -1,4 +1,8 @@
-/** Messages between the host and the state machine's thread. Their buffer is moved to the other thread, not copied. */
+/**
+ * The messages between `MachineHost`, in the worker's thread, and the state machine's thread. The host sends tasks, and
+ * the thread sends one reply to each. Every task has a number `run`, counted from 1, which identifies the task in its
+ * reply and after a crash. Buffers in these messages are transferred to the other thread, not copied.
+ */
 import type { Batch, Configuration, MachineCode, RestoreMark } from '../../core/types.ts';
 import { batchSection } from '../../wire/batch/batch.ts';
 import type { BlockSource } from './block-feed.ts';
@@ -6,6 +10,7 @@ import { nodeMajorIn, type Program } from './code.ts';
 import type { StateHash } from './state-hash.ts';
 import type { ThrownError } from './thrown-errors.ts';
 
+/** A committed batch of log entries, reduced to what a state machine or an engine needs to apply it. */
 export interface MachineBatch {
   readonly firstIndex: number;
   readonly term: number;
@@ -13,18 +18,19 @@ export interface MachineBatch {
   readonly count: number;
   /** The encoded entries; null for a batch without commands, such as a no-op or a configuration. */
   readonly section: Uint8Array | null;
+  /** False if no caller waits for the results on this worker, so that they need not be sent back. */
   readonly wantsResults: boolean;
   /** Indexes of entries that are not to be applied. Their result is an error. */
   readonly skipped?: readonly number[] | undefined;
-  /** Set if this batch opens a data blob for out-of-line values, or with 0, if it closes any that is open. */
+  /** The id of the data blob that this batch opens for out-of-line values. 0 closes the open data blob, if any. */
   readonly opens?: number | undefined;
   /** Set if this batch ends a restore or a recovery. */
   readonly restored?: RestoreMark | undefined;
-  /** Set if this batch says which version of Node.js answers from here on. A state hash is made after it. */
+  /** Set if this batch records the leader's major version of Node.js. A state hash is computed after such a batch. */
   readonly nodeMajor?: number | undefined;
   /** Set if this batch is the state hash of an engine. */
   readonly engineHashes?: Uint8Array | undefined;
-  /** The members that this batch names, if it is a configuration. */
+  /** The cluster's members, if this batch is a configuration. */
   readonly configuration?: Configuration | undefined;
 }
 
@@ -47,21 +53,28 @@ export const machineBatch = (
   configuration,
 });
 
+/**
+ * A `MachineBatch` as the thread receives it. The commands of all batches lie one after another in the task's bytes.
+ */
 export interface PlacedBatch extends Omit<MachineBatch, 'section' | 'configuration' | 'engineHashes'> {
-  /** Bytes of this batch's commands, in a buffer shared with other batches. Null if it has none, as in a no-op. */
+  /** The size of this batch's commands in bytes. Null if the batch has no commands, as in a no-op. */
   readonly sectionBytes: number | null;
 }
 
+/** The first task of a thread: loads the state machine. Its outcome is a `LoadOutcome`. */
 export interface LoadTask {
   readonly kind: 'load';
   readonly run: number;
   readonly program: Program;
   /** URL of the module that the worker was started with. */
   readonly home: string;
+  /**
+   * The names of the worker's services. If undefined, the machine's `requiredServices` are not checked against them.
+   */
   readonly services: readonly string[] | undefined;
-  /** It is a second copy of the state, and serves nobody. */
+  /** True for a temporary second copy of the state, which serves no clients. */
   readonly isCopy: boolean;
-  /** Its thread has a lower priority than the process. */
+  /** Run the thread at a lower CPU priority than the rest of the process. */
   readonly isBackground: boolean;
   /** Shared memory where the thread records which command or query it is working on. */
   readonly crashLocation: SharedArrayBuffer;
@@ -71,7 +84,6 @@ export interface LoadTask {
 
 export interface ApplyTask {
   readonly kind: 'apply';
-  /** Number of this task, at least 1. After a crash, it shows which task was running. */
   readonly run: number;
   readonly batches: readonly PlacedBatch[];
   readonly bytes: Uint8Array;
@@ -80,6 +92,7 @@ export interface ApplyTask {
 export interface ReadTask {
   readonly kind: 'read';
   readonly run: number;
+  /** The log index that the thread must have applied before it answers. The thread only asserts this. */
   readonly minimumIndex: number;
   readonly queries: readonly Uint8Array[];
 }
@@ -88,7 +101,7 @@ export interface ReadTask {
 export interface SnapshotTask {
   readonly kind: 'snapshot';
   readonly run: number;
-  /** Number of the task that asked for the first block. The snapshot begins if this is `run`. */
+  /** The number of the task that asked for the first block. If it equals `run`, this task begins a new snapshot. */
   readonly firstRun: number;
 }
 
@@ -100,11 +113,11 @@ export interface RestoreTask {
   readonly source: BlockSource;
 }
 
-/** Loads other code, and hands the state over to it. Its outcome is a `LoadOutcome`. Must not overlap with an `ApplyTask`. */
+/** Loads new code and hands the state to it. Its outcome is a `LoadOutcome`. Must not overlap with an `ApplyTask`. */
 export interface CodeUpgradeTask {
   readonly kind: 'codeUpgrade';
   readonly run: number;
-  /** Index of the log entry that orders this; 0 before the first one. */
+  /** The log index of the code upgrade; 0 if the code is replaced before any entry is applied. */
   readonly index: number;
   readonly program: Program;
   readonly home: string;
@@ -123,7 +136,7 @@ interface CollectTask {
   readonly run: number;
 }
 
-/** Asks about the state as it is now. */
+/** Asks for the current state hash, or for the state machine's report to its services. */
 interface InspectTask {
   readonly kind: 'stateHash' | 'report';
   readonly run: number;
@@ -139,10 +152,10 @@ export type Task =
   | CollectTask
   | InspectTask;
 
-/** What `StateMachine.report` has returned; null without it, and the text of the error if it has failed. */
+/** The result of `StateMachine.report`. Null if there is no report, and the error's text if reporting has failed. */
 export type Reports = Readonly<Record<string, unknown>> | string | null;
 
-/** An `ApplyOutcome` on its way to the host. */
+/** An `ApplyOutcome` as a flat array, which is cheaper to send to the host. See flat-messages.ts. */
 export type FlatResults = [
   bytes: ArrayBuffer,
   stateHashes: readonly StateHash[] | null,
@@ -152,8 +165,8 @@ export type FlatResults = [
 ];
 
 /**
- * The outcome of a task, or what the thread has thrown; it then takes no more tasks. Results carry no number: they belong
- * to the oldest unanswered `ApplyTask`.
+ * The outcome of a task, or an `error` that the thread has thrown. After an error, the thread takes no more tasks.
+ * `FlatResults` carry no task number, and belong to the oldest unanswered `ApplyTask`. `moved` is a buffer to transfer.
  */
 export type Reply =
   | FlatResults
@@ -163,7 +176,7 @@ export type Reply =
 export interface LoadOutcome {
   /** Why the module has no usable state machine; null if it is loaded. */
   readonly refusal: string | null;
-  /** Null if the state machine has no `name`, or could not be made. */
+  /** The state machine's `name`. Null if it has none, or could not be created. */
   readonly name: string | null;
   readonly canSnapshot: boolean;
   readonly requiredServices: readonly string[];
@@ -173,7 +186,7 @@ export interface LoadOutcome {
 export interface ApplyOutcome {
   readonly bytes: Uint8Array<ArrayBuffer>;
   readonly sectionBytes: readonly (number | null)[];
-  /** The state hashes at the marks among these batches, the oldest first; null if there was no mark. */
+  /** The state hash after each batch that has `nodeMajor`, oldest first. Null if there was no such batch. */
   readonly stateHashes: readonly StateHash[] | null;
   readonly thrown: readonly ThrownError[];
   readonly reports: Reports;
@@ -186,11 +199,11 @@ export interface ReadOutcome {
   readonly thrown: readonly ThrownError[];
 }
 
-/** The next block of a snapshot, null after the last one; or why there is none. */
+/** The next block of a snapshot, which is null after the last block, or the reason why the snapshot has failed. */
 export type SnapshotOutcome = { readonly block: Uint8Array<ArrayBuffer> | null } | { readonly failure: string };
 
 /**
- * The worker asks this to verify snapshots, since many state machines answer it with a summary of their state. It is no mistake
- * to throw for this very object, so that is not logged.
+ * The query with which the worker verifies snapshots, because many state machines answer an empty query with a summary
+ * of their state. A state machine may also throw for it. The host recognizes this object, and does not log that error.
  */
 export const EMPTY_QUERY = new Uint8Array(0);

@@ -1,4 +1,8 @@
-/** Runs in the state machine's thread. If a task throws, the host ends the thread: its state cannot be trusted. */
+/**
+ * The main loop of the state machine's thread. It receives tasks from `MachineHost` (host.ts), executes them in order,
+ * and replies to each. An error of a command or query is an ordinary result. Any other error that escapes from a task
+ * is sent to the host, which then ends the thread, because the state can no longer be trusted.
+ */
 
 import { constants, getPriority, setPriority } from 'node:os';
 import { types } from 'node:util';
@@ -42,7 +46,7 @@ let gauge = new MemoryGauge();
 /** The last snapshot that was begun. Null if an entry was applied since then. */
 let snapshot: { readonly firstRun: number; readonly blocks: Generator<Uint8Array<ArrayBuffer>, void> } | null = null;
 
-/** The pool's only task. It ends before the thread begins to sleep at its mailbox. */
+/** The only task that the thread pool runs. It returns before `serve` blocks the thread to wait for messages. */
 export default function connect(mailbox: Mailbox): void {
   setImmediate(() => serve(mailbox).catch((error: unknown) => fail(mailbox.port, error)));
 }
@@ -50,14 +54,15 @@ export default function connect(mailbox: Mailbox): void {
 async function serve(mailbox: Mailbox): Promise<never> {
   const { port } = mailbox;
   for (;;) {
-    const task = taskOf(await receive(mailbox)); // `await`, so that promises of the state machine do not pile up
+    // The `await` lets pending promise callbacks of the state machine run. Otherwise they would pile up.
+    const task = taskOf(await receive(mailbox));
     const isLoading = task.kind === 'load' || task.kind === 'codeUpgrade';
-    const reply = isLoading ? { run: task.run, outcome: await whileServing(port, task) } : handle(task);
-    // Output leaves the thread only while its event loop runs.
+    const reply = isLoading ? { run: task.run, outcome: await loadWhileServing(port, task) } : handle(task);
+    // Printed output leaves the thread only while its event loop runs, so flush the output before blocking again.
     if (process.stdout.writableLength > 0) await flushed(process.stdout);
     if (process.stderr.writableLength > 0) await flushed(process.stderr);
     post(port, reply);
-    // After the reply, so that no caller waits for it.
+    // Memory is measured after the reply, so that no caller waits for the measurement.
     if (task.kind === 'apply' || task.kind === 'read') meter?.worked(task.kind === 'apply' ? task.bytes.length : 0);
   }
 }
@@ -67,8 +72,8 @@ const taskOf = (message: unknown): Task =>
 
 const flushed = (stream: NodeJS.WriteStream): Promise<unknown> => new Promise((resolve) => stream.write('', resolve));
 
-/** Loads code. Queries that come meanwhile are answered by the old state machine. */
-function whileServing(port: MessagePort, task: LoadTask | CodeUpgradeTask): Promise<LoadOutcome> {
+/** Loads code, which is asynchronous. Queries that arrive meanwhile are answered by the old state machine. */
+function loadWhileServing(port: MessagePort, task: LoadTask | CodeUpgradeTask): Promise<LoadOutcome> {
   endSnapshot();
   let answer: (message: unknown) => void;
   return new Promise<LoadOutcome>((resolve, reject) => {
@@ -151,12 +156,12 @@ function loaded(): Runner {
   return runner;
 }
 
-/** Lets a snapshot that was given up release what it holds, such as a cursor that would make later commands fail. */
+/** Closes an unfinished snapshot, so that it releases resources such as a cursor that would make commands fail. */
 function endSnapshot(): void {
   try {
     snapshot?.blocks.return();
   } catch {
-    // An error of `snapshot` leaves the state as it was, and nobody waits for these blocks.
+    // The error can be ignored: a failing `snapshot` leaves the state unchanged, and nobody waits for its blocks.
   }
   snapshot = null;
 }
@@ -195,7 +200,10 @@ function* metered(blocks: Iterable<Uint8Array>): Generator<Uint8Array, void> {
   }
 }
 
-/** On Linux, of this thread alone. It is relative: a process that runs at a low priority may not raise it to a fixed one. */
+/**
+ * Lowers the CPU priority, which on Linux affects only this thread. The new value is relative to the current priority.
+ * A fixed value could be a raise for a process that already has a low priority, and a raise is not permitted.
+ */
 function lowerPriority(): void {
   const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;
   setPriority(Math.min(getPriority() + PRIORITY_BELOW_NORMAL, PRIORITY_LOW));
@@ -223,7 +231,8 @@ async function upgradeCode(machine: Runner, task: CodeUpgradeTask): Promise<Load
   try {
     if (!task.isFirst && task.name !== null && name !== task.name)
       throw new Error(
-        `the state belongs to the machine ${task.name}, and this code ${name === null ? 'has no name' : `is named ${name}`}`,
+        `the state belongs to the machine ${task.name}, ` +
+          `and this code ${name === null ? 'has no name' : `is named ${name}`}`,
       );
     if (!task.isFirst && next.restore === undefined) throw new Error('it has no `restore`');
     let steps = 0;
@@ -250,23 +259,24 @@ const outcomeOf = (made: StateMachine | string): LoadOutcome =>
         requiredServices: made.requiredServices ?? [],
       };
 
-/** Code that is in a log already may have a `name` of another kind, for a purpose of its own. It must still load. */
+/** Returns the machine's name, or null. Other types are tolerated, since old code in a log may use `name` otherwise. */
 const nameOf = ({ name }: StateMachine): string | null => (typeof name === 'string' && name !== '' ? name : null);
 
 const kindOf = ({ snapshot }: StateMachine): StateKind => (snapshot === undefined ? 'single' : 'copied');
 
-/** Returns the state machine of a module, or the reason why it has none that can be used. */
+/** Loads a module and returns its state machine. Returns a reason instead if the module has no usable machine. */
 async function create({ kind, program, home, services }: LoadTask | CodeUpgradeTask): Promise<StateMachine | string> {
   allowLateWork();
   try {
     const factory = await loadProgram(program, home, kind === 'codeUpgrade');
-    const machine = checked(factory, factoryArgumentOf(settingsTextOf(program)));
+    const machine = createChecked(factory, factoryArgumentOf(settingsTextOf(program)));
     return typeof machine === 'string' ? machine : (whyUnserved(machine, services) ?? machine);
   } finally {
     forbidLateWork();
   }
 }
 
+/** Returns why the worker's services cannot serve this state machine, or null if they can. */
 function whyUnserved({ requiredServices, report }: StateMachine, services: LoadTask['services']): string | null {
   if (requiredServices === undefined) return null;
   if (!Array.isArray(requiredServices) || requiredServices.some((name) => typeof name !== 'string'))
@@ -274,16 +284,18 @@ function whyUnserved({ requiredServices, report }: StateMachine, services: LoadT
   if (types.isAsyncFunction(report)) return 'its report is async; it must return its result at once, not a promise';
   const missing = requiredServices.find((name) => services?.includes(name) === false);
   if (missing === undefined) return null;
-  return `it requires the service ${missing}, which this worker lacks; start every worker with it in the option \`services\``;
+  const remedy = 'start every worker with it in the option `services`';
+  return `it requires the service ${missing}, which this worker lacks; ${remedy}`;
 }
 
-function checked(factory: unknown, settings: MachineSettings | undefined): StateMachine | string {
+/** Calls the factory, and returns the state machine if it has the required methods. Otherwise returns the reason. */
+function createChecked(factory: unknown, settings: MachineSettings | undefined): StateMachine | string {
   if (typeof factory !== 'function') return NO_MACHINE_EXPORTED;
   let machine: StateMachine;
   try {
     machine = (factory as StateMachineFactory)(settings);
   } catch (error) {
-    // This is how a factory refuses its settings.
+    // A factory refuses its settings by throwing BAD_OPTION.
     if (isScriptoriumError(error) && error.code === 'BAD_OPTION') return error.message;
     throw error;
   }

@@ -1,26 +1,27 @@
 /**
- * Stack traces of what a state machine has thrown, for the worker's log. Paths differ between hosts, so none of it may
- * reach a result.
+ * Samples the errors that a state machine throws, with their source locations, so that the worker can log them. File
+ * paths differ between hosts, so these details are kept apart from the replicated results.
  */
 import { codeOfThrown, type ThrownCode } from '../../wire/thrown-error.ts';
 import { MAX_ERROR_CHARACTERS, textOf } from './result-writer.ts';
 
-/** Mapping a stack to its sources is slow, so it is done for one error of each kind in this span of the log's time. */
+/** Mapping a stack to its sources is slow, so only one error of each kind is recorded per this much log time. */
 const SPAN_MILLIS = 60_000;
+/** The most kinds that are recorded per span. Errors without a `code` are probably bugs, and get twice this limit. */
 const MAX_KINDS = 32;
 const NONE: readonly ThrownError[] = [];
 
 export interface ThrownError {
-  /** The log entry; null if `read` has thrown. */
+  /** The log index of the command that threw, or null if a query threw. */
   readonly index: number | null;
   readonly name: string;
   readonly code: ThrownCode | undefined;
   readonly message: string;
-  /** `file:line`; null if no stack tells. */
+  /** Where the error was thrown, as `file:line`. Null if the error has no stack that names a file. */
   readonly place: string | null;
 }
 
-/** The first file and line in the stack of an error. Frames of Node itself name no file. */
+/** Returns the first file and line in the stack of an error. Node's own frames have no file URL, and are skipped. */
 const placeOf = ({ stack }: Error): string | null =>
   /^ {4}at .*?file:\/\/(\/\S+?:\d+)/m.exec(String(stack))?.[1] ?? null;
 
@@ -29,14 +30,17 @@ export class ThrownErrors {
   #span = 0;
   #noted = NONE;
 
-  /** `timestampMillis`: that of the batch that is applied next. */
+  /** Advances the log time to the timestamp of the next batch. In a new span, every kind can be recorded again. */
   advance(timestampMillis: number): void {
     const span = Math.floor(timestampMillis / SPAN_MILLIS);
     if (span !== this.#span) this.#kinds.clear();
     this.#span = span;
   }
 
-  /** Kinds are told apart by name and code, so that refusals that are thrown all the time do not hide a mistake. */
+  /**
+   * Records an error, unless an error of the same kind was recorded in this span. The kind consists of name and code,
+   * so that a frequent, intended error does not hide a rare bug.
+   */
   note(thrown: unknown, index: number | null): void {
     try {
       const isError = thrown instanceof Error;

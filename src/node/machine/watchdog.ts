@@ -1,6 +1,11 @@
-/** Detects a stuck state machine (M03) in two checks: one may fail after a mere pause of the whole process (P18). */
+/**
+ * Detects a state machine that is stuck, as in an endless loop (M03). The watchdog checks for progress every half
+ * deadline, and fires after two consecutive checks without progress. One check would not be enough, because it can also
+ * fail when the whole process was merely paused (P18).
+ */
 export class Watchdog {
   readonly #timer: NodeJS.Timeout;
+  /** The number of consecutive checks that have found no progress. */
   #quietHalves = 0;
   #busy = false;
   #isSet = true;
@@ -26,7 +31,7 @@ export class Watchdog {
   progress(busy: boolean): void {
     this.#busy = busy;
     this.#hasProgressed = true;
-    if (!busy || this.#isSet) return; // setting the timer for each task would cost more than a look now and then
+    if (!busy || this.#isSet) return; // a running timer is left alone, because resetting it for each task is costly
     this.#isSet = true;
     this.#timer.refresh();
   }

@@ -1,6 +1,11 @@
 /**
- * Property-based testing: looks for a sequence of commands after which workers would differ. It must never pass a machine
- * that it has not run.
+ * `checkMachine`: property-based testing of a state machine's determinism. This is the main file of the folder.
+ *
+ * The check looks for a sequence of steps after which two workers would differ. sequence.ts draws random steps, with
+ * inputs from the user or from the machine's schemas (from-schema.ts). A separate thread (checker-thread.ts, thread.ts)
+ * runs each sequence on several instances of the machine (instance.ts), and compares them (compare.ts). A failing
+ * sequence is shrunk before it is reported. The check also fails if the inputs never reached the machine's handlers,
+ * because passing would then mean nothing.
  */
 
 import { ANYTHING, integer, optionsCheck } from '../../../base/options.ts';
@@ -14,7 +19,7 @@ import type { CheckFailure, Counterexample, Ending, Step } from './steps.ts';
 /** Examples to pick from, or an arbitrary of fast-check. An empty list leaves the command or query out. */
 export type Inputs<Input> = readonly Input[] | Record<'generate', (...unused: never[]) => Record<'value', Input>>;
 
-/** Inputs by the name of their command or query. A byte-level state machine has one kind: bytes, or a text for its UTF-8. */
+/** Inputs by the name of their command or query. For a byte-level state machine, inputs are bytes or UTF-8 strings. */
 export type InputsOf<Of extends Machine, Section extends 'commands' | 'queries'> =
   | { readonly [Name in keyof Of['definition'][Section]]?: Inputs<InputOf<Of['definition'][Section][Name]>> }
   | (Machine extends Of ? Inputs<Uint8Array | string> : never);
@@ -22,7 +27,7 @@ export type InputsOf<Of extends Machine, Section extends 'commands' | 'queries'>
 /** Options of `checkMachine`. */
 export interface CheckOptions<Of extends Machine = Machine> {
   /**
-   * Inputs of commands. Few different ones are best, so that commands meet.
+   * Inputs of commands. A few distinct values are best, so that commands often touch the same keys.
    * @defaultValue drawn from each schema, if its library offers Standard JSON Schema
    */
   readonly commands?: InputsOf<Of, 'commands'>;
@@ -55,21 +60,21 @@ export interface CheckOptions<Of extends Machine = Machine> {
 
 /** How the calls of one command or query have ended. */
 export interface CallCounts {
-  /** How many gave a result. */
+  /** The number of calls that returned a result. */
   readonly returned: number;
-  /** With a `Refusal`. */
+  /** The number of calls that threw a `Refusal`. */
   readonly refused: number;
-  /** The input did not match the schema. */
+  /** The number of calls whose input did not match the schema. */
   readonly invalid: number;
-  /** With any other error. */
+  /** The number of calls that threw any other error. */
   readonly failed: number;
 }
 
-/** What a check that has passed has covered. */
+/** The result of a successful check: what the check has covered. */
 export interface CheckReport {
-  /** By `commands.NAME` and `queries.NAME`; for a byte-level state machine, by `commands` and `queries`. */
+  /** Counts by `commands.NAME` and `queries.NAME`; for a byte-level state machine, by `commands` and `queries`. */
   readonly calls: Readonly<Record<string, CallCounts>>;
-  /** False for a byte-level state machine without `snapshot`. */
+  /** Whether snapshots were tested. False for a byte-level state machine without `snapshot`. */
   readonly snapshots: boolean;
 }
 
@@ -83,18 +88,17 @@ const HEADLINES: Readonly<Record<CheckFailure, string>> = {
   untested: 'the state machine was not tested',
 };
 
-/** What `checkMachine` rejects with. Its message has all that its fields have. */
+/** The error with which `checkMachine` rejects when it finds a fault. Its message includes the steps and the seed. */
 export class MachineCheckError extends Error {
   /** Always `MachineCheckError`. */
   override readonly name = 'MachineCheckError';
   /** Which check has failed. */
   readonly kind: CheckFailure;
-  /** The shortest sequence that was found to show it, from the initial state on. */
+  /** The shortest sequence of steps that was found to show the fault, starting from the initial state. */
   readonly steps: readonly string[];
   /** Pass it as the option `seed` to repeat the run. */
   readonly seed: number;
 
-  /** @internal */
   /** @internal */
   constructor(kind: CheckFailure, detail: string, steps: readonly string[], seed: number) {
     const lines = steps.map((step, position) => `  ${position + 1}. ${step}`);
@@ -115,13 +119,14 @@ const checkOptions = optionsCheck<CheckOptions>({
 });
 
 /**
- * Runs random commands, queries and timers on independent instances of a state machine, without a cluster. The instances
- * differ as workers do: in clock and randomness, in the queries that they get, and in their snapshots and restarts.
- * It needs the package fast-check, which draws and shrinks the steps.
- * @param machine - What `defineMachine` has returned, or the URL of any state machine's module.
+ * Runs random commands, queries and timers on independent instances of a state machine, without a cluster. The
+ * instances differ as workers do: in clock and randomness, in the queries that they get, and in their snapshots and
+ * restarts. This needs the package fast-check, which draws and shrinks the steps.
+ * @param machine - The result of `defineMachine`, or the URL of any state machine's module.
  * @example await checkMachine(seats, { commands: { hold: [{ seat: 'A1', user: 'ann' }] } });
- * @throws A `MachineCheckError` if they come to differ, or if the inputs do not get through. BAD_OPTION, also without fast-check;
- * STATE_MACHINE_FAILED if the module cannot be loaded, or a sequence takes more than a minute.
+ * @throws A `MachineCheckError` if the instances diverge, or if the inputs do not reach the handlers. BAD_OPTION for a
+ * wrong option, or if fast-check is missing. STATE_MACHINE_FAILED if the module cannot be loaded, or a sequence takes
+ * more than a minute.
  */
 export async function checkMachine<Of extends Machine = Machine>(
   machine: Of | URL,
@@ -152,6 +157,7 @@ export async function checkMachine<Of extends Machine = Machine>(
   }
 }
 
+/** Shrinks a failing sequence, and returns the error that reports the shortest version with the same kind of fault. */
 async function shortest(
   checker: CheckerThread,
   all: Sequence,
@@ -187,7 +193,7 @@ class Coverage {
     this.#examples.set(name, example);
   }
 
-  /** Why passing would say too little; null if it would not. */
+  /** Returns why the calls so far have covered too little for the check to pass, or null if they are enough. */
   gap(): string | null {
     const commands = this.#sources.commands.map(({ name }) => name);
     if (commands.every((name) => this.calls[name]!.returned === 0))

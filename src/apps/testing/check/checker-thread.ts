@@ -1,4 +1,7 @@
-/** What tries a state machine out without a cluster, for `checkMachine` and for the commands that measure one. */
+/**
+ * Runs a state machine in a worker thread, without a cluster. `checkMachine` uses this, and so do the commands that
+ * measure a state machine, each with its own program for the thread.
+ */
 import { once } from 'node:events';
 import type { Worker } from 'node:worker_threads';
 import { systemClock } from '../../../base/clock.ts';
@@ -7,7 +10,7 @@ import { textOf } from '../../../node/machine/result-writer.ts';
 import { startThread } from './start-thread.ts';
 import type { Description, Setup, TestCase, Verdict } from './steps.ts';
 
-/** `user` begins the message of BAD_OPTION if fast-check is not installed. */
+/** Imports sequence.ts. Rejects with BAD_OPTION if fast-check is missing; `user` names the feature that needs it. */
 export const loadSequences = (user = 'checkMachine') =>
   import('./sequence.ts').catch((cause: NodeJS.ErrnoException) => {
     if (cause.code !== 'ERR_MODULE_NOT_FOUND') throw cause;
@@ -19,8 +22,8 @@ export const loadSequences = (user = 'checkMachine') =>
 const TIMEOUT_MILLIS = 60_000;
 
 /**
- * Runs one test case at a time in a worker thread. Its methods reject with STATE_MACHINE_FAILED if the state machine ends
- * or blocks the thread.
+ * Runs one test case at a time in a worker thread. Its promises reject with STATE_MACHINE_FAILED if the state machine
+ * ends the thread, or blocks it for TIMEOUT_MILLIS.
  */
 export class CheckerThread<Task = TestCase, Result = Verdict> {
   readonly #thread: Worker;
@@ -29,10 +32,9 @@ export class CheckerThread<Task = TestCase, Result = Verdict> {
   #last: Promise<unknown>;
 
   constructor(setup: Setup, program = new URL('./thread.js', import.meta.url)) {
-    // The loaders of a test runner would only slow the thread down.
     this.#thread = startThread(program, setup);
     this.#thread.on('error', (error) => this.#ended.abort(error));
-    this.#thread.on('exit', (code) => this.#ended.abort(new Error(`it has ended its thread with code ${code}`)));
+    this.#thread.on('exit', (code) => this.#ended.abort(new Error(`its thread has exited with code ${code}`)));
     this.description = this.#answer();
     this.#last = this.description.catch(() => {});
   }

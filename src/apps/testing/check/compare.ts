@@ -1,34 +1,39 @@
-/** Runs the same steps on instances that are treated as differently as workers are, and finds which treatment matters. */
+/**
+ * The core of `checkMachine`: runs the same steps on a reference instance of a state machine and on a second instance,
+ * and compares their answers and digests. The second instance gets a "treatment" that imitates how real workers differ,
+ * such as another clock, or restarts. If the instances diverge, each treatment is tried alone to find the cause.
+ */
 import { becomeHost } from './host.ts';
 import { Instance, type Loader, Misuse, type Observation } from './instance.ts';
 import type { CheckFailure, Counterexample, Step, Verdict } from './steps.ts';
 
 interface Treatment {
-  /** Has clock and randomness of another host. */
+  /** The instance sees the clock and the randomness of another host. */
   readonly isElsewhere?: boolean;
-  /** Gets only the queries that are for all, or only one that is the last step. */
+  /** Which queries the instance gets: those with `isForAll`, or only a query that is the last step. Default: all. */
   readonly queries?: 'for-all' | 'last';
-  /** Goes through a snapshot after every step, within one instance of its module. */
+  /** The instance is restored from a snapshot after every step, without reloading its module. */
   readonly restores?: boolean;
-  /** Obeys the steps `restart`. */
+  /** At each `restart` step, the module is reloaded, and the instance is restored from a snapshot. */
   readonly restarts?: boolean;
 }
 
+/** A treatment, and the kind of fault that it reveals. */
 interface Suspect {
   readonly treatment: Treatment;
   readonly kind: CheckFailure;
-  /** How a report names the instance that is treated so. */
+  /** The words by which the error message refers to the treated instance. */
   readonly other: string;
 }
 
-/** A sound state machine is run only with this one. */
+/** All treatments at once. This is tried first, so a correct state machine needs only one comparison. */
 const EVERYTHING: Suspect = {
   treatment: { isElsewhere: true, queries: 'for-all', restores: true, restarts: true },
   kind: 'nondeterministic',
   other: 'on another worker',
 };
 
-/** The first treatment that makes a difference names the fault. */
+/** The single treatments. The first that makes the instances diverge determines the kind of fault. */
 const SUSPECTS: readonly Suspect[] = [
   { treatment: { isElsewhere: true }, kind: 'nondeterministic', other: 'on another worker' },
   { treatment: { queries: 'last' }, kind: 'query-changes-state', other: 'without the queries before' },
@@ -37,39 +42,40 @@ const SUSPECTS: readonly Suspect[] = [
 ];
 
 interface Trace {
-  /** Of the initial state, and then of each step; null for a query that was missed. */
+  /** The observation of the initial state, and then of each step. Null for a query that the instance did not get. */
   readonly seen: readonly (Observation | null)[];
   readonly misuse: Counterexample | null;
 }
 
-/** With `only`, just the treatment that shows this kind of fault is tried. */
+/** Runs the steps and returns the first fault, if any. With `only`, tries just the treatment for that kind of fault. */
 export async function compare(steps: readonly Step[], load: Loader, only?: CheckFailure): Promise<Verdict> {
   const reference = await play(steps, load, {});
-  const outcomes = reference.seen.slice(1).map((one) => one?.outcome ?? null);
+  const outcomes = reference.seen.slice(1).map((observation) => observation?.outcome ?? null);
   if (reference.misuse !== null) return { counterexample: reference.misuse, outcomes };
   const differs = async (
     { treatment, kind, other }: Suspect,
     length = steps.length,
   ): Promise<Counterexample | null> => {
     const { seen, misuse } = await play(steps.slice(0, length), load, treatment);
-    for (const [position, one] of seen.entries()) {
-      const detail = one && difference(reference.seen[position]!, one, other);
+    for (const [position, observation] of seen.entries()) {
+      const detail = observation && difference(reference.seen[position]!, observation, other);
       if (detail) return { kind, position: position - 1, detail };
     }
     return misuse;
   };
-  const any = await differs(SUSPECTS.find(({ kind }) => kind === only) ?? EVERYTHING);
-  if (any === null || only !== undefined) return { counterexample: any, outcomes };
+  const first = await differs(SUSPECTS.find(({ kind }) => kind === only) ?? EVERYTHING);
+  if (first === null || only !== undefined) return { counterexample: first, outcomes };
   for (const suspect of SUSPECTS) {
-    const counterexample = await differs(suspect, any.position + 1);
+    const counterexample = await differs(suspect, first.position + 1);
     if (counterexample !== null) return { counterexample, outcomes };
   }
-  return { counterexample: any, outcomes };
+  return { counterexample: first, outcomes };
 }
 
-const gets = ({ queries }: Treatment, isForAll: boolean, isLast: boolean): boolean =>
+const getsQuery = ({ queries }: Treatment, isForAll: boolean, isLast: boolean): boolean =>
   queries === undefined || (queries === 'last' ? isLast : isForAll);
 
+/** Runs the steps on a new instance with the given treatment, and records what it answers. */
 async function play(steps: readonly Step[], load: Loader, treatment: Treatment): Promise<Trace> {
   becomeHost(treatment.isElsewhere ? 1 : 0);
   let module = await load();
@@ -77,7 +83,7 @@ async function play(steps: readonly Step[], load: Loader, treatment: Treatment):
   const seen: (Observation | null)[] = [{ outcome: null, answer: '', digest: instance.digest }];
   try {
     for (const [position, step] of steps.entries()) {
-      if (step.kind === 'query' && !gets(treatment, step.isForAll, position === steps.length - 1)) {
+      if (step.kind === 'query' && !getsQuery(treatment, step.isForAll, position === steps.length - 1)) {
         seen.push(null);
         continue;
       }

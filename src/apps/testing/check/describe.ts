@@ -1,4 +1,4 @@
-/** Tells which calls a state machine takes. It runs in the thread that has loaded the machine. */
+/** Lists a state machine's commands and queries with their JSON Schemas, so that a check can draw inputs for them. */
 import type { StateMachine } from '../../../node/machine/contract.ts';
 import type { Handler, Handlers, Machine } from '../../typed/format/definition.ts';
 import type { JsonSchema } from './from-schema.ts';

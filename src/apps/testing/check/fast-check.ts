@@ -1,2 +1,5 @@
-/** fast-check, which is an optional peer: only what `checkMachine` loads late may import this file. */
+/**
+ * Re-exports fast-check, an optional peer dependency. Only modules that are loaded on demand may import this file, so
+ * that `scriptorium/testing` can be imported without fast-check.
+ */
 export { type Arbitrary, default as fc } from 'fast-check';

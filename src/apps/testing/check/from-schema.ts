@@ -1,10 +1,11 @@
 /**
- * Makes an arbitrary of values that probably match a JSON Schema. They come from small pools, so that commands meet at the same keys.
- * The machine's own validation has the last word, so what is not understood here is ignored.
+ * Turns a JSON Schema into a fast-check arbitrary (a generator of random values) for `checkMachine`. The values come
+ * from small pools, so that different commands often use the same keys. Unknown keywords are ignored, so a value may
+ * not match the schema. That is harmless, because the state machine validates its inputs itself.
  */
 import { type Arbitrary, fc } from './fast-check.ts';
 
-/** The keywords that are understood. */
+/** The keywords of JSON Schema that this file supports. */
 export interface JsonSchema {
   readonly $ref?: string;
   readonly const?: unknown;
@@ -34,13 +35,13 @@ export interface JsonSchema {
 }
 
 const POOL_SIZE = 3;
-/** From this depth on, whatever may be left out is left out, so that recursive schemas end. */
+/** From this depth on, optional properties and array items are left out, so that recursive schemas end. */
 const SHALLOW_DEPTH = 4;
 const MAX_DEPTH = 32;
 
 const three = (make: (number: number) => string): string[] => [1, 2, 3].map(make);
 const URLS = three((number) => `https://example.com/${number}`);
-/** The first ones that fit a pattern are its pool. */
+/** Candidates for strings. The pool for a schema consists of the first POOL_SIZE candidates that match it. */
 const TEXTS = [
   ...['a', 'b', 'c', 'A', 'B', 'C'],
   ...['', 'a', 'A', 'a-', 'A-', 'a_'].flatMap((prefix) => three((number) => `${prefix}${number}`)),
@@ -52,17 +53,17 @@ const TEXTS = [
   ...URLS,
   ...['aa', 'bb', 'cc', 'aaa', 'bbb', 'ccc', 'AA', 'BB', 'CC', 'AAA', 'BBB', 'CCC'],
 ];
-/** Counts, and spans of time. */
+/** Candidates for numbers: typical counts, and durations in milliseconds. */
 const NUMBERS = [0, 1, 2, 3, -1, 0.5, 100, 1000, 60_000];
-/** For what JSON Schema cannot say. */
+/** Candidates for a schema without a type, as for dates and bigints, which JSON Schema cannot describe. */
 const ANYTHING = ['a', 'b', 1, 2, true, null, 1n, 2n, new Date(Date.UTC(2030)), Uint8Array.of(1), { a: 1 }, ['a']];
 
-/** @internal Users get the declarations of this file, and may lack fast-check. */
+/** @internal Kept out of the published declarations, because users may not have the types of fast-check. */
 export const arbitraryOf = (root: JsonSchema): Arbitrary<unknown> => new Translation(root).value(root, 0);
 
 class Translation {
   readonly #root: JsonSchema;
-  /** By depth and reference. A schema that names itself twice would otherwise double with each level. */
+  /** Caches each `$ref` by depth. Otherwise a schema that refers to itself twice would double with each level. */
   readonly #referred = new Map<string, Arbitrary<unknown>>();
 
   constructor(root: JsonSchema) {
@@ -148,14 +149,16 @@ function numbersFor(schema: JsonSchema): number[] {
   const { minimum = exclusiveMinimum, maximum = exclusiveMaximum } = schema;
   const step = multipleOf ?? 1;
   const lowest = Math.ceil(minimum / step) * step;
-  // Libraries give the range of safe integers as the bounds of any integer.
-  const nearBounds = [lowest, lowest + step, maximum, (minimum + maximum) / 2].filter((one) => Math.abs(one) < 2 ** 51);
-  const fits = (one: number): boolean =>
-    one >= minimum &&
-    one <= maximum &&
-    one > exclusiveMinimum &&
-    one < exclusiveMaximum &&
-    (multipleOf === undefined || Number.isInteger(one / multipleOf));
+  // Huge bounds are ignored, because schema libraries give the range of safe integers as the bounds of any integer.
+  const nearBounds = [lowest, lowest + step, maximum, (minimum + maximum) / 2].filter(
+    (value) => Math.abs(value) < 2 ** 51,
+  );
+  const fits = (value: number): boolean =>
+    value >= minimum &&
+    value <= maximum &&
+    value > exclusiveMinimum &&
+    value < exclusiveMaximum &&
+    (multipleOf === undefined || Number.isInteger(value / multipleOf));
   const pool = [...new Set([...NUMBERS, ...nearBounds])].filter(fits);
   return pool.length > 0 ? pool : [0];
 }

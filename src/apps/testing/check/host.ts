@@ -1,9 +1,12 @@
-/** Gives each instance of a check the clock and randomness of another host. Only the check's own thread may load this. */
+/**
+ * Replaces `Date` and `Math.random` with fakes, so that `checkMachine` can pretend that each instance of a state
+ * machine runs on a different host. Importing this file changes the globals, so only the check's thread may import it.
+ */
 import { Entry } from '../../../node/machine/entry.ts';
 
 /** The time of the first log entry of a check. */
 export const START_MILLIS = Date.UTC(2030, 0, 1);
-/** A year, a month, a day, an hour, a minute, a second and a bit, so that no part of a date is the same. */
+/** A year, a month, a day, an hour, a minute, a second and a millisecond, so that every field of a date differs. */
 const SKEW_MILLIS = ((397 * 24 + 1) * 3600 + 61) * 1000 + 1;
 
 let nowMillis = START_MILLIS;
@@ -17,7 +20,10 @@ globalThis.Date = new Proxy(Date, {
   apply: (target) => new target(now()).toString(),
 });
 
-/** Both repeat, so that a failure does. The clock of host 0 is behind the log's, and those of all others are ahead. */
+/**
+ * Switches to the clock and the random numbers of the host `number`. Both are deterministic, so that failures can be
+ * reproduced. The clock of host 0 is behind START_MILLIS, and the clocks of all other hosts are ahead of it.
+ */
 export function becomeHost(number: number): void {
   nowMillis = START_MILLIS + (2 * number - 1) * SKEW_MILLIS;
   entry = new Entry(number, 0, 0);

@@ -1,4 +1,4 @@
-/** Runs steps on one state machine, and tells all that could be seen of it. */
+/** Loads a state machine for `checkMachine`, runs steps on one instance of it, and reports what each step did. */
 
 import { compileFunction } from 'node:vm';
 import { factoryArgumentOf } from '../../../base/machine-settings.ts';
@@ -17,15 +17,16 @@ import { START_MILLIS } from './host.ts';
 import { observe } from './observe.ts';
 import type { CheckFailure, Outcome, Setup, Step } from './steps.ts';
 
+/** What can be seen of a state machine after one step. */
 export interface Observation {
-  /** Null if the step is no call. */
+  /** How the call ended, or null if the step is neither a command nor a query. */
   readonly outcome: Outcome | null;
-  /** The answer in full; `outcome` may shorten it. */
+  /** The complete answer, for comparing. The text in `outcome` is for people, and may be shortened. */
   readonly answer: string;
   readonly digest: string | undefined;
 }
 
-/** The state machine has done what no worker would let it do. */
+/** A fault that shows in a single instance, without a comparison, such as reading the host's clock. */
 export class Misuse extends Error {
   readonly kind: CheckFailure;
 
@@ -35,7 +36,9 @@ export class Misuse extends Error {
   }
 }
 
-/** An outcome carries only the message of an error. These are the ones with which the state refuses a change. */
+/**
+ * The errors that a typed machine's state throws at a forbidden change. Outcomes have only messages, hence patterns.
+ */
 const REFUSED_CHANGES: readonly (readonly [RegExp, CheckFailure])[] = [
   [/cannot be changed here, where the state is only read/, 'query-changes-state'],
   [/was kept from a command or query that has ended/, 'module-state'],
@@ -53,13 +56,13 @@ export class Instance {
     return this.#machine.digest?.();
   }
 
-  /** Undefined unless the state machine is a typed one. */
+  /** The statistics of the state machine's timers. Undefined unless it is a typed machine. */
   get #timers(): TimerTable['stats'] | undefined {
     if (this.#machine.requiredServices?.includes('timers') !== true) return undefined;
     return this.#machine.report?.().timers as TimerTable['stats'];
   }
 
-  /** Throws a `Misuse`. */
+  /** Runs one step. Throws a `Misuse` if the state machine breaks a rule of determinism, or if a timer fails. */
   run(step: Step): Omit<Observation, 'digest'> {
     const refusals = refusalCount();
     const unstorable = UnstorableValue.count;
@@ -71,7 +74,7 @@ export class Instance {
     if (refusalCount() > refusals)
       throw new Misuse(
         'nondeterministic',
-        errors || 'it asks for clock or randomness of its host, and catches the error',
+        errors || "the state machine uses its host's clock or randomness, and catches the resulting error",
       );
     if (UnstorableValue.count > unstorable && errors !== '') throw new Misuse('snapshot', errors);
     for (const [pattern, kind] of REFUSED_CHANGES) if (pattern.test(errors)) throw new Misuse(kind, errors);
@@ -79,7 +82,7 @@ export class Instance {
     return seen;
   }
 
-  /** Goes on with a new state machine of `module`, restored from a snapshot. Throws a `Misuse`. */
+  /** Replaces the state machine with a new instance from `module`, through a snapshot. Throws `Misuse` on failure. */
   moveTo(module: Module): void {
     if (this.#machine.snapshot === undefined) return;
     try {
@@ -89,7 +92,7 @@ export class Instance {
       if (this.#machine.restore === undefined) throw new Error('it has `snapshot`, but no `restore`');
       this.#machine.restore(pieces.values());
     } catch (error) {
-      throw new Misuse('snapshot', `taking or restoring it throws ${textOf(error)}`);
+      throw new Misuse('snapshot', `taking or restoring the snapshot throws ${textOf(error)}`);
     }
   }
 
@@ -110,17 +113,20 @@ export class Instance {
   }
 }
 
-/** Makes state machines that share one instance of their module. */
+/** A loaded module, as a factory. All state machines from one factory share the module's top-level variables. */
 type Module = () => StateMachine;
 export type Loader = () => Promise<Module>;
 
-/** Loads a state machine's module again and again, each time with top-level variables of its own. */
+/** Returns a loader that loads the module as a worker does. Each load has its own top-level variables. */
 export const exactLoader =
   ({ bundle, home }: Setup): Loader =>
   async () =>
     moduleOf(await loadProgram(bundle, home), bundle.settings);
 
-/** An ECMAScript module is compiled at each load and never freed; a function is not. Needs `loadProgram` to have run. */
+/**
+ * Returns a faster loader, which compiles the module once as a function. `exactLoader` compiles an ECMAScript module at
+ * each load, and Node.js never frees it. An exact load must have happened first, because it sets up globals.
+ */
 export function quickLoader(setup: Setup): Loader {
   if (setup.commonJs === null) return exactLoader(setup);
   const run = compileFunction(`'use strict'; { ${setup.commonJs} }`, ['module', 'require']);

@@ -1,11 +1,11 @@
-/** Tells how a call of a state machine has ended. */
+/** Runs one command or query for `checkMachine`, and describes how the call ended. */
 import { textOf } from '../../../node/machine/result-writer.ts';
 import { decodeOutcomes, OUTCOME, type RefusalFields } from '../../typed/format/calls.ts';
 import { decodeValue } from '../../typed/values/index.ts';
 import { show } from './show.ts';
 import type { Outcome } from './steps.ts';
 
-/** `answer` is all of it; `outcome` may shorten it. */
+/** Runs `call`. `answer` is the complete result, for comparing. `outcome` is for people, and may be shortened. */
 export function observe(isTyped: boolean, call: () => Uint8Array | undefined): { outcome: Outcome; answer: string } {
   try {
     const answer = call() ?? new Uint8Array(0);

@@ -1,4 +1,7 @@
-/** Draws the steps of a check, and shrinks those that fail. It is loaded late, because fast-check is an optional peer. */
+/**
+ * Draws random sequences of steps for `checkMachine`, and shrinks a failing sequence. This file is imported on demand,
+ * because it needs fast-check, an optional peer dependency. An "arbitrary" is fast-check's generator of random values.
+ */
 import { types } from 'node:util';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { nearest } from '../../../base/options.ts';
@@ -12,7 +15,7 @@ import type { Description, InputSchemas, Step } from './steps.ts';
 
 type Section = 'commands' | 'queries';
 
-/** Draws calls of one command or query. */
+/** The inputs of one command or query, and how to encode an input for the machine and print it for a report. */
 interface Source {
   readonly name: string;
   readonly inputs: Arbitrary<unknown>;
@@ -20,14 +23,16 @@ interface Source {
   textOf(input: unknown): string;
 }
 
-/** A step whose input can still be shrunk. */
+/** A drawn step. It keeps the arbitrary of its input, so that the input can be shrunk later. */
 interface Drawn {
   readonly inputs: Arbitrary<unknown>;
   readonly input: unknown;
   stepWith(input: unknown, index: number): Step;
 }
 
-/** A step keeps its log index when others are left out, since `context.random()` follows from it. */
+/**
+ * Drawn steps with log indexes. A step keeps its index when others are removed, as `context.random()` depends on it.
+ */
 export type Sequence = readonly (Drawn & { readonly index: number })[];
 
 export type Sources = Readonly<Record<Section, readonly Source[]>> & { readonly canSnapshot: boolean };
@@ -35,10 +40,12 @@ export type Sources = Readonly<Record<Section, readonly Source[]>> & { readonly 
 const DAY_MILLIS = 86_400_000;
 const ADVANCES_MILLIS = [1, 1, 10, 1000, 1000, 60_000, 3_600_000, DAY_MILLIS, 400 * DAY_MILLIS];
 const WEIGHTS = { restart: 2, advance: 10, query: 25, command: 63 };
-/** For the steps, and again for their inputs. Each attempt loads the state machine's module several times. */
+/**
+ * The most attempts to shrink the steps, and again to shrink their inputs. Each attempt loads the module repeatedly.
+ */
 const MAX_SHRINKS = 400;
 
-/** Throws BAD_OPTION if inputs are missing, or are for a name that the machine does not have. */
+/** Returns a source for each command and query. Throws BAD_OPTION if inputs are missing, or are for an unknown name. */
 export function sourcesOf({ typed, canSnapshot }: Description, given: Partial<Record<Section, unknown>>): Sources {
   const of = (section: Section): Source[] =>
     typed === null ? byteSources(section, given[section]) : typedSources(section, typed[section], given[section]);
@@ -49,9 +56,10 @@ export function sourcesOf({ typed, canSnapshot }: Description, given: Partial<Re
 }
 
 /**
- * The commands of a load, which needs inputs without end: `count` are drawn for each, and repeat. `given` is like the option
- * `commands`, but inputs may also be a function of the round, and those of a byte-level state machine may have names. The
- * commands that it names come last, in its order. Throws BAD_OPTION.
+ * Returns an endless supply of inputs for each command, for load generators. `count` inputs are drawn for each command,
+ * and then repeat. `given` is like the option `commands` of `checkMachine`, with two additions: inputs may be a
+ * function of the round number, and the inputs of a byte-level state machine may be grouped under names. The commands
+ * that `given` names come last in the result, in the same order. Throws BAD_OPTION.
  */
 export function commandInputs(typed: Description['typed'], given: object | undefined, count: number, seed: number) {
   const hasNames =
@@ -59,11 +67,13 @@ export function commandInputs(typed: Description['typed'], given: object | undef
   const byName = new Map<string, unknown>(
     Object.entries(given === undefined || hasNames ? { ...given } : { apply: given }),
   );
-  const examples = [...byName].map(([name, one]) => [name, typeof one === 'function' ? [undefined] : one] as const);
+  const examples = [...byName].map(
+    ([name, inputs]) => [name, typeof inputs === 'function' ? [undefined] : inputs] as const,
+  );
   const sources =
     typed === null
-      ? examples.flatMap(([name, one]) =>
-          byteSources('commands', one).map((it) => ({ ...it, name: `commands.${name}` })),
+      ? examples.flatMap(([name, inputs]) =>
+          byteSources('commands', inputs).map((source) => ({ ...source, name: `commands.${name}` })),
         )
       : typedSources('commands', typed.commands, hasNames ? Object.fromEntries(examples) : given);
   const seeds = sample(fc.integer(), sources.length, seed);
@@ -78,7 +88,7 @@ export function commandInputs(typed: Description['typed'], given: object | undef
         throw badOption(path, `round ${round} throws ${textOfError(error)}`);
       }
     };
-    bytesOf(inputOf(0)); // so that a mistake shows before a cluster is started
+    bytesOf(inputOf(0)); // encode one input now, so that a mistake shows before a cluster is started
     return { name, inputOf, bytesOf, textOf };
   });
   const order = [...byName.keys()];
@@ -98,7 +108,7 @@ const advance = (...choices: number[]): Arbitrary<Drawn> =>
     text: `clock.advance(${millis})`,
   }));
 
-/** The bytes are copied, since a message to the thread would carry the whole pool of a Buffer. */
+/** Encodes a call. The bytes are copied, because posting a pooled Buffer to the thread would copy the whole pool. */
 const callOf = ({ name, bytesOf, textOf }: Source, input: unknown) => ({
   name,
   bytes: new Uint8Array(bytesOf(input)),
@@ -123,13 +133,17 @@ function sequences({ commands, queries, canSnapshot }: Sources, length: number):
     ...among(WEIGHTS.restart, restarts),
   );
   const half = fc.array(step, { minLength: Math.ceil(length / 2), maxLength: Math.ceil(length / 2) });
-  // The last step fires the timers that were set late in the run, or for years ahead.
+  // Every sequence has a restart in the middle. It ends with each query, and a jump of ten years to fire pending
+  // timers.
   return fc
     .tuple(half, fc.tuple(...restarts), half, fc.tuple(...asked, advance(3660 * DAY_MILLIS)))
     .map((parts) => parts.flat().map((drawn, position) => ({ ...drawn, index: position + 1 })));
 }
 
-/** Faults hide behind commands that undo each other, so each run but the first leaves some out. */
+/**
+ * Yields `runs` sequences. Each sequence but the first uses a random subset of the commands, because commands that undo
+ * each other can hide a fault.
+ */
 export function* drawSequences(sources: Sources, length: number, runs: number, seed: number): Generator<Sequence> {
   const { commands } = sources;
   const partial = fc
@@ -145,7 +159,7 @@ const sample = <Value>(values: Arbitrary<Value>, numRuns: number, seed: number):
 export const stepsOf = (sequence: Sequence): Step[] =>
   sequence.map(({ stepWith, input, index }) => stepWith(input, index));
 
-/** Leaves steps out, and then simplifies the inputs of the others. */
+/** Shrinks a failing sequence: first removes steps, and then simplifies the inputs of the remaining steps. */
 export async function shrink(failing: Sequence, fails: (steps: readonly Step[]) => Promise<boolean>): Promise<Step[]> {
   const short = await smallest(fc.subarray([...failing]), [...failing], (some) => fails(stepsOf(some)));
   const simpler = short.map(({ inputs, input }) =>
@@ -161,7 +175,7 @@ async function smallest<Value>(
   failing: Value,
   fails: (value: Value) => Promise<boolean>,
 ): Promise<Value> {
-  // An attempt that cannot be run shows another fault than the one that is being narrowed down.
+  // An attempt that throws counts as passing, because it shows a different fault than the fault being shrunk.
   const passes = async (value: Value): Promise<boolean> =>
     !(await Promise.resolve(value)
       .then(fails)
@@ -205,10 +219,10 @@ function typedSources(section: Section, schemas: InputSchemas, given: unknown = 
   });
 }
 
-/** Null for an empty list. */
+/** Turns the user's examples or arbitrary into an arbitrary. Returns null for an empty list of examples. */
 function inputsOf(path: string, given: unknown): Arbitrary<unknown> | null {
   if (Array.isArray(given)) return given.length === 0 ? null : fc.constantFrom(...given);
-  // Not `instanceof`: a test in CommonJS has another copy of the library.
+  // `instanceof` would fail for a test in CommonJS, which has its own copy of fast-check.
   if (typeof (given as Partial<Arbitrary<unknown>> | null)?.generate === 'function') return given as Arbitrary<unknown>;
   throw badOption(path, 'give a list of examples, or an arbitrary of fast-check');
 }

@@ -1,7 +1,10 @@
-/** Starts a thread that loads a state machine beside an application or a test. */
+/** Starts a helper thread that loads a state machine, isolated from the flags of the application or the test runner. */
 import { Worker } from 'node:worker_threads';
 
-/** Without the process's preloads. Under `--watch`, Node.js 24 would also mix a message for each import into the thread's own. */
+/**
+ * Starts a thread without the process's flags, because preloaded modules would only slow it down. The variable of
+ * `node --watch` is removed too: with it, Node.js 24 posts a message for each import among the thread's own messages.
+ */
 export function startThread(file: URL, workerData: unknown): Worker {
   const { WATCH_REPORT_DEPENDENCIES: _, ...env } = process.env;
   return new Worker(file, { workerData, env, execArgv: [] });

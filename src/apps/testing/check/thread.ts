@@ -1,6 +1,6 @@
 /**
- * The worker thread in which `checkMachine` runs a state machine. Loading a state machine replaces globals, which must not
- * happen to the test's own thread.
+ * The worker thread in which `checkMachine` runs a state machine. Loading a state machine replaces globals, which must
+ * not happen to the test's own thread.
  */
 import './host.ts';
 import { parentPort, workerData } from 'node:worker_threads';

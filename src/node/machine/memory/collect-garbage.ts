@@ -1,16 +1,18 @@
-/** Collects the garbage of the calling thread, and gives what the allocator has kept back to the system. */
+/** Forces a garbage collection, so that a measurement of memory counts only live data. */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { releaseFreedMemorySync } from '../../../base/addon/addon.ts';
 
 /**
- * Node gives the function for this only to contexts that are made while the flag is set. The flag stays set, because other
- * threads of this process may be about to make such a context too.
+ * Collects the garbage of the calling thread, and returns the allocator's free memory to the system. V8 exposes `gc`
+ * only in contexts that are created while the flag `--expose-gc` is set. The flag stays set, because another thread of
+ * this process may be about to create such a context too.
  */
 export function collectGarbage(): void {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as (options?: { type: 'minor' }) => void;
   collect();
-  collect({ type: 'minor' }); // buffers that the first collection has found dead are freed in the background; the next one waits for that
+  // Dead buffers are freed in the background after a collection. A second, minor collection waits for that to finish.
+  collect({ type: 'minor' });
   releaseFreedMemorySync();
 }

@@ -1,36 +1,43 @@
-/** Shows in shared memory how much memory the state needs and how many sessions it has, for the host to read at any time. */
+/**
+ * Shared memory between the worker's thread (the "host") and the state machine's thread, which both can read at any
+ * time without a message. The state machine's thread publishes how much memory the state needs, as measured by
+ * memory-meter.ts, and how many sessions it has. The host publishes which memory of the process is not part of the
+ * state.
+ */
 import { getHeapStatistics } from 'node:v8';
 import { systemClock } from '../../../base/clock.ts';
 import type { MemoryUse } from '../../../core/types.ts';
 import { collectGarbage } from './collect-garbage.ts';
 
+/** By position: share, limit in bytes, is collecting, sessions, has a copy, bytes of the host, headroom in bytes. */
 const FIELDS = 7;
-/** Bounds of the time between two looks at the process. With cold caches a look takes 0.4 ms, as long as a write. */
+/** Bounds of the interval between measurements of the process. Measuring takes up to 0.4 ms, as long as a write. */
 const POLL_MILLIS = { min: 5, max: 250 };
-/** How fast the need of a process can grow: it gets about 2 GiB of new pages a second, and the state counts twice. */
+/** How fast the memory need can grow at most. A process gets about 2 GiB of pages a second, and state counts twice. */
 const MAX_BYTES_PER_MILLI = 4 * 1024 * 1024;
-/** V8 lets about so many bytes of dead buffers pile up. With less to spare, they would make the process seem full. */
+/** V8 lets about this many bytes of dead buffers pile up. With less headroom, they could make the process seem full. */
 const GARBAGE_BYTES = 64 * 1024 * 1024;
 
-/** The least that the host's thread has held since it collected its garbage last. All its gauges share this. */
+/** The lowest memory use of the host's thread since it last forced a collection. All gauges of that thread share it. */
 let lowestHostBytes = Number.POSITIVE_INFINITY;
 
 export class MemoryGauge {
   readonly memory: SharedArrayBuffer;
   readonly #fields: Float64Array;
-  #toldAt = Number.NEGATIVE_INFINITY;
+  #hostMeasuredAt = Number.NEGATIVE_INFINITY;
 
   constructor(memory = new SharedArrayBuffer(FIELDS * Float64Array.BYTES_PER_ELEMENT)) {
     this.memory = memory;
     this.#fields = new Float64Array(memory);
   }
 
+  /** Publishes a measurement. Called in the state machine's thread. */
   show({ share, limitBytes }: MemoryUse): void {
     this.#fields[1] = limitBytes;
     this.#fields[0] = share;
   }
 
-  /** True while the thread collects garbage because it was told to. This may take long, but always ends. */
+  /** True during a forced garbage collection in the state machine's thread. It may take long, but is not a hang. */
   get isCollecting(): boolean {
     return this.#fields[2] === 1;
   }
@@ -39,7 +46,7 @@ export class MemoryGauge {
     this.#fields[2] = value ? 1 : 0;
   }
 
-  /** Number of clients' sessions in the state. */
+  /** The number of client sessions in the state. */
   get sessions(): number {
     return this.#fields[3]!;
   }
@@ -48,22 +55,25 @@ export class MemoryGauge {
     this.#fields[3] = count;
   }
 
-  /** The time after which the process and the host's heap are to be looked at again. */
+  /** The interval between measurements of the process. It is short enough that the headroom cannot be used up in it. */
   get pollMillis(): number {
     return Math.min(POLL_MILLIS.max, Math.max(POLL_MILLIS.min, this.#fields[6]! / MAX_BYTES_PER_MILLI));
   }
 
-  /** The process is full when it needs so many more bytes. It is looked at again before it can have taken them. */
+  /** Publishes how many more bytes the process can take before it counts as full. */
   set headroomBytes(bytes: number) {
     this.#fields[6] = bytes;
   }
 
-  /** The host calls this before each task, to tell the thread which memory of the process is not its state. */
-  tell(hasCopy: boolean): void {
+  /**
+   * Publishes the memory use of the host's thread, and whether a second copy of the state exists. The host calls this
+   * before each task. If the process is nearly full and the host's memory has grown, the host collects garbage first.
+   */
+  publishHostUse(hasCopy: boolean): void {
     this.#fields[4] = hasCopy ? 1 : 0;
     const now = systemClock.now();
-    if (now - this.#toldAt < this.pollMillis) return;
-    this.#toldAt = now;
+    if (now - this.#hostMeasuredAt < this.pollMillis) return;
+    this.#hostMeasuredAt = now;
     let bytes = hostBytes();
     lowestHostBytes = Math.min(lowestHostBytes, bytes);
     if (this.now !== null && this.#fields[6]! < GARBAGE_BYTES && bytes > lowestHostBytes + GARBAGE_BYTES / 3) {
@@ -74,11 +84,12 @@ export class MemoryGauge {
     this.#fields[5] = bytes;
   }
 
-  get told(): { readonly hasCopy: boolean; readonly hostBytes: number } {
+  /** The values that the host has published last. */
+  get hostUse(): { readonly hasCopy: boolean; readonly hostBytes: number } {
     return { hasCopy: this.#fields[4] === 1, hostBytes: this.#fields[5]! };
   }
 
-  /** Null before the first measurement. */
+  /** The latest measurement of the state's memory, or null before the first measurement. */
   get now(): MemoryUse | null {
     const share = this.#fields[0]!;
     return share === 0 ? null : { share, limitBytes: this.#fields[1]! };

@@ -1,9 +1,12 @@
 /**
- * Measures in the state machine's thread how much memory the state needs. Only a garbage collection tells: before it, most
- * of the heap may be garbage. The thread sleeps outside its event loop, where no event about collections can arrive, so a
- * profiler records them.
+ * Measures how much memory the state needs, so that the worker can react before memory runs out. This code runs in the
+ * state machine's thread, and publishes its result in a `MemoryGauge`.
  *
- * The thread dies when its heap is full, and the whole process when its container is. The nearer of the two is shown.
+ * There are two limits. The thread dies when its heap is full, and the whole process dies when its container is full.
+ * The meter computes the used share of each limit, and publishes the higher share.
+ *
+ * The size of the heap is meaningful only right after a garbage collection. The thread does not run its event loop, so
+ * it cannot receive events about collections. Instead, V8's `GCProfiler` records them, and the meter reads the record.
  */
 import { GCProfiler, getHeapStatistics } from 'node:v8';
 import { getEnvironmentData, resourceLimits } from 'node:worker_threads';
@@ -18,28 +21,35 @@ import { limitBytes, ProcessNeed, type ProcessReading, residentBytes, SHARES_PRO
 const MEBIBYTE = 1024 * 1024;
 /** Even a small task counts as this many bytes of commands. */
 const MIN_TASK_BYTES = 4096;
-/** Asking for the size of the heap takes a microsecond, so it is done only after so many bytes of commands. */
+/** The heap's size is sampled once per this many bytes of commands, because a sample takes a microsecond. */
 const SAMPLE_BYTES = 64 * 1024;
-/** Reading the profile takes 50 microseconds, so it is done only when the memory in use has changed by this part. */
+/** The GC profile is read when memory use has changed by this fraction of the heap. Reading takes 50 microseconds. */
 const STEP = 1 / 64;
-/** After so many looks it is read anyway, because it grows with each collection. */
+/** The GC profile is also read after this many samples, because the profile grows with each collection. */
 const MAX_SAMPLES = 256;
-/** When the pages of the heap take this part of it for the first time, the thread may die before the next collection. */
+/** Above this fraction of the heap, the meter forces a collection: the thread might die before V8's next collection. */
 const NEARLY_ALL = 7 / 8;
-/** With two copies, each thread collects from here on: neither can collect for the other when the process seems full. */
+/**
+ * While a second copy of the state exists, each thread forces collections from this share of the process's limit on.
+ * It is below FULL_SHARE, because a thread that finds the process full cannot collect the other thread's garbage.
+ */
 const TIGHT_SHARE = FULL_SHARE - 6 * STEP;
-/** A second copy of the state gives up when the process has this part of its limit. The worker then lives on. */
-const LAST_SHARE = 9 / 10;
+/** A second copy of the state is abandoned when the process reaches this share of its limit, to save the worker. */
+const ABANDON_COPY_SHARE = 9 / 10;
 
-/** `copied`: a state of which snapshots make a second copy. `single`: one without snapshots. `copy`: such a second copy. */
+/**
+ * - `copied`: the worker's state, of which a temporary second copy is made to verify each snapshot.
+ * - `single`: the worker's state, if the state machine has no snapshots.
+ * - `copy`: such a temporary second copy.
+ */
 export type StateKind = 'copied' | 'single' | 'copy';
 
 interface Reading {
   /** Bytes of the objects in the heap. */
   readonly objects: number;
-  /** Bytes of the pages in which they lie. */
+  /** Bytes of the heap's pages, including the gaps between objects. */
   readonly pages: number;
-  /** Bytes outside the heap. */
+  /** Bytes outside the heap, such as the contents of Buffers. */
   readonly outside: number;
 }
 
@@ -48,42 +58,45 @@ const SYSTEM = { residentBytes, limitBytes, collectGarbage, now: () => systemClo
 export class MemoryMeter {
   readonly #gauge: MemoryGauge;
   readonly #system: typeof SYSTEM;
-  /** Size of the heap without the part for new objects, which the state cannot use. */
+  /** The heap's limit in bytes without the young generation, which the state cannot use. */
   readonly #heapBytes = getHeapStatistics().heap_size_limit - (resourceLimits.maxYoungGenerationSizeMb ?? 0) * MEBIBYTE;
   readonly #need: ProcessNeed;
   kind: StateKind = 'single';
-  #ofHeap: MemoryUse = { share: 0, limitBytes: this.#heapBytes };
-  #ofProcess: MemoryUse;
+  #heapUse: MemoryUse = { share: 0, limitBytes: this.#heapBytes };
+  #processUse: MemoryUse;
   #polledAt = 0;
-  /** The lowest share of the process since garbage was collected last, and whether there was a copy then. */
+  /** The lowest share of the process's limit since the last forced collection, and whether a copy existed back then. */
   #lowest = { share: 0, hasCopy: false };
   #profiler = startProfiler();
   #appliedBytes = 0;
   #samples = 0;
   #usedBytes = 0;
-  /** The size of the pages at which `sample` collected garbage last; 0 after much of the heap was given back. */
+  /** The bytes of heap pages when `sample` last forced a collection. Reset to 0 once the heap has shrunk a lot. */
   #collectedAt = 0;
 
-  /** Make this before the state machine, so that all of its native memory counts as state. */
+  /** Create the meter before the state machine, so that all the machine's native memory counts as state. */
   constructor(gauge: MemoryGauge, system = SYSTEM) {
     this.#system = system;
-    this.#ofProcess = { share: 0, limitBytes: system.limitBytes() };
+    this.#processUse = { share: 0, limitBytes: system.limitBytes() };
     this.#gauge = gauge;
     this.#need = new ProcessNeed(this.#readProcess());
   }
 
-  /** The memory of an application's threads cannot be told from native state, so it counts twice only for code that can have any. */
+  /**
+   * Records which code runs, to decide whether native memory counts as state. If the process also runs an application,
+   * the application's memory looks like native memory. It then counts only if the code can have native state at all.
+   */
   runs(program: Program): void {
     const isNative = 'text' in program && (program.packages.length > 0 || program.text.includes('node:sqlite'));
     this.#need.hasNativeState = isNative || getEnvironmentData(SHARES_PROCESS) !== true;
   }
 
   /**
-   * Call this after each task with the size of its commands; 0 for queries, which also make garbage. Throws in a second copy
-   * for which the process has no room.
+   * Measures memory if a measurement is due. Call this after each task with the size of its commands, or with 0 for
+   * queries, which also produce garbage. Throws if this state is a second copy and the process has no room for it.
    */
   worked(bytes: number): void {
-    // By time and not by bytes, because a small command can take much native memory.
+    // The process is measured by elapsed time and not by bytes, because a small command can take much native memory.
     if (this.#system.now() - this.#polledAt >= this.#gauge.pollMillis) this.#watchProcess();
     this.#appliedBytes += Math.max(bytes, MIN_TASK_BYTES);
     if (this.#appliedBytes < SAMPLE_BYTES) return;
@@ -91,10 +104,11 @@ export class MemoryMeter {
     this.sample();
   }
 
+  /** Updates the heap's share from the latest full collection. Forces a collection if the heap is nearly full. */
   sample(): void {
     const { objects, pages, outside } = readNow();
-    const isMuchMore = pages > this.#collectedAt + 2 * STEP * this.#heapBytes;
-    if (pages > NEARLY_ALL * this.#heapBytes && isMuchMore) {
+    const hasGrownSinceCollection = pages > this.#collectedAt + 2 * STEP * this.#heapBytes;
+    if (pages > NEARLY_ALL * this.#heapBytes && hasGrownSinceCollection) {
       this.#collectedAt = pages;
       this.collect();
       return;
@@ -118,45 +132,48 @@ export class MemoryMeter {
     this.#gauge.isCollecting = false;
     this.#noteHeap(readNow());
     this.#noteProcess(this.#system.limitBytes()); // the limit of a container can be changed while it runs
-    this.#lowest = { share: this.#ofProcess.share, hasCopy: this.#gauge.told.hasCopy };
+    this.#lowest = { share: this.#processUse.share, hasCopy: this.#gauge.hostUse.hasCopy };
     this.#show();
   }
 
-  /** The memory of the process includes garbage, so that is collected before the process counts as full. */
+  /** Measures the process. Its memory includes garbage, so a collection is forced before the process counts as full. */
   #watchProcess(): void {
-    this.#noteProcess(this.#ofProcess.limitBytes);
-    const { share } = this.#ofProcess;
+    this.#noteProcess(this.#processUse.limitBytes);
+    const { share } = this.#processUse;
     const lowest = this.#lowest;
-    lowest.share = lowest.hasCopy && !this.#gauge.told.hasCopy ? 0 : Math.min(lowest.share, share);
-    const isLast = (): boolean => this.kind === 'copy' && this.#ofProcess.share >= LAST_SHARE;
-    if (isLast() || (share >= (this.#gauge.told.hasCopy ? TIGHT_SHARE : FULL_SHARE) && share > lowest.share + 2 * STEP))
+    lowest.share = lowest.hasCopy && !this.#gauge.hostUse.hasCopy ? 0 : Math.min(lowest.share, share);
+    const mustAbandonCopy = (): boolean => this.kind === 'copy' && this.#processUse.share >= ABANDON_COPY_SHARE;
+    if (
+      mustAbandonCopy() ||
+      (share >= (this.#gauge.hostUse.hasCopy ? TIGHT_SHARE : FULL_SHARE) && share > lowest.share + 2 * STEP)
+    )
       this.collect();
     else this.#show();
-    if (!isLast()) return;
-    const limit = `${Math.round(this.#ofProcess.limitBytes / MEBIBYTE)} MiB`;
+    if (!mustAbandonCopy()) return;
+    const limit = `${Math.round(this.#processUse.limitBytes / MEBIBYTE)} MiB`;
     throw new Error(`the worker's ${limit} have no room for a second copy of the state; give it more memory`);
   }
 
   #noteProcess(limit: number): void {
     this.#polledAt = this.#system.now();
     const neededBytes = this.#need.bytesAt(this.#readProcess(), this.kind === 'copied');
-    this.#ofProcess = { share: neededBytes / limit, limitBytes: limit };
+    this.#processUse = { share: neededBytes / limit, limitBytes: limit };
     this.#gauge.headroomBytes = FULL_SHARE * limit - neededBytes;
   }
 
   #readProcess(): ProcessReading {
     const { pages, outside } = readNow();
-    return { residentBytes: this.#system.residentBytes(), threadBytes: pages + outside, ...this.#gauge.told };
+    return { residentBytes: this.#system.residentBytes(), threadBytes: pages + outside, ...this.#gauge.hostUse };
   }
 
-  /** Half of the gaps in the pages count. Small objects fit into them, but large strings may not. */
+  /** Computes the heap's share. Half of the gaps in the pages count as used, since only small objects fit into them. */
   #noteHeap({ objects, pages }: Pick<Reading, 'objects' | 'pages'>): void {
     if (pages < NEARLY_ALL * NEARLY_ALL * this.#heapBytes) this.#collectedAt = 0;
-    this.#ofHeap = { share: (objects + pages) / 2 / this.#heapBytes, limitBytes: this.#heapBytes };
+    this.#heapUse = { share: (objects + pages) / 2 / this.#heapBytes, limitBytes: this.#heapBytes };
   }
 
   #show(): void {
-    this.#gauge.show(this.#ofHeap.share > this.#ofProcess.share ? this.#ofHeap : this.#ofProcess);
+    this.#gauge.show(this.#heapUse.share > this.#processUse.share ? this.#heapUse : this.#processUse);
   }
 }
 

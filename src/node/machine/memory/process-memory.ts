@@ -1,20 +1,25 @@
-/** Reads from Linux how much memory this process has, and at how much it is killed. */
+/**
+ * Reads from Linux how much memory this process uses and what its limit is, and estimates how much it needs at its
+ * peak. memory-meter.ts uses this to notice that a worker is about to run out of memory.
+ */
 
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
 
-/** The key of `setEnvironmentData` by which the thread of a worker says that an application has other threads in this process. */
+/**
+ * A key for `setEnvironmentData`. An embedded node sets it to true, since it shares its process with an application.
+ */
 export const SHARES_PROCESS = 'scriptorium:shares-process';
 
 /** Returns the text of a file; empty if it cannot be read. */
 type Read = (file: string) => string;
 
 const CGROUPS = '/sys/fs/cgroup';
-/** Above `memory.high` a process is not killed, but slowed until it is of no use. */
+/** The files with limits in cgroup v2. Above `memory.high` a process is not killed, but is throttled until useless. */
 const VERSION_2_LIMITS = ['memory.max', 'memory.high'];
 
-/** Bytes that the kernel cannot take back from this process. Mapped files, such as Node's binary, are not among them. */
+/** Returns the bytes of this process that the kernel cannot reclaim. Mapped files, like Node's binary, do not count. */
 export function residentBytes(read: Read = readText): number {
   const counts = [...read('/proc/self/status').matchAll(/^(?:RssAnon|RssShmem|VmSwap):\s*(\d+) kB/gm)];
   if (counts.length === 0) return process.memoryUsage.rss();
@@ -22,8 +27,8 @@ export function residentBytes(read: Read = readText): number {
 }
 
 /**
- * The tightest limit of the machine and of all cgroups around this process. `process.constrainedMemory` looks only at the
- * innermost one, but a pod or a slice of systemd has its limit further out.
+ * Returns the lowest memory limit among the physical memory and all cgroups that contain this process.
+ * `process.constrainedMemory` reads only the innermost cgroup, but a pod or a systemd slice sets its limit further out.
  */
 export function limitBytes(read: Read = readText): number {
   const limits = [...read('/proc/self/cgroup').matchAll(/^\d+:([^:\n]*):(.*)$/gm)].flatMap(
@@ -33,7 +38,7 @@ export function limitBytes(read: Read = readText): number {
       if (!names.split(',').includes('memory')) return [];
       return enclosing(join(CGROUPS, 'memory'), path).flatMap((group) => [
         read(join(group, 'memory.limit_in_bytes')),
-        // Version 1 also tells the limits of groups that a container cannot see.
+        // In cgroup v1, this value also covers the limits of outer groups that a container cannot see.
         /^hierarchical_memory_limit (\d+)/m.exec(read(join(group, 'memory.stat')))?.[1],
       ]);
     },
@@ -41,7 +46,7 @@ export function limitBytes(read: Read = readText): number {
   return Math.min(totalmem(), ...limits.map(Number).filter((limit) => limit > 0));
 }
 
-/** The directories from `root` down to `path`. In a container, `root` may be the own group, and the others may not exist. */
+/** Lists the cgroup directories from `root` down to `path`. In a container, only `root` may exist. */
 function enclosing(root: string, path: string): readonly string[] {
   const names = path.split('/').filter((name) => name !== '' && name !== '..');
   return [root, ...names.map((_, depth) => join(root, ...names.slice(0, depth + 1)))];
@@ -55,6 +60,7 @@ function readText(file: string): string {
   }
 }
 
+/** One measurement of the process, in bytes. */
 export interface ProcessReading {
   readonly residentBytes: number;
   /** Heap and buffers of the state machine's thread. */
@@ -66,17 +72,21 @@ export interface ProcessReading {
 }
 
 /**
- * Works out how much memory the process needs at its peak: what it has now, and the state once more, because a snapshot or a
- * deploy makes a second copy. The state is what its thread holds, plus what no JavaScript accounts for, such as a database
- * in a native library.
+ * Estimates how much memory the process needs at its peak. That is its current memory plus the size of the state,
+ * because a snapshot or a deploy makes a second copy of the state. The state consists of the heap and buffers of its
+ * thread, plus native memory that belongs to no JavaScript heap, such as a database in a native library.
  */
 export class ProcessNeed {
   /** Native memory before there was any state. */
   readonly #baseBytes: number;
-  /** These two do not grow while a copy exists, whose memory cannot be told from the rest. They shrink if they held garbage. */
+  /**
+   * Memory outside the state machine's thread. While a second copy exists, this value and `#nativeBytes` may shrink
+   * but not grow, because the copy's memory cannot be distinguished from the rest and must not be counted again.
+   */
   #otherBytes: number;
+  /** The native memory that is attributed to the state. */
   #nativeBytes = 0;
-  /** False if what no JavaScript accounts for cannot be the state's. */
+  /** False if native memory is known not to belong to the state. */
   hasNativeState = true;
 
   constructor({ residentBytes, threadBytes, hostBytes }: ProcessReading) {
@@ -84,7 +94,7 @@ export class ProcessNeed {
     this.#baseBytes = this.#otherBytes - hostBytes;
   }
 
-  /** `isCopied`: whether second copies are ever made of this state. */
+  /** Returns the peak need in bytes, given a new reading. `isCopied` says whether this state is ever copied. */
   bytesAt({ residentBytes, threadBytes, hostBytes, hasCopy }: ProcessReading, isCopied: boolean): number {
     const otherBytes = residentBytes - threadBytes;
     const nativeBytes = this.hasNativeState ? Math.max(0, otherBytes - hostBytes - this.#baseBytes) : 0;

@@ -1,10 +1,10 @@
 /**
- * The form of a state machine that was built beforehand.
+ * Writes and reads the file format of a built machine.
  *
- * An application that is itself bundled, or shipped without sources, has no module from which a worker could bundle its machine.
- * `scriptorium build` therefore writes the finished bundle as a module that exports nothing but plain data. The code is one
- * string in it, so no bundler or minifier changes it, and its hash stays that of the source. docs/internals/built-machine.md has
- * the format.
+ * An application that is itself bundled, or shipped without sources, has no module from which a worker could bundle its
+ * machine. `scriptorium build` therefore writes the finished bundle as a module that exports nothing but plain data.
+ * The code is one string in it, so no bundler or minifier changes it, and its hash stays that of the source.
+ * docs/internals/built-machine.md has the format.
  */
 import { open, readFile } from 'node:fs/promises';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -12,33 +12,36 @@ import type { Bundle } from '../code.ts';
 import { checkedBundleOf } from './stored-bundle.ts';
 
 const FORMAT = 1;
-/** Without its line end, which Git may have changed to CRLF. */
+/** Identifies the file. The line ending is left out, because Git may have changed it to CRLF. */
 const FIRST_LINE = '// A state machine, made by `scriptorium build`. Do not edit or format this file.';
 const EXPORT = 'export default ';
 
 /**
- * A state machine that `scriptorium build` or `buildMachine` has made. Give it to `startNode` in place of the machine itself.
- * `Of` is the type of that machine, from which `node.commands` gets its types.
+ * A state machine that `scriptorium build` or `buildMachine` has made. Give it to `startNode` in place of the machine
+ * itself. `Of` is the type of that machine, from which `node.commands` gets its types.
  */
 export interface BuiltMachine<Of = unknown> extends Omit<Bundle, 'settings'> {
   /** The version of this format. */
   readonly builtMachine: number;
   /** The name of the source file, for messages. */
   readonly file: string;
-  /** Only for the compiler. */
+  /** Carries the machine's type for the compiler. It is never set at run time. */
   readonly types?: Of;
 }
 
 export const isBuiltMachine = (value: unknown): value is BuiltMachine =>
   typeof value === 'object' && value !== null && 'builtMachine' in value;
 
-/** The text of the module that holds `bundle`, which was made of a source file of the name `file`. */
+/** Returns the text of the module that holds `bundle`. `file` is the name of the machine's source file. */
 export function printBuiltModule({ hash, text, map, packages }: Bundle, file: string): string {
   const built: BuiltMachine = { builtMachine: FORMAT, file, hash, packages, text, map };
   return `${FIRST_LINE}\n${EXPORT}${JSON.stringify(built)};\n`;
 }
 
-/** Throws BAD_OPTION if it has another format, or was changed. `what` names it in the message. */
+/**
+ * Returns the bundle in a built machine. Throws BAD_OPTION if the built machine has an unknown format or does not match
+ * its hash. `what` is the subject of the error message.
+ */
 export function bundleOfBuilt(built: BuiltMachine, what = 'the built state machine'): Bundle {
   if (built.builtMachine !== FORMAT)
     refuse(`${what} has the format ${built.builtMachine}, and this version of scriptorium reads the format ${FORMAT}`);
@@ -46,7 +49,7 @@ export function bundleOfBuilt(built: BuiltMachine, what = 'the built state machi
   return bundle ?? refuse(`${what} was changed after it was built`);
 }
 
-/** Whether the file begins as `printBuiltModule` does. */
+/** Whether the file at `path` was written by `printBuiltModule`, judging by its first line. */
 export async function isBuiltModule(path: string): Promise<boolean> {
   const file = await open(path);
   try {
@@ -57,7 +60,7 @@ export async function isBuiltModule(path: string): Promise<boolean> {
   }
 }
 
-/** Reads a file for which `isBuiltModule` holds, without running it. Rejects like `bundleOfBuilt`. */
+/** Reads the bundle from a built machine's file without running it. Rejects with BAD_OPTION, like `bundleOfBuilt`. */
 export async function readBuiltModule(path: string): Promise<Bundle> {
   const text = await readFile(path, 'utf8');
   let built: BuiltMachine;

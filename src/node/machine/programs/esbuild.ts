@@ -1,14 +1,18 @@
-/** Loads the bundler. */
+/** Loads esbuild, the bundler for state machines. It is loaded on demand, because built machines do not need it. */
 import { realpathSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import type * as Esbuild from 'esbuild';
 
 export type { Esbuild };
 
-/** esbuild keeps a child process. This instance can be stopped without harm to other users of esbuild in this process. */
+/**
+ * Loads a separate instance of esbuild, bypassing the module cache. Each instance keeps a child process running. The
+ * caller can stop this instance without breaking other users of esbuild in the same process.
+ */
 export function privateEsbuild(): typeof Esbuild {
   const require = createRequire(import.meta.url);
-  // After an `fstat` of a pipe, Node.js leaves symbolic links unresolved, and a linked esbuild would not find its binary.
+  // Resolve symbolic links here, or a linked esbuild would not find its binary. Node.js normally resolves them, but
+  // fails to do so after an `fstat` of a pipe.
   const path = realpathSync.native(findEsbuild(require));
   const shared = require.cache[path];
   delete require.cache[path];
@@ -23,7 +27,8 @@ function findEsbuild(require: NodeJS.Require): string {
     return require.resolve('esbuild');
   } catch (cause) {
     const remedy =
-      'install it, or build the machine beforehand with `scriptorium build --machine FILE --out machine.built.js`, and give that';
+      'install it, or build the machine beforehand with ' +
+      '`scriptorium build --machine FILE --out machine.built.js`, and give that';
     throw new Error(`bundling it needs the package esbuild, which is missing here; ${remedy}`, { cause });
   }
 }

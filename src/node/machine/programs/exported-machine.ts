@@ -1,30 +1,35 @@
 /** Finds the state machine among the exports of its module. */
 
-/** The key of a symbol that `defineMachine` puts on what it returns. A bundle that has this text has a copy of that function. */
+/**
+ * The key of the symbol with which `defineMachine` marks its result. If this text occurs in a bundle, the bundle
+ * contains a copy of scriptorium; own-module.ts relies on that.
+ */
 export const DEFINED_MACHINE_KEY = 'scriptorium/machine#defineMachine';
-/** It is a registered symbol, because a test runner or an application's bundle may have its own copy of this file. */
+/** The symbol is registered, because a test runner or an application's bundle may have its own copy of this file. */
 export const DEFINED_MACHINE = Symbol.for(DEFINED_MACHINE_KEY);
 
 const isDefined = (value: unknown): boolean => typeof value === 'function' && DEFINED_MACHINE in value;
 
 /**
- * Returns the default export if that is a function, and otherwise the one export that `defineMachine` has made. Returns undefined
- * if there is no such export, or several. A byte-level state machine must be the default export, since it looks like any other function.
+ * Returns the state machine that a module exports: a function that is the default export, or any export that
+ * `defineMachine` has made. Returns undefined unless there is exactly one such value. A byte-level state machine must
+ * be the default export, because its factory looks like any other function.
  *
- * An application may have imported any export of the module. So a module that exports a typed machine beside another default
- * export has no machine either: workers would silently run the wrong one. Only code that `mayBeLogged` is let through, because
- * earlier versions took the default export, and what is in a log must still load.
+ * If a module exports a typed machine and a different default function, the application may mean either, and workers
+ * could silently run the wrong one. Such a module is therefore refused, unless `mayBeLogged` says that the code may
+ * come from a log. Earlier versions of scriptorium took the default export, and code in a log must still load.
  */
 export function exportedMachine(exports: { readonly default?: unknown }, mayBeLogged = false): unknown {
-  // The exports of a CommonJS module are one level down.
+  // The exports of a CommonJS module are properties of the default export.
   const commonJs: { readonly default?: unknown } = Object(exports.default);
-  const byDefault = [exports.default, commonJs.default].find((one) => typeof one === 'function');
+  const byDefault = [exports.default, commonJs.default].find((value) => typeof value === 'function');
   if (byDefault !== undefined && mayBeLogged) return byDefault;
   const machines = new Set([...Object.values(exports), ...Object.values(commonJs)].filter(isDefined));
   if (byDefault !== undefined) machines.add(byDefault);
   return machines.size === 1 ? [...machines][0] : undefined;
 }
 
-/** Why `exportedMachine` has found none, and the remedy. */
+/** The error text for a module in which `exportedMachine` finds no state machine. */
 export const NO_MACHINE_EXPORTED =
-  'it has no state machine factory, or several; export exactly one machine, and no other function as the default export';
+  'it has no state machine factory, or several; ' +
+  'export exactly one machine, and no other function as the default export';

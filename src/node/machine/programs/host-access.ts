@@ -1,13 +1,13 @@
 /**
- * Keeps the host out of a typed state machine: its environment, its process, its files and its network.
+ * Prevents a typed state machine from using the host that it runs on: environment, process, files and network.
  *
- * All workers must compute the same answers, also in a replay months later. A machine that takes a price from `process.env`
- * works until the variable differs somewhere, and then halts the cluster. The guards that run with a machine could refuse such a
- * read only when a command makes it. So this check is made when the module is bundled. It sees every line before the first
- * command, and code that is in a log already is replayed as it always was.
+ * All workers must compute the same results, also in a replay months later. A machine that takes a price from
+ * `process.env` works until the variable differs somewhere, and then halts the cluster. A guard at run time would
+ * notice the access only when a command executes it. This check runs during bundling instead (see ../bundle.ts), so it
+ * covers every line before the first command, and does not affect code that is already in a log.
  *
- * The user's own files are refused. Libraries often look at the environment for a switch such as `NODE_ENV`, so they are let
- * through, and find it empty on every host. This catches mistakes; it is no sandbox.
+ * Host access in the user's own files is refused. Libraries often read a switch such as `NODE_ENV`, so they are
+ * accepted, but see an empty environment on every host. This check catches mistakes; it is not a sandbox.
  */
 import { readFileSync } from 'node:fs';
 import { isBuiltin, SourceMap } from 'node:module';
@@ -17,13 +17,15 @@ import type { Esbuild } from './esbuild.ts';
 
 const HOST_GLOBALS = ['process', 'navigator', 'fetch', 'WebSocket', 'localStorage'];
 const GLOBAL_OBJECTS = ['globalThis', 'global'];
-/** What `process` has that brings nothing into the machine. */
+/** The properties of `process` that are allowed, because they bring no data into the state machine. */
 const ALLOWED_PROCESS_PROPERTIES = ['stdout', 'stderr', 'emitWarning', 'exit'];
-/** The modules of Node.js that only compute, and those whose clock, randomness and timers are guarded when the machine runs. */
+/**
+ * The allowed modules of Node.js. They only compute, or their clocks, randomness and timers are guarded at run time.
+ */
 const ALLOWED_MODULES =
   /^(node:)?(assert|buffer|console|crypto|events|path|perf_hooks|querystring|stream|string_decoder|timers|url|util|v8|zlib)(\/|$)/;
 
-/** Each way to name one of `HOST_GLOBALS`, and the identifier that stands for it while a bundle is checked. */
+/** Each spelling of a host global, such as `globalThis.fetch`, with the marker that replaces it during the check. */
 const MARKS = HOST_GLOBALS.flatMap((name) =>
   [name, ...GLOBAL_OBJECTS.map((owner) => `${owner}.${name}`)].map((written, way) => ({
     name,
@@ -34,8 +36,8 @@ const MARKS = HOST_GLOBALS.flatMap((name) =>
 const MARKED_USE = /(typeof )?\b__host\d_(\w+)(?:\??\.(\w+))?/g;
 
 /**
- * For the option `define` of esbuild, which knows scopes: it marks the uses of the globals, and no variable of the same name.
- * `checkHostAccess` looks for the marks.
+ * A value for esbuild's option `define` that replaces each use of a host global with its marker. esbuild understands
+ * scopes, so local variables of the same name are left alone. `checkHostAccess` then searches for the markers.
  */
 export const MARK_HOST_GLOBALS = Object.fromEntries(MARKS.map(({ written, mark }) => [written, mark]));
 
@@ -43,9 +45,9 @@ const PROCESS_VIEW = '__processWithoutEnvironment';
 const DECLARE_PROCESS_VIEW = `var ${PROCESS_VIEW} = new Proxy(process, { get: (real, key) => key === "env" ? {} : real[key] });`;
 
 /**
- * Options of esbuild that take the marks away again, and give libraries their empty environment. Where the text says
- * `process.env`, that is simply replaced. A library may also pass `process` on as a value, as in `const { env } = process`.
- * Its bundle then gets a view of the process in which `env` is empty.
+ * Returns esbuild options that turn the markers back into globals, and give libraries an empty environment.
+ * `process.env` is replaced by `{}`. A library may also use `process` as a value, as in `const { env } = process`. In
+ * that case, `process` is replaced throughout the bundle by a proxy whose `env` is empty.
  */
 export function unmarkHostGlobals(marked: string): { define: Record<string, string>; banner: string } {
   const needsView = [...marked.matchAll(MARKED_USE)].some(
@@ -59,14 +61,14 @@ export function unmarkHostGlobals(marked: string): { define: Record<string, stri
   return { define, banner: needsView ? DECLARE_PROCESS_VIEW : '' };
 }
 
-/** The names by which Node.js gives out the global `process` as a module. */
+/** Matches the specifiers under which the global `process` can be imported as a module. */
 export const PROCESS_MODULE = /^(node:)?process$/;
 
-/** A plugin that answers an import of that module with the global, so that the same marks and the same view apply to it. */
+/** A plugin that resolves an import of `node:process` to the global, so that the import also gets an empty `env`. */
 export const PROCESS_AS_GLOBAL: Esbuild.Plugin = {
   name: 'process',
   setup(build) {
-    // By this path, `checkHostAccess` takes it for a library.
+    // The path contains `node_modules`, so that `checkHostAccess` treats this stub as a library.
     build.onResolve({ filter: PROCESS_MODULE }, () => ({ path: 'host/node_modules/process', namespace: 'process' }));
     build.onLoad({ filter: /^/, namespace: 'process' }, () => ({ contents: 'module.exports = process;' }));
   },
@@ -75,15 +77,15 @@ export const PROCESS_AS_GLOBAL: Esbuild.Plugin = {
 const EMPTY_MAP = btoa(JSON.stringify({ version: 3, sources: [], mappings: '' }));
 
 /**
- * Keeps esbuild from following the source maps that libraries ship. Those may name any place, such as `webpack://library/index.js`,
- * and the library would then pass for the user's own code.
+ * Returns a plugin that keeps esbuild from following the source maps that libraries ship. Such a map may name any path,
+ * like `webpack://library/index.js`, and `checkHostAccess` would then mistake the library for the user's own code.
  */
 export function ignoreMapsOfLibraries(directory: string): Esbuild.Plugin {
   const setup = (build: Esbuild.PluginBuild): void => {
     build.onLoad({ filter: /\/node_modules\/.*\.[cm]?js$/, namespace: 'file' }, ({ path }) => {
       if (!isLibrary(path, directory)) return undefined;
       const text = readFileSync(path, 'utf8');
-      // Only the last such comment counts, and an empty map is the same as none.
+      // esbuild uses only the last `sourceMappingURL` comment, and treats an empty map like no map.
       const contents = `${text}\n//# sourceMappingURL=data:application/json;base64,${EMPTY_MAP}`;
       return text.includes('sourceMappingURL=') ? { contents, loader: 'default' } : undefined;
     });
@@ -91,7 +93,10 @@ export function ignoreMapsOfLibraries(directory: string): Esbuild.Plugin {
   return { name: 'maps', setup };
 }
 
-/** `directory` is that of the machine's module. A machine may itself be installed as a package, whose files are then no library. */
+/**
+ * Whether the file at `path` belongs to a library. `directory` holds the machine's module. If the machine is itself
+ * installed under node_modules, the files of its own package do not count as a library.
+ */
 function isLibrary(path: string, directory: string): boolean {
   const ownPackage = /^.*\/node_modules\/(@[^/]+\/)?[^/]+\//.exec(`${directory}/`)?.[0];
   const rest = ownPackage !== undefined && path.startsWith(ownPackage) ? path.slice(ownPackage.length - 1) : path;
@@ -101,13 +106,13 @@ function isLibrary(path: string, directory: string): boolean {
 /** One `import` or `require` in a file of the bundle. */
 export interface Import {
   readonly specifier: string;
-  /** The absolute path of the file that has it. */
+  /** The absolute path of the importing file. */
   readonly importer: string;
 }
 
 /**
- * Throws BAD_OPTION, with the place, if one of the user's own files uses the host.
- * @param marked - A bundle that was printed with `MARK_HOST_GLOBALS`, and its source map, whose paths start at `directory`.
+ * Throws BAD_OPTION, naming the file, if any of the user's own files uses a host global or a forbidden Node.js module.
+ * @param marked - A bundle printed with `MARK_HOST_GLOBALS`, and its source map with paths relative to `directory`.
  */
 export function checkHostAccess(
   marked: { readonly code: string; readonly map: string },
@@ -135,7 +140,8 @@ export function checkHostAccess(
 function refuse(what: string, place: string): never {
   const problem = `the state machine uses ${what} (${place}), which can differ between workers and between restarts`;
   const remedy =
-    'read such values in the application, and give them to the machine as settings: declare `settings: schema` in defineMachine, and ' +
-    'pass startNode({ machine, settings }) or --machine-settings. Keep code that only the application needs out of the files that the machine imports';
+    'read such values in the application, and give them to the machine as settings: ' +
+    'declare `settings: schema` in defineMachine, and pass startNode({ machine, settings }) or --machine-settings. ' +
+    'Keep code that only the application needs out of the files that the machine imports';
   throw new ScriptoriumError('BAD_OPTION', `${problem}; ${remedy}`);
 }

@@ -1,4 +1,8 @@
-/** The code that one worker can run. All its threads take their bytes from here, and only by their hash. */
+/**
+ * A worker's cache of state machine code. It holds the code that the worker was started with, and fetches other code
+ * when the log calls for it. All state machine threads of the worker get their code from here, by its hash, so a file
+ * that changes on disk cannot make them run different code.
+ */
 import { basename } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { encodeSettings } from '../../../base/machine-settings.ts';
@@ -18,37 +22,42 @@ import {
   withSettings,
 } from '../code.ts';
 
-/** Besides the worker's own. Others can be fetched again. */
+/** The number of bundles that are cached in addition to the worker's own. An evicted bundle can be fetched again. */
 const KEPT_BUNDLES = 8;
 
+/** Describes the code that a worker is started with. */
 export interface CodeSource {
   readonly module: URL;
-  /** What the log calls the code in place of the name of `module`. */
+  /** The name of the code in the log. Default: the file name of `module`. */
   readonly name?: string;
+  /** Set only for a built-in state machine, which has a version number and is not bundled. */
   readonly version?: number;
-  /** The module, if it is bundled already. */
+  /** The bundle of `module`, if the caller already has it. */
   readonly bundle?: Bundle | undefined;
-  /** Without them, `bundle` keeps the settings that it has. */
+  /** The state machine's settings. If they are absent, `bundle` keeps its own settings. */
   readonly settings?: object | undefined;
 }
 
-/** `to` applies what `from` has answered before the entry `index`. See `CodeUpgrade.replays`. */
+/**
+ * A code upgrade, in the log entry `index`, that rebuilds the state by replaying the log (`CodeUpgrade.replays`). The
+ * new code `to` stands in for the old code `from` in all entries before `index`.
+ */
 export interface StandIn extends CodeUpgrade {
   readonly index: Index;
 }
 
-/** The code that really runs where the log names `code` at the entry `index`. `standIns` are in the order of the log. */
+/** Returns the code that really applies the entry `index`, for which the log names `code`. `standIns`: in log order. */
 export const codeInPlaceOf = (code: MachineCode, index: Index, standIns: readonly StandIn[]): MachineCode =>
-  standIns.reduce((now, one) => (index < one.index && isSameCode(now, one.from) ? one.to : now), code);
+  standIns.reduce((now, standIn) => (index < standIn.index && isSameCode(now, standIn.from) ? standIn.to : now), code);
 
 export class CodeLibrary {
   /** The code that the worker was started with. */
   readonly own: MachineCode;
-  /** The module that it was made of. */
+  /** The URL of the module that the worker was started with. */
   readonly home: URL;
-  /** Gets a bundle from the scribes. Rejects with CODE_MISSING if they have none that can be trusted. */
+  /** Fetches a bundle from the scribes; the worker sets this. Rejects with CODE_MISSING if no trusted copy exists. */
   fetch: (code: MachineCode) => Promise<Bundle> = (code) => Promise.reject(codeMissing(code, 'it is not here'));
-  /** The orders to replay that a thread of this worker has come to. */
+  /** The replaying code upgrades that any state machine thread of this worker has reached in the log. */
   readonly standIns: StandIn[] = [];
   readonly #program: Program;
   readonly #earlierHashes: readonly string[];
@@ -61,7 +70,7 @@ export class CodeLibrary {
     this.#program = program;
   }
 
-  /** Rejects with STATE_MACHINE_FAILED if a file of the module is missing or has an error. */
+  /** Bundles the module if necessary. Rejects with STATE_MACHINE_FAILED if a file is missing or has an error. */
   static async open(
     { module, name, version, bundle: given, settings }: CodeSource,
     onPath?: (path: string) => void,
@@ -79,7 +88,7 @@ export class CodeLibrary {
     return new CodeLibrary({ file, hash: bundle.hash }, module, bundle, earlierHashes);
   }
 
-  /** `own`, as an operator's command asks the workers for it. */
+  /** The code `own` with its settings, in the form in which an operator's command requests a code upgrade. */
   get offered(): OfferedCode {
     return { ...this.own, settings: settingsTextOf(this.#program) };
   }
@@ -89,7 +98,7 @@ export class CodeLibrary {
     return isSameCode(code, this.own) || this.#earlierHashes.includes(code.hash);
   }
 
-  /** Rejects with CODE_MISSING if neither this worker nor the scribes have a bundle that can be trusted. */
+  /** Returns the program for `code`. Rejects with CODE_MISSING if neither this worker nor the scribes can supply it. */
   async programOf(code: OfferedCode): Promise<Program> {
     if (isSameCode(code, this.own)) return this.#program;
     if (versionOf(code) !== null || versionOf(this.own) !== null) {
@@ -103,16 +112,24 @@ export class CodeLibrary {
     return bundle;
   }
 
-  /** Code that an operator upgrades to is not on the scribes at first: it lies beside the worker's own module. */
+  /**
+   * Fetches `code` from the scribes, or else bundles the file of that name beside the worker's own module. When an
+   * operator starts a code upgrade, the new code exists only as such a file.
+   */
   async #find(code: OfferedCode): Promise<Bundle> {
     try {
       return await this.fetch(code);
     } catch (error) {
       const beside = await bundleModule(new URL(encodeURIComponent(code.file), this.home)).catch(() => null);
-      // The worker's own code serves too, if only the settings are new.
-      const bundles = [beside, this.#program].filter((one): one is Bundle => one !== null && 'text' in one);
+      // If only the settings have changed, the worker's own code matches too.
+      const bundles = [beside, this.#program].filter(
+        (candidate): candidate is Bundle => candidate !== null && 'text' in candidate,
+      );
       const found = bundles
-        .flatMap((one) => [withSettings(one, code.settings), withSettings(one, this.offered.settings)])
+        .flatMap((candidate) => [
+          withSettings(candidate, code.settings),
+          withSettings(candidate, this.offered.settings),
+        ])
         .find(({ hash }) => hash === code.hash);
       if (found === undefined) throw error;
       return found;
@@ -123,6 +140,7 @@ export class CodeLibrary {
 export const codeMissing = (code: MachineCode, why: string): ScriptoriumError =>
   new ScriptoriumError(
     'CODE_MISSING',
-    `the state machine is ${describeCode(code)}, and ${why}; start a worker with that module, or put it beside this worker's, and try again`,
+    `the state machine is ${describeCode(code)}, and ${why}; ` +
+      "start a worker with that module, or put it beside this worker's, and try again",
     { outcome: 'not-executed' },
   );

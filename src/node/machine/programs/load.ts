@@ -1,4 +1,7 @@
-/** Runs a program in the state machine's thread. Of a bundle, it reads nothing from the disk but native packages. */
+/**
+ * Loads a state machine's code into the current thread. A bundle is evaluated from memory, and only its native packages
+ * are read from disk. Stack traces are mapped back to the user's source files.
+ */
 import { existsSync, realpathSync } from 'node:fs';
 import { createRequire, isBuiltin, SourceMap } from 'node:module';
 import { dirname, resolve } from 'node:path';
@@ -8,13 +11,16 @@ import { exportedMachine } from './exported-machine.ts';
 import { findPackage } from './native-packages.ts';
 
 const ownRequire = createRequire(import.meta.url);
-/** For each bundle that was loaded, by its name in stack traces: tells the user's file and line. */
+/** For each loaded bundle, by its name in stack traces: a function that maps a position to the user's file and line. */
 const locators = new Map<string, (line: number, column: number) => string | null>();
+/** Appended to each bundle's text as a comment. Otherwise `import` would return its cached instance of the module. */
 let loads = 0;
 
 /**
- * Returns the state machine that is exported by a new instance of a bundle. It replaces globals, so call it in a thread of its own.
- * `home`: URL of the module, from where native packages are looked for. `mayBeLogged`: as for `exportedMachine`.
+ * Evaluates a program, and returns the state machine's factory that it exports. Each call makes a new instance of a
+ * bundle. This function replaces globals, so call it only in a thread that is reserved for the state machine.
+ * @param home - The URL of the worker's module. The search for native packages starts in its directory.
+ * @param mayBeLogged - True if the code may come from a log, and must load even if its exports are ambiguous.
  * @throws What the module's top level throws.
  */
 export async function loadProgram(program: Program, home: string, mayBeLogged = false): Promise<unknown> {
@@ -31,7 +37,7 @@ export async function loadProgram(program: Program, home: string, mayBeLogged = 
   return exportedMachine(await (runtime?.load(program.text, load) ?? load()), mayBeLogged);
 }
 
-/** Adds the remedy to the error of a bundle that has looked for a file beside its module. */
+/** Rethrows an error from loading a bundle. Adds a remedy if the bundle tried to open a file beside its module. */
 export function rethrowExplained(error: unknown): never {
   if (!(error instanceof Error)) throw error;
   error.message = error.message.replaceAll(/data:text\/javascript;base64,[\w+/=]*/g, 'the bundle');
@@ -41,12 +47,16 @@ export function rethrowExplained(error: unknown): never {
 }
 
 function requireFor({ packages }: Bundle, directory: string): (specifier: string) => unknown {
-  const natives = packages.map((one) => ({ id: `${one.name}@${one.version}`, load: findPackage(one, directory) }));
+  const natives = packages.map((native) => ({
+    id: `${native.name}@${native.version}`,
+    load: findPackage(native, directory),
+  }));
   return (specifier) => {
     if (isBuiltin(specifier) || isOwnPackage(specifier)) return ownRequire(specifier);
     const native = natives.find(({ id }) => `${specifier}/`.startsWith(`${id}/`));
     if (native !== undefined) return native.load(specifier.slice(native.id.length));
-    const message = `Cannot find module '${specifier}': a state machine is bundled, so name its imports by constant strings`;
+    const remedy = 'a state machine is bundled, so name its imports by constant strings';
+    const message = `Cannot find module '${specifier}': ${remedy}`;
     throw Object.assign(new Error(message), { code: 'MODULE_NOT_FOUND' });
   };
 }

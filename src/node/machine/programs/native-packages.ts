@@ -1,4 +1,7 @@
-/** Recognizes packages that load binaries from their own directory, and finds them again by name and version. */
+/**
+ * Handles native packages, which load binaries from their own directory and so cannot be bundled. Bundling records only
+ * their name and version. A worker that loads the bundle must find that exact version installed.
+ */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, resolve } from 'node:path';
@@ -11,10 +14,11 @@ interface Manifest {
   readonly optionalDependencies?: object;
 }
 
-/** Null if the package in this directory can be bundled. */
+/** Returns the name and version of the package in `directory` if it is native, or null if it can be bundled. */
 export function nativePackageAt(directory: string): Pick<NativePackage, 'name' | 'version'> | null {
   const { name, version = '0.0.0', optionalDependencies = {} } = manifestAt(directory);
-  const isNative = Object.keys(optionalDependencies).some((one) => one.includes('linux')) || hasBinary(directory);
+  const isNative =
+    Object.keys(optionalDependencies).some((dependency) => dependency.includes('linux')) || hasBinary(directory);
   return name !== undefined && isNative ? { name, version } : null;
 }
 
@@ -27,15 +31,15 @@ function hasBinary(directory: string): boolean {
 }
 
 /**
- * Returns a function that loads the package, or a path inside it. The package may be installed under any name, so that two
- * versions can lie side by side during a deploy. Throws with the remedy if it is not installed for the directory `home`.
+ * Returns a function that loads the package, or a path inside it. The package may be installed under any alias, so that
+ * two versions can coexist during a deploy. Throws if no `node_modules` in or above the directory `home` has it.
  */
 export function findPackage({ name, version, directory }: NativePackage, home: string): (inside: string) => unknown {
   for (const root of candidates(resolve(home, directory), home)) {
     const manifest = manifestAt(root);
     if (manifest.name !== name || manifest.version !== version) continue;
     const require = createRequire(join(root, 'package.json'));
-    // A package with `exports` can name itself, whatever its directory is called.
+    // A package with `exports` can require itself by its real name, even if it is installed under an alias.
     return (inside) => require(manifest.exports === undefined ? `${root}${inside || '/'}` : `${name}${inside}`);
   }
   const alias = `${name.replace(/^@.*\//, '')}-${version}@npm:${name}@${version}`;

@@ -1,10 +1,10 @@
 /**
- * Refuses a state machine that is not a module of its own.
+ * Refuses a state machine whose module also contains the application or a test.
  *
- * Workers load a machine's module again in each of their threads, and store its code on the scribes. If that module is the
- * application, its server would start again in each thread, and its secrets would be stored. This happens when the machine is
- * defined in the application's file, or when a bundler has joined the two. Both are recognized here from the text of the bundle,
- * before any of it runs.
+ * Workers load a machine's module in each state machine thread, and store its code on the scribes. If that module were
+ * the application, the application's server would start again in each thread, and its secrets would be stored. This
+ * happens when the machine is defined in the application's file, or when a bundler has joined the two. Both cases are
+ * recognized from the text of the bundle, before any of the code runs.
  */
 import { basename, extname } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -14,7 +14,7 @@ const IMPORTS_PACKAGE = /(?:require\(|import\(|from ?)["']scriptorium["']/;
 const STARTS_SERVER = /\b(?:startNode|startWorker)\b/;
 const IMPORTS_TESTING = /(?:require\(|import\(|from ?)["']scriptorium\/testing["']/;
 
-/** Throws BAD_OPTION if `text`, the code of the module at `path`, is more than a state machine. */
+/** Throws BAD_OPTION if `text`, the code of the module at `path`, contains an application or a test. */
 export function checkOwnModule(path: string, text: string): void {
   if (text.includes(DEFINED_MACHINE_KEY))
     throw wrongPlace(path, `the state machine is in ${path}, which a bundler has joined with a copy of scriptorium`);
@@ -24,7 +24,7 @@ export function checkOwnModule(path: string, text: string): void {
   if (IMPORTS_TESTING.test(text)) throw wrongPlace(path, `the state machine is in ${path}, together with its test`);
 }
 
-/** The error for a machine that is not a module of its own. `path` is the file that has it, if there is one. */
+/** Returns the error for a machine that lacks its own module. `path` is the file that defines it; null if unknown. */
 export function wrongPlace(path: string | null, problem: string): ScriptoriumError {
   const application = path === null ? 'app.js' : basename(path);
   const stem = application.startsWith('machine.') ? 'rules' : 'machine';

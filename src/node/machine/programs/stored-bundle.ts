@@ -1,6 +1,7 @@
 /**
- * A bundle as scribes and backups hold it. `bytes` are its JSON. `meta` is 16 bytes of its hash, then its signature as text;
- * without TLS, there is none.
+ * Encodes and decodes a bundle as a blob, the form in which scribes and backups store it. The blob's `bytes` are the
+ * bundle as JSON. Its `meta` is the 16-byte hash of the bundle, followed by a signature as text. In a cluster without
+ * TLS, the signature is empty.
  */
 import { isEncodedSettings } from '../../../base/machine-settings.ts';
 import { type Bundle, type NativePackage, withSettings } from '../code.ts';
@@ -28,7 +29,7 @@ export const withSignature = ({ meta, bytes }: StoredBundle, signature: string):
 
 export const signatureOf = ({ meta }: StoredBundle): string => Buffer.from(meta.subarray(HASH_BYTES)).toString();
 
-/** Null unless the bytes are a bundle with this hash. Says nothing about who made it. */
+/** Returns the bundle, or null if the bytes are not a bundle with this hash. Does not check the signature. */
 export function decodeBundle({ bytes }: StoredBundle, hash: string): Bundle | null {
   try {
     return checkedBundleOf(JSON.parse(Buffer.from(bytes).toString()), hash);
@@ -37,11 +38,15 @@ export function decodeBundle({ bytes }: StoredBundle, hash: string): Bundle | nu
   }
 }
 
-/** Null unless the fields, which may come from anywhere, are those of a bundle with this hash. */
+/** Validates untrusted fields. Returns the bundle that they form, or null if they are not a bundle with this hash. */
 export function checkedBundleOf({ text, map, packages, settings }: Omit<Bundle, 'hash'>, hash: string): Bundle | null {
   if (!Array.isArray(packages)) return null;
-  const texts = [text, map, ...packages.flatMap((one?: NativePackage) => [one?.name, one?.version, one?.directory])];
-  if (!texts.every((one) => typeof one === 'string')) return null;
+  const texts = [
+    text,
+    map,
+    ...packages.flatMap((native?: NativePackage) => [native?.name, native?.version, native?.directory]),
+  ];
+  if (!texts.every((value) => typeof value === 'string')) return null;
   if (settings !== undefined && !isEncodedSettings(settings)) return null;
   const bundle = withSettings({ text, map, packages }, settings);
   return bundle.hash === hash ? bundle : null;
