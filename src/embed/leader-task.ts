@@ -43,7 +43,7 @@ export class LeaderTask {
   async #run(signal: AbortSignal, term: number): Promise<void> {
     // Let pending messages arrive first. If the event loop was blocked, one of them may say that this term has ended.
     await new Promise<void>((resolve) => systemClock.soon(resolve));
-    setMaxListeners(0, signal); // the task may give it to any number of calls
+    setMaxListeners(0, signal); // the task may pass the signal to any number of calls
     for (let millis = FIRST_PAUSE_MILLIS; !signal.aborted; millis = Math.min(2 * millis, LONGEST_PAUSE_MILLIS)) {
       try {
         await this.#call(signal, term);

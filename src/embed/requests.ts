@@ -25,7 +25,7 @@ export interface RequestContext {
 export interface NodeStatus {
   /** Why the node cannot serve now; null if it can. For a readiness probe. */
   readonly notReady: string | null;
-  /** What `scriptorium status --json` shows of the scribe; null until it runs, or without that role. */
+  /** The scribe's status, as in `scriptorium status --json`; null until it runs, or if the node has no scribe. */
   readonly scribe: ScribeStatus | null;
   /** The status of the worker; null until it runs, or if the node has no worker. */
   readonly worker: WorkerStatus | null;

@@ -14,7 +14,7 @@ import { isBuiltModule, printBuiltModule } from '../node/machine/programs/built-
 import type { BuildMachineOptions, BuildMachineResult } from './build-machine.ts';
 
 const DECLARATIONS_FIRST_LINE = '// The types of a state machine, made by `scriptorium build`.\n';
-/** The two ways in which esbuild prints a default export. */
+/** Matches both forms in which esbuild prints a default export. */
 const DEFAULT_EXPORT = /^export default |^ {2}\S+ as default,?$/m;
 
 const PATH = required(

@@ -20,9 +20,9 @@ export const FORMAT = { allowBuffered: true, segmentBytes: 16 * 1024 * 1024 } as
 export interface RigOptions {
   /** Number of members, which are called `s0`, `s1` and so on; default 1. */
   readonly scribes?: number;
-  /** Default: majorities. */
+  /** The sizes of the commit quorum and the vote quorum. Default: majorities. */
   readonly quorums?: Quorums;
-  /** Default: 127.0.0.1. */
+  /** The host on which all servers listen. Default: 127.0.0.1. */
   readonly host?: string;
 }
 

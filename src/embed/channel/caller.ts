@@ -96,7 +96,7 @@ export class Caller {
       checkCallOptions(options);
       checkQuery(query);
     } catch (refusal) {
-      return Promise.reject(refusal); // not an async function, which would cost every query a second promise
+      return Promise.reject(refusal); // `read` is not async, since that would cost each query a second promise
     }
     return this.#reads.batchFor(ENTRY_HEADER_BYTES + query.length, options).add(query);
   }

@@ -1,7 +1,7 @@
 /** The view of the cluster that the node's thread sends to the application's thread whenever the view changes. */
 import type { Alarm } from '../../base/alarms/alarms.ts';
 
-/** The leader, as far as a node knows. */
+/** The cluster's leader, as last known to a node. */
 export interface Leader {
   /** `host:port` of the leader's node. */
   readonly address: string;

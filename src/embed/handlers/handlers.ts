@@ -129,7 +129,7 @@ export class Handlers {
 
   readonly #raiseAlarm: Alarms['raise'] = (kind, message, options = {}) => {
     const cause = options.cause === undefined ? undefined : shown(options.cause);
-    this.#thread.request('raiseAlarm', [kind, message, { ...options, cause }]).catch(() => {}); // the node has stopped
+    this.#thread.request('raiseAlarm', [kind, message, { ...options, cause }]).catch(() => {}); // fails once stopped
   };
 
   /** Builds a handler that calls `serve` for each path that `owns` accepts. Both get the path without the prefix. */

@@ -18,9 +18,9 @@ export const NOWHERE = '/bundled-state-machine';
 export interface Bundle {
   /** The hash of `settings` and `text`. The text contains the versions of `packages`, so they are covered too. */
   readonly hash: string;
-  /** One ECMAScript module. */
+  /** The code, as a single ECMAScript module. */
   readonly text: string;
-  /** Its source map, with paths relative to the module's directory. */
+  /** The source map of `text`, with paths relative to the module's directory. */
   readonly map: string;
   /** The native packages that the code imports. They are not part of `text`. */
   readonly packages: readonly NativePackage[];
@@ -35,11 +35,11 @@ export interface OfferedCode extends MachineCode {
 
 /** A package that cannot be bundled. Each worker needs it installed in this version. */
 export interface NativePackage {
-  /** As in its `package.json`. */
+  /** The name in the package's `package.json`. */
   readonly name: string;
   /** An exact version, not a range. */
   readonly version: string;
-  /** Where it was when the bundle was made, relative to the module's directory. */
+  /** The package's directory when the bundle was made, relative to the module's directory. */
   readonly directory: string;
 }
 
@@ -75,7 +75,7 @@ export interface MachineRuntime {
 
 /** The commands and queries that a state machine received shortly before a deploy. */
 export interface RecentCalls {
-  /** The oldest first. */
+  /** The commands, oldest first. */
   readonly commands: readonly Uint8Array[];
   /** The queries, as they were passed to the state machine's `read`. */
   readonly queries: readonly Uint8Array[];

@@ -159,7 +159,7 @@ export class MachineHost {
   onStateHashes: ((stateHashes: readonly StateHash[]) => void) | null = null;
   /** The major version of Node.js that the restored snapshot records for the log's leader; 0 if it records none. */
   restoredNodeMajor = 0;
-  /** Null until the thread has loaded the module. */
+  /** Tracks which code the log prescribes. Null until the thread has loaded the module. */
   #code: RunningCode | null = null;
   /** The code in the thread. It differs from `code` while newer code replays the old part of the log (`StandIn`). */
   #loaded: MachineCode;
@@ -233,12 +233,12 @@ export class MachineHost {
     return this.#digests;
   }
 
-  /** The module that runs now. */
+  /** The code that applies entries now. */
   get code(): MachineCode {
     return this.#runningCode.now;
   }
 
-  /** The module that runs now if the log names it, otherwise null. */
+  /** The same as `code` if a log entry has recorded that code, and otherwise null. */
   get loggedCode(): MachineCode | null {
     return this.#runningCode.logged;
   }
@@ -320,8 +320,8 @@ export class MachineHost {
     const firstRun = this.#nextRun;
     let next = this.#nextBlock(firstRun);
     for (let block = await next; block !== null; block = await next) {
-      next = this.#nextBlock(firstRun); // made while the caller stores this block
-      next.catch(() => {}); // reported when the caller asks for the block
+      next = this.#nextBlock(firstRun); // the thread makes the next block while the caller stores this block
+      next.catch(() => {}); // an error is thrown by the `await` above, once the caller continues
       yield block;
     }
   }
@@ -360,7 +360,8 @@ export class MachineHost {
    * Carries out the code upgrade in the log entry `index`: loads the new code, which takes over the state. Does nothing
    * if the upgrade is outdated, because the log has already switched to other code than `command.from`. No call of
    * `apply` may overlap with this call, but `read` may.
-   * @param position - The log index that the state corresponds to. It selects the code if a later upgrade replays.
+   * @param position - Differs from `index` only before a restore, where it is the index of the snapshot. It decides
+   * whether the code of a later, replaying upgrade stands in for `command.to`.
    * @throws CODE_MISSING if the code cannot be found or loaded here, or the log is for another state machine.
    * STATE_MACHINE_FAILED if the new code fails to take over the state, which ends the thread. Also STATE_MACHINE_FAILED
    * if the upgrade requires a replay; a new host must then rebuild the state from the log with the new code.

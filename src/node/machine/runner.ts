@@ -227,7 +227,7 @@ export class Runner {
   /** Applies the encoded entries of one batch. A call is one or more consecutive entries under one session header. */
   #applySection(run: number, batch: PlacedBatch, section: Uint8Array): void {
     const { firstIndex, term, timestampMillis, count, skipped } = batch;
-    const { buffer, byteOffset } = section; // `subarray` would look up a constructor for each entry
+    const { buffer, byteOffset } = section; // views are made by hand below, because `subarray` is slower
     const end = firstIndex + count;
     let index = firstIndex;
     let offset = 0;

@@ -86,7 +86,7 @@ export class RunningCode {
   #checkName(logged: MachineCode): void {
     const { name, isBundled: isOwnBundled } = this.#ownMachine;
     const isLoggedBundled = versionOf(logged) === null;
-    // The names of two bundles are compared when the logged one is loaded.
+    // For two bundles, the host compares the names later, when it loads the bundle that the log names.
     if (isOwnBundled && isLoggedBundled) return;
     if (!isLoggedBundled && logged.file === name) return;
     // A snapshot from an earlier release may have a file name and no hash. Any bundled machine may continue from it.

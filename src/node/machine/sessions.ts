@@ -32,7 +32,7 @@ export const MAX_RESULTS_BYTES = 64 * 1024 * 1024;
 export const MAX_KEPT_ANSWER_BYTES = 64 * 1024;
 /** Consecutive equal results of up to this size share one copy. */
 const MAX_SHARED_BYTES = 32;
-/** The array of a session is shortened once this many answers at its start are forgotten. */
+/** A session's array of answers is shortened once this many answers at its start are forgotten. */
 const COMPACT_AFTER = 4096;
 
 export interface KeptAnswer {
@@ -49,7 +49,7 @@ interface Session {
   readonly key: number;
   /** The lowest call number that the client still waits for. Answers to earlier calls are no longer needed. */
   firstOpen: number;
-  /** The answers to the calls from number `base` on. An array, because a Map would cost more than the command. */
+  /** The answer to call number `base + i` is at position i. A Map would be slower than applying a small command. */
   answers: (KeptAnswer | undefined)[];
   base: number;
 }
@@ -60,7 +60,7 @@ interface Session {
  */
 export type Verdict = 'apply' | 'expired' | KeptAnswer;
 
-/** Stands for the answer to a call that the client no longer waits for. */
+/** A placeholder answer for a repeated call whose client no longer waits for it. */
 const NO_ANSWER: KeptAnswer = { firstIndex: 0, count: 0, results: null };
 const NO_BYTES = new Uint8Array(0);
 

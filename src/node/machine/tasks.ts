@@ -16,11 +16,11 @@ export interface MachineBatch {
   readonly term: number;
   readonly timestampMillis: number;
   readonly count: number;
-  /** The encoded entries; null for a batch without commands, such as a no-op or a configuration. */
+  /** The encoded commands; null for a batch without commands, such as a no-op or a configuration. */
   readonly section: Uint8Array | null;
   /** False if no caller waits for the results on this worker, so that they need not be sent back. */
   readonly wantsResults: boolean;
-  /** Indexes of entries that are not to be applied. Their result is an error. */
+  /** The indexes of poison entries that an operator has told the cluster to skip. Their result is an error. */
   readonly skipped?: readonly number[] | undefined;
   /** The id of the data blob that this batch opens for out-of-line values. 0 closes the open data blob, if any. */
   readonly opens?: number | undefined;
@@ -28,7 +28,7 @@ export interface MachineBatch {
   readonly restored?: RestoreMark | undefined;
   /** Set if this batch records the leader's major version of Node.js. A state hash is computed after such a batch. */
   readonly nodeMajor?: number | undefined;
-  /** Set if this batch is the state hash of an engine. */
+  /** Set if this batch holds the state hash of an engine, such as Redis. */
   readonly engineHashes?: Uint8Array | undefined;
   /** The cluster's members, if this batch is a configuration. */
   readonly configuration?: Configuration | undefined;
@@ -117,7 +117,7 @@ export interface RestoreTask {
 export interface CodeUpgradeTask {
   readonly kind: 'codeUpgrade';
   readonly run: number;
-  /** The log index of the code upgrade; 0 if the code is replaced before any entry is applied. */
+  /** The log index of the code upgrade; 0 if the code is loaded for a snapshot that is about to be restored. */
   readonly index: number;
   readonly program: Program;
   readonly home: string;
@@ -182,7 +182,7 @@ export interface LoadOutcome {
   readonly requiredServices: readonly string[];
 }
 
-/** The results of all batches, joined in `bytes`. `sectionBytes[i]`: size of the results of batch i; null if none. */
+/** `bytes` holds the results of all batches. `sectionBytes` has the size of each batch's results, or null if none. */
 export interface ApplyOutcome {
   readonly bytes: Uint8Array<ArrayBuffer>;
   readonly sectionBytes: readonly (number | null)[];

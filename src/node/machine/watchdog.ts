@@ -11,7 +11,7 @@ export class Watchdog {
   #isSet = true;
   #hasProgressed = false;
 
-  /** The watchdog calls `expired` if the state machine stays at the same command (`place`) for `deadlineMillis`. */
+  /** `place` identifies the running command. `expired` is called if that stays the same for `deadlineMillis`. */
   constructor(deadlineMillis: number, place: () => string, expired: () => void) {
     let before = '';
     this.#timer = setTimeout(() => {

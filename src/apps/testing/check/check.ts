@@ -16,7 +16,7 @@ import { CheckerThread, loadSequences } from './checker-thread.ts';
 import type { Sequence, Sources } from './sequence.ts';
 import type { CheckFailure, Counterexample, Ending, Step } from './steps.ts';
 
-/** Examples to pick from, or an arbitrary of fast-check. An empty list leaves the command or query out. */
+/** A list of example inputs, or a fast-check generator (arbitrary). An empty list skips the command or query. */
 export type Inputs<Input> = readonly Input[] | Record<'generate', (...unused: never[]) => Record<'value', Input>>;
 
 /** Inputs by the name of their command or query. For a byte-level state machine, inputs are bytes or UTF-8 strings. */

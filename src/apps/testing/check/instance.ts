@@ -86,7 +86,7 @@ export class Instance {
   moveTo(module: Module): void {
     if (this.#machine.snapshot === undefined) return;
     try {
-      // A machine may reuse the memory of a piece for the next.
+      // Copy each piece of the snapshot, because a machine may reuse its memory for the next piece.
       const pieces = Array.from(this.#machine.snapshot(), (piece) => new Uint8Array(piece));
       this.#machine = module();
       if (this.#machine.restore === undefined) throw new Error('it has `snapshot`, but no `restore`');

@@ -19,7 +19,7 @@ import type { MemoryGauge } from './memory-gauge.ts';
 import { limitBytes, ProcessNeed, type ProcessReading, residentBytes, SHARES_PROCESS } from './process-memory.ts';
 
 const MEBIBYTE = 1024 * 1024;
-/** Even a small task counts as this many bytes of commands. */
+/** Each task counts as at least this many bytes toward SAMPLE_BYTES, since even small tasks allocate memory. */
 const MIN_TASK_BYTES = 4096;
 /** The heap's size is sampled once per this many bytes of commands, because a sample takes a microsecond. */
 const SAMPLE_BYTES = 64 * 1024;

@@ -1,4 +1,4 @@
-/** Finds the state machine among the exports of its module. */
+/** Finds the state machine among the exports of a loaded module. Workers and test tools use the same rules. */
 
 /**
  * The key of the symbol with which `defineMachine` marks its result. If this text occurs in a bundle, the bundle
