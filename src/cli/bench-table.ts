@@ -1,4 +1,7 @@
-/** Prints the tables and the answers of a report for a terminal. The answers stand last, where the eye is. */
+/**
+ * Formats the report of a benchmark for a terminal. A report has tables of measurements, and headline results ("tiles")
+ * such as the highest throughput. The headline results are printed after the tables, so that they stay on the screen.
+ */
 
 import { isNumberColumn } from '../ops/web/browser/data.ts';
 import type { Table, Tile } from '../ops/web/report-page.ts';
@@ -7,9 +10,10 @@ import { headingOf, ratiosOf, tablesOf } from '../tools/bench/run-table.ts';
 import { tilesOf, warningsOf } from '../tools/bench/summary.ts';
 import { formatTable, printable } from './output.ts';
 
+/** Width in characters at which text is wrapped. */
 const COLUMNS = 110;
 
-/** Numbers are aligned to the right, and columns without any text are left out. */
+/** Formats a table as text. Numbers are aligned to the right, and columns without any text are left out. */
 export function describeTable({ head, rows }: Table): string {
   const all = [head, ...rows];
   const columns = [...head.keys()].filter((at) => rows.some((row) => row[at]));
@@ -18,11 +22,14 @@ export function describeTable({ head, rows }: Table): string {
   return formatTable(all.map((row) => columns.map((at) => printable(row[at] ?? '').padStart(widthOf(at)))));
 }
 
+/** Breaks `text` at spaces into lines of at most `columns` characters. A longer word gets a line of its own. */
 const wrapped = (text: string, columns = COLUMNS): string[] =>
   printable(text).match(new RegExp(`\\S(?:.{0,${columns - 1}}|\\S*)(?= |$)`, 'g')) ?? [];
 
+/** Wraps each sentence, and starts each on a new line. */
 export const describeSentences = (all: readonly string[]): string => all.flatMap((text) => wrapped(text)).join('\n');
 
+/** Formats headline results in two columns: the label, and the wrapped value with its note. */
 export function describeTiles(tiles: readonly Tile[]): string {
   const columns = Math.max(COLUMNS / 2, COLUMNS - 2 - Math.max(0, ...tiles.map(({ label }) => label.length)));
   return formatTable(
@@ -35,8 +42,10 @@ export function describeTiles(tiles: readonly Tile[]): string {
   );
 }
 
+/** Joins the texts that are not empty, with a blank line between them. */
 export const paragraphs = (all: readonly string[]): string => all.filter((text) => text !== '').join('\n\n');
 
+/** Formats the whole report of one run of `bench`. */
 export function describeRun(run: BenchRun): string {
   const tiles = tilesOf(run);
   return paragraphs([

@@ -1,4 +1,8 @@
-/** What servers do with `--peers`. It is loaded only then. */
+/**
+ * Starts the servers of a process that was given `--peers`. Such a process needs no cluster file: it finds or forms its
+ * cluster from the addresses of the peers and a shared secret. The work is done in embed/by-peers.ts; this file adds
+ * the handling of signals, and answers health probes while the process waits for its peers.
+ */
 
 import type { Logger } from '../base/log.ts';
 import { type Plan, Servers } from '../embed/by-peers.ts';
@@ -9,6 +13,7 @@ import { startAdminServer } from '../ops/admin/admin-server.ts';
 import { adminOfNode } from '../ops/admin/nodes.ts';
 import { orStop, serve, waitForStopSignal } from './lifetime.ts';
 
+/** The flag for each option, so that error messages name what the user has typed. */
 const NAMES = {
   directory: '--dir',
   listen: '--listen',
@@ -17,11 +22,18 @@ const NAMES = {
   startEmptyBeside: '--start-empty-beside',
 };
 
+/**
+ * The settings that are needed here. `node` calls its public address `--address`; `scribe` and `worker`, `--advertise`.
+ */
 type Given = Pick<Plan, 'peers' | 'listen'> &
   Readonly<Record<'secretFile' | 'admin', string | undefined>> &
   ({ readonly address: string | undefined } | { readonly advertise: string | undefined });
 
-/** Resolves when the servers run, or with null if this process is told to stop before. `ended` is for `serve`. */
+/**
+ * Starts the servers in `roles`, and resolves once they run. The promise `ended` in the result resolves on a stop
+ * signal, or with the error if a server fails; pass it to `serve` (lifetime.ts). If a stop signal arrives before the
+ * servers run, this function stops them and resolves with null.
+ */
 export async function startByPeers(
   given: Given,
   roles: Pick<Plan, 'scribe' | 'worker'>,
@@ -31,8 +43,8 @@ export async function startByPeers(
   const [name, address] = 'address' in given ? ['--address', given.address] : ['--advertise', given.advertise];
   const secret = secretFile === undefined ? null : await Secret.read(secretFile);
   await waitForAddresses([listen, admin], log);
-  // The first process of a container ignores a signal that it does not handle, so this listens from the start.
-  const told = waitForStopSignal();
+  // The first process of a container ignores a signal that has no handler, so install the handlers before the wait.
+  const stopSignal = waitForStopSignal();
   const servers = await Servers.start({
     ...roles,
     address,
@@ -43,28 +55,31 @@ export async function startByPeers(
     log,
   });
   const stop = () => servers.stop();
-  const ended = Promise.race([told, servers.failed]);
-  const outcome = Promise.race([
+  const ended = Promise.race([stopSignal, servers.failed]);
+  const hasStarted = Promise.race([
     ended.then(() => false),
     servers.started.then(
       () => true,
       () => false,
     ),
   ]);
-  if (await orStop(withProbes(admin, servers, outcome), stop)) return { servers, ended };
+  if (await orStop(withProbes(admin, servers, hasStarted), stop)) return { servers, ended };
   await serve(ended, stop);
   return null;
 }
 
-/** Answers probes during `work`, so that a waiting pod is not killed, and says why it waits. */
+/**
+ * Serves the admin port until `work` settles. Kubernetes then does not kill a pod that is waiting for its peers, and
+ * the readiness probe reports what the pod is waiting for.
+ */
 async function withProbes<T>(admin: string | undefined, servers: Servers, work: Promise<T>): Promise<T> {
   if (admin === undefined) return await work;
   const whyNotReady = (): string => servers.whyNotReady() ?? 'it is starting';
-  const side = await startAdminServer({
+  const adminServer = await startAdminServer({
     ...splitAddress(admin),
     security: servers.security,
     ...adminOfNode(servers),
     whyNotReady,
   });
-  return await work.finally(() => side.close());
+  return await work.finally(() => adminServer.close());
 }

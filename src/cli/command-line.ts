@@ -1,4 +1,16 @@
-/** Runs a `scriptorium` command. An error without a code is a bug in scriptorium, so its stack trace is printed. */
+/**
+ * Runs a `scriptorium` command: parses the arguments, calls the command, and turns errors into exit codes.
+ *
+ * A command is a name, a table of options and a `run` function (command.ts). The rest of src/cli is laid out as
+ * follows:
+ * - main.ts is the executable, and calls `runCommandLine`.
+ * - commands/ has the commands, grouped as in `--help`; commands/index.ts lists them and loads them on demand.
+ * - services/ has the commands and options of named logs, typed machines, HTTP streams, Redis and the archive.
+ * - program.ts parses the arguments. options/ declares options, and merges flags, variables and the settings file.
+ * - output.ts prints results, and lifetime.ts handles the signals that stop a server.
+ *
+ * Commands only check options and print results. The work itself is done by src/ops, src/tools and the servers.
+ */
 import { isScriptoriumError } from '../base/errors.ts';
 import { type Command, EXIT, exitCodeOf } from './command.ts';
 import { loadCommands } from './commands/index.ts';
@@ -6,7 +18,10 @@ import { allowHeapGrowth } from './heap-growth.ts';
 import { note, print, printWithoutWaiting } from './output.ts';
 import { parseCommandLine } from './program.ts';
 
-/** Once a flag of V8 has changed, Node.js compiles its own modules anew, in each thread. So that waits until they are loaded. */
+/**
+ * Delay before `allowHeapGrowth` changes a V8 flag. After such a change Node.js cannot use the precompiled code of its
+ * built-in modules, and each new thread compiles them again. The delay lets the process finish starting first.
+ */
 const STARTING_MILLIS = 2000;
 
 /** Handles write errors on standard output. EPIPE is ignored: `| head -1` causes it. Other errors end the process. */
@@ -19,7 +34,7 @@ function watchOutput(): void {
   });
 }
 
-/** Loads no more than is needed to parse `args`. */
+/** Loads only the commands that are needed to parse `args`, because loading all commands would slow down the start. */
 async function commandsFor(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<readonly Command[]> {
   const called = await loadCommands(args.find((word) => word !== 'help' && word !== '--') ?? '');
   if (environment.SCRIPTORIUM_CONFIG === undefined && !args.some((word) => word.startsWith('--config'))) return called;
@@ -27,11 +42,15 @@ async function commandsFor(args: readonly string[], environment: NodeJS.ProcessE
     parseCommandLine(called, args, environment);
     return called;
   } catch {
-    return await loadCommands(); // the settings file may have a table such as [members-add]
+    // The settings file may have a table of another command, such as [members-add], which looked unknown.
+    return await loadCommands();
   }
 }
 
-/** Rejects only if a module cannot be loaded. Other errors are printed, and become the exit code that it returns. */
+/**
+ * Runs the command in `args`, and resolves with the exit code. Errors are printed on standard error; an error without a
+ * code is a bug in scriptorium, and is printed with its stack. Rejects only if a module cannot be loaded.
+ */
 export async function runCommandLine(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<number> {
   watchOutput();
   setTimeout(allowHeapGrowth, STARTING_MILLIS).unref();

@@ -1,24 +1,22 @@
-/**
- * Defines a `scriptorium` command: its name, its options, the function that runs it, and the exit codes that it returns.
- */
+/** Defines what a `scriptorium` command consists of, and the exit codes that commands return. */
 
 import type { ErrorCode } from '../base/errors.ts';
 import type { Options, Settings } from './options/options.ts';
 
 export interface Command<O extends Options = Options> {
-  /** The first word of related commands: `scriptorium PARENT COMMAND`. */
+  /** The first word, if the command belongs to a group: `members` for `scriptorium members add`. */
   readonly parent?: string;
   readonly name: string;
-  /** For a command with a parent. What a first word stands for is in commands/index.ts. */
+  /** One line for `--help`. Only a command with a parent needs it; the other summaries are in commands/index.ts. */
   readonly summary?: string;
-  /** For `--help`: what follows the name of the command in a shell. */
+  /** Example arguments for `--help`, without the name of the command. */
   readonly examples: readonly [string, ...string[]];
   readonly options: O;
-  /** Options whose values are given by their place and not by a flag: `scriptorium COMMAND A B`. All are needed. */
+  /** The required positional arguments, in order: `scriptorium COMMAND A B`. Each names an entry of `options`. */
   readonly operands?: readonly (keyof O & string)[];
-  /** One more operand, which may be left out. */
+  /** An optional positional argument that follows `operands`. */
   readonly optionalOperand?: keyof O & string;
-  /** True if it runs until it is stopped: output that nobody reads must not block it. */
+  /** True if the command runs until it is stopped. Its output then never blocks, even if nobody reads the pipe. */
   readonly isServer?: boolean;
   /** Run the command. Resolves to the exit code of the process. */
   run(settings: Settings<O>): Promise<number>;
@@ -44,6 +42,7 @@ export const EXIT = {
   refusedCall: 6,
 } as const;
 
+/** The exit code for each error code. An error code that is not listed gives `EXIT.failed`. */
 const BY_CODE: Partial<Record<ErrorCode, number>> = {
   BAD_OPTION: EXIT.usage,
   INVALID_INPUT: EXIT.usage,

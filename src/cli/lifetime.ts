@@ -2,16 +2,19 @@
 import { print, printJson } from './output.ts';
 
 /**
- * Resolves on SIGTERM or SIGINT (Ctrl+C). If the shutdown hangs, a second signal ends the process. A child process
- * ignores SIGINT, because its parent gets this signal too and stops its children in the right order.
+ * Resolves on SIGTERM or SIGINT (Ctrl+C), or when the IPC channel to the parent process closes. A second signal ends
+ * the process at once, in case the shutdown hangs.
+ *
+ * A child process with an IPC channel, such as a server of `dev`, never exits on a second signal, and ignores SIGINT.
+ * Its parent gets SIGINT too, and stops its children in the right order.
  */
 export function waitForStopSignal(): Promise<void> {
   const child = process.send !== undefined;
   return new Promise((resolve) => {
-    let told = false;
+    let wasSignalled = false;
     const stop = (): void => {
-      if (told && !child) process.exit(1);
-      told = true;
+      if (wasSignalled && !child) process.exit(1);
+      wasSignalled = true;
       resolve();
     };
     process.on('SIGTERM', stop);
@@ -20,19 +23,26 @@ export function waitForStopSignal(): Promise<void> {
   });
 }
 
+/** Returns a signal that aborts with `reason` when `waitForStopSignal` resolves. */
 export function abortOnStopSignal(reason?: Error): AbortSignal {
   const controller = new AbortController();
   void waitForStopSignal().then(() => controller.abort(reason));
   return controller.signal;
 }
 
+/**
+ * Reports that a server is ready: to the parent process if there is one, else by printing `fields` as JSON or `words`.
+ */
 export function announce(fields: Readonly<Record<string, unknown>>, json: boolean, words: string): void {
   if (process.send !== undefined) process.send('ready');
   else if (json) printJson({ ready: true, ...fields });
   else print(words);
 }
 
-/** Stops the server on a signal or failure. Then closes the IPC channel, which would keep this process alive. */
+/**
+ * Waits for a stop signal, or for `failed` to resolve, and then calls `stop`. If `failed` resolved with an error,
+ * rejects with that error. Also closes the IPC channel to the parent, which would otherwise keep this process alive.
+ */
 export async function serve(failed: Promise<unknown>, stop: () => Promise<void>): Promise<void> {
   const failure = await Promise.race([waitForStopSignal(), failed]);
   try {
@@ -45,7 +55,7 @@ export async function serve(failed: Promise<unknown>, stop: () => Promise<void>)
   if (failure !== undefined) throw failure;
 }
 
-/** Waits for a part of a server, such as the admin port. If the part cannot start, stops the whole server. */
+/** Waits for a part of a server to start, such as the admin port. If `needed` rejects, calls `stop` and rethrows. */
 export async function orStop<T>(needed: Promise<T>, stop: () => Promise<void>): Promise<T> {
   try {
     return await needed;

@@ -1,11 +1,17 @@
-/** The log of a server. Only servers load pino, which takes a tenth of the time that a process needs to start. */
+/**
+ * Creates the logger of a server. This is a separate file so that only servers load pino, which adds about a tenth to
+ * the start-up time of a process.
+ */
 import { pino } from 'pino';
 import { lineOutput } from '../base/line-output.ts';
 import type { Logger } from '../base/log.ts';
 
 type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent';
 
-/** Logs one JSON object per line to standard error. Lines that cannot be written are dropped and counted (O06). */
+/**
+ * Logs one JSON object per line to standard error. If nobody reads standard error, lines are dropped and counted, so
+ * that logging never blocks the server (O06).
+ */
 export function createLogger(name: string, level: LogLevel): Logger {
   const output = lineOutput(2);
   const log = pino({ name, level }, output);

@@ -5,6 +5,7 @@ import { lineOutput } from '../base/line-output.ts';
 
 export { formatBytes, formatCount, formatFailures, formatMicros } from '../base/format.ts';
 
+/** Formats rows as aligned columns. Cells of type number are aligned to the right, and strings to the left. */
 export function formatTable(rows: readonly (readonly (string | number)[])[]): string {
   const widths: number[] = [];
   for (const row of rows)
@@ -21,20 +22,23 @@ export function formatTable(rows: readonly (readonly (string | number)[])[]): st
     .join('\n');
 }
 
-/** Replaces control characters: text from another server must not command this terminal. */
+/** Replaces control characters, so that text from a server cannot send escape sequences to the user's terminal. */
 export const printable = (text: string): string => text.replace(/\p{Cc}/gu, '\ufffd');
 
 export const print = (text: string): void => {
   process.stdout.write(`${text}\n`);
 };
 
-/** A full pipe must not stop a server. Other commands need blocking output, for example for `| less`. */
+/**
+ * Makes standard output and standard error drop text instead of blocking when their pipe is full. Servers call this,
+ * because a stalled reader must not stop them. Other commands keep blocking output, which `| less` needs.
+ */
 export function printWithoutWaiting(): void {
   for (const [stream, descriptor] of [[process.stdout, 1] as const, [process.stderr, 2] as const]) {
     const output = lineOutput(descriptor);
-    stream.write = (text: string | Uint8Array, ...more: unknown[]): boolean => {
+    stream.write = (text: string | Uint8Array, ...rest: unknown[]): boolean => {
       output.write(text);
-      const written = more.at(-1);
+      const written = rest.at(-1);
       if (typeof written === 'function') process.nextTick(written);
       return true;
     };
@@ -43,10 +47,14 @@ export function printWithoutWaiting(): void {
 
 export const printJson = (value: unknown): void => print(JSON.stringify(value));
 
+/** Prints progress or a warning on standard error. */
 export const note = (text: string): void => {
   process.stderr.write(`${text}\n`);
 };
 
+/**
+ * Shows progress on standard error. On a terminal each update overwrites the last; elsewhere each gets its own line.
+ */
 export function progressLine(): { update(text: string): void; end(): void } {
   const terminal = process.stderr.isTTY === true;
   return {
@@ -60,8 +68,8 @@ export function progressLine(): { update(text: string): void; end(): void } {
 }
 
 /**
- * Shows on standard error how far each step of a long work has come. A line for each twentieth of a step, so that a log
- * file stays short.
+ * Returns a function that shows the progress of a named step on standard error; `share` runs from 0 to 1. Progress is
+ * shown in increments of 5 %, so that a log file stays short.
  */
 export function stepProgress(): (step: string, share: number) => void {
   const line = progressLine();
@@ -78,8 +86,9 @@ export function stepProgress(): (step: string, share: number) => void {
 const FLUSH_BYTES = 64 * 1024;
 
 /**
- * Prints a long or endless sequence, no faster than it is read. Gathers what is at hand into one write. Resolves at the
- * end of `items`, or once nobody reads any more.
+ * Prints a long or endless sequence of items, no faster than the reader of `output` takes them. Items that are
+ * available at the same time are combined into one write. Resolves at the end of `items`, or when a write fails because
+ * the reader has gone; in that case the signal that `items` got is aborted.
  */
 export async function printAll<Item>(
   output: Writable,
@@ -87,7 +96,8 @@ export async function printAll<Item>(
   encode: (item: Item) => readonly Uint8Array[],
 ): Promise<void> {
   const unread = new AbortController();
-  let [pieces, bytes]: [Uint8Array[], number] = [[], 0];
+  let pieces: Uint8Array[] = [];
+  let bytes = 0;
   let written = Promise.resolve();
   const flush = (): void => {
     if (pieces.length === 0) return;

@@ -14,7 +14,7 @@ Exit codes: 0 done, 1 failed, 2 wrong usage, 3 refused data,
   4 environment (port, disk, network), 5 ran and found something wrong,
   6 the state machine refused the call.`;
 
-/** A flag that a command does not have → the option that the user probably means, if the command has that one. */
+/** Maps a flag that users often guess to the option that they probably mean. Used in the error for an unknown flag. */
 const MEANT: ReadonlyMap<string, string> = new Map([
   ['--workers', 'workerCount'],
   ['--scribes', 'scribeCount'],
@@ -28,7 +28,7 @@ const MEANT: ReadonlyMap<string, string> = new Map([
   ['--running', 'cluster'],
 ]);
 
-/** What is printed instead of running a command, such as the help. */
+/** Text to print instead of running a command, such as the help, and the exit code that goes with it. */
 export interface Printout {
   readonly text: string;
   readonly exitCode: number;
@@ -45,7 +45,9 @@ const examplesOf = (command: Command): readonly string[] =>
 const examplesHelp = (commands: readonly Command[]): string =>
   ['\nExamples:', ...commands.flatMap(examplesOf)].join('\n  ');
 
-/** Commander suggests flags that are spelled alike; this names the one that means the same. */
+/**
+ * Improves the error for an unknown flag by naming the flag from `MEANT`. Commander suggests only similar spellings.
+ */
 function withMeantFlag(error: CommanderError, command: Command): Error {
   const [, given = ''] = /unknown option '([\w-]+)/.exec(error.message) ?? [];
   const meant = MEANT.get(given) ?? '';
@@ -54,7 +56,7 @@ function withMeantFlag(error: CommanderError, command: Command): Error {
   return badOption(`${fullNameOf(command)} has no ${given}; use --${dashed(meant)}: ${option.description}`);
 }
 
-/** Commander gives only the name of a missing argument, such as `to`. */
+/** Improves the error for a missing argument with its description and an example. Commander gives only its name. */
 function withMeaning(error: CommanderError, command: Command): Error {
   const name = command.operands?.find((operand) => error.message.includes(`'${dashed(operand)}'`));
   if (name === undefined) return error;
@@ -64,6 +66,9 @@ function withMeaning(error: CommanderError, command: Command): Error {
   );
 }
 
+/**
+ * Declares the arguments and flags of `command` to commander. `chosen` is called if the command line names `command`.
+ */
 function declareCommand(added: CommanderCommand, command: Command, chosen: (given: GivenFlags) => void): void {
   const { options, operands: needed = [], optionalOperand } = command;
   const operands = optionalOperand === undefined ? needed : [...needed, optionalOperand];
@@ -88,13 +93,17 @@ function declareCommand(added: CommanderCommand, command: Command, chosen: (give
   }
   added
     .option('--config <file>', 'Settings file (TOML); also SCRIPTORIUM_CONFIG.')
-    .option('--print-config', 'Print every setting with where it came from, and end.')
+    .option('--print-config', 'Print every setting and its source, then exit.')
     .action((...given: unknown[]) => {
       const named = Object.fromEntries(operands.map((name, at) => [name, given[at]]));
       chosen({ command, flags: { ...(given[operands.length] as GivenFlags['flags']), ...named } });
     });
 }
 
+/**
+ * Declares a first word such as `members` that is no command by itself. Using it alone is an error that lists
+ * `commands`.
+ */
 function declareParent(added: CommanderCommand, commands: readonly Command[]): void {
   added.addHelpText('after', examplesHelp(commands));
   added.allowExcessArguments(true).action(() => {
@@ -111,12 +120,12 @@ export function parseFlags(commands: readonly Command[], args: readonly string[]
   const program = new CommanderCommand('scriptorium')
     .description('A replicated log: scribes keep it, workers run the state machine.')
     .version(VERSION)
-    .enablePositionalOptions() // or `bench` would take the --config of `bench compare`
+    .enablePositionalOptions() // otherwise `bench` would take the flags of `bench compare`
     .addHelpText('after', EPILOGUE)
     .configureHelp({ subcommandTerm: (command) => command.name() })
     // Commander throws errors instead of printing them: command-line.ts prints all errors in one format.
     .exitOverride()
-    .configureOutput({ writeOut: (more) => (text += more), writeErr: () => {}, outputError: () => {} });
+    .configureOutput({ writeOut: (piece) => (text += piece), writeErr: () => {}, outputError: () => {} });
   const choose = (chosen: GivenFlags) => (given = chosen);
   const called = FIRST_WORDS.filter(({ word }) => word === args[0]);
   for (const { heading, word, summary, hidden = false } of called.length > 0 ? called : FIRST_WORDS) {

@@ -275,7 +275,7 @@ describe('dev on the directory of another state machine', { timeout: 120_000 }, 
 
 // `dev` takes the code of its state machine when a file of it is saved, and keeps the state.
 
-const TAKEN = /serves as it is saved/;
+const TAKEN = /is deployed as saved/;
 
 const counter = (labelFrom: string, onRestore = ''): string => `
   import { label } from '${labelFrom}';

@@ -94,7 +94,7 @@ describe('repair', () => {
 
   test('a healthy directory needs nothing', async () => {
     const stdout = await succeed('repair', '--dir', healthy);
-    assert.match(stdout, /^verdict +clean\nto do +nothing: it opens by itself\n$/);
+    assert.match(stdout, /^verdict +clean\nto do +nothing: the directory opens as it is\n$/);
   });
 
   test('S06: a torn tail needs nothing either', async () => {

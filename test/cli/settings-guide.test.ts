@@ -39,6 +39,6 @@ test('`dev` deploys the file of settings when it is saved', async (context) => {
   writeFileSync(file, '{ "priceCents": 0 }');
   await says(/the old code goes on serving: .*refuses its settings: priceCents/);
   writeFileSync(file, '{ "priceCents": 700 }');
-  await says(/serves as it is saved/);
+  await says(/is deployed as saved/);
   assert.equal(await buy(), '1200');
 });

@@ -60,7 +60,11 @@ describe('usage', () => {
     ['a count as addresses', ['dev', '--workers', '3'], /^dev has no --workers; use --worker-count: Number of/],
     ['a file after a switch', ['bench', '--json=a.json'], /^bench has no --json; use --out: /],
     ['a name as a place', ['members', 'remove', '--scribe', 'c'], /^members remove has no --scribe; use --id: /],
-    ['a log of others to read', ['bench', '--cluster', 'f', '--verify', 'always'], /^--verify always needs an own/],
+    [
+      'a log of others to read',
+      ['bench', '--cluster', 'f', '--verify', 'always'],
+      /^--verify always needs a temporary/,
+    ],
     ['faults for a cluster of others', ['stress', '--cluster', 'f', '--faults', 'kill-all'], /is not of a fleet/],
     ['a reboot without a fleet', ['stress', '--allow-reboot'], /^--allow-reboot needs the --cluster of a fleet/],
     ['an argument too many', ['status', 'now'], /^too many arguments.*$/],

@@ -1,9 +1,12 @@
 /**
- * All `scriptorium` commands by their first word, under the headings and in the order of `--help`. Each is loaded when it is
- * called. Those of a service are in cli/services, beside the options that it adds to `worker` and `dev`.
+ * The list of all `scriptorium` commands by their first word, with the headings and in the order of `--help`.
+ *
+ * A command's module is imported only when the command is called, which keeps the start of the process fast. The
+ * commands of a service, such as named logs or the archive, are in cli/services.
  */
 import type { Command } from '../command.ts';
 
+/** What a first word stands for: one command, or a group such as `members`. `hidden` leaves it out of `--help`. */
 type Entry = { readonly summary: string; readonly hidden?: boolean } & (
   | { command(): Promise<Command> }
   | { commands(): Promise<readonly Command[]> }
@@ -12,7 +15,7 @@ type Entry = { readonly summary: string; readonly hidden?: boolean } & (
 const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
   'Run:': {
     dev: {
-      summary: 'run a whole cluster on this machine, and take new code when it is saved',
+      summary: 'run a whole cluster on this machine, and reload code when it is saved',
       command: async () => (await import('./run/dev.ts')).dev,
     },
     node: {
@@ -24,23 +27,23 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       command: async () => (await import('./run/build.ts')).build,
     },
     init: {
-      summary: 'make a cluster, or one scribe of it on another host',
+      summary: 'create the files of a new cluster, or of one of its scribes',
       command: async () => (await import('./run/init.ts')).init,
     },
     scribe: {
-      summary: 'keep a copy of the log',
+      summary: 'run a scribe, which stores a copy of the log and votes',
       command: async () => (await import('./run/scribe.ts')).scribe,
     },
     worker: {
-      summary: 'run the state machine, lead or follow',
+      summary: 'run a worker, which runs the state machine and may lead',
       command: async () => (await import('./run/worker.ts')).worker,
     },
     fleet: {
-      summary: 'run a cluster on hosts that ssh reaches',
+      summary: 'install and run a cluster on other hosts, over ssh',
       commands: async () => (await import('./run/fleet.ts')).FLEET_COMMANDS,
     },
     demo: {
-      summary: 'show a cluster take load, lose its leader and go on',
+      summary: 'put load on a cluster, kill its leader, and check that nothing is lost',
       hidden: true,
       command: async () => (await import('./run/demo.ts')).demo,
     },
@@ -59,17 +62,17 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       commands: async () => (await import('../services/logs/commands.ts')).LOG_COMMANDS,
     },
     timers: {
-      summary: 'see timers that have thrown, and fire them again',
+      summary: 'list timers that have thrown an error, and retry or drop them',
       commands: async () => (await import('../services/typed/timers.ts')).TIMER_COMMANDS,
     },
   },
   'Watch:': {
     status: {
-      summary: 'show what the servers of a running cluster say',
+      summary: 'show the status of each server of a running cluster',
       command: async () => (await import('./watch/status.ts')).status,
     },
     top: {
-      summary: 'watch a running cluster: leader, scribes, writes, and what happened',
+      summary: 'watch a running cluster: leader, scribes, writes and events',
       command: async () => (await import('./watch/top.ts')).top,
     },
     check: {
@@ -98,12 +101,12 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       command: async () => (await import('./measure/tune.ts')).tune,
     },
     'measure-job': {
-      summary: 'make the load of bench or tune on this host',
+      summary: 'generate the load of bench or tune on this host',
       hidden: true,
       command: async () => (await import('./measure/measure-job.ts')).measureJob,
     },
     stress: {
-      summary: 'try a cluster under faults, and check whether it kept its promises',
+      summary: 'run a cluster under faults, and check that its guarantees held',
       command: async () => (await import('./measure/stress.ts')).stress,
     },
     'probe-disk': {
@@ -129,7 +132,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       commands: async () => (await import('../services/redis/commands.ts')).REDIS_COMMANDS,
     },
     certificate: {
-      summary: 'make and look after the certificates of a cluster',
+      summary: 'make, renew and revoke the certificates of a cluster',
       commands: async () => (await import('./change/certificate.ts')).CERTIFICATE_COMMANDS,
     },
     token: {
@@ -137,25 +140,25 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       commands: async () => (await import('../services/streams/commands.ts')).TOKEN_COMMANDS,
     },
     replay: {
-      summary: 'apply the log to new state-machine code, and compare its answers',
+      summary: 'apply the log to new state-machine code, and compare results',
       command: async () => (await import('./change/replay.ts')).replay,
     },
     'upgrade-code': {
-      summary: 'replace the state machine of all workers at one place in the log',
+      summary: 'replace the code of the state machine on all workers',
       command: async () => (await import('./change/upgrade-code.ts')).upgradeCode,
     },
     rollback: {
-      summary: 'take a typed state machine back to before a migration',
+      summary: 'roll a typed state machine back to before a migration',
       command: async () => (await import('../services/typed/rollback.ts')).rollback,
     },
   },
   'Rescue:': {
     repair: {
-      summary: 'say what would make a damaged directory open, and do it when told to',
+      summary: 'show how to repair a damaged directory; --apply repairs it',
       command: async () => (await import('./rescue/repair.ts')).repair,
     },
     skip: {
-      summary: 'have all workers skip a log entry that ends their state machines',
+      summary: 'have all workers skip a log entry that crashes their state machines',
       command: async () => (await import('./rescue/skip.ts')).skip,
     },
     release: {
@@ -163,17 +166,18 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       command: async () => (await import('../services/logs/commands.ts')).release,
     },
     'unsafe-recover': {
-      summary: 'go on with one scribe when a quorum is lost for ever; acknowledged entries may be lost',
+      summary: 'make a new cluster when a quorum is lost for ever; acknowledged entries may be lost',
       command: async () => (await import('./rescue/unsafe-recover.ts')).unsafeRecover,
     },
   },
 };
 
+/** The entries of `BY_HEADING` as one list, each with its word and its heading. */
 export const FIRST_WORDS = Object.entries(BY_HEADING).flatMap(([heading, entries]) =>
   Object.entries(entries).map(([word, entry]) => ({ heading, word, ...entry })),
 );
 
-/** Loads the commands that begin with this word, if there are any. Without a word it loads all. */
+/** Loads the commands that begin with `firstWord`; none if the word is unknown. Without a word, loads all commands. */
 export async function loadCommands(firstWord?: string): Promise<readonly Command[]> {
   const wanted = FIRST_WORDS.filter(({ word }) => word === (firstWord ?? word));
   return (await Promise.all(wanted.map((entry) => ('command' in entry ? entry.command() : entry.commands())))).flat();

@@ -1,4 +1,8 @@
-/** Options of the commands that look at a running cluster: where its servers are. */
+/**
+ * The options that tell commands such as `status` and `log` where a running cluster is, and the functions that turn
+ * these options into addresses and credentials. A cluster is named by a cluster file, by peers and a secret, or by
+ * addresses.
+ */
 
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -24,14 +28,15 @@ import {
   readCluster,
 } from './shared.ts';
 
+/** Where `fleet up` writes the cluster file by default. A fleet is a cluster that `fleet up` has installed over ssh. */
 export const FLEET_CLUSTER_FILE = './fleet/cluster.json';
 
 export const clusterContacts = {
   cluster: filePath({
-    description: `Cluster file: where the scribes are; without any address ${DEFAULT_CLUSTER_FILE}.`,
+    description: `Cluster file, which lists the scribes; if no address is given, ${DEFAULT_CLUSTER_FILE}.`,
   }),
-  scribes: addresses({ description: 'Scribes to ask, where there is no cluster file.' }),
-  workers: addresses({ description: 'Workers to ask, besides those that the scribes know.' }),
+  scribes: addresses({ description: 'Addresses of scribes to ask, if there is no cluster file.' }),
+  workers: addresses({ description: 'Addresses of workers to ask, besides the workers that the scribes know.' }),
   ...accessOptions,
 };
 
@@ -41,6 +46,7 @@ interface Known {
   readonly file: ClusterFile | null;
 }
 
+/** Returns the addresses and credentials for the cluster that the options name, by default `./data/cluster.json`. */
 export async function contactsIn(settings: ClusterAccess & Pick<Contacts, 'scribes' | 'workers'>): Promise<Known> {
   const { scribes, workers, tls } = settings;
   if (!isClusterGiven(settings) && scribes.length + workers.length > 0) {
@@ -57,7 +63,10 @@ export async function contactsIn(settings: ClusterAccess & Pick<Contacts, 'scrib
   return { contacts: { access, scribes: [...contactsOf(file), ...scribes], workers }, file };
 }
 
-/** If no server has told its status, throws a refusal or UNREACHABLE, with the reason for each address. */
+/**
+ * Throws if no server has answered with its status. The error gives the reason for each address. Its code is that of a
+ * server's refusal, such as a rejected certificate, or else UNREACHABLE.
+ */
 export function assertReached({ scribes, workers, brokenLinks }: ClusterStatus): void {
   if (workers.length > 0 || scribes.some(answered)) return;
   const reasons = brokenLinks.map(({ address, why }) => `${address}: ${why}`).join('; ');
@@ -71,7 +80,10 @@ export function assertReached({ scribes, workers, brokenLinks }: ClusterStatus):
   throw new ScriptoriumError('UNREACHABLE', `nobody answers at ${reasons}${tunnels.size > 0 ? tunnelled : remedy}`);
 }
 
-/** For commands that put load on a running cluster: its servers, and the directory with the certificates for it. */
+/**
+ * Checks that a running cluster answers, and returns its addresses and the directory with the caller's certificate, if
+ * any. `bench`, `tune` and `stress` need that directory to connect clients of their own.
+ */
 export async function reachCluster(
   settings: Pick<Settings<typeof clusterContacts>, 'cluster' | 'workers' | 'tls'>,
 ): Promise<{ readonly contacts: Contacts; readonly tls: string | undefined }> {

@@ -1,4 +1,6 @@
-/** The option `--machine-settings`, which every command has that takes a state machine of the user's. */
+/**
+ * The option `--machine-settings`: values that the user's state machine reads, given as JSON or as a file with JSON.
+ */
 import { readFileSync } from 'node:fs';
 import { encodeSettings, type MachineSettings } from '../../base/machine-settings.ts';
 import { badOption, text } from './options.ts';
@@ -10,14 +12,18 @@ export const settingsOption = text({
 });
 
 export const machineSettings = settingsOption({
-  description: 'Settings of --machine: a JSON object, or a file with one. They are stored in the log: no secrets.',
+  description:
+    'Settings of --machine: a JSON object, or a file with one. They are stored in the log, so include no secrets.',
 });
 
-/** The path that the option names; undefined if it is the JSON itself. */
+/** Returns the path of the settings file, or undefined if the option is missing or holds the JSON itself. */
 export const settingsFileIn = (given: string | undefined): string | undefined =>
   given?.trimStart().startsWith('{') ? undefined : given;
 
-/** Returns undefined if the option was not given. Throws BAD_OPTION if it has no settings that can be stored. */
+/**
+ * Parses the value of a settings option; undefined if the option was not given. Throws BAD_OPTION if the value cannot
+ * be read, or cannot be stored in the log. `option` is the flag that the error names.
+ */
 export function readSettings(given: string | undefined, option = '--machine-settings'): MachineSettings | undefined {
   if (given === undefined) return undefined;
   const file = settingsFileIn(given);
@@ -27,6 +33,6 @@ export function readSettings(given: string | undefined, option = '--machine-sett
   } catch (error) {
     throw badOption(`${option} needs a JSON object, or a file that has one: ${(error as Error).message}`);
   }
-  encodeSettings(settings, option);
+  encodeSettings(settings, option); // called only for its checks
   return settings;
 }

@@ -1,29 +1,45 @@
-/** Command line options. Flag, environment variable, settings file key and help text come from one declaration. */
+/**
+ * The kinds of command line options, such as `integer`, `toggle` and `address`.
+ *
+ * A command declares each option once, in a table such as `{ basePort: integer({ … }) }`. The flag (`--base-port`), the
+ * environment variable, the key in the settings file and the help text all follow from that declaration. settings.ts
+ * finds the value of an option in those sources, and the option's `parse` checks and converts it.
+ */
 import { isIP } from 'node:net';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { MAX_ID_LENGTH } from '../../core/limits.ts';
 
 export interface Option<T> {
+  /** A switch takes no value, a single option takes one value, and a list takes any number of values. */
   readonly kind: 'switch' | 'single' | 'list';
-  /** The kind of value in the help text, such as `host:port`; empty for a switch. A flag has one in all commands. */
+  /**
+   * How the help text shows the value, such as `host:port`; empty for a switch. Keep it the same in all commands that
+   * have the flag.
+   */
   readonly placeholder: string;
   readonly description: string;
   readonly defaultValue: T;
+  /** Converts a value from a flag, a variable or the settings file. Calls `refuse` if the value is invalid. */
   parse(given: unknown): T;
 }
 
 export type Options = Readonly<Record<string, Option<unknown>>>;
+/** The parsed values of a table of options, as a command's `run` gets them. */
 export type Settings<O extends Options> = { readonly [K in keyof O]: O[K] extends Option<infer T> ? T : never };
 
 /** Thrown when the value of an option is invalid. `parseOption` adds the name of the option to the message. */
 class RuleError extends Error {}
 
+/** Rejects a value from within `Option.parse`. `rule` completes the message "VALUE is not …". */
 export const refuse = (given: unknown, rule: string): never => {
   throw new RuleError(`${JSON.stringify(given) ?? String(given)} is not ${rule}`);
 };
 
 export const badOption = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);
 
+/**
+ * Parses one value, and throws BAD_OPTION if it is invalid. `named` is the source that the error names, such as a flag.
+ */
 export function parseOption<T>(option: Option<T>, given: unknown, named: string): T {
   try {
     return option.parse(given);
@@ -35,10 +51,11 @@ export function parseOption<T>(option: Option<T>, given: unknown, named: string)
 
 export interface OptionSpec<T> {
   readonly description: string;
-  /** Without one, the setting is undefined unless the user gives it. */
+  /** Without a default, the setting is undefined unless the user gives a value. */
   readonly defaultValue?: T;
 }
 
+/** Declares an option with a whole number. Its range and default are appended to the help text. */
 export function integer<T extends number | undefined = undefined>(
   spec: OptionSpec<T> & { readonly minimum: number; readonly maximum: number; readonly unit?: string },
 ): Option<number | NoInfer<T>> {
@@ -75,7 +92,7 @@ export function integers(spec: {
   };
 }
 
-/** Declares a share of something, from 0 to 1. */
+/** Declares an option with a fraction from 0 to 1. */
 export function share(spec: Required<OptionSpec<number>>): Option<number> {
   return {
     kind: 'single',
@@ -89,6 +106,7 @@ export function share(spec: Required<OptionSpec<number>>): Option<number> {
   };
 }
 
+/** Declares a switch: a flag without a value, which is false by default. */
 export function toggle(spec: { readonly description: string }): Option<boolean> {
   return {
     kind: 'switch',
@@ -103,8 +121,10 @@ export function toggle(spec: { readonly description: string }): Option<boolean> 
   };
 }
 
+/** Says which texts an option accepts. */
 export interface TextRule {
   readonly placeholder: string;
+  /** Describes the valid texts for the error message "VALUE is not …". */
   readonly rule: string;
   readonly test: (value: string) => boolean;
 }
@@ -148,15 +168,17 @@ const CLUSTER_ID: TextRule = {
   test: (value) => /^[\da-f]{32}$/.test(value),
 };
 
+/** The place at which `repair --cut` ends a journal: a segment file, and a byte offset in it. */
 const CUT: TextRule = {
   placeholder: 'segment:offset',
   rule: 'a place like segment-0000000000000001.log:139264',
   test: (value) => /^segment-[\da-f]{16}\.log:\d{1,10}$/.test(value),
 };
 
+/** The code that `unsafe-recover` prints with its plan, and that the operator repeats to confirm the plan. */
 const PLAN: TextRule = {
   placeholder: 'hex',
-  rule: 'a confirmation of 12 hex digits, as printed without it',
+  rule: 'a confirmation of 12 hex digits, as printed with the plan',
   test: (value) => /^[\da-f]{12}$/.test(value),
 };
 
@@ -178,6 +200,7 @@ const checked = (rule: TextRule, given: unknown): string =>
 const withDefault = (spec: OptionSpec<string | undefined>): string =>
   spec.defaultValue ? `${spec.description} (default ${spec.defaultValue})` : spec.description;
 
+/** Returns a function that declares options with one text that `rule` accepts: `text(ADDRESS)({ description })`. */
 export const text =
   (rule: TextRule) =>
   <T extends string | undefined = undefined>(spec: OptionSpec<T>): Option<string | NoInfer<T>> => ({
@@ -188,13 +211,13 @@ export const text =
     parse: (given) => checked(rule, given),
   });
 
-/** Splits what a list option was given: text with commas, or an array of such texts. */
+/** Splits the value of a list option into items. The value is a text with commas, or an array of such texts. */
 const itemsOf = (given: unknown): unknown[] =>
   (Array.isArray(given) ? given : [given]).flatMap((item: unknown) =>
     typeof item === 'string' ? item.split(',') : [item],
   );
 
-/** Declares an option with several values. The user separates them by commas or repeats the flag. */
+/** Like `text`, but for options with several values. The user separates the values by commas or repeats the flag. */
 export const list =
   (rule: TextRule) =>
   (spec: { readonly description: string }): Option<readonly string[]> => ({
@@ -211,7 +234,7 @@ export const identifiers = list(IDENTIFIER);
 export const url = text({ placeholder: 'url', rule: 'a URL', test: (value) => value !== '' });
 export const jsonText = text({ placeholder: 'json', rule: 'JSON', test: isJson });
 export const filePath = text(pathOf('file'));
-/** Where a command writes its result: for most a file. */
+/** The path to which a command writes its result, which is usually a file. */
 export const outputPath = text({ ...pathOf('path'), rule: 'a path' });
 export const directoryPath = text(pathOf('directory'));
 export const clusterIdentifier = text(CLUSTER_ID);
@@ -233,6 +256,7 @@ function isJson(value: string): boolean {
   }
 }
 
+/** Declares an option whose value is one of `spec.choices`. */
 export function choice<const C extends string>(
   spec: Required<OptionSpec<C>> & { readonly choices: readonly C[] },
 ): Option<C> {
@@ -241,7 +265,7 @@ export function choice<const C extends string>(
     placeholder: spec.choices.join('|'),
     description: `${spec.description} (default ${spec.defaultValue})`,
     defaultValue: spec.defaultValue,
-    parse: (given) => spec.choices.find((one) => one === given) ?? refuse(given, `one of ${spec.choices.join(', ')}`),
+    parse: (given) => spec.choices.find((name) => name === given) ?? refuse(given, `one of ${spec.choices.join(', ')}`),
   };
 }
 
@@ -251,17 +275,18 @@ export function choices<const C extends string>(spec: {
   readonly choices: readonly C[];
 }): Option<readonly C[]> {
   const named = spec.choices.join(', ');
-  const one = (given: unknown): C => spec.choices.find((name) => name === given) ?? refuse(given, `one of ${named}`);
+  const parseItem = (given: unknown): C =>
+    spec.choices.find((name) => name === given) ?? refuse(given, `one of ${named}`);
   return {
     kind: 'list',
     placeholder: 'name,…',
     description: `${spec.description} (${named})`,
     defaultValue: [],
-    parse: (given) => itemsOf(given).map(one),
+    parse: (given) => itemsOf(given).map(parseItem),
   };
 }
 
-/** Reads one value of a `scribeList`. */
+/** Splits one item of a `scribeList` option, `id=host:port`, into id and address. */
 export function parseScribe(text: string): { readonly scribeId: string; readonly address: string } {
   const split = text.indexOf('=');
   return { scribeId: text.slice(0, split), address: text.slice(split + 1) };

@@ -1,14 +1,19 @@
-/** Options of those who know a cluster only by the names of its scribes and a shared secret. */
+/**
+ * The options `--peers` and `--secret-file`, which replace the cluster file and the certificates. With them, servers
+ * form or find their cluster from the scribes' addresses, and derive their certificates from a shared secret.
+ */
 import { addresses, badOption, filePath, type Settings } from './options.ts';
 import { dashed } from './settings.ts';
 
 export const peerOptions = {
   peers: addresses({
-    description: 'All scribes, the same everywhere; they form the cluster once. With --secret-file.',
+    description:
+      'Addresses of all scribes, the same on every server; these scribes form the cluster at their first start. ' +
+      'Needs --secret-file.',
   }),
   secretFile: filePath({
     description:
-      'File with the secret from which all certificates are made; its holder can do everything. With --peers.',
+      'File with the secret from which all certificates are made; whoever has it has full access. Needs --peers.',
   }),
 };
 
@@ -17,7 +22,10 @@ interface ByPeers {
   readonly secretFile: string;
 }
 
-/** Null without --peers. `excluded`: the options that say the same in another way. */
+/**
+ * Returns the peers and the secret file, or null if neither is given. Throws BAD_OPTION if only one of the two is
+ * given, or if they are combined with one of the options in `excluded`.
+ */
 export function peersIn<Given extends Settings<typeof peerOptions>>(
   settings: Given,
   excluded: readonly (keyof Given & string)[],

@@ -8,19 +8,22 @@ const scribes = (description: string) => integer({ description, minimum: 1, maxi
 
 export const quorumNumbers = {
   commitQuorum: scribes(
-    'How many scribes have a write on their disks before it is acknowledged; with --vote-quorum, without both a majority.',
+    'How many scribes must have a write on disk before it is acknowledged; by default a majority. Needs ' +
+      '--vote-quorum.',
   ),
   voteQuorum: scribes(
-    'How many scribes elect a leader: with --commit-quorum more than there are, and no fewer than that.',
+    'How many scribes elect a leader. It must be at least --commit-quorum, and the sum of both must exceed the ' +
+      'number of scribes.',
   ),
 };
 
 /** Options to change the quorum sizes of a running cluster. */
 export const quorumChoice = {
   ...quorumNumbers,
-  majorities: toggle({ description: 'Let majorities decide again, instead of numbers.' }),
+  majorities: toggle({ description: 'Go back to majorities, instead of fixed quorum sizes.' }),
 };
 
+/** Returns the quorum sizes that the user has given, or null if none. Throws BAD_OPTION if only one size is given. */
 export function chosenNumbers({
   commitQuorum: commit,
   voteQuorum: vote,
@@ -30,6 +33,7 @@ export function chosenNumbers({
   return { commit, vote };
 }
 
+/** Returns the quorum sizes or `majority`, or null if the user has asked for no change of the quorums. */
 export function chosenQuorums(settings: Settings<typeof quorumChoice>): QuorumChoice | null {
   const numbers = chosenNumbers(settings);
   if (numbers !== null && settings.majorities) throw badOption('--majorities does not go with numbers');

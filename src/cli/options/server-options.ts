@@ -1,7 +1,4 @@
-/**
- * Options that scribes and workers have in common: zones, the lease, the timing of elections, and the protection of their
- * ports.
- */
+/** Options of scribes and workers: zones, the read lease, the timing of elections, and TLS. */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Logger } from '../../base/log.ts';
@@ -19,14 +16,16 @@ import { addresses, badOption, identifier, integer, type Option, refuse, type Se
 import { findCertificates, tls } from './shared.ts';
 
 export const zone = identifier({
-  description: 'Label of the servers that can fail together with this one, such as a rack.',
+  description: 'Zone of this server: a label for servers that can fail together, such as a rack.',
 });
 
 /** Options for zones and spare scribes. */
 export const placementOptions = {
   zone,
   leaderZone: identifier({ description: 'Zone in which the leader should be.' }),
-  spares: addresses({ description: 'Blank scribes, started with `scribe --join`, that replace dead ones unasked.' }),
+  spares: addresses({
+    description: 'Blank scribes, started with `scribe --join`, that replace dead scribes automatically.',
+  }),
   replaceAfterSeconds: integer({
     description: 'How long a scribe must be dead before one of --spares replaces it.',
     defaultValue: REPLACE_AFTER_MILLIS.default / 1000,
@@ -36,10 +35,13 @@ export const placementOptions = {
   }),
 };
 
-/** Option for the duration of the leader's read lease (R22). Servers and the API accept the same range of values. */
+/**
+ * Declares an option for the duration of a read lease, during which the leader answers reads without asking a quorum
+ * (R22). `what` begins the help text. The value is 0 for no lease, or at least `MIN_LEASE_MILLIS`, as in the API.
+ */
 export function lease(what: string): Option<number> {
   const option = integer({
-    description: `${what}, for reads without a quorum; 0: none, else from ${MIN_LEASE_MILLIS}.`,
+    description: `${what}, for reads without a quorum; 0 for no lease, otherwise at least ${MIN_LEASE_MILLIS}.`,
     defaultValue: 0,
     minimum: 0,
     maximum: MAX_LEASE_MILLIS,
@@ -57,7 +59,7 @@ export function lease(what: string): Option<number> {
 }
 
 export const electionTimeoutMillis = integer({
-  description: 'How long a leader may be silent before another is elected, the same for all servers.',
+  description: 'How long a leader may be silent before another is elected; give all servers the same value.',
   defaultValue: ELECTION_TIMEOUT_MILLIS,
   minimum: ELECTION_TIMEOUT_BOUNDS.min,
   maximum: ELECTION_TIMEOUT_BOUNDS.max,
@@ -65,21 +67,27 @@ export const electionTimeoutMillis = integer({
 });
 
 export const heartbeatMillis = integer({
-  description: 'How often a leader is heard, at most a third of the election time-out; without it a fifth.',
+  description: "Time between the leader's heartbeats: at most a third of the election timeout, by default a fifth.",
   minimum: HEARTBEAT_BOUNDS.min,
   maximum: HEARTBEAT_BOUNDS.max,
   unit: 'milliseconds',
 });
 
-/** How a server protects its ports: with certificates, with and without, or not at all. */
+/** The options that say how a server protects its ports. */
 export const securityOptions = {
   tls,
-  insecure: toggle({ description: 'Without certificates, let every machine that reaches the port connect.' }),
+  insecure: toggle({
+    description: 'Run without certificates, and accept connections from every host that can reach the port.',
+  }),
 };
 
 /**
- * `home` is where the files of this server lie, beside the cluster file or where it was. Its subdirectory `tls` is used if no
- * other is named. `command` makes a certificate for this server.
+ * Loads the TLS credentials of a server, if it has any. Throws BAD_OPTION if the cluster requires certificates and this
+ * server has none.
+ *
+ * `home` is the server's own directory beside the cluster file, such as `data/a`. Without `--tls`, the certificate is
+ * looked for in `home/tls`. `command` is the shell command that makes a certificate for this server, for the error
+ * message.
  */
 export async function securityOf(
   settings: Settings<typeof securityOptions>,
@@ -89,6 +97,8 @@ export async function securityOf(
   const { insecure } = settings;
   const directory = findCertificates(settings.tls, home);
   if (directory === null) {
+    // A `tls` directory beside the cluster file shows that the cluster uses certificates. While it holds the file
+    // `optional`, servers without a certificate are still accepted.
     const others = home === undefined ? null : join(dirname(home), 'tls');
     if (others !== null && existsSync(others) && !existsSync(join(others, 'optional')))
       throw badOption(
@@ -98,10 +108,10 @@ export async function securityOf(
     return { credentials: null, insecure };
   }
   if (insecure) log.warn({ directory }, 'there are certificates, so --insecure has no effect');
-  // The authority is there if this is the host on which the cluster was made.
+  // On the host where the cluster was made, the authority is at hand, so the server can renew its own certificate.
   if (home !== undefined) await keepOwnCertificate({ directory, authority: join(dirname(home), 'ca'), log });
   const { credentials } = (await openSecurity(directory, log)).security;
   if (credentials?.isOptional === true)
-    log.warn({ directory }, 'connections without certificates are accepted too, until `certificate require` ends this');
+    log.warn({ directory }, 'connections without certificates are accepted too, until `certificate require` is run');
   return { credentials, insecure: false };
 }

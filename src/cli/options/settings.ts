@@ -6,11 +6,13 @@ import { nearest } from '../../base/options.ts';
 import { badOption, type Options, parseOption, type Settings } from './options.ts';
 
 export interface Sources {
+  /** The command's table in the settings file, such as `members-add`. */
   readonly command: string;
   /** The tables that a settings file may have: one for each command. */
   readonly tables: readonly string[];
   readonly flags: Readonly<Record<string, unknown>>;
   readonly environment: Readonly<Record<string, string | undefined>>;
+  /** Path of the settings file, if there is one. */
   readonly file: string | undefined;
 }
 
@@ -20,11 +22,13 @@ export interface Resolved<O extends Options> {
   readonly origins: Readonly<Record<string, string>>;
 }
 
+/** Converts the name of an option to the spelling of its flag: `basePort` becomes `base-port`. */
 export const dashed = (name: string): string => name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 
 /**
- * The environment variable of a flag, such as `SCRIPTORIUM_DEV_DIR` for `dev --dir`. It always names the command: one
- * for all commands would have `bench` write to the cluster that was named for `status`.
+ * Returns the environment variable for a flag, such as `SCRIPTORIUM_DEV_DIR` for `dev --dir`. The name always includes
+ * the command. If all commands shared a variable, `bench` could put load on a cluster that the user had set only for
+ * `status`.
  */
 export const variable = (command: string, name: string): string =>
   `scriptorium-${command}-${dashed(name)}`.replaceAll('-', '_').toUpperCase();
@@ -42,14 +46,17 @@ function readToml(path: string): Record<string, unknown> {
   }
 }
 
-/** One text in the settings file of another command, if both are there. A value of another type is for that command to refuse. */
+/**
+ * Returns the value of `key` in the table `command` of a settings file. Returns undefined if the file or the key is
+ * missing, or if the value is not a string; the command that owns the table reports a wrong type.
+ */
 export function textInFile(path: string, command: string, key: string): string | undefined {
   const table = existsSync(path) ? readToml(path)[command] : undefined;
   const value = isTable(table) ? table[key] : undefined;
   return typeof value === 'string' ? value : undefined;
 }
 
-/** Reads the settings file: TOML with one table per command. Unknown names are errors, to reveal misspelt ones. */
+/** Returns the table of `command` from a TOML settings file. Unknown tables and keys are errors, to reveal typos. */
 function readSettingsFile(
   path: string,
   command: string,
@@ -68,6 +75,7 @@ function readSettingsFile(
   return table;
 }
 
+/** Returns the parsed value of each option, and where that value came from. Throws BAD_OPTION if a value is invalid. */
 export function resolveSettings<O extends Options>(options: O, sources: Sources): Resolved<O> {
   const names = Object.keys(options);
   const { file, command, tables, environment } = sources;
@@ -76,6 +84,7 @@ export function resolveSettings<O extends Options>(options: O, sources: Sources)
   const settings: Record<string, unknown> = {};
   for (const [name, option] of Object.entries(options)) {
     const own = variable(command, name);
+    // Each candidate is a value, its origin for `--print-config`, and its name in an error message.
     const candidates: readonly (readonly [unknown, string, string])[] = [
       [sources.flags[name], 'flag', `--${dashed(name)}`],
       [environment[own], own, own],

@@ -1,4 +1,4 @@
-/** Command line options that several commands have. */
+/** Command line options that several commands share, and the functions that read the cluster file and certificates. */
 
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -11,34 +11,35 @@ import { address, addresses, badOption, choice, directoryPath, filePath, integer
 import { peerOptions, peersIn } from './peer-options.ts';
 
 export const transport = choice({
-  description: 'What serves links: with auto, replication is native and ws serves the rest. uws needs uWebSockets.js.',
+  description: 'Network library. auto: native code for replication, and ws for the rest. uws needs uWebSockets.js.',
   defaultValue: 'auto',
   choices: ['auto', 'uws', 'ws'],
 });
 
 export const logLevel = choice({
-  description: 'Least severity logged, JSON lines on standard error.',
+  description: 'Lowest severity that is logged; the log is JSON lines on standard error.',
   defaultValue: 'info',
   choices: ['debug', 'info', 'warn', 'error', 'silent'],
 });
 
 export const advertise = address({
-  description: 'Address where others reach it, when a proxy or a forwarded port stands before the one it listens on.',
+  description: 'Address at which others reach this server, if it is behind a proxy or a forwarded port.',
 });
 
 export const admin = address({
-  description: 'Address for the dashboard, /metrics, /status, /livez and /readyz; none without it.',
+  description: 'Address for the dashboard, /metrics, /status, /livez and /readyz; off by default.',
 });
 
 export const reservedDescriptors = integer({
   description:
-    'Descriptors that connections to this server never take, for its files and its own links; without it half of the limit (ulimit -n), 1024 at most',
+    "File descriptors that are kept for this server's files and outgoing connections, and never given to " +
+    'incoming ones; by default half of the limit (ulimit -n), at most 1024.',
   minimum: 16,
   maximum: 1_000_000,
 });
 
 export const allowBuffered = toggle({
-  description: 'Go on where the file system has no O_DIRECT, with buffered writes and fdatasync.',
+  description: 'If the file system does not support O_DIRECT, use buffered writes and fdatasync instead of failing.',
 });
 
 export const json = toggle({ description: 'Print JSON for scripts.' });
@@ -47,26 +48,30 @@ export const DEFAULT_CLUSTER_FILE = './data/cluster.json';
 
 export const cluster = filePath({ description: 'Cluster file.', defaultValue: DEFAULT_CLUSTER_FILE });
 
-export const workers = addresses({ description: 'Workers to ask, where the scribes of the file are all gone.' });
-
-export const tls = directoryPath({
-  description:
-    'Directory with tls.key, tls.crt and ca.crt; without it the directory `tls` beside the cluster file, if there is one.',
+export const workers = addresses({
+  description: 'Addresses of workers to ask, in case no scribe in the cluster file answers.',
 });
 
-/** How a command is let in: by a certificate, or by the secret. */
+export const tls = directoryPath({
+  description: 'Directory with tls.key, tls.crt and ca.crt; by default `tls` beside the cluster file, if it exists.',
+});
+
+/** The options with which a command authenticates to a cluster: a certificate, or the peers and their shared secret. */
 export const accessOptions = {
   tls,
-  peers: addresses({ description: 'Any of the nodes or scribes, in place of a cluster file. With --secret-file.' }),
+  peers: addresses({
+    description: 'Addresses of any nodes or scribes, in place of a cluster file. Needs --secret-file.',
+  }),
   secretFile: peerOptions.secretFile,
 };
 
-/** Where certificates are: where the user says, or in `tls` beside a file or in a directory; null if there are none. */
+/** Returns the directory with the certificates: `given` (from `--tls`), else `beside/tls` if that exists, else null. */
 export function findCertificates(given: string | undefined, beside: string | undefined): string | null {
   const defaultDirectory = beside === undefined ? null : join(beside, 'tls');
   return given ?? (defaultDirectory !== null && existsSync(defaultDirectory) ? defaultDirectory : null);
 }
 
+/** The options that name a cluster and the credentials for it. `cluster` is the path of the cluster file. */
 export interface ClusterAccess {
   readonly cluster: string | undefined;
   readonly tls: string | undefined;
@@ -77,13 +82,17 @@ export interface ClusterAccess {
 export const isClusterGiven = ({ cluster: file, peers = [], secretFile }: ClusterAccess): boolean =>
   (file ?? peers[0] ?? secretFile) !== undefined;
 
-/** Reads the cluster file, or asks the peers for what it would say. The certificates are used until this process ends. */
+/**
+ * Returns the cluster file, and the credentials for the cluster. With `--peers` there is no such file, so the peers are
+ * asked for its contents. The credentials are never closed, and serve until the process ends.
+ */
 export async function readCluster(settings: ClusterAccess): Promise<{ file: ClusterFile; access: Access }> {
   const { cluster: path = DEFAULT_CLUSTER_FILE, tls, peers = [], secretFile } = settings;
   const given = peersIn({ peers, secretFile, tls, cluster: path !== DEFAULT_CLUSTER_FILE }, ['cluster', 'tls']);
   if (given !== null)
     return (await import('../../ops/bootstrap/reach-cluster.ts')).askForCluster(peers, given.secretFile);
   const file = await readClusterFile(path);
+  // A cluster that `fleet up` has installed may be reachable only through ssh tunnels.
   if (existsSync(join(dirname(path), 'fleet.json')))
     for (const failure of await (await import('../../tools/fleet/tunnels.ts')).openTunnels(path))
       note(printable(failure));
@@ -103,20 +112,24 @@ export async function readContacts(settings: ClusterAccess, named: readonly stri
   return { ...access, scribes: contactsOf(file), workers: named };
 }
 
-/** The name by which programs import what belongs to the state machine. */
+/**
+ * The value of `--machine` that selects the built-in state machine for named logs. It is also that module's import
+ * name.
+ */
 const NAMED_LOGS_PACKAGE = 'scriptorium/logs';
 
 export interface MachineModule {
+  /** Set only for a built-in state machine. */
   readonly name?: string;
   readonly module: URL;
 }
 
-/** The option `--machine`: a file with a state machine, or the name of one that comes with this program. */
+/** The option `--machine`: the path of a state-machine module, or the name of a built-in state machine. */
 export const machineOption = filePath({
-  description: `State-machine module, or ${NAMED_LOGS_PACKAGE} for named logs; without it the key-value store.`,
+  description: `State-machine module, or ${NAMED_LOGS_PACKAGE} for named logs; by default the key-value store.`,
 });
 
-/** Rejects with BAD_OPTION if there is no such file. */
+/** Resolves the value `given` of the flag `option` to a module. Rejects with BAD_OPTION if there is no such file. */
 export async function machineAt(option: string, given: string): Promise<MachineModule> {
   if (given === NAMED_LOGS_PACKAGE) return (await import('../../apps/logs/module.ts')).NAMED_LOGS;
   if (!existsSync(given)) throw badOption(`${option}: there is no file ${given}`);

@@ -1,18 +1,21 @@
 /**
- * Writes what `tune` has found into the text of a settings file, and takes it out again. It must never lose a line of the
- * user's: one that is replaced stays as a comment.
+ * Edits the text of a TOML settings file for `tune --apply` and `tune --undo`. The text is edited line by line, so that
+ * the user's comments and layout survive. Added lines are marked, and a replaced line stays as a comment, so that every
+ * edit can be undone.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { parse } from 'smol-toml';
 import { badOption } from './options.ts';
 
+/** Ends each line that `tune` has added. */
 const ADDED = ' # set by tune --apply';
+/** Begins each line of the user's that `tune` has commented out. */
 const REPLACED = '# before tune --apply: ';
 
 const linesOf = (text: string): string[] => text.split(/(?<=\n)/);
 const isAdded = (line: string): boolean => line.trimEnd().endsWith(ADDED);
 
-/** Null if it is not TOML. */
+/** Parses TOML into plain objects. Returns null if the text is not valid TOML. */
 function tablesIn(text: string): Record<string, object> | null {
   try {
     return structuredClone(parse(text)) as Record<string, object>;
@@ -21,12 +24,16 @@ function tablesIn(text: string): Record<string, object> | null {
   }
 }
 
-/** Throws BAD_OPTION if the text is so written that the result would differ in more than this value. */
+/**
+ * Returns `text` with `key = value` set in `table`. The result is parsed again as a check: if an unusual layout makes
+ * the edit change anything other than this value, BAD_OPTION is thrown.
+ */
 export function withTuned(text: string, table: string, key: string, value: number): string {
   const lines = linesOf(text === '' || text.endsWith('\n') ? text : `${text}\n`);
   const isHeader = (line: string): boolean => new RegExp(`^\\s*\\[\\s*${table}\\s*\\]`).test(line);
   if (!lines.some(isHeader)) lines.push(`[${table}]\n`);
   const first = lines.findIndex(isHeader) + 1;
+  // Find the line that sets the key, or else the header of the next table.
   const found = lines.findIndex((line, at) => at >= first && new RegExp(`^\\s*(?:\\[|${key}\\s*=)`).test(line));
   const before = lines[found];
   const added = `${key} = ${value}${ADDED}\n`;
@@ -41,7 +48,10 @@ export function withTuned(text: string, table: string, key: string, value: numbe
   );
 }
 
-/** A replaced line comes back only if the line of `tune` still follows it. Otherwise the user has chosen a value since. */
+/**
+ * Returns `text` without the lines that `withTuned` has added. A line that was commented out is restored only if the
+ * added line still follows it. Otherwise the user has chosen another value in the meantime.
+ */
 export const withoutTuned = (text: string): string =>
   linesOf(text)
     .map((line, at, all) =>

@@ -161,7 +161,7 @@ test('P31 R31: the new log ends before an entry that no disk can read', async ()
   const plan = await planRecovery(directories, false);
   assert.deepEqual(plan.through, { index: 4, term: 2 });
   const { stdout } = await scriptorium('unsafe-recover', ...directories.flatMap((directory) => ['--from', directory]));
-  assert.match(stdout, new RegExp(`can read entry 5: it would be lost, and all behind it to ${ENTRIES}`));
+  assert.match(stdout, new RegExp(`can read entry 5: it would be lost, with all later entries up to ${ENTRIES}`));
   assert.match(stdout, new RegExp(`--confirm-plan ${plan.confirmation}`));
   const into = temporaryDirectory();
   await recover(plan, into, false);
@@ -200,7 +200,7 @@ test('P31 R31: not the highest term is gone on with, but the log that has what i
   assert.equal(plan.chosen.identity.scribeId, 'a');
   assert.deepEqual(plan.missing, [{ index: 4, term: 3, knownBy: 'b' }]);
   const { stdout } = await scriptorium('unsafe-recover', '--from', a, '--from', b);
-  assert.match(stdout, /entry 4 of term 3, which b knows to be committed, is not in it/);
+  assert.match(stdout, /entry 4 of term 3, which b knows to be committed, is not in that log/);
   const into = temporaryDirectory();
   await recover(plan, into, false);
   await assertRecovered(lost, into, ENTRIES);

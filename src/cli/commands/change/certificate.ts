@@ -1,4 +1,10 @@
-/** `certificate …`: makes, lists, renews and withdraws the certificates of a cluster, and replaces their authority. */
+/**
+ * `certificate`: creates, lists, renews and revokes the TLS certificates of a cluster, and replaces their authority.
+ *
+ * The certificate authority is a directory, by default `ca` beside the cluster file. Each server and client has a `tls`
+ * directory with its key and certificate. The commands change only local files, which the operator copies to other
+ * hosts.
+ */
 
 import type { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -40,7 +46,7 @@ import { formatTable, note, print, printJson } from '../../output.ts';
 
 /** `--days`, for the commands that make a certificate. */
 const certificateDays = integer({
-  description: 'How long it is valid.',
+  description: 'How long the certificate is valid.',
   defaultValue: DEFAULT_DAYS,
   minimum: 1,
   maximum: 3650,
@@ -49,17 +55,18 @@ const certificateDays = integer({
 
 const parent = 'certificate';
 
-/** An authority should be replaced when it has less than this left. */
+/** `certificate renew` advises replacing the authority when its own certificate expires within this time. */
 const YEAR_MILLIS = 365 * 24 * 3600 * 1000;
 
 const common = {
   cluster,
   ca: directoryPath({
-    description: 'Directory of the certificate authority; without it `ca` beside the cluster file.',
+    description: 'Directory of the certificate authority; by default `ca` beside the cluster file.',
   }),
   json,
 };
 
+/** The options that say where the authority is: the path of the cluster file, and `--ca`. */
 interface Place {
   readonly cluster: string;
   readonly ca: string | undefined;
@@ -68,20 +75,22 @@ interface Place {
 const authorityDirectory = ({ cluster: file, ca }: Place): string => ca ?? join(dirname(file), 'ca');
 const openAuthority = (place: Place): Promise<Authority> => Authority.open(authorityDirectory(place));
 
+/** Returns the day on which a certificate expires, as YYYY-MM-DD. */
 const dayOf = (certificate: X509Certificate): string =>
   new Date(Date.parse(certificate.validTo)).toISOString().slice(0, 10);
 
-const COPY = 'copy what has changed to the hosts that use it; servers and clients read it again by themselves';
+const COPY = 'copy the changed files to the hosts that use them; servers and clients reload them without a restart';
 
+/** Prints the directories of new certificates, and warns against copying the key of the authority. */
 export function describeCertified(made: readonly string[], authority: string): void {
   for (const directory of made) print(`made a certificate in ${directory}`);
-  print(`${join(authority, 'ca.key')} can make certificates for anybody: no server needs it, so leave it where it is`);
+  print(`${join(authority, 'ca.key')} can make certificates for anybody: no server needs it, so do not copy it`);
 }
 
 const initCertificates = defineCommand({
   parent,
   name: 'init',
-  summary: 'make an authority, and certificates for the scribes and the operator, for a running cluster without',
+  summary: 'add TLS to a running cluster: make an authority, and certificates for the scribes and the operator',
   examples: ['--cluster data/cluster.json'],
   options: common,
   async run(settings) {
@@ -100,7 +109,10 @@ const initCertificates = defineCommand({
   },
 });
 
-/** Rejects with CHANGE_REFUSED if a server would not be reached any more. */
+/**
+ * Rejects with CHANGE_REFUSED unless every known server answers and uses TLS. Requiring certificates would cut off a
+ * server that has none.
+ */
 async function assertAllHaveTls(cluster: string, { directory }: Authority): Promise<void> {
   const { scribes, workers, unreachableWorkers } = await new ClusterWatch().poll(
     await readContacts({ cluster, tls: undefined }),
@@ -115,7 +127,8 @@ async function assertAllHaveTls(cluster: string, { directory }: Authority): Prom
   if (plain.length === 0) return;
   throw new ScriptoriumError(
     'CHANGE_REFUSED',
-    `these servers do not run with certificates yet: ${plain.join(', ')}; restart them first, or give up on them by removing ` +
+    `these servers do not run with certificates yet: ${plain.join(', ')}; ` +
+      'restart them first, or cut them off by removing ' +
       join(directory, 'optional'),
   );
 }
@@ -123,7 +136,7 @@ async function assertAllHaveTls(cluster: string, { directory }: Authority): Prom
 const requireCertificates = defineCommand({
   parent,
   name: 'require',
-  summary: 'accept no more connections without certificates, once all servers and clients have some',
+  summary: 'refuse connections without certificates, once all servers and clients have certificates',
   examples: ['--cluster data/cluster.json'],
   options: common,
   async run(settings) {
@@ -141,7 +154,7 @@ const requireCertificates = defineCommand({
 });
 
 const SUMMARIES: Readonly<Record<CertifiedRole, string>> = {
-  scribe: 'make a certificate for a scribe, or a new one with a new key',
+  scribe: 'make a certificate for a scribe, or replace its certificate and key',
   worker: 'make a certificate for a worker',
   client: 'make a certificate for a program that reads and writes',
   admin: 'make a certificate for an operator, who may also change the cluster',
@@ -149,6 +162,7 @@ const SUMMARIES: Readonly<Record<CertifiedRole, string>> = {
 
 const EXAMPLE_NAMES = { scribe: 'd', worker: 'w1', client: 'app', admin: 'alice' } as const;
 
+/** Defines the command that issues a certificate for `role`, such as `certificate worker`. */
 const makeCertificate = (role: CertifiedRole): Command =>
   defineCommand({
     parent,
@@ -159,7 +173,9 @@ const makeCertificate = (role: CertifiedRole): Command =>
     options: {
       name: identifier({ description: `Name of the ${role}.` }),
       ...common,
-      outDir: directoryPath({ description: 'Directory to make; without it NAME/tls beside the cluster file.' }),
+      outDir: directoryPath({
+        description: 'Directory to write the certificate to; by default NAME/tls beside the cluster file.',
+      }),
       host: hosts({
         description: 'Host name or IP address at which Redis and HTTP clients reach the server; repeat for each.',
       }),
@@ -174,6 +190,7 @@ const makeCertificate = (role: CertifiedRole): Command =>
       const before = await certificateAt(directory);
       const member = role === 'scribe' ? scribes.find(({ scribeId }) => scribeId === id) : undefined;
       const own = member === undefined ? [] : [hostOf(member.address)];
+      // Without --host, a replacement certificate keeps the host names of the previous certificate.
       const known = host.length > 0 || before === null ? [...own, ...host] : hostsIn(before.certificate);
       const request = { name: { clusterId, role, id }, hosts: [...new Set(known)], days };
       const { certificate } = await certify(authority, directory, request);
@@ -193,7 +210,7 @@ const stateOf = ({ isRevoked, hasEnded, isCurrent, certificate }: IssuedCertific
 const listCertificates = defineCommand({
   parent,
   name: 'list',
-  summary: 'show the newest certificate of each holder, and when it ends',
+  summary: 'show the newest certificate of each holder, and when it expires',
   examples: ['--cluster data/cluster.json'],
   options: common,
   async run(settings) {
@@ -216,9 +233,9 @@ const listCertificates = defineCommand({
 const renewCertificates = defineCommand({
   parent,
   name: 'renew',
-  summary: 'renew the certificates beside the cluster file that have a third of their life left; for a timer',
+  summary: 'renew the certificates beside the cluster file that are in the last third of their life; suits a cron job',
   examples: ['--cluster data/cluster.json'],
-  options: { ...common, all: toggle({ description: 'Renew all, also those that are valid for long.' }) },
+  options: { ...common, all: toggle({ description: 'Renew all certificates, including those that are not due yet.' }) },
   async run(settings) {
     const root = dirname(settings.cluster);
     const authority = await openAuthority(settings);
@@ -236,7 +253,8 @@ const renewCertificates = defineCommand({
     for (const issued of await authority.newest())
       if (['ends soon', 'former authority'].includes(stateOf(issued)))
         note(
-          `${holderOf(issued.name)} ends on ${dayOf(issued.certificate)} and is not below ${root}: make it anew there`,
+          `${holderOf(issued.name)} ends on ${dayOf(issued.certificate)} and is not below ${root}: ` +
+            `make a new certificate for it`,
         );
     if (endsWithin(authority.certificate, YEAR_MILLIS))
       note(`the authority ends on ${dayOf(authority.certificate)}: replace it with \`certificate replace-ca\``);
@@ -247,11 +265,11 @@ const renewCertificates = defineCommand({
 const revokeCertificates = defineCommand({
   parent,
   name: 'revoke',
-  summary: 'withdraw all certificates that somebody has',
+  summary: 'revoke all certificates of one holder',
   examples: ['client/app --cluster data/cluster.json'],
   operands: ['holder'],
   options: {
-    holder: certificateHolder({ description: 'Who, such as client/app.' }),
+    holder: certificateHolder({ description: 'Whose certificates to revoke, such as client/app.' }),
     ...common,
   },
   async run(settings) {
@@ -263,7 +281,7 @@ const revokeCertificates = defineCommand({
     if (settings.json) printJson({ holder, revoked });
     else {
       const count = `${revoked} certificate${revoked === 1 ? '' : 's'}`;
-      print(`withdrew ${count} of ${holder}. It counts where the list of withdrawn certificates has arrived:`);
+      print(`withdrew ${count} of ${holder}. Only servers with the new list of withdrawn certificates refuse them:`);
       print(
         `copy ${join(authority.directory, 'revoked')} to the tls directory of each scribe and worker on other hosts`,
       );
@@ -275,11 +293,11 @@ const revokeCertificates = defineCommand({
 const replaceAuthority = defineCommand({
   parent,
   name: 'replace-ca',
-  summary: 'make a new authority beside the present one; --finish removes the former',
+  summary: 'make a new authority that is trusted beside the present one; --finish removes the old authority',
   examples: ['--cluster data/cluster.json'],
   options: {
     ...common,
-    finish: toggle({ description: 'Trust the former authority no longer, once nobody has a certificate of it.' }),
+    finish: toggle({ description: 'Stop trusting the old authority; use this once all certificates are renewed.' }),
   },
   async run(settings) {
     const { clusterId } = await readClusterFile(settings.cluster);
@@ -300,7 +318,11 @@ const replaceAuthority = defineCommand({
   },
 });
 
-/** `certificate from-secret`: a certificate and a cluster file for a cluster that runs with `--peers`. */
+/**
+ * Defines `certificate from-secret`. A cluster that runs with `--peers` derives its certificates from a shared secret,
+ * and has no cluster file. This command writes a certificate and a cluster file for a program that must not get the
+ * secret.
+ */
 const fromSecret = (parent: string): Command =>
   defineCommand({
     parent,
@@ -317,7 +339,7 @@ const fromSecret = (parent: string): Command =>
         defaultValue: 'client',
         choices: ['client', 'admin', 'worker'],
       }),
-      outDir: directoryPath({ description: 'Directory for cluster.json and tls; without it NAME.' }),
+      outDir: directoryPath({ description: 'Directory for cluster.json and tls; by default NAME.' }),
       days: certificateDays,
       json,
     },
@@ -331,6 +353,7 @@ const fromSecret = (parent: string): Command =>
       const tls = join(root, 'tls');
       const file = join(root, 'cluster.json');
       const before = await certificateAt(tls);
+      // The command may renew its own earlier output, but must not overwrite the files of another holder or cluster.
       if (before === null ? existsSync(file) : uriOf(before.name) !== uriOf(name))
         throw new ScriptoriumError(
           'NOT_EMPTY',

@@ -1,4 +1,9 @@
-/** `members list | add | remove | replace | moved | quorums`: shows or changes the scribes of a running cluster. */
+/**
+ * `members list | add | remove | replace | moved | quorums`: shows or changes the scribes of a running cluster.
+ *
+ * The leader carries out a change through the log. A command only requests the change, waits until it is complete, and
+ * writes the new addresses of the scribes into the cluster file.
+ */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
@@ -38,43 +43,57 @@ import { formatTable, note, print, printJson } from '../../output.ts';
 
 const parent = 'members';
 
-const whom = {
+/** The options that say which cluster is meant, and how to authenticate to it. */
+const clusterOptions = {
   cluster: filePath({
-    description: 'Cluster file; changes note in it where the scribes are.',
+    description: 'Cluster file; after a change it is updated with the addresses of the scribes.',
     defaultValue: './data/cluster.json',
   }),
   workers,
   ...accessOptions,
 };
 const waitSeconds = integer({
-  description: 'How long to wait until the change is over; it goes on without anybody waiting.',
+  description: 'How long to wait for the change to complete; the cluster continues the change after that.',
   defaultValue: 600,
   minimum: 1,
   maximum: 600,
   unit: 's',
 });
-/** The last options of each command that calls `carryOut`. */
-const carrying = {
-  allowZoneRisk: toggle({ description: 'Make the change even if the loss of one zone does more harm afterwards.' }),
+/** The options that `carryOut` needs, in addition to `clusterOptions`. */
+const changeOptions = {
+  allowZoneRisk: toggle({
+    description: 'Make the change even if the cluster then tolerates the loss of a zone less well.',
+  }),
   waitSeconds,
   json,
 };
-/** Scribes that have all moved look for the workers first. */
+/**
+ * How long `members moved` waits for a leader. If all scribes have moved, there is no leader until the workers have
+ * found the scribes again.
+ */
 const ELECTION_TIMEOUT_MILLIS = 30_000;
-const NON_VOTER_DESCRIPTION = 'Where the non-voter listens, started with `scribe --join`';
+const NON_VOTER_DESCRIPTION = 'Address of the new scribe, which was started with `scribe --join`';
 
-const contacts = ({ workers: named, ...settings }: Settings<typeof whom>): Promise<Contacts> =>
+const contacts = ({ workers: named, ...settings }: Settings<typeof clusterOptions>): Promise<Contacts> =>
   readContacts(settings, named);
 
-/** Returns a scribe's state. `another-disk`: the cluster configuration lists another storage uuid for the scribe. */
+/**
+ * Returns a scribe's state for the table. `another-disk` means that the scribe at the address has another storage uuid
+ * than the cluster's configuration lists, for example because its disk was replaced.
+ */
 const stateOf = ({ storageUuid, status, refusal }: Member): string => {
   if (status === null) return refusal === null ? 'unreachable' : 'refuses';
   return status.storageUuid === storageUuid ? status.state : 'another-disk';
 };
 
+/** Returns the last index that is durable on the member's disk, or null if that disk does not answer. */
 const durableOf = (member: Member): number | null =>
   member.status?.storageUuid === member.storageUuid ? member.status.durableIndex : null;
 
+/**
+ * Describes the quorum sizes. During a change, `outgoing` holds the old voters, whose quorum must agree too, and
+ * `target` holds the voters that the cluster is about to change to.
+ */
 function describeQuorums({ outgoing, target, ...now }: IndexedConfiguration): string {
   const of = (voters: Voters): string => {
     const { commit, vote } = quorumsOf(voters);
@@ -85,6 +104,7 @@ function describeQuorums({ outgoing, target, ...now }: IndexedConfiguration): st
   return `quorums: ${of(now)}${target === undefined ? '' : `; to come: ${of(target)}`}`;
 }
 
+/** Prints the members in the leader's configuration, each with the status that it reports itself. */
 async function show(access: Access, { status }: Leader, asJson: boolean): Promise<void> {
   const { clusterId } = access;
   const { configuration, workerId, commitIndex } = status;
@@ -114,15 +134,19 @@ async function show(access: Access, { status }: Leader, asJson: boolean): Promis
   });
   print(formatTable([['scribe', 'part', 'address', 'state', 'durable', 'disk'], ...rows]));
   for (const { scribeId, refusal } of members) if (refusal !== null) note(`${scribeId} at ${refusal}`);
-  for (const member of members.filter((one) => stateOf(one) === 'another-disk'))
+  for (const member of members.filter((listed) => stateOf(listed) === 'another-disk'))
     note(
-      `${member.scribeId}: the disk ${member.status?.storageUuid} answers there, which no vote counts; ` +
-        `\`members replace --id ${member.scribeId}\` lets it in where the old one is lost`,
+      `${member.scribeId}: the disk ${member.status?.storageUuid} answers there, but is no member and has no vote; ` +
+        `\`members replace --id ${member.scribeId}\` admits it, if the old disk is lost`,
     );
 }
 
+/**
+ * Requests the membership change that `choose` returns, waits until it is complete, and prints the members. A change
+ * that makes the loss of one zone more harmful is refused unless `--allow-zone-risk` is given.
+ */
 async function carryOut(
-  settings: Settings<typeof whom & typeof carrying>,
+  settings: Settings<typeof clusterOptions & typeof changeOptions>,
   choose: (configuration: IndexedConfiguration, access: Access) => Promise<MembershipChange>,
 ): Promise<number> {
   const known = await contacts(settings);
@@ -132,17 +156,22 @@ async function carryOut(
   if (risk !== null && !settings.allowZoneRisk)
     throw new ScriptoriumError(
       'CHANGE_REFUSED',
-      `after this change, ${risk}; choose another zone, or give --allow-zone-risk, as for one step of several`,
+      `after this change, ${risk}; choose another zone, or give --allow-zone-risk if this is one step of several`,
     );
   if (risk !== null) note(`after this change, ${risk}`);
-  const over = await completeMembershipChange(known, { leader, change, deadlineMillis: settings.waitSeconds * 1000 });
-  await noteContacts(settings, over.status.configuration);
-  await show(known, over, settings.json);
+  const finalLeader = await completeMembershipChange(known, {
+    leader,
+    change,
+    deadlineMillis: settings.waitSeconds * 1000,
+  });
+  await updateClusterFile(settings, finalLeader.status.configuration);
+  await show(known, finalLeader, settings.json);
   return EXIT.done;
 }
 
-async function noteContacts(
-  { cluster: file, peers }: Settings<typeof whom>,
+/** Writes the members' addresses into the cluster file, if one is used. A failure is only a warning. */
+async function updateClusterFile(
+  { cluster: file, peers }: Settings<typeof clusterOptions>,
   configuration: IndexedConfiguration,
 ): Promise<void> {
   if (peers.length > 0) return;
@@ -152,7 +181,7 @@ async function noteContacts(
       membersOf(configuration).map((member) => member.address),
     );
   } catch (error) {
-    note(`${file} could not be updated; workers look for scribes where it says: ${(error as Error).message}`);
+    note(`${file} could not be updated, so workers that read it get the old addresses: ${(error as Error).message}`);
   }
 }
 
@@ -164,7 +193,8 @@ const unreachableNonVoter = (where: string, id: string, cause: unknown): Scripto
     { cause },
   );
 
-async function member(where: string, access: Access, configuration: IndexedConfiguration, id: string) {
+/** Asks the joining scribe at the address `where` for its identity. `id` is used only in the error message. */
+async function joiningMember(where: string, access: Access, configuration: IndexedConfiguration, id: string) {
   try {
     return await nonVoterAt(where, access, configuration);
   } catch (error) {
@@ -176,9 +206,9 @@ async function member(where: string, access: Access, configuration: IndexedConfi
 const listMembers = defineCommand({
   parent,
   name: 'list',
-  summary: 'show the scribes by the word of the leader, and what each of them says',
+  summary: "show the scribes in the leader's configuration, and the status of each",
   examples: ['--cluster data/cluster.json'],
-  options: { ...whom, json },
+  options: { ...clusterOptions, json },
   async run(settings) {
     const known = await contacts(settings);
     await show(known, await findLeader(known), settings.json);
@@ -189,13 +219,13 @@ const listMembers = defineCommand({
 const addMember = defineCommand({
   parent,
   name: 'add',
-  summary: 'let one more scribe in',
+  summary: 'add a scribe to the cluster',
   examples: ['--cluster data/cluster.json --non-voter 127.0.0.1:7104'],
   options: {
-    ...whom,
+    ...clusterOptions,
     nonVoter: address({ description: `${NON_VOTER_DESCRIPTION}.` }),
     ...quorumChoice,
-    ...carrying,
+    ...changeOptions,
   },
   async run(settings) {
     const { nonVoter: where } = settings;
@@ -204,7 +234,7 @@ const addMember = defineCommand({
     const quorums = chosenQuorums(settings);
     return await carryOut(settings, async (configuration, access) => ({
       kind: 'add',
-      member: await member(where, access, configuration, 'ID'),
+      member: await joiningMember(where, access, configuration, 'ID'),
       ...(quorums === null ? {} : { quorums }),
     }));
   },
@@ -213,17 +243,17 @@ const addMember = defineCommand({
 const removeMember = defineCommand({
   parent,
   name: 'remove',
-  summary: 'take a scribe out, or call off that one joins',
+  summary: 'remove a scribe, or cancel the addition of a scribe that is still joining',
   examples: ['--cluster data/cluster.json --id c'],
   options: {
-    ...whom,
-    id: identifier({ description: 'The scribe that leaves.' }),
+    ...clusterOptions,
+    id: identifier({ description: 'Id of the scribe to remove.' }),
     ...quorumChoice,
-    ...carrying,
+    ...changeOptions,
   },
   async run(settings) {
     const { id: scribe } = settings;
-    if (scribe === undefined) throw badOption('--id is needed: who is to leave');
+    if (scribe === undefined) throw badOption('--id is needed: the scribe to remove');
     const quorums = chosenQuorums(settings);
     return await carryOut(settings, async () => ({
       kind: 'remove',
@@ -236,26 +266,26 @@ const removeMember = defineCommand({
 const replaceMember = defineCommand({
   parent,
   name: 'replace',
-  summary: "let a blank disk take a scribe's place",
+  summary: "replace a scribe's disk by a new scribe with a blank disk",
   examples: ['--cluster data/cluster.json --id c --non-voter 127.0.0.1:7104'],
   options: {
-    ...whom,
-    id: identifier({ description: 'The scribe whose disk is to go.' }),
-    nonVoter: address({ description: `${NON_VOTER_DESCRIPTION}; without it where the old one did.` }),
-    ...carrying,
+    ...clusterOptions,
+    id: identifier({ description: 'Id of the scribe to replace.' }),
+    nonVoter: address({ description: `${NON_VOTER_DESCRIPTION}; by default the address of the old scribe.` }),
+    ...changeOptions,
   },
   async run(settings) {
     const { id: scribe } = settings;
-    if (scribe === undefined) throw badOption('--id is needed: whose disk is to go');
+    if (scribe === undefined) throw badOption('--id is needed: the scribe to replace');
     return await carryOut(settings, async (configuration, access) => {
       const old = membersOf(configuration).find(({ scribeId }) => scribeId === scribe);
       const where = settings.nonVoter ?? old?.address;
       if (where === undefined) throw badOption(`--id: no scribe is called ${scribe}; see \`members list\``);
-      const joining = await member(where, access, configuration, scribe);
+      const joining = await joiningMember(where, access, configuration, scribe);
       if (joining.storageUuid === old?.storageUuid)
         throw badOption(
-          `scribe ${scribe} runs on the disk that the configuration names; --non-voter says who takes its place, ` +
-            'and `members moved` where it is now',
+          `scribe ${scribe} runs on the disk that the configuration names; --non-voter names its replacement, ` +
+            'and `members moved` gives it a new address',
         );
       return { kind: 'replace', scribeId: scribe, member: joining };
     });
@@ -265,19 +295,20 @@ const replaceMember = defineCommand({
 const moveMembers = defineCommand({
   parent,
   name: 'moved',
-  summary: 'say where scribes are now, one or all of them',
+  summary: 'tell the cluster the new addresses of scribes that have moved',
   examples: ['--cluster data/cluster.json --scribe c=10.0.0.7:7101'],
   options: {
-    ...whom,
-    scribe: scribeList({ description: 'A scribe that runs at another address, and this address; repeat for each.' }),
+    ...clusterOptions,
+    scribe: scribeList({ description: 'Id and new address of a scribe that has moved; repeat for each.' }),
     waitSeconds,
     json,
   },
   async run(settings) {
-    if (settings.scribe.length === 0) throw badOption('--scribe id=host:port is needed: who has moved, and where to');
+    if (settings.scribe.length === 0)
+      throw badOption('--scribe id=host:port is needed: the scribe and its new address');
     const access = await contacts(settings);
-    const moved = await Promise.all(settings.scribe.map((one) => movedScribe(parseScribe(one), access)));
-    // Workers that were started with this file look there for scribes, and no worker can lead before it finds them.
+    const moved = await Promise.all(settings.scribe.map((given) => movedScribe(parseScribe(given), access)));
+    // Update the cluster file first. Workers reread it to find the scribes, and until they do, none can be elected.
     const addresses = new Set([...moved.map((member) => member.address), ...access.scribes]);
     if (settings.peers.length === 0) await writeContacts(settings.cluster, [...addresses].slice(0, MAX_SCRIBES));
     const known = { ...access, scribes: [...addresses] };
@@ -286,7 +317,7 @@ const moveMembers = defineCommand({
       const change = { kind: 'replace', scribeId: member.scribeId, member } as const;
       leader = await completeMembershipChange(known, { leader, change, deadlineMillis: settings.waitSeconds * 1000 });
     }
-    await noteContacts(settings, leader.status.configuration);
+    await updateClusterFile(settings, leader.status.configuration);
     await show(known, leader, settings.json);
     return EXIT.done;
   },
@@ -295,9 +326,9 @@ const moveMembers = defineCommand({
 const setQuorums = defineCommand({
   parent,
   name: 'quorums',
-  summary: 'say how many scribes commit and how many elect, or let majorities decide',
+  summary: 'set how many scribes commit an entry and elect a leader, or go back to majorities',
   examples: ['--cluster data/cluster.json --commit-quorum 2 --vote-quorum 4'],
-  options: { ...whom, ...quorumChoice, ...carrying },
+  options: { ...clusterOptions, ...quorumChoice, ...changeOptions },
   async run(settings) {
     const quorums = chosenQuorums(settings);
     if (quorums === null) throw badOption('--commit-quorum with --vote-quorum is needed, or --majorities');

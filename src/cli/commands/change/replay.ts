@@ -17,11 +17,15 @@ import { archiveKey, archiveSource, until } from '../../services/archive/options
 const options = {
   machine: filePath({ description: 'State-machine module to check.' }),
   machineSettings,
-  baseline: filePath({ description: 'State-machine module that runs today: the answers of both are compared.' }),
-  baselineSettings: settingsOption({ description: 'Settings of --baseline; without it those of --machine.' }),
-  dir: directoryPath({ description: 'Directory of a scribe that does not run, or a copy of one.' }),
-  cluster: filePath({ description: "A running cluster's file: the log is read from its archive and its scribes." }),
-  from: archiveSource({ description: 'An archive alone: s3://BUCKET/PREFIX or a folder.' }),
+  baseline: filePath({
+    description: 'State-machine module that runs today; its results are compared with those of --machine.',
+  }),
+  baselineSettings: settingsOption({
+    description: 'Settings of --baseline; by default the same as --machine-settings.',
+  }),
+  dir: directoryPath({ description: 'Read the log from the directory of a stopped scribe, or from a copy of it.' }),
+  cluster: filePath({ description: "Cluster file: read the log from this running cluster's archive and scribes." }),
+  from: archiveSource({ description: 'Read the log from this archive only: s3://BUCKET/PREFIX or a folder.' }),
   until,
   archiveKey,
   ...accessOptions,
@@ -29,6 +33,7 @@ const options = {
   json,
 };
 
+/** Describes a replay: how much was applied, the first command that threw, and the first result that differed. */
 function describe({ restoredIndex, entries, commands, ...found }: Replay, name: string): string {
   const { thrown, firstThrown, firstDifference } = found;
   const restored = restoredIndex === 0 ? '' : `read the snapshot of entries 1 to ${restoredIndex}, and `;
@@ -71,6 +76,7 @@ export const replay = defineCommand({
   },
 });
 
+/** Opens the log that `--dir`, `--from` or `--cluster` names, calls `use` with it, and closes it again. */
 async function withHistory(
   settings: Settings<typeof options>,
   use: (history: History) => Promise<Replay>,

@@ -1,4 +1,4 @@
-/** `snapshot take | list | export`: snapshots of the state machine on the scribes, and backups of them. */
+/** `snapshot take | list | export`: takes and lists the state machine's snapshots, and exports one as a backup. */
 
 import { compactLog } from '../../../net/rpc/snapshots.ts';
 import { scribeIn } from '../../../net/rpc/status-queries.ts';
@@ -65,10 +65,13 @@ const exportSnapshotCommand = defineCommand({
   options: {
     cluster,
     ...accessOptions,
-    out: outputPath({ description: 'A folder or s3://BUCKET/PREFIX that has no archive yet.' }),
+    out: outputPath({
+      description: 'Where to write the export: a folder or s3://BUCKET/PREFIX that has no archive yet.',
+    }),
     archiveKey: filePath({
       description:
-        "File with a key to encrypt with; that of the cluster's archive, if records must be read from there.",
+        "File with the key that encrypts the export. If records must be read from the cluster's archive, give " +
+        "that archive's key.",
     }),
     json,
   },

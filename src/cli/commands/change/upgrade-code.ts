@@ -1,4 +1,7 @@
-/** `upgrade-code`: replaces the state machine of a running cluster. */
+/**
+ * `upgrade-code`: replaces the code of the state machine in a running cluster, at one entry of the log. With
+ * `--dry-run` the new code is only tried on a copy of the state.
+ */
 import { existsSync } from 'node:fs';
 import { KEY_VALUE_STORE } from '../../../apps/kv/machine.ts';
 import { NAMED_LOGS } from '../../../apps/logs/module.ts';
@@ -13,15 +16,19 @@ import { dryRun, statePath } from '../../services/typed/state.ts';
 
 const options = {
   machine: filePath({
-    description: 'The new state-machine module. It must lie beside the old one on the host of the leader.',
+    description: "The new state-machine module. It must be beside the old module on the leader's host.",
   }),
   machineSettings: settingsOption({
-    description: 'Its settings: a JSON object, or a file with one; without it those that are in force.',
+    description: 'Settings of the new module: a JSON object, or a file with one; by default the current settings.',
   }),
   replay: toggle({
-    description: 'The new module builds the state from the log; for old code without a working snapshot.',
+    description:
+      'Rebuild the state by replaying the log in the new module; use this if the old code cannot take a snapshot.',
   }),
-  dryRun: toggle({ description: 'Only try it on a copy of the state, and show what a typed machine makes of that.' }),
+  dryRun: toggle({
+    description:
+      'Only try the new module on a copy of the state; for a typed machine, print the state before and after.',
+  }),
   path: statePath({ description: 'Which part of the state --dry-run shows, as for `state`.' }),
   cluster,
   workers,

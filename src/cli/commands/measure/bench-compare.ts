@@ -19,11 +19,12 @@ const options = {
     rule: 'a price like 0.94',
     test: (text) => /^[\d.]+$/.test(text) && Number(text) > 0,
   })({
-    description: 'For each report, what all its hosts cost together for an hour. Gives the cost of a million writes.',
+    description: 'The hourly cost of all hosts, one price for each report; adds the cost of a million writes.',
   }),
   failBelow: share({
     description:
-      "End with 5 if an answer of a later report is below this share of the baseline's, and not by noise; a latency, if it is that much longer.",
+      "Exit with 5 if a result of a later report is below this share of the baseline's, and the difference is " +
+      'not noise. A latency fails if it is longer by the same factor.',
     defaultValue: 0,
   }),
   html: filePath({ description: 'Write a page with the curves, limits and hardware to this file.' }),
@@ -38,7 +39,7 @@ async function read(file: string): Promise<BenchRun> {
   return run;
 }
 
-/** The shortest names that tell the files apart. */
+/** Returns a distinct name for each report: the base name if that is enough, else the path, else path and position. */
 function namesOf(files: readonly string[]): readonly string[] {
   const choices = [files.map((file) => basename(file, '.json')), files];
   return (
@@ -61,7 +62,7 @@ export const benchCompare = defineCommand({
     const all = namesOf(reports).map((name, at) => ({ name, run: runs[at]!, price: price.map(Number)[at] }));
     if (commonAnswers(all).length === 0)
       throw badOption('the reports have no answer in common: measure them with the same flags');
-    // Neither of these two makes a state machine work.
+    // The workloads `synthetic` and `append` are comparable, because neither gives a state machine real work to do.
     const workloads = new Set(runs.map(({ steps }) => steps[0]!.load.workload.replace('synthetic', 'append')));
     if (workloads.size > 1) throw badOption(`the reports measure different work: ${[...workloads].join(' and ')}`);
     const page = comparisonOf(all);

@@ -1,4 +1,14 @@
-/** `bench`: finds how fast a system is, and what limits it. Uses a running system or starts a temporary cluster. */
+/**
+ * `bench`: measures how fast a cluster is, and finds what limits it. The cluster is either a running one, or a
+ * temporary one that the command starts and removes.
+ *
+ * A run follows one of three plans:
+ * - A search, the default, raises the rate of writes to find the highest rate that meets the `--p99` latency.
+ * - Fixed loads, such as `--outstanding` or `--rate`, are measured exactly as the user gives them.
+ * - `--sustain` keeps one heavy load running for many minutes.
+ *
+ * This file turns the options into a plan and a subject (the system under test). src/tools/bench does the measuring.
+ */
 
 import { access, constants, stat, statfs, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -58,79 +68,89 @@ import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './lo
 import { machineOf, machineOptions } from './machine-options.ts';
 
 export const basePort = integer({
-  description: 'Base port of an own cluster.',
+  description: 'Base port of the temporary cluster.',
   defaultValue: 7300,
   minimum: 1,
   maximum: 65_300,
   unit: 'port',
 });
 
+/** Converts a value of `--p99`, such as `5ms`, to microseconds. Returns undefined if the value is invalid. */
 const p99Of = (time = '50ms'): number | undefined => parseGoal(`p99<${time}`)?.belowMicros;
 
 const options = {
   p99: text({ placeholder: 'time', rule: 'a time like 5ms or 800us', test: (time) => p99Of(time) !== undefined })({
-    description: 'Find the highest rate at which 99 % of the calls are answered within this time; without it 50ms.',
+    description: 'Find the highest rate at which 99 % of the calls are answered within this time; by default 50ms.',
   }),
-  sustain: text({ placeholder: 'minutes', rule: 'from 0.1 to 1440 minutes', test: (it) => +it >= 0.1 && +it <= 1440 })({
-    description: "Instead, keep one heavy load up for so long, and find where a disk's burst credit or cache is spent.",
+  sustain: text({
+    placeholder: 'minutes',
+    rule: 'from 0.1 to 1440 minutes',
+    test: (minutes) => +minutes >= 0.1 && +minutes <= 1440,
+  })({
+    description:
+      "Instead of searching, keep one heavy load running for this long, to see when a disk's burst credit or cache " +
+      'runs out.',
   }),
   workload: choice({
     description:
-      'append: commands that are only counted; synthetic: entries that no state machine sees; set: commands to the key-value store; kv: SET through the Redis protocol; journal: the log alone; auto: append, but synthetic load for a running cluster, and set with --against.',
+      'append: commands that are only counted; synthetic: entries that no state machine sees; set: commands to ' +
+      'the key-value store; kv: SET through the Redis protocol; journal: the storage alone, without a cluster; ' +
+      'auto: set with --against, synthetic for a running cluster, otherwise append.',
     defaultValue: 'auto',
     choices: ['auto', 'append', 'synthetic', 'set', 'kv', 'journal'],
   }),
   ...machineOptions,
   cluster: filePath({
-    description: 'Cluster file: measure this running cluster; without it a cluster is made and removed.',
+    description: 'Cluster file: measure this running cluster; by default a temporary cluster is started.',
   }),
-  workers: addresses({ description: 'Workers of a running cluster, where there is no cluster file.' }),
+  workers: addresses({ description: 'Addresses of the workers of a running cluster, if there is no cluster file.' }),
   tls,
   loadOn,
   allowLogGrowth,
-  redis: address({ description: 'For kv: a running worker or Redis to measure.' }),
+  redis: address({ description: 'For --workload kv: the address of a running worker or Redis server to measure.' }),
   against: list({
     placeholder: 'store',
     rule: `one of ${OTHERS.join(', ')}`,
     test: (name) => OTHERS.some((other) => other === name),
-  })({ description: `Measure other stores in turn with this one: ${OTHERS.join(', ')}.` }),
+  })({ description: `Also measure these other stores, for comparison: ${OTHERS.join(', ')}.` }),
   mode: choice({
-    description: 'Where the worker of an own cluster runs: in this process, or apart with this process its client.',
+    description:
+      "Where the temporary cluster's worker runs. embedded: in this process; client: in a process of its own.",
     defaultValue: 'embedded',
     choices: ['embedded', 'client'],
   }),
   outstanding: integers({
     description:
-      'Instead, measure so many calls in flight; several numbers are measured in turn, as for the next two options.',
+      'Instead of searching, measure with this many calls in flight. Several numbers are measured in turn, as ' +
+      'for --batch and --value-bytes.',
     minimum: 1,
     maximum: 100_000,
   }),
   batch: integers({
-    description: 'Commands per call; without it 1, and for the highest rate also 32.',
+    description: 'Commands per call; by default 1, and the search also tries 32.',
     minimum: 1,
     maximum: 10_000,
   }),
   valueBytes: integers({
-    description: 'Size of each value written; without it 256, and with --sustain 65536.',
+    description: 'Size of each value written; by default 256, or 65536 with --sustain.',
     minimum: 16,
     maximum: MAX_ENTRY_BYTES - 1024,
     unit: 'bytes',
   }),
   entropy: share({ description: 'Share of random bytes in each value.', defaultValue: 1 }),
   rate: integer({
-    description: 'Instead, measure so many writes due each second, however long the answers take.',
+    description: 'Instead of searching, send this many writes per second, however long the answers take.',
     minimum: 1,
     maximum: 10_000_000,
   }),
   seconds: integer({
-    description:
-      'About how long the whole search takes, without it 120; or how long each given load does, without it 10.',
+    description: 'Approximate duration of the whole search (by default 120), or of each fixed load (by default 10).',
     minimum: 1,
     maximum: 86_400,
     unit: 'seconds',
   }),
   warmupSeconds: integer({
-    description: 'The longest warm-up of a given load; it ends when the throughput is steady.',
+    description: 'Longest warm-up before a fixed load; the warm-up ends sooner if the throughput is steady.',
     defaultValue: 3,
     minimum: 0,
     maximum: 3600,
@@ -139,16 +159,18 @@ const options = {
   reader: toggle({ description: 'Also measure how long a write takes to reach a reader that follows the log.' }),
   verify: choice({
     description:
-      'Read everything back at the end; auto: what this command has started, after at most a minute of given loads.',
+      'Read everything back at the end. auto: only after fixed loads, and except for kv only on a temporary ' +
+      'cluster and for at most a minute of load.',
     defaultValue: 'auto',
     choices: ['auto', 'always', 'never'],
   }),
   dir: directoryPath({
     description:
-      'The disk that is measured, and where an own cluster is put; without it the temporary directory, if that is a disk.',
+      'Directory for the temporary cluster, on the disk to measure; by default the temporary directory, or the ' +
+      'current one if that is in memory.',
   }),
   scribeCount: integer({
-    description: 'Number of scribes of an own cluster.',
+    description: 'Number of scribes in the temporary cluster.',
     defaultValue: 3,
     minimum: 1,
     maximum: MAX_SCRIBES,
@@ -163,17 +185,23 @@ const options = {
 
 type BenchSettings = Settings<typeof options>;
 
+/** The type that `statfs` reports for tmpfs on Linux. */
 const TMPFS = 0x01021994;
 
 /** Directory for temporary clusters: `tmpdir()`, or the current directory if `tmpdir()` is in memory (tmpfs). */
 export const defaultDiskDirectory = async (): Promise<string> =>
   (await statfs(tmpdir())).type === TMPFS ? process.cwd() : tmpdir();
 
-/** The logs and snapshots of three scribes take two thirds of this. Other programs may need the last of a disk. */
+/**
+ * Free space that a benchmark needs. The logs and snapshots of three scribes take two thirds of it; the rest is a
+ * margin for other programs.
+ */
 const NEEDED_GIB = 3;
 
+/** Rejects with NO_SPACE if the disk of `directory` has too little free space for a benchmark. */
 export async function checkSpace(directory: string): Promise<void> {
-  const free = await freeBytes(directory); // if it is unknown, whoever makes the files says best what is wrong
+  // If the free space is unknown, go on: creating the files will fail with a more precise error.
+  const free = await freeBytes(directory);
   if (free === null || free >= NEEDED_GIB * 2 ** 30) return;
   throw new ScriptoriumError(
     'NO_SPACE',
@@ -181,14 +209,23 @@ export async function checkSpace(directory: string): Promise<void> {
   );
 }
 
-/** Whether the user has chosen the loads, or asks for what only goes with a few fixed ones. */
+/**
+ * True if the run measures fixed loads: the user has chosen them, or an option needs them (`--against`, `--reader`).
+ */
 const isFixed = ({ outstanding, rate, against, reader, sustain: minutes }: BenchSettings): boolean =>
   minutes === undefined && (outstanding.length > 0 || rate !== undefined || against.length > 0 || reader);
 
-/** A search or a sustained load would fill the disks of a cluster that takes no snapshots. */
+/**
+ * Returns what `--allow-log-growth` permits on a running cluster. Fixed loads may grow the log and the archive. A
+ * search or a sustained load may grow only the archive, because it would fill the disks of a cluster that takes no
+ * snapshots.
+ */
 const allowedGrowth = (settings: BenchSettings) => settings.allowLogGrowth && (isFixed(settings) || 'of the archive');
 
-/** Of a search, only the sizes of its calls count. */
+/**
+ * Returns one load for each combination of value size, batch size and calls in flight, with the defaults of the plan. A
+ * search uses only the value size and batch size of each load.
+ */
 function stepsOf(settings: BenchSettings): Step[] {
   const { rate = null, warmupSeconds, sustain: minutes } = settings;
   const defaults = { outstanding: [rate === null ? 512 : 16_384], batch: [1], valueBytes: [256] };
@@ -203,7 +240,7 @@ function stepsOf(settings: BenchSettings): Step[] {
   return all('valueBytes').flatMap((valueBytes) =>
     all('batch').flatMap((batch) =>
       all('outstanding').map((wanted) => {
-        // Each caller has memory of its own, so the default number of them could take all there is.
+        // Each call in flight has its own buffers, so with large calls the default number is lowered to fit in memory.
         const outstanding = settings.outstanding.length > 0 ? wanted : boundedCalls({ batch, valueBytes }, wanted);
         return { outstanding, batch, valueBytes, rate, seconds, warmupSeconds };
       }),
@@ -220,7 +257,10 @@ function planOf(settings: BenchSettings): Plan {
 
 const namesCluster = ({ cluster, workers }: BenchSettings): boolean => cluster !== undefined || workers.length > 0;
 
-/** A running cluster may have any state machine, and a comparison is fair only if all stores keep what they are sent. */
+/**
+ * Resolves `--workload auto`. A comparison with other stores uses `set`, because it is fair only if every store keeps
+ * the data. A running cluster gets `synthetic`, which works with any state machine.
+ */
 function workloadOf(settings: BenchSettings): WorkloadName {
   if (settings.machine !== undefined) return 'machine';
   if (settings.workload !== 'auto') return settings.workload;
@@ -228,10 +268,14 @@ function workloadOf(settings: BenchSettings): WorkloadName {
   return namesCluster(settings) ? 'synthetic' : 'append';
 }
 
-/** Whether the load runs on a system of somebody else. */
+/** True if the load goes to a system that is already running, rather than to one that this command starts. */
 const isJoined = (settings: BenchSettings): boolean => namesCluster(settings) || settings.redis !== undefined;
 
-/** Reading back is cheap while the log is short. It is impossible for entries in the log of somebody else. */
+/**
+ * True if the writes are read back at the end. With `--verify auto` that happens only after fixed loads. Keys of the
+ * `kv` workload can always be read. Other workloads read the whole log, which needs a temporary cluster and a short
+ * run.
+ */
 function isVerified(settings: BenchSettings): boolean {
   const { verify, seconds = 10, warmupSeconds, workload } = settings;
   if (verify !== 'auto') return verify === 'always';
@@ -239,6 +283,7 @@ function isVerified(settings: BenchSettings): boolean {
   return workload === 'kv' || (!isJoined(settings) && stepsOf(settings).length * (seconds + warmupSeconds) <= 60);
 }
 
+/** Starts the system under test, or connects to it. The caller must close the result. */
 async function openSubject(settings: BenchSettings, parentDirectory: string, context: RunContext): Promise<Subject> {
   const { note } = context;
   const { redis, scribeCount: scribes, transport: wanted } = settings;
@@ -248,7 +293,7 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
   const prefix = joined ? `bench:${randomHex(8)}:` : 'bench:';
   if (workload === 'journal') return journalSubject({ parentDirectory, allowBuffered: settings.allowBuffered, verify });
   if (redis !== undefined) {
-    // The disk of a Redis that somebody else runs is known only if it is named.
+    // For a Redis server that is already running, the disk is known only if the user names it with --dir.
     const system = { ...UNOBSERVED, hardware: () => localHardware(settings.dir ?? null) };
     const subject = await keyValueSubject({ ...splitAddress(redis), system, prefix, verify });
     note(`writing keys that begin with ${prefix}; they are removed afterwards`);
@@ -290,7 +335,7 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
   }
 }
 
-/** Opens the other stores. One that is not installed is named and left out. */
+/** Opens the stores of `--against`. A store that is not installed or cannot start is skipped with a note. */
 async function openOthers(names: readonly string[], parentDirectory: string, { note }: RunContext): Promise<Subject[]> {
   const others: Subject[] = [];
   for (const name of new Set(names)) {
@@ -307,6 +352,7 @@ async function openOthers(names: readonly string[], parentDirectory: string, { n
   return others;
 }
 
+/** Throws BAD_OPTION if options of different plans are mixed. */
 function checkPlan(settings: BenchSettings): void {
   const { p99, sustain: minutes, seconds, against, reader, verify } = settings;
   if (p99 !== undefined && (minutes !== undefined || isFixed(settings)))
@@ -340,7 +386,7 @@ async function check(settings: BenchSettings): Promise<void> {
   if (settings.reader && (workload === 'kv' || isRunning))
     throw badOption('--reader needs a log of its own: it goes neither with --workload kv nor with a running cluster');
   if (verify === 'always' && isRunning)
-    throw badOption('--verify always needs an own cluster: it reads the whole log of the scribes');
+    throw badOption('--verify always needs a temporary cluster: it reads the whole log of the scribes');
   checkPlan(settings);
   for (const { batch, valueBytes, outstanding } of stepsOf(settings)) {
     if (verify === 'always' && workload === 'kv' && batch * outstanding > KEYS)
@@ -354,15 +400,16 @@ async function check(settings: BenchSettings): Promise<void> {
   await checkWritable([settings.html, settings.out, settings.hlog]);
 }
 
-/** Rejects if one of the files that are named could not be written after a measurement. */
+/** Rejects if one of the report files cannot be written. Undefined entries are skipped. */
 export async function checkWritable(files: readonly (string | undefined)[]): Promise<void> {
-  for (const file of files.filter((it) => it !== undefined)) {
+  for (const file of files.filter((path) => path !== undefined)) {
     const found = await stat(file).catch(() => null);
     if (found?.isDirectory()) throw badOption(`${file} is a directory: name a file for the report`);
     await making(file, access(found === null ? dirname(file) : file, constants.W_OK));
   }
 }
 
+/** Runs the benchmark with the commands of the user's state machine (`--machine`) as the load. */
 async function measureMachine(
   machine: UserMachine,
   settings: BenchSettings,
@@ -370,7 +417,7 @@ async function measureMachine(
   context: RunContext,
 ): Promise<BenchRun> {
   if (settings.sustain !== undefined && !machine.canSnapshot)
-    throw badOption('--sustain needs a state machine with `snapshot`: without, its log would fill the disk');
+    throw badOption('--sustain needs a state machine with `snapshot`: without snapshots, its log would fill the disk');
   const running = namesCluster(settings) ? await reachCluster(settings) : null;
   const cluster = running
     ? await joinCluster(running.contacts, running.tls, machine, allowedGrowth(settings), context.names)
@@ -394,6 +441,9 @@ async function measureMachine(
   }
 }
 
+/**
+ * Runs the whole benchmark in this process, and returns its report. On a fleet, measure-job.ts calls this on a host.
+ */
 export async function measureAll(settings: BenchSettings, context: RunContext): Promise<BenchRun> {
   const parentDirectory = settings.dir ?? (await defaultDiskDirectory());
   if (!isFixed(settings) && !isJoined(settings)) await checkSpace(parentDirectory);
@@ -410,8 +460,8 @@ export async function measureAll(settings: BenchSettings, context: RunContext): 
       others,
     });
   } finally {
-    // A system that has failed under the load cannot remove it either, and that is when its report matters.
-    await allEnded([subject, ...others].map((one) => one.close())).catch((error: Error) =>
+    // If the system has failed under load, the cleanup fails too. That must not lose the report of the failure.
+    await allEnded([subject, ...others].map((opened) => opened.close())).catch((error: Error) =>
       context.note(`what was written may not have been removed: ${error.message}`),
     );
   }

@@ -1,4 +1,10 @@
-/** Runs `bench` or `tune` on a host of a fleet, so that the user's own link is not measured, and brings back the report. */
+/**
+ * Decides where `bench` or `tune` generates its load, and runs the measurement there.
+ *
+ * A fleet is a cluster that `fleet up` has installed on other hosts. Load from the user's machine would mostly measure
+ * the network path to those hosts. So the measurement runs on a host of the fleet: this file starts the hidden command
+ * `measure-job` there over ssh, and reads progress and report from its output. Any other cluster is measured from here.
+ */
 
 import { parse } from 'node:path';
 import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
@@ -14,42 +20,48 @@ import { badOption, type Option, refuse, toggle } from '../../options/options.ts
 import { machineAt } from '../../options/shared.ts';
 import { note, printable, progressLine } from '../../output.ts';
 
+/** The value of `--load-on` that means the user's own machine. */
 const HERE = 'here';
+/** How long to wait for an interrupted job to save its report on the host. */
 const SAVE_SECONDS = 20;
 
 export const loadOn: Option<string | undefined> = {
   kind: 'single',
   placeholder: 'host',
-  description: `For a fleet: the host that makes the load, or ${HERE} for this machine; without it the leader's host.`,
+  description:
+    `For a fleet: the host that generates the load, or "${HERE}" for this machine; ` + "by default the leader's host.",
   defaultValue: undefined,
   parse: (given) => (typeof given === 'string' && given !== '' ? given : refuse(given, `a host, or ${HERE}`)),
 };
 
 export const allowLogGrowth = toggle({
   description:
-    'Load a running cluster even if the load stays: in its archive, or in its log because it takes no snapshots.',
+    "Allow load that stays for good: in the cluster's archive, or in its log if the cluster takes no snapshots.",
 });
 
 /** What a measurement needs from the place where it runs. */
 export interface RunContext {
   readonly signal: AbortSignal;
-  /** Empty unless the cluster is a fleet. */
+  /** Maps the address of each host to its name, for the report. Empty unless the cluster is a fleet. */
   readonly names: HostNames;
+  /** Shows a message that stays visible. */
   note(text: string): void;
-  /** Replaces the last progress. */
+  /** Shows the current progress, in place of the previous progress. */
   progress(text: string): void;
 }
 
+/** A measurement for another host. It is passed as JSON in the argument of `measure-job`. */
 export interface Job {
+  /** The version of this program; the host refuses the job if it runs another version. */
   readonly version: string;
   readonly command: 'bench' | 'tune';
   readonly settings: object;
-  /** Where the result is saved too, in case that the connection does not last. */
+  /** The file on the host to which the report is also saved, in case the ssh connection breaks. */
   readonly file: string;
   readonly names: HostNames;
 }
 
-/** What the job prints, one in each line. */
+/** One line of JSON in the output of `measure-job`. Exactly one field is set. */
 export interface JobLine {
   readonly note?: string;
   readonly progress?: string;
@@ -59,6 +71,7 @@ export interface JobLine {
 
 export const JOB_COMMAND = 'measure-job';
 
+/** The settings of `bench` and `tune` that refer to the local machine, or choose the host. */
 interface Placed {
   readonly cluster: string | undefined;
   readonly dir: string | undefined;
@@ -74,13 +87,16 @@ function parsed<T = JobLine>(text: string): T | null {
   try {
     return JSON.parse(text) as T | null;
   } catch {
-    return null; // such as what a login script prints
+    return null; // other output, for example from a login script
   }
 }
 
 const parsedLastLine = <T>(text: string): T | null => parsed<T>(text.trim().split('\n').at(-1)!);
 
-/** Asks on the hosts, because only ssh may get through to them. Null if none knows of a leader. */
+/**
+ * Returns the host of the leader, or null if no host knows of a leader. Runs `status` on the hosts, because their ports
+ * may not be reachable from here.
+ */
 async function findLead(fleet: Fleet): Promise<Host | null> {
   for (const asked of fleet.hosts) {
     const { stdout } = await asked.scriptorium(['status', '--cluster', 'cluster.json', '--json']);
@@ -91,7 +107,7 @@ async function findLead(fleet: Fleet): Promise<Host | null> {
   return null;
 }
 
-/** Null: the leader's. */
+/** Returns the host that `--load-on` names, or null without that flag. Refuses options that only work locally. */
 function namedHost({ hosts }: Fleet, { dir, against = [], loadOn: wanted }: Placed): Host | null {
   if (dir !== undefined || against.length > 0)
     throw badOption(`--dir and --against are about this machine: on a fleet they need --load-on ${HERE}`);
@@ -100,7 +116,7 @@ function namedHost({ hosts }: Fleet, { dir, against = [], loadOn: wanted }: Plac
   throw badOption(`--load-on: the fleet has ${hosts.map(({ name }) => name).join(', ')}, not ${wanted}`);
 }
 
-/** Copies a module of the user's to the host, and returns what names it there. */
+/** Copies the user's module to the host as a bundle, and returns its path there. A built-in machine is not copied. */
 async function bring(host: Host, option: 'machine' | 'calls', given: string | undefined): Promise<string | undefined> {
   if (given === undefined) return undefined;
   const { name } = await machineAt(`--${option}`, given);
@@ -111,41 +127,50 @@ async function bring(host: Host, option: 'machine' | 'calls', given: string | un
   return path;
 }
 
-/** The job stops when its connection ends, as by Ctrl-C, which `ssh` gets too. It then needs a moment to save what it has. */
+/**
+ * Fetches the report that an interrupted job has saved on the host; null if there is none. A job stops when its ssh
+ * connection ends, for example on Ctrl-C, and then needs a moment to write the file.
+ */
 async function savedResult(host: Host, file: string): Promise<unknown> {
   const script = sh`for _ in $(seq ${SAVE_SECONDS}); do [ -e ${file} ] && break; sleep 1; done; cat ${file}`;
   return parsedLastLine((await host.run(script)).stdout);
 }
 
+/** Runs `job` on `host`, passes on its notes and progress, and returns its report. */
 async function runJob(host: Host, job: Job, context: RunContext): Promise<unknown> {
   const { signal } = context;
   let last: JobLine = {};
   let hasBegun = false;
   const onLine = (line: string): void => {
-    const told = parsed(line) ?? {};
-    if (typeof told.note === 'string') context.note(printable(told.note));
-    if (typeof told.progress === 'string') context.progress(printable(told.progress));
-    hasBegun ||= told.progress !== undefined;
-    if (told.result !== undefined || told.error !== undefined) last = told;
+    const message = parsed(line) ?? {};
+    if (typeof message.note === 'string') context.note(printable(message.note));
+    if (typeof message.progress === 'string') context.progress(printable(message.progress));
+    hasBegun ||= message.progress !== undefined;
+    if (message.result !== undefined || message.error !== undefined) last = message;
   };
   const { stderr } = await host.scriptorium([JOB_COMMAND, JSON.stringify(job)], { onLine, signal });
   if (last.result !== undefined) return last.result;
   if (last.error !== undefined)
     throw new ScriptoriumError(last.error.code, printable(`on ${host.name}: ${last.error.message}`));
-  // Until the job has begun, the file may be that of an earlier one.
+  // If the job never began, the file may hold the report of an earlier job, so it must not be read.
   if (hasBegun) context.note(`${job.command}: the connection to ${host.name} has ended; fetching what was measured`);
   const saved = hasBegun ? await savedResult(host, job.file) : null;
   if (saved !== null) return saved;
-  const remedy = hasBegun ? `if it still runs, it leaves one there in ${job.file}` : 'or give --load-on';
+  const remedy = hasBegun
+    ? `if the load still runs, it saves its report on that host in ${job.file}`
+    : 'or give --load-on';
   if (signal.aborted)
-    throw new ScriptoriumError('ABORTED', `told to stop: the load on ${host.name} ends, and there is no report`);
+    throw new ScriptoriumError('ABORTED', `interrupted: the load on ${host.name} ends, and there is no report`);
   throw new ScriptoriumError(
     'UNREACHABLE',
     `the load on ${host.name} has sent no report (${lastLines(stderr)}): see fleet status; ${remedy}`,
   );
 }
 
-/** Runs `measure` here, or the same command on a host if the cluster is a fleet. Its result must survive JSON. */
+/**
+ * Runs a measurement, and returns its result. If the cluster is a fleet, `command` runs on one of its hosts, unless
+ * `--load-on here` is given. Otherwise `measure` is called in this process. The result must be serializable as JSON.
+ */
 export async function measureWhereAsked<Settings extends Placed, Result>(
   command: Job['command'],
   settings: Settings,
@@ -182,7 +207,7 @@ export async function measureWhereAsked<Settings extends Placed, Result>(
     if (host === null)
       throw new ScriptoriumError(
         'NO_LEADER',
-        'no host is found to lead, so nothing was measured: see `fleet status`, or give --load-on',
+        'no host reports a leader, so nothing was measured: see `fleet status`, or give --load-on',
       );
     context.note(`${command}: the load is made on ${host.name}${host === lead ? ', which leads' : ''}`);
     const there = {

@@ -1,4 +1,4 @@
-/** The options with which `bench`, `tune` and `stress` run a state machine of the user's. */
+/** The options with which `bench`, `tune` and `stress` run the user's own state machine. */
 import { existsSync } from 'node:fs';
 import { loadMachine, type UserMachine } from '../../../tools/machine/calls.ts';
 import { machineSettings, readSettings } from '../../options/machine-settings.ts';
@@ -6,14 +6,18 @@ import { badOption, filePath, type Settings, toggle } from '../../options/option
 
 export const machineOptions = {
   machine: filePath({
-    description: 'Your state machine: the load is a mix of its commands, drawn from their schemas.',
+    description: 'Your state machine: the load is a mix of its commands, with inputs generated from their schemas.',
   }),
   machineSettings,
-  calls: filePath({ description: 'For --machine: a module that exports inputs as `commands`, and `invariants`.' }),
-  allowRandomCommands: toggle({ description: 'Let --machine change the state of a running cluster for good.' }),
+  calls: filePath({
+    description: 'For --machine: a module that exports `commands` (inputs for the load) and `invariants`.',
+  }),
+  allowRandomCommands: toggle({
+    description: 'Let the commands of --machine permanently change the state of a running cluster.',
+  }),
 };
 
-/** Null without `--machine`. */
+/** Loads the user's state machine and the module of `--calls`. Resolves with null if `--machine` is not given. */
 export async function machineOf(settings: Settings<typeof machineOptions>, seed?: number): Promise<UserMachine | null> {
   const { machine, calls, allowRandomCommands } = settings;
   for (const [option, file] of Object.entries({ machine, calls }))

@@ -1,4 +1,8 @@
-/** The part of `bench` and `tune` that runs on a host of a fleet. They start it through ssh, and read its lines of JSON. */
+/**
+ * `measure-job`: a hidden command that runs the measurement of `bench` or `tune` on a host of a fleet (a cluster that
+ * `fleet up` has installed). load-host.ts starts it over ssh, and reads progress and report from its output as lines of
+ * JSON.
+ */
 
 import { rm } from 'node:fs/promises';
 import { isScriptoriumError } from '../../../base/errors.ts';
@@ -12,22 +16,25 @@ import { measureAll } from './bench.ts';
 import { JOB_COMMAND, type Job, type JobLine } from './load-host.ts';
 import { measureTuning } from './tune.ts';
 
-const tell = (line: JobLine): void => printJson(line);
+const send = (line: JobLine): void => printJson(line);
 
+/** Runs the job and returns its report. Also saves the report in `file`, in case the ssh connection has broken. */
 async function measure({ version, command, settings, file, names }: Job): Promise<unknown> {
   if (version !== VERSION)
-    throw badOption(`it has version ${VERSION}, not ${version}: nothing was measured; run fleet upgrade`);
-  // If nobody reads the progress, whoever asked for the load is gone.
+    throw badOption(
+      `the installed scriptorium has version ${VERSION}, not ${version}: nothing was measured; run fleet upgrade`,
+    );
+  // A failed write to standard output means that the ssh connection has ended, so the load must stop.
   const unread = new AbortController();
   process.stdout.once('error', () => unread.abort());
   await rm(file, { force: true });
   const result = await (command === 'tune' ? measureTuning : measureAll)(settings as never, {
     signal: AbortSignal.any([abortOnStopSignal(), unread.signal]),
     names,
-    note: (note) => tell({ note }),
-    progress: (progress) => tell({ progress }),
+    note: (note) => send({ note }),
+    progress: (progress) => send({ progress }),
   });
-  await replaceFile(file, JSON.stringify(result)).catch(() => {}); // a full disk must not cost the result
+  await replaceFile(file, JSON.stringify(result)).catch(() => {}); // send the result even if the disk is full
   return result;
 }
 
@@ -38,11 +45,11 @@ export const measureJob = defineCommand({
   operands: ['job'],
   async run(settings) {
     try {
-      tell({ result: await measure({ ...JSON.parse(settings.job) }) });
+      send({ result: await measure({ ...JSON.parse(settings.job) }) });
       return EXIT.done;
     } catch (error) {
       if (!isScriptoriumError(error)) throw error;
-      tell({ error: { code: error.code, message: error.message } });
+      send({ error: { code: error.code, message: error.message } });
       return exitCodeOf(error.code);
     }
   },

@@ -10,7 +10,12 @@ const options = {
     description: 'A directory on the disk; a scratch file is made and removed there.',
     defaultValue: '.',
   }),
-  writes: integer({ description: 'Writes for each row.', defaultValue: 500, minimum: 10, maximum: 100_000 }),
+  writes: integer({
+    description: 'Number of writes for each row of the table.',
+    defaultValue: 500,
+    minimum: 10,
+    maximum: 100_000,
+  }),
   json,
 };
 

@@ -1,4 +1,11 @@
-/** `stress`: tries a cluster under faults, and checks whether it kept its promises. */
+/**
+ * `stress`: runs clients against a cluster while it injects faults, and then checks that the cluster kept its
+ * guarantees.
+ *
+ * The target is a temporary local cluster, a fleet (a cluster that `fleet up` has installed on other hosts), or any
+ * other running cluster, into which no faults are injected. This file checks the options, opens the target and writes
+ * the report. The faults and the checks are in src/tools/stress.
+ */
 import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -49,48 +56,59 @@ import { machineOf, machineOptions } from './machine-options.ts';
 
 const options = {
   seconds: integer({
-    description: 'How long at least; each fault comes once.',
+    description: 'Minimum duration; the run goes on until each fault has occurred once.',
     defaultValue: 60,
     minimum: 1,
     maximum: 86_400,
     unit: 'seconds',
   }),
   seed: integer({
-    description: 'Decides which faults come in which order; without it another one each time.',
+    description: 'Decides which faults occur in which order; random by default.',
     minimum: 0,
     maximum: 2 ** 32,
   }),
   faults: choices({
     description:
-      'Which faults; without it all that do not mount a file system, or all that the hosts of a fleet can do',
+      'Faults to inject; by default all that need not mount a file system, or on a fleet all that its hosts ' +
+      'support',
     choices: [...FAULT_NAMES, 'none'],
   }),
   workloads: choices({
-    description: 'What the clients use; without it the key-value store. The others run on named logs, also together',
+    description:
+      'What the clients do; by default they use the key-value store. The other workloads use named logs, and can ' +
+      'be combined',
     choices: ['store', ...LOG_WORKLOADS],
   }),
   ...machineOptions,
   embedded: toggle({ description: 'Run three applications that call startNode, instead of scribes and workers.' }),
   allowReboot: toggle({
-    description: 'Let power-loss force all hosts of a fleet to reboot, with all else that runs there.',
+    description:
+      'Let the fault power-loss force all hosts of a fleet to reboot, including everything else that runs on them.',
   }),
   cluster: filePath({
-    description: 'Cluster file: write to this running cluster and check it instead; only a fleet gets faults.',
+    description: 'Cluster file: write to this running cluster and check it; faults are injected only if it is a fleet.',
   }),
   tls,
   experiment: choice({
-    description: 'Repeat instead what Jepsen did to NATS 2.12.1, and count the acknowledged writes that are lost.',
+    description:
+      'Instead of a normal run, repeat a Jepsen test of NATS 2.12.1, and count the acknowledged writes that are ' +
+      'lost.',
     defaultValue: 'none',
     choices: ['none', 'power-loss', 'bit-flip-minority'],
   }),
   writes: integer({
-    description: 'Acknowledged writes of an experiment.',
+    description: 'Number of acknowledged writes in an --experiment.',
     defaultValue: 100_000,
     minimum: 1,
     maximum: 10_000_000,
   }),
-  faultCount: integer({ description: 'Faults of an experiment.', defaultValue: 20, minimum: 1, maximum: 100_000 }),
-  outDir: directoryPath({ description: 'Directory for the histories, logs and report; without it `stress-SEED`.' }),
+  faultCount: integer({
+    description: 'Number of faults in an --experiment.',
+    defaultValue: 20,
+    minimum: 1,
+    maximum: 100_000,
+  }),
+  outDir: directoryPath({ description: 'Directory for the histories, logs and report; by default `stress-SEED`.' }),
 };
 
 const EXIT_CODES: Readonly<Record<StressResult['verdict'], number>> = {
@@ -99,9 +117,10 @@ const EXIT_CODES: Readonly<Record<StressResult['verdict'], number>> = {
   unknown: EXIT.failed,
 };
 
-/** Of an experiment. */
+/** How many times an experiment reports its progress, at most. */
 const PROGRESS_LINES = 20;
 
+/** Creates `directory` if it is missing. Rejects with NOT_EMPTY if it holds files. */
 async function makeEmpty(directory: string): Promise<void> {
   await making(directory, mkdir(directory, { recursive: true }));
   if ((await readdir(directory)).length > 0)
@@ -112,6 +131,7 @@ const lineOf = ({ name, description, startSeconds, endSeconds, longestGapMillis 
   `${formatClock(startSeconds)}–${formatClock(endSeconds)}  ${name}: ${description}; ` +
   `longest gap between writes ${(longestGapMillis / 1000).toFixed(2)} s`;
 
+/** Runs an `--experiment`, prints its result beside Jepsen's result for NATS, and returns the exit code. */
 async function experiment(
   name: ExperimentName,
   { writes, faultCount, seed }: { readonly writes: number; readonly faultCount: number; readonly seed: number },
@@ -126,9 +146,9 @@ async function experiment(
     faultCount,
     seed,
     signal: abortOnStopSignal(),
-    onProgress: (acknowledged, struck) => {
-      if (struck % Math.ceil(faultCount / PROGRESS_LINES) === 0)
-        progress.update(`${formatCount(acknowledged)} acknowledged, ${struck} of ${faultCount} faults`);
+    onProgress: (acknowledged, injected) => {
+      if (injected % Math.ceil(faultCount / PROGRESS_LINES) === 0)
+        progress.update(`${formatCount(acknowledged)} acknowledged, ${injected} of ${faultCount} faults`);
     },
   });
   progress.end();
@@ -149,7 +169,7 @@ async function experiment(
   return result.faultCount < faultCount || result.acknowledged < writes ? EXIT_CODES.unknown : EXIT_CODES.valid;
 }
 
-/** The faults that are named; null for `none`. */
+/** Returns the faults that `--faults` names, which are empty without the flag. Returns null for `--faults none`. */
 function namedFaults(
   { faults, cluster, allowReboot, embedded }: Settings<typeof options>,
   machine: UserMachine | null,
@@ -165,7 +185,10 @@ function namedFaults(
   return null;
 }
 
-/** The fleet that is to get faults, if there is one. Refuses the faults that cannot be made without one. */
+/**
+ * Returns the fleet into which faults are to be injected, or null if the target is no fleet or gets no faults. Throws
+ * BAD_OPTION if the options ask for faults that the target does not support.
+ */
 async function fleetToStress(settings: Settings<typeof options>, machine: UserMachine | null): Promise<Fleet | null> {
   const { cluster, allowReboot } = settings;
   const faults = namedFaults(settings, machine);
@@ -184,7 +207,9 @@ async function fleetToStress(settings: Settings<typeof options>, machine: UserMa
   return null;
 }
 
-/** Those that are named and run on named logs. */
+/**
+ * Returns the workloads in `--workloads` that use named logs. Throws BAD_OPTION if they conflict with other options.
+ */
 function logWorkloads({ workloads, cluster }: Settings<typeof options>): (typeof LOG_WORKLOADS)[number][] {
   const named = LOG_WORKLOADS.filter((name) => workloads.includes(name));
   if (named.length > 0 && workloads.includes('store'))
@@ -194,6 +219,7 @@ function logWorkloads({ workloads, cluster }: Settings<typeof options>): (typeof
   return named;
 }
 
+/** Starts a temporary cluster, or connects to the running cluster of `--cluster` and prepares it for the run. */
 async function openTarget(
   settings: Settings<typeof options>,
   { fleet, seed, directory }: { readonly fleet: Fleet | null; readonly seed: number; readonly directory: string },
@@ -228,12 +254,12 @@ async function openTarget(
           onLeftOut,
           onWaiting: note,
         });
-  if (fleet === null) note('this run makes no faults: they are yours to make');
+  if (fleet === null) note('this run makes no faults: inject them yourself while it runs');
   if (machine?.canSnapshot ?? fleet !== null) {
     note('taking a snapshot, so that no restart or replay has to go through earlier loads');
     const compacted = takeSnapshot(contacts).then((snapshot) => compactLog(contacts, snapshot));
     await compacted.catch(async (error) => {
-      if (machine === null) return; // restarts only take longer
+      if (machine === null) return; // without a snapshot, restarts just take longer
       await target.end();
       throw withOutcome(error, 'No call was sent: without a snapshot, the replay could meet commands of earlier code');
     });
@@ -281,6 +307,7 @@ export const stress = defineCommand({
       ...(machine && { workloads: [(context) => openMachine(machine, context)] }),
       onFault: (fault) => print(lineOf(fault)),
     });
+    // The command line that repeats this run, for the report.
     const again = [
       `scriptorium stress --seed ${seed} --seconds ${seconds}`,
       ...(faults.length === 0 ? [] : [`--faults ${faults.join()}`]),

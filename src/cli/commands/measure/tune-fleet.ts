@@ -1,4 +1,10 @@
-/** Makes what `tune --apply` has kept outlast a restart of a fleet's servers. It must bring no other change to the hosts. */
+/**
+ * Stores the setting that `tune --apply` has chosen in the `settings.toml` of a fleet (a cluster that `fleet up` has
+ * installed), and copies that file to the hosts. The setting then survives restarts.
+ *
+ * The file is copied by the code of `fleet upgrade`, which would also roll out any other pending change. Therefore each
+ * function first checks that the hosts are up to date.
+ */
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { replaceFile } from '../../../ops/operator/files/directories.ts';
@@ -12,7 +18,9 @@ import { note, printable } from '../../output.ts';
 
 const progress: Progress = (host, text) => note(printable(`${host.name}: ${text}`));
 
-/** Follows a link, which replacing the file would cut. */
+/**
+ * Returns the real path of `settings.toml`. If that file is a symbolic link, replacing it must not replace the link.
+ */
 function pathOf({ home }: Fleet): string {
   const path = join(home, 'settings.toml');
   return existsSync(path) ? realpathSync(path) : path;
@@ -22,18 +30,24 @@ const textOf = (fleet: Fleet): string => (existsSync(pathOf(fleet)) ? readFileSy
 const textWith = (fleet: Fleet, setting: Setting): string =>
   withTuned(textOf(fleet), ownerOf(setting), dashed(setting.option), setting.value);
 
+/**
+ * Returns a rejection handler that rethrows the error with `outcome` added: a sentence about what has changed so far.
+ */
 export const failWith =
   (outcome: string) =>
   (error: unknown): never => {
     throw withOutcome(error, outcome);
   };
 
-/** Rejects if a setting could not be stored after the measurement. */
+/**
+ * Rejects if storing a setting would fail, because `settings.toml` cannot be edited or the hosts are not up to date.
+ */
 export async function checkStorable(fleet: Fleet): Promise<void> {
   for (const setting of SETTINGS) textWith(fleet, setting);
   await assertUpgraded(fleet);
 }
 
+/** Writes `setting` into `settings.toml`, and copies the file to the hosts without restarting the servers. */
 export async function store(fleet: Fleet, setting: Setting): Promise<void> {
   await checkStorable(fleet).catch(failWith('The setting is in force, but not in settings.toml'));
   await replaceFile(pathOf(fleet), textWith(fleet, setting));
@@ -42,7 +56,10 @@ export async function store(fleet: Fleet, setting: Setting): Promise<void> {
   );
 }
 
-/** Restarts the servers: one that has started with a stored setting does not know the value before it. */
+/**
+ * Removes the settings of `tune` from `settings.toml`, and restarts the servers one by one. The restart is needed
+ * because a server that started with a tuned setting does not know the previous value.
+ */
 export async function removeStored(fleet: Fleet): Promise<void> {
   await assertUpgraded(fleet).catch(failWith('Nothing was changed'));
   const text = textOf(fleet);

@@ -1,4 +1,9 @@
-/** `tune`: finds how many calls in flight and commands per call suit a temporary cluster, or a running one. */
+/**
+ * `tune`: searches for the number of calls in flight, the commands per call and the server settings that give the best
+ * throughput or latency. It measures a temporary cluster, a running cluster, or an embedded log.
+ *
+ * With `--apply`, a better server setting is kept on the running cluster. The search itself is in src/tools/tune.
+ */
 
 import { writeFile } from 'node:fs/promises';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -44,7 +49,8 @@ import { checkStorable, failWith, removeStored, store } from './tune-fleet.ts';
 const target: Option<Goal> = {
   kind: 'single',
   placeholder: 'goal',
-  description: `The most throughput that keeps a latency, such as 'p99<2ms', or ${MAX_THROUGHPUT} (default).`,
+  description:
+    `Goal: the highest throughput within a latency limit, such as 'p99<2ms', ` + `or ${MAX_THROUGHPUT} (default).`,
   defaultValue: null,
   parse: (given) => {
     const goal = typeof given === 'string' ? parseGoal(given) : undefined;
@@ -56,23 +62,26 @@ const target: Option<Goal> = {
 
 const options = {
   cluster: filePath({
-    description: 'Cluster file: tune this running cluster; without it a cluster is made and removed.',
+    description: 'Cluster file: tune this running cluster; by default a temporary cluster is started.',
   }),
   apply: toggle({
-    description: 'Set what is found on the running cluster, measure again, and keep it unless it is worse.',
+    description:
+      'Apply the best setting to the running cluster, measure again, and keep the setting unless it is worse.',
   }),
   undo: toggle({
-    description: 'Measure nothing, and take back all that --apply has set; a fleet restarts its servers in turn.',
+    description: 'Measure nothing, and undo everything that --apply has set; a fleet restarts its servers one by one.',
   }),
   ...machineOptions,
   tls,
   loadOn,
   allowLogGrowth,
   dir: directoryPath({
-    description: 'The disk that is measured; without it the temporary directory, if that is a disk.',
+    description:
+      'Directory on the disk to measure; by default the temporary directory, or the current one if that is in ' +
+      'memory.',
   }),
   seconds: integer({
-    description: 'How long it takes, about.',
+    description: 'Approximate duration.',
     defaultValue: 300,
     minimum: 3,
     maximum: 86_400,
@@ -128,6 +137,10 @@ async function diskFor({ dir }: TuneSettings): Promise<string> {
   return directory;
 }
 
+/**
+ * Starts the system that is to be tuned, or connects to it. `use` in the result puts a setting in force for a
+ * measurement.
+ */
 async function openSubject(settings: TuneSettings, machine: UserMachine | null, context: RunContext): Promise<Tunable> {
   if (settings.journal) {
     const log = await journalSubject({ ...settings, parentDirectory: await diskFor(settings), verify: false });
@@ -137,7 +150,7 @@ async function openSubject(settings: TuneSettings, machine: UserMachine | null, 
   if (settings.cluster !== undefined) {
     const { contacts, tls: certificates } = await reachCluster({ ...settings, workers: [] });
     const { use } = await serversOf(contacts, settings.apply);
-    await use(null); // a caller who may not change settings learns it before any load
+    await use(null); // fails before any load if the caller may not change settings
     const cluster = await joinCluster(
       contacts,
       certificates,
@@ -150,7 +163,7 @@ async function openSubject(settings: TuneSettings, machine: UserMachine | null, 
       workload: workload ?? 'synthetic',
       isRunning: true,
       use,
-      // A server that does not answer goes back when its lease ends.
+      // Closing goes on if the reset fails: on a server that does not answer, a temporary setting expires by itself.
       close: () => use(null).then(cluster.close, cluster.close),
     };
   }
@@ -183,7 +196,10 @@ async function openSubject(settings: TuneSettings, machine: UserMachine | null, 
   }
 }
 
-/** Looks for the servers anew, since some may have come during a measurement. Null: drops all that was kept. */
+/**
+ * Tells all servers to keep `setting` until they restart; null drops every kept setting. The servers are looked up
+ * again, because some may have joined during the measurement.
+ */
 async function keepOnServers(settings: TuneSettings, setting: Setting | null): Promise<void> {
   const { contacts } = await reachCluster({ ...settings, workers: [] });
   const servers = await serversOf(contacts, true);
@@ -192,10 +208,11 @@ async function keepOnServers(settings: TuneSettings, setting: Setting | null): P
 
 interface Tuned {
   readonly report: TuneReport;
-  /** What has ended the measurement early. */
+  /** The error that ended the measurement early, or null. It is a plain object because it may travel as JSON. */
   readonly failure: { readonly code: ErrorCode; readonly message: string } | null;
 }
 
+/** Runs the search in this process, and returns its report. On a fleet, measure-job.ts calls this on a host. */
 export async function measureTuning(settings: TuneSettings, context: RunContext): Promise<Tuned> {
   const { target: goal, seconds } = settings;
   const machine = await machineOf(settings);
@@ -207,7 +224,8 @@ export async function measureTuning(settings: TuneSettings, context: RunContext)
     note(
       settings.cluster === undefined
         ? `tune: keeps the disk and the processors busy for about ${seconds} s; Ctrl-C shows what is known by then`
-        : `tune: keeps the cluster busy for about ${seconds} s; its settings come back ${settings.apply ? 'unless a better one is confirmed' : 'however this ends'}`,
+        : `tune: keeps the cluster busy for about ${seconds} s; its settings are restored ` +
+            (settings.apply ? 'unless a better one is confirmed' : 'however this ends'),
     );
     const onFailure = (error: unknown): number => failures.push(error);
     const keep = settings.apply ? (setting: Setting) => keepOnServers(settings, setting) : undefined;
@@ -237,7 +255,7 @@ export const tune = defineCommand({
     if (undo) {
       if (fleet !== null) await removeStored(fleet);
       await keepOnServers(settings, null);
-      print('the servers keep nothing from tune --apply');
+      print('the servers no longer have any setting from tune --apply');
       return EXIT.done;
     }
     await checkWritable([out, html]);
@@ -253,9 +271,12 @@ export const tune = defineCommand({
       if (fleet !== null && report.applied?.kind === 'kept') {
         await store(fleet, report.abRun!.setting);
         report = { ...report, applied: { ...report.applied, kind: 'stored' } };
-        // A server that has restarted while the file was on its way has lost the setting.
+        // Send the setting again: a server that restarted before the new file arrived has lost it.
         await keepOnServers(settings, report.abRun!.setting).catch(() =>
-          note('not every server has confirmed the setting again: one that lacks it gets it at its next start'),
+          note(
+            'not every server has confirmed the setting again: a server that lacks the setting gets it at its next ' +
+              'start',
+          ),
         );
       }
     } finally {

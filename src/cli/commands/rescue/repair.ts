@@ -1,4 +1,9 @@
-/** `repair`: prints how to repair a stopped scribe's directory. Files change only with `--apply`. */
+/**
+ * `repair`: shows how to repair the directory of a stopped scribe or an embedded log. Files change only with `--apply`.
+ *
+ * There are two repairs. A damaged segment header is restored from its second copy, which loses nothing. A cut ends the
+ * journal before a damaged place, and loses everything after that place; the operator must name the cut with `--cut`.
+ */
 import { withCutMark } from '../../../storage/cut-mark.ts';
 import {
   type Cut,
@@ -12,17 +17,19 @@ import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, cutPlace, directoryPath, toggle } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { formatTable, note, print, printJson } from '../../output.ts';
-import { describeVerdict, tellFailure } from '../watch/inspect.ts';
+import { describeVerdict, failureToJson } from '../watch/inspect.ts';
 
 const options = {
   dir: directoryPath({ description: "A scribe's directory that no process has open." }),
-  apply: toggle({ description: 'Do what is listed; without it nothing is changed.' }),
+  apply: toggle({ description: 'Carry out the listed repairs; without this flag nothing is changed.' }),
   cut: cutPlace({
-    description: 'End the log at this place, which must be the one listed; what it would lose is listed with it.',
+    description:
+      'Cut the log off at this place, which must be the place that `repair` lists together with what would be lost.',
   }),
   json,
 };
 
+/** Formats the place of a cut as `--cut` takes it. */
 const nameOf = ({ segment, offset }: CutPlace): string => `${segment}:${offset}`;
 
 function toPlace(given: string): CutPlace {
@@ -30,8 +37,9 @@ function toPlace(given: string): CutPlace {
   return { segment: given.slice(0, split), offset: Number(given.slice(split + 1)) };
 }
 
+/** Describes what a cut would remove from the journal, as far as that part can still be read. */
 function describeLoss({ loses }: Cut): string {
-  if (loses.segments.length === 0) return 'what is missing: no file here has any of it';
+  if (loses.segments.length === 0) return 'only data that is already missing from this directory';
   const batches = loses.batches.map(({ sublog, from, to, inSnapshot }) =>
     inSnapshot ? `a snapshot of sublog ${sublog}` : `entries ${from} to ${to} of sublog ${sublog}`,
   );
@@ -41,22 +49,32 @@ function describeLoss({ loses }: Cut): string {
     ...loses.cuts.map((sublog) => `a cut of the tail of sublog ${sublog}`),
     ...(loses.votes ? ['a term or vote'] : []),
   ];
-  const read = found.length === 0 ? 'nothing of it can be read' : `of it can be read: ${found.join(', ')}`;
+  const read = found.length === 0 ? 'none of these bytes can be read' : `the readable part holds ${found.join(', ')}`;
   return `${loses.bytes} bytes in ${loses.segments.join(', ')}; ${read}`;
 }
 
+/**
+ * Returns the advice for the operator. An embedded log (`DurableLog`) is the only copy of its data, whereas a scribe
+ * can get its entries from the other scribes.
+ */
 function advise(plan: RepairPlan): string {
   const isOnlyCopy = plan.identity?.scribeId === DURABLE_LOG_OWNER;
   if (plan.verdict !== 'refused') {
     if (plan.damage.length > 0 && isOnlyCopy)
-      return 'it opens, but cannot read what is damaged: drop that, or restore a backup';
-    if (plan.damage.length > 0) return 'it opens; the damaged batches can only come from elsewhere, while it is open';
-    return plan.headers.length > 0 ? 'it opens; a header can be restored' : 'nothing: it opens by itself';
+      return 'the log opens, but its damaged entries cannot be read: drop those entries, or restore a backup';
+    if (plan.damage.length > 0)
+      return 'the directory opens; the damaged batches can only be fetched from other scribes, while this scribe runs';
+    return plan.headers.length > 0
+      ? 'the directory opens; a header can be restored'
+      : 'nothing: the directory opens as it is';
   }
   if (isOnlyCopy)
-    return `restore a backup${plan.cut === null ? '' : ', or cut: that undoes what may have been acknowledged'}`;
-  if (plan.cut === null) return 'nothing here: use a new directory; a cluster of scribes has the entries elsewhere';
-  return 'a scribe of a cluster is better replaced by a new one: after a cut, only `unsafe-recover` takes its directory';
+    return `restore a backup${plan.cut === null ? '' : ', or cut: that undoes writes that may have been acknowledged'}`;
+  if (plan.cut === null)
+    return 'this directory cannot be repaired: use a new directory; the other scribes of the cluster have the entries';
+  return (
+    'a scribe of a cluster is better replaced by a new one: ' + 'after a cut, only `unsafe-recover` takes its directory'
+  );
 }
 
 function printPlan(plan: RepairPlan): void {
@@ -73,10 +91,12 @@ function printPlan(plan: RepairPlan): void {
   print(formatTable(rows));
 }
 
+/** True if the directory opens, and has nothing left to repair. */
 const opens = (plan: RepairPlan): boolean =>
   plan.verdict !== 'refused' && plan.damage.length === 0 && plan.headers.length === 0;
 
-const told = ({ failure, blocks, ...plan }: RepairPlan): object => ({ ...plan, failure: tellFailure(failure) });
+/** Returns the plan as `--json` prints it, without the list of blocks. */
+const planToJson = ({ failure, blocks, ...plan }: RepairPlan): object => ({ ...plan, failure: failureToJson(failure) });
 
 export const repair = defineCommand({
   name: 'repair',
@@ -89,16 +109,18 @@ export const repair = defineCommand({
     if (place !== null && (plan.cut === null || nameOf(plan.cut) !== nameOf(place)))
       throw badOption(`--cut: ${cut} is not a place where this log can be cut`);
     if (!apply) {
-      if (asJson) printJson(told(plan));
+      if (asJson) printJson(planToJson(plan));
       else printPlan(plan);
       return opens(plan) ? EXIT.done : EXIT.foundWrong;
     }
     const carryOut = () => repairAnyDirectory(dir, place);
+    // After a cut, a scribe may lack entries that it has acknowledged. A mark in its directory keeps it from starting
+    // again.
     const cutsScribe = place !== null && plan.identity?.scribeId !== DURABLE_LOG_OWNER;
     const repaired = await (cutsScribe ? withCutMark(dir, carryOut) : carryOut());
     if (cutsScribe) note('no scribe starts on this directory any more; `unsafe-recover` makes a new cluster from it');
     const after = await planRepair(dir);
-    if (asJson) printJson({ ...told(after), repaired });
+    if (asJson) printJson({ ...planToJson(after), repaired });
     else {
       for (const segment of repaired.headers) print(`restored a header of ${segment}`);
       for (const name of repaired.setAside) print(`set aside what was cut off in ${name}`);

@@ -1,4 +1,6 @@
-/** `skip`: has all workers skip a log entry that ends their state machines. */
+/**
+ * `skip`: makes all workers skip a poison entry, which is a log entry that crashes every state machine that applies it.
+ */
 import { skipEntry } from '../../../ops/operator/control/skip.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, integer } from '../../options/options.ts';
@@ -7,7 +9,7 @@ import { print, printJson } from '../../output.ts';
 
 const options = {
   index: integer({
-    description: 'Index of the entry, as errors and the logs of the workers name it.',
+    description: "Index of the entry, as error messages and the workers' logs give it.",
     minimum: 1,
     maximum: Number.MAX_SAFE_INTEGER,
   }),

@@ -1,3 +1,10 @@
+/**
+ * `unsafe-recover`: makes a new cluster from the remaining scribes and the archive, after a quorum is lost for ever.
+ *
+ * Acknowledged entries may be lost, so the command takes two runs. The first run only prints a plan. The second run
+ * must repeat the cluster's id and the plan's confirmation code, and is refused if the plan has changed in the
+ * meantime.
+ */
 import { readArchiveOptions } from '../../../ops/archive/service/open.ts';
 import { planRecovery, type RecoveryPlan, recover } from '../../../ops/operator/offline/unsafe-recovery.ts';
 import { defineCommand, EXIT } from '../../command.ts';
@@ -16,17 +23,19 @@ import { archiveIn, archiveKey, archiveOptions, archiveSource, hold } from '../.
 
 const options = {
   from: directoryPaths({
-    description: 'Directories of all scribes that are left, none of them running; repeat for each.',
+    description: 'Directories of all remaining scribes, which must be stopped; repeat for each.',
   }),
-  into: directoryPath({ description: 'Directory to make the new cluster in, blank or absent.' }),
+  into: directoryPath({ description: 'Directory to make the new cluster in; it must be empty or absent.' }),
   confirmCluster: clusterIdentifier({ description: 'First confirmation: the id of the lost cluster.' }),
   confirmPlan: planConfirmation({
-    description: 'Second confirmation: the number that is printed with what would be done.',
+    description: 'Second confirmation: the code that is printed with the plan.',
   }),
-  fromArchive: archiveSource({ description: 'The archive of the lost cluster; without it where its log says.' }),
-  withoutArchive: toggle({ description: 'Do without that archive, and lose what only it has.' }),
+  fromArchive: archiveSource({
+    description: 'The archive of the lost cluster; by default the archive that its log names.',
+  }),
+  withoutArchive: toggle({ description: 'Do not use the archive, and lose whatever only the archive has.' }),
   archiveKey,
-  archive: url({ description: "The new cluster's own archive, with the same key." }),
+  archive: url({ description: 'Archive for the new cluster; it is encrypted with the same key.' }),
   archiveDays: archiveOptions.archiveDays,
   archiveTiering: archiveOptions.archiveTiering,
   hold,
@@ -34,6 +43,7 @@ const options = {
   json,
 };
 
+/** Prints what the plan takes from the archive. `through` is the last entry that the new cluster would have. */
 function printArchive({ archive, through }: RecoveryPlan): void {
   if (archive === null) {
     print('no archive would be used; if the cluster had one, --from-archive names it');
@@ -42,10 +52,11 @@ function printArchive({ archive, through }: RecoveryPlan): void {
   print(`the archive ${archive.url} would be used; it ends at entry ${archive.lastIndex}`);
   for (const fault of archive.faults) print(fault);
   if (archive.lastIndex > through.index)
-    print(`its entries after ${through.index} cannot be reached, and would be lost`);
-  if (archive.dataBlobs > 0) print(`${archive.dataBlobs} data blobs that no disk has would be taken from it`);
+    print(`the archive's entries after ${through.index} cannot be reached, and would be lost`);
+  if (archive.dataBlobs > 0) print(`${archive.dataBlobs} data blobs that no disk has would be taken from the archive`);
 }
 
+/** Prints what the new cluster would keep and lose, and the flags that confirm the plan. */
 function printPlan(plan: RecoveryPlan): void {
   const { survivors, chosen, missing, snapshot, through, isBeyondChosen, committed, lost, dataBlobs, confirmation } =
     plan;
@@ -72,11 +83,13 @@ function printPlan(plan: RecoveryPlan): void {
   print(`the new cluster would take the log of ${isBeyondChosen ? 'the archive' : identity.scribeId}, ${entries}`);
   for (const { index, term, knownBy } of missing)
     print(
-      `entry ${index} of term ${term}, which ${knownBy} knows to be committed, is not in it; to go on with the log of ${knownBy}, name that directory alone`,
+      `entry ${index} of term ${term}, which ${knownBy} knows to be committed, is not in that log; ` +
+        `to go on with the log of ${knownBy}, name that directory alone`,
     );
   if (!isBeyondChosen && through.index < tail.index)
     print(
-      `none of the disks can read entry ${through.index + 1}: it would be lost, and all behind it to ${tail.index}`,
+      `none of the disks can read entry ${through.index + 1}: it would be lost, ` +
+        `with all later entries up to ${tail.index}`,
     );
   if (through.index > committed)
     print(`entries ${committed + 1} to ${through.index} are kept; whether they were committed is not known here`);
@@ -84,7 +97,7 @@ function printPlan(plan: RecoveryPlan): void {
     print(`${dataBlobs.found} data blobs would be copied; a block that nobody can read stays unreadable`);
   if (dataBlobs.lost > 0) print(`${dataBlobs.lost} data blobs have no copy left: reads of their records would fail`);
   print('whatever was acknowledged after that and is on lost scribes alone would be lost for ever');
-  print('to do it: --into DIR, and as confirmations');
+  print('to recover, run this command again with --into DIR and these confirmations:');
   print(`  --confirm-cluster ${identity.clusterId} --confirm-plan ${confirmation}`);
 }
 
@@ -106,7 +119,7 @@ export const unsafeRecover = defineCommand({
     if (withoutArchive && fromArchive !== undefined)
       throw badOption('--from-archive and --without-archive exclude each other');
     if (from.length === 0) throw badOption('--from is needed, once for each scribe that is left');
-    const given = [into, confirmCluster, confirmPlan].filter((it) => it !== undefined).length;
+    const given = [into, confirmCluster, confirmPlan].filter((value) => value !== undefined).length;
     if (given > 0 && given < 3) throw badOption('--into, --confirm-cluster and --confirm-plan go together');
     const { wanted: own } = await readArchiveOptions(archiveIn(settings));
     const reading = { keyFile: settings.archiveKey, progress: stepProgress() };
@@ -118,7 +131,8 @@ export const unsafeRecover = defineCommand({
     }
     if (confirmCluster !== plan.chosen.identity.clusterId)
       throw badOption(`--confirm-cluster: the directories are of cluster ${plan.chosen.identity.clusterId}`);
-    if (confirmPlan !== plan.confirmation) throw badOption('--confirm-plan: what is found is not what was confirmed');
+    if (confirmPlan !== plan.confirmation)
+      throw badOption('--confirm-plan: the plan is now different from what was confirmed');
     const file = await recover(plan, into, buffered, { ...reading, own: own ?? undefined, hold: settings.hold });
     if (own === null && plan.archive !== null)
       note('the new cluster is not archived until its workers are started with --archive');

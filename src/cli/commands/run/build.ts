@@ -1,4 +1,7 @@
-/** `build`: builds a state machine beforehand, for an application that is itself bundled. */
+/**
+ * `build`: bundles a state machine into one module ahead of time. An application that is itself bundled needs this,
+ * because the source files of its state machine do not exist at run time.
+ */
 import { existsSync } from 'node:fs';
 import { writeBuiltMachine } from '../../../embed/write-built-machine.ts';
 import { defineCommand, EXIT } from '../../command.ts';

@@ -16,7 +16,7 @@ import { defaultDiskDirectory } from '../measure/bench.ts';
 
 const options = {
   seconds: integer({
-    description: 'Length of the load.',
+    description: 'Duration of the load.',
     defaultValue: 10,
     minimum: 2,
     maximum: 3600,
@@ -34,7 +34,7 @@ const options = {
   transport,
 };
 
-/** Number of durable writes that tell how fast the disk is. */
+/** Number of durable writes with which the speed of the disk alone is measured. */
 const PROBE_WRITES = 300;
 
 function latencyRows({ latencyMicros }: Demonstration['recorded']): (readonly string[])[] {
@@ -49,6 +49,9 @@ function latencyRows({ latencyMicros }: Demonstration['recorded']): (readonly st
   return Object.entries(named).map(([name, micros]) => [name, formatMicros(micros)]);
 }
 
+/**
+ * Prints the measurements. Throughput and median latency are also shown as multiples of the values for `disk` alone.
+ */
 function printResult({ recorded, leaderBefore, leaderAfter, readBack }: Demonstration, disk: Disk | null): void {
   const ratio = (value: number, alone = 0): string => (alone > 0 ? `${(value / alone).toFixed(1)} ×` : '');
   const { throughput, latencyMicros } = recorded;
@@ -56,7 +59,7 @@ function printResult({ recorded, leaderBefore, leaderAfter, readBack }: Demonstr
   print('');
   print(
     formatTable([
-      ['', '', 'to one durable write at a time'],
+      ['', '', 'relative to one durable write at a time'],
       ['throughput', `${formatCount(throughput)} entries/s`, ratio(throughput, disk?.writesPerSecond)],
       [...median, ratio(latencyMicros.p50, disk?.p50Micros)],
       ...latencies,
@@ -93,11 +96,11 @@ export const demo = defineCommand({
         allowBuffered: true,
         flags: ['--transport', settings.transport, '--log-level', 'error'],
       });
-      const told = await scribeStatus(cluster.scribes[0]!.address);
-      const writes = told?.directIo === true ? 'O_DIRECT' : 'buffered writes';
+      const status = await scribeStatus(cluster.scribes[0]!.address);
+      const writes = status?.directIo === true ? 'O_DIRECT' : 'buffered writes';
       note(`3 scribes, 3 workers, ${writes} and fsync, in ${directory}`);
-      if (told !== null) note(`links use ${describeTransport(told.links)}`);
-      // One durable write at a time is what an application without group commit would get.
+      if (status !== null) note(`links use ${describeTransport(status.links)}`);
+      // Measure the disk with one durable write at a time, which is what an application without group commit gets.
       const disk = diskIn(await probeDisk(directory, PROBE_WRITES));
       const result = await demonstrate({
         ...settings,

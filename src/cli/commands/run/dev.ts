@@ -1,4 +1,7 @@
-/** `dev`: runs a whole cluster on this machine, with one process per server. When `dev` ends, all servers end. */
+/**
+ * `dev`: runs a whole cluster on this machine for development, with one child process per server. When the user saves
+ * the state machine's module, the new code is deployed. When `dev` ends, all servers end.
+ */
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -32,20 +35,27 @@ import { checkEngineOptions, engineFlags, engineOptions } from '../../services/r
 import { httpOptions } from '../../services/streams/options.ts';
 
 const REPLAY_PROGRESS_MILLIS = 2000;
-/** Snapshots come sooner here than by default, and this lets readers be just as far behind. */
+/**
+ * How much log is kept behind a snapshot for slow readers. The workers' default is a share of the snapshot interval.
+ * `dev` takes snapshots more often, so it sets the amount that workers with the default interval keep.
+ */
 const RETAIN_LOG_MIB = 64;
 
 const options = {
-  dir: directoryPath({ description: 'Directory of the cluster; made when it is not there.', defaultValue: './data' }),
+  dir: directoryPath({
+    description: 'Directory of the cluster; it is created if it is missing.',
+    defaultValue: './data',
+  }),
   scribeCount: integer({
-    description: 'Number of scribes; without it as many as the directory has, or 3.',
+    description: 'Number of scribes; by default as many as the directory has, or 3.',
     minimum: 1,
     maximum: MAX_SCRIBES,
   }),
   workerCount: integer({ description: 'Number of workers.', defaultValue: 2, minimum: 1, maximum: MAX_LOCAL_WORKERS }),
   basePort: integer({
     description:
-      'Scribes listen on the ports above it, workers from 20 above on; without it what the directory has, or 7100.',
+      'Scribes listen on the ports above this one, and workers from 20 above it; by default the value that the ' +
+      'directory was made with, or 7100.',
     minimum: 1,
     maximum: 65_535 - 200,
     unit: 'port',
@@ -55,7 +65,7 @@ const options = {
   httpTokens: httpOptions.httpTokens,
   ...engineOptions,
   snapshotLogMib: integer({
-    description: 'Size of the log since the last snapshot at which the next is taken; a restart replays it; 0: never.',
+    description: 'Take a snapshot when the log has grown by this much, which limits what a restart replays; 0: never.',
     defaultValue: 32,
     minimum: 0,
     maximum: 1024 * 1024,
@@ -72,6 +82,7 @@ const options = {
   json,
 };
 
+/** Returns the processes and addresses of the servers, as `--json` prints them. */
 function describe(cluster: LocalCluster, hasRedisPorts: boolean) {
   const named = (id: string) => ({ id, pid: cluster.process(id).pid });
   return {
@@ -88,9 +99,11 @@ function describe(cluster: LocalCluster, hasRedisPorts: boolean) {
   };
 }
 
+/** Returns the arguments that pass a flag on to a server, or none if `value` is undefined. */
 const flag = (name: string, value: number | string | undefined): readonly string[] =>
   value === undefined ? [] : [name, `${value}`];
 
+/** Prints the addresses of the servers, and some commands to try. */
 function printReady(
   { clusterId, scribes, workers }: ReturnType<typeof describe>,
   clusterFile: string,
@@ -100,13 +113,13 @@ function printReady(
   print(
     formatTable([
       ['scribe', 'pid', 'address', 'admin', 'directory'],
-      ...scribes.map((it) => [it.id, it.pid, it.address, it.admin, it.dir]),
+      ...scribes.map((scribe) => [scribe.id, scribe.pid, scribe.address, scribe.admin, scribe.dir]),
     ]),
   );
   print(
     formatTable([
       ['worker', 'pid', 'clients', 'redis', 'http', 'admin'],
-      ...workers.map((it) => [it.id, it.pid, it.client, it.resp ?? '-', it.http ?? '-', it.admin]),
+      ...workers.map(({ id, pid, client, resp, http, admin }) => [id, pid, client, resp ?? '-', http ?? '-', admin]),
     ]),
   );
   const redisPort = workers[0]?.resp?.split(':').at(-1);
@@ -125,25 +138,32 @@ function printReady(
   print(`  dashboard: http://${workers[0]?.admin}/`);
 }
 
-function tellReplay(): (replay: Replay) => void {
-  let told = systemClock.now();
+/** Returns a callback that prints how far a worker has replayed the log, at most once per `REPLAY_PROGRESS_MILLIS`. */
+function replayProgress(): (replay: Replay) => void {
+  let printedAt = systemClock.now();
   return ({ appliedIndex, tailIndex }) => {
-    if (systemClock.now() - told < REPLAY_PROGRESS_MILLIS) return;
-    told = systemClock.now();
+    if (systemClock.now() - printedAt < REPLAY_PROGRESS_MILLIS) return;
+    printedAt = systemClock.now();
     note(`replaying the log: ${formatCount(appliedIndex)} of ${formatCount(tailIndex)} entries applied`);
   };
 }
 
-/** Resolves when a worker leads. Rejects if a server ends before, as a worker does whose snapshot is of another state machine. */
+/**
+ * Resolves when a worker leads. Rejects if a server exits first, for example a worker that finds the snapshot of
+ * another state machine.
+ */
 function serving({ processes, workers }: LocalCluster, signal: AbortSignal): Promise<object> {
   const failures = [...processes].map(async ([id, server]) => {
     throw startFailure(id, await server.exited, server.output);
   });
   const started = workers.filter(({ id }) => processes.has(id)).map(({ address }) => address);
-  return Promise.race([awaitLeader(started, { signal, onReplay: tellReplay() }), ...failures]);
+  return Promise.race([awaitLeader(started, { signal, onReplay: replayProgress() }), ...failures]);
 }
 
-/** Takes the code of `machine` whenever it is saved, or the file with its settings. */
+/**
+ * Deploys the module `machine` again whenever the module or its settings file is saved. `given` is the value of
+ * `--machine-settings`.
+ */
 async function reloadOnSave(
   { clusterFile, workers }: LocalCluster,
   machine: string,
@@ -152,7 +172,7 @@ async function reloadOnSave(
   const addresses = workers.map(({ address }) => address);
   const contacts = await readContacts({ cluster: clusterFile, tls: undefined }, addresses);
   const listener: ReloadListener = {
-    taken: () => note(`${machine} serves as it is saved`),
+    taken: () => note(`${machine} is deployed as saved`),
     failed(error) {
       const isRefused = isScriptoriumError(error) && error.outcome === 'not-executed';
       const reason = error instanceof Error ? error.message : String(error);
@@ -162,7 +182,10 @@ async function reloadOnSave(
   return new Reloader(contacts, machine, listener, { file: settingsFileIn(given), read: () => readSettings(given) });
 }
 
-/** Tells without running the module. False also if it cannot be bundled; the worker that loads it says why. */
+/**
+ * True if the module at `path` is a typed machine. The module is only bundled, not run. If bundling fails the result is
+ * false, and the worker reports the error when it loads the module.
+ */
 const isTypedModule = (path: string): Promise<boolean> =>
   bundleModule(pathToFileURL(path))
     .then(runtimeOf)
@@ -193,7 +216,7 @@ export const dev = defineCommand({
     const { dir, scribeCount: scribes, workerCount: workers, basePort, allowBuffered: buffered } = settings;
     const timeout = flag('--election-timeout-millis', settings.electionTimeoutMillis);
     const snapshots = ['--snapshot-log-mib', `${settings.snapshotLogMib}`, '--retain-log-mib', `${RETAIN_LOG_MIB}`];
-    // One worker replays a log sooner than several that share the processors.
+    // An existing cluster starts with one worker, which replays the log faster if it need not share the processors.
     const atOnce = isNew ? workers : 1;
     const cluster = await openLocalCluster({
       directory: dir,
@@ -221,6 +244,7 @@ export const dev = defineCommand({
     let reloader: Reloader | undefined;
     try {
       await cluster.startAll(cluster.workers.slice(0, atOnce));
+      // `stopped` resolves with undefined, so this block is skipped if a stop signal arrives before a worker leads.
       if ((await Promise.race([serving(cluster, giveUp.signal), stopped])) !== undefined) {
         await cluster.startWorkers(cluster.workers.slice(atOnce));
         const described = describe(cluster, settings.machine === undefined);

@@ -1,4 +1,7 @@
-/** The options of `fleet up` for its workers. What a worker would refuse is refused here, before any host is changed. */
+/**
+ * The options of `fleet up` that configure the workers, and the files that these options need on the hosts. An option
+ * that a worker would refuse is refused here, before any host is changed.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { join, parse } from 'node:path';
 import { readTokenFile } from '../../../apps/streams/http/token-file.ts';
@@ -21,13 +24,16 @@ export const workerOptions = {
     minimum: 1024,
     maximum: 65_535,
   }),
-  httpTokens: filePath({ description: 'File of `token add`, which is copied to the hosts each time it is given.' }),
+  httpTokens: filePath({
+    description: 'Token file from `token add`; it is copied to the hosts whenever this flag is given.',
+  }),
   archive: archiveOptions.archive,
   archiveKey: filePath({ description: 'File with the key that encrypts the archive; it is copied to the hosts.' }),
 };
 
 type Given = Settings<typeof workerOptions> & { readonly outDir: string; readonly port: number | undefined };
 
+/** Returns the flags for the workers, and the contents of the files that the flags name, by their path on a host. */
 async function flagsAndFiles(given: Given) {
   const { machine, httpPort, httpTokens, archive, archiveKey, outDir } = given;
   const workerFlags: Record<string, string> = {
@@ -36,6 +42,7 @@ async function flagsAndFiles(given: Given) {
     ...(archive !== undefined && { '--archive': archive }),
   };
   const files: Record<string, string> = {};
+  // Adds a file to copy, and the flag that names it. With `whyFixed`, the file must not differ from an earlier run's.
   const bring = (flag: string, name: string, text: string, whyFixed?: string): void => {
     const path = `files/${name}`;
     const here = join(outDir, 'files', name);
@@ -70,6 +77,10 @@ async function flagsAndFiles(given: Given) {
   return { workerFlags, files };
 }
 
+/**
+ * Checks the options for the workers, together with the flags of earlier runs and `settings.toml`, and returns them in
+ * the form that `fleetUp` takes.
+ */
 export async function forWorkers(given: Given): Promise<Pick<UpOptions, 'workerFlags' | 'files' | 'archive'>> {
   const { outDir, port = DEFAULT_PORT, httpPort, httpTokens, archive } = given;
   const { workerFlags, files } = await flagsAndFiles(given);

@@ -1,4 +1,7 @@
-/** `fleet`: makes, watches, upgrades and removes a cluster on hosts that `ssh` reaches. */
+/**
+ * `fleet up | status | logs | upgrade | down`: installs, watches, upgrades and removes a fleet, which is a cluster on
+ * hosts that `ssh` reaches. This file has the options and the output; the work is done by src/tools/fleet.
+ */
 
 import { posix, resolve } from 'node:path';
 import { isScriptoriumError } from '../../../base/errors.ts';
@@ -39,6 +42,7 @@ const cluster = filePath({ description: 'Cluster file that `fleet up` made.', de
 
 const progress: Progress = (host, text) => note(printable(`${host.name}: ${text}`));
 
+/** Opens the fleet whose `fleet.json` is beside `clusterFile`. Throws BAD_OPTION if there is none. */
 async function open(clusterFile: string): Promise<Fleet> {
   const fleet = await Fleet.beside(clusterFile);
   if (fleet === null)
@@ -46,6 +50,7 @@ async function open(clusterFile: string): Promise<Fleet> {
   return fleet;
 }
 
+/** Like `open`, but also refuses a fleet whose `fleet up` or `fleet down` has not finished. */
 async function openFormed(clusterFile: string): Promise<Fleet> {
   const fleet = await open(clusterFile);
   if (fleet.file.phase === 'formed') return fleet;
@@ -55,25 +60,29 @@ async function openFormed(clusterFile: string): Promise<Fleet> {
 const up = defineCommand({
   parent,
   name: 'up',
-  summary: 'install and start a scribe and a worker on each host; again: start what is stopped',
+  summary: 'install and start a scribe and a worker on each host; run it again to start stopped servers',
   examples: ['--ssh vm1,vm2,vm3 --dir /mnt/nvme'],
   options: {
     ssh: sshNames({ description: 'The hosts, as ssh takes them.' }),
-    dir: directoryPath({ description: 'Directory on the hosts in which one folder is made.' }),
+    dir: directoryPath({ description: 'Directory on the hosts in which the fleet creates its folder.' }),
     outDir: directoryPath({
-      description: 'Directory here for cluster file and certificates.',
+      description: 'Local directory for the cluster file and the certificates.',
       defaultValue: './fleet',
     }),
-    addresses: hosts({ description: 'Where the hosts reach each other, in the order of --ssh; without it found out.' }),
+    addresses: hosts({
+      description: 'Addresses at which the hosts reach each other, in the order of --ssh; detected by default.',
+    }),
     port: integer({
-      description: `First port: that of the scribes, and workers have the next; without it ${DEFAULT_PORT}.`,
+      description: `Port of the scribes; the workers use the next port. By default ${DEFAULT_PORT}.`,
       minimum: 1024,
       maximum: 65_534,
     }),
     sshConfig: filePath({ description: 'Configuration file for ssh, instead of your own.' }),
     zones: identifiers({ description: 'The zone of each host, in the order of --ssh.' }),
     ...workerOptions,
-    from: archiveSource({ description: 'Begin with the history in this archive or export, as the hosts reach it.' }),
+    from: archiveSource({
+      description: 'Restore the new cluster from this archive or export, named as the hosts reach it.',
+    }),
     hold,
     startEmptyBeside,
     replace: sshNames({ description: 'Hosts whose disk is lost: each gets a new scribe in place of its old one.' }),
@@ -104,7 +113,7 @@ const up = defineCommand({
   },
 });
 
-/** Returns a row for each server of the host. The third column is `runs` if all is well. */
+/** Returns a table row for each server on the host. The third column is `runs`, `stopped` or `unknown`. */
 async function rowsOf(fleet: Fleet, host: Host): Promise<(string | number)[][]> {
   const supervisor = host.entry.usesSystemd ? 'systemd' : 'none';
   try {
@@ -150,14 +159,20 @@ const logs = defineCommand({
   examples: ['--id w1 --follow'],
   options: {
     cluster,
-    id: identifier({ description: 'The one server whose log is printed.' }),
-    lines: integer({ description: 'Last lines of each log.', defaultValue: 20, minimum: 0, maximum: 1_000_000 }),
+    id: identifier({ description: 'Print only the log of this server.' }),
+    lines: integer({
+      description: 'Number of lines to print from the end of each log.',
+      defaultValue: 20,
+      minimum: 0,
+      maximum: 1_000_000,
+    }),
     follow: toggle({ description: 'Go on printing new lines.' }),
   },
   async run({ cluster: clusterFile, id, lines, follow }) {
     const fleet = await openFormed(clusterFile);
     const servers = fleet.servers.filter((server) => id === undefined || server.id === id);
-    if (servers.length === 0) throw badOption(`--id: the servers are ${fleet.servers.map((it) => it.id).join(', ')}`);
+    if (servers.length === 0)
+      throw badOption(`--id: the servers are ${fleet.servers.map((server) => server.id).join(', ')}`);
     const signal = follow ? abortOnStopSignal() : undefined;
     await onEach(
       servers.map(({ host }) => host),
@@ -176,7 +191,7 @@ const logs = defineCommand({
 const upgrade = defineCommand({
   parent,
   name: 'upgrade',
-  summary: 'restart one server after the other with this package and settings.toml, while the cluster is healthy',
+  summary: 'install this package and settings.toml, restarting one server at a time while the cluster stays healthy',
   examples: ['--cluster fleet/cluster.json'],
   options: { cluster },
   async run(settings) {
@@ -191,7 +206,7 @@ const down = defineCommand({
   name: 'down',
   summary: 'stop the servers, and remove all that `fleet up` made',
   examples: ['--cluster fleet/cluster.json'],
-  options: { cluster, yes: toggle({ description: 'Go on although this destroys data.' }) },
+  options: { cluster, yes: toggle({ description: 'Confirm that the data of the cluster is to be destroyed.' }) },
   async run(settings) {
     await fleetDown(await open(settings.cluster), settings.yes, progress);
     print('the fleet is removed');

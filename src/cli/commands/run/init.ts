@@ -1,4 +1,10 @@
-/** `init`: creates the files of a new cluster, or only those of one of its scribes. Never overwrites data. */
+/**
+ * `init`: creates the files of a new cluster. It never overwrites data.
+ *
+ * With `--scribe`, it writes the cluster file, formats a directory for each scribe, and makes certificates if they are
+ * needed. With `--cluster` and `--only`, it formats the directory of one scribe of such a cluster, usually on another
+ * host. In both cases `--from` fills the new directories from an archive.
+ */
 import { join } from 'node:path';
 import { isLoopback, splitAddress } from '../../../net/address.ts';
 import type { Archive } from '../../../ops/archive/archive.ts';
@@ -46,10 +52,10 @@ const HELD =
 
 const options = {
   dir: directoryPath({ description: 'Directory to make the cluster (or the one scribe) in.', defaultValue: './data' }),
-  scribe: scribeList({ description: 'A scribe of the new cluster and where it will listen; repeat for each.' }),
-  cluster: filePath({ description: 'Cluster file of an existing cluster; with --only.' }),
+  scribe: scribeList({ description: 'Id and address of a scribe of the new cluster; repeat for each.' }),
+  cluster: filePath({ description: 'Cluster file of an existing cluster; needs --only.' }),
   from: archiveSource({
-    description: 'Begin with the history in this archive or export: s3://BUCKET/PREFIX or a folder.',
+    description: 'Restore the new cluster from this archive or export: s3://BUCKET/PREFIX or a folder.',
   }),
   until,
   withoutLostDataBlobs: toggle({
@@ -58,13 +64,15 @@ const options = {
   hold,
   archiveKey,
   archive: url({
-    description: "With --from: the new cluster's own archive, with the same key.",
+    description: 'With --from: the archive for the new cluster; it is encrypted with the same key.',
   }),
   archiveDays: archiveOptions.archiveDays,
   archiveTiering: archiveOptions.archiveTiering,
   ...quorumNumbers,
-  only: identifier({ description: 'Format only this scribe of --cluster, in --dir itself.' }),
-  neverStarted: toggle({ description: 'With --only: this scribe has never run. Never say so of a lost disk.' }),
+  only: identifier({ description: 'Format only this scribe of --cluster, directly in --dir.' }),
+  neverStarted: toggle({
+    description: 'With --only: confirm that this scribe has never run. Never use this to replace a lost disk.',
+  }),
   segmentMebibytes: integer({
     description: 'Size of a journal segment file.',
     defaultValue: 64,
@@ -73,7 +81,7 @@ const options = {
     unit: 'MiB',
   }),
   certificates: toggle({
-    description: 'Make certificates also if all scribes are on this host; elsewhere they are needed.',
+    description: 'Make certificates even if all scribes are on loopback addresses; otherwise they are made by default.',
   }),
   insecure: toggle({ description: 'Make no certificates: whoever reaches a server can read and change everything.' }),
   tls,
@@ -91,10 +99,11 @@ const isLocal = ({ scribes }: ClusterFile): boolean =>
 
 const authorityIn = (directory: string): string => join(directory, 'ca');
 
+/** True if the new cluster gets certificates: by default it does unless all scribes are on loopback addresses. */
 const hasCertificates = (cluster: ClusterFile, { certificates, insecure }: Settings<typeof options>): boolean =>
   certificates || !(insecure || isLocal(cluster));
 
-/** Returns the directories of the certificates that it has made. */
+/** Makes the certificates of a new cluster, if it is to have any. Returns their directories. */
 async function certificatesFor(cluster: ClusterFile, settings: Settings<typeof options>): Promise<readonly string[]> {
   if (!hasCertificates(cluster, settings)) return [];
   const { dir } = settings;
@@ -112,6 +121,10 @@ interface Made {
   readonly restored?: Restored;
 }
 
+/**
+ * Opens the archive at `url`, and calls `restore` with the options from the command line. Adds warnings about the
+ * records that were in lost data blobs.
+ */
 async function fromArchive(
   settings: Settings<typeof options>,
   { url, clusterId }: { readonly url: string; readonly clusterId?: string },
@@ -131,6 +144,7 @@ async function fromArchive(
   return { cluster: restored.cluster, restored };
 }
 
+/** Creates a whole new cluster in `--dir`, empty or restored from an archive. */
 async function createAll(settings: Settings<typeof options>): Promise<Made> {
   const { scribe, from: url, dir } = settings;
   if (scribe.length === 0) throw badOption('init needs --scribe id=host:port at least once, or --cluster with --only');
@@ -142,6 +156,7 @@ async function createAll(settings: Settings<typeof options>): Promise<Made> {
     return await fromArchive(settings, { url }, (archive, how) => {
       const restore = (vouch?: RestoreOptions['vouch']) =>
         restoreCluster(dir, created, archive, { ...how, own, vouch });
+      // With certificates, workers accept only signed code. So the new authority signs the code that is restored.
       if (!hasCertificates(created, settings)) return restore();
       const { clusterId } = created;
       makeDirectory(dir);
@@ -154,6 +169,7 @@ async function createAll(settings: Settings<typeof options>): Promise<Made> {
   return { cluster: created };
 }
 
+/** Formats the directory of the scribe `only`, which the cluster file `file` must list. */
 async function formatOne(settings: Settings<typeof options>, file: string, only: string): Promise<Made> {
   const { from: url, dir } = settings;
   if (settings.scribe.length > 0) throw badOption('--scribe makes a new cluster; it does not go with --cluster');
@@ -164,7 +180,9 @@ async function formatOne(settings: Settings<typeof options>, file: string, only:
   if (settings.until !== undefined)
     throw badOption('--until makes a new cluster; with --only, the cluster file says where the old log ends');
   const cluster = await readClusterFile(file);
-  memberOf(cluster, only);
+  memberOf(cluster, only); // throws if the cluster has no such scribe
+  // A blank disk must not take the place of a scribe that has run, because it would forget that scribe's votes and
+  // entries.
   await assertNotStarted(
     cluster,
     only,
@@ -182,6 +200,7 @@ async function formatOne(settings: Settings<typeof options>, file: string, only:
   return { cluster };
 }
 
+/** Throws BAD_OPTION if options are combined that do not go together. */
 function checkTogether(settings: Settings<typeof options>): void {
   const { cluster, only, from } = settings;
   if ((cluster === undefined) !== (only === undefined)) throw badOption('--cluster and --only go together');
@@ -202,6 +221,7 @@ function checkTogether(settings: Settings<typeof options>): void {
     throw badOption('init takes --archive only with --from, and not with --only; otherwise give it to the workers');
 }
 
+/** Returns the result of a restore as `--json` prints it. */
 const summaryOf = ({ cluster, reached, snapshotIndex, warnings }: Restored) => ({
   clusterId: cluster.restored?.clusterId,
   index: reached.index,

@@ -1,4 +1,4 @@
-/** `node`: a scribe and a worker in one process, on one port. It is `startNode` as a command. */
+/** `node`: runs a scribe and a worker in one process, on one port. It is the command-line form of `startNode`. */
 
 import { adminOfNode } from '../../../ops/admin/nodes.ts';
 import { startByPeers } from '../../by-peers.ts';
@@ -18,12 +18,19 @@ export const node = defineCommand({
     dir: directoryPath({ description: 'Directory for the log; it is made if it is missing.' }),
     address: address({
       description:
-        'Where others reach it; by default the peer called like this host, or without peers a loopback port.',
+        "Address at which others reach this node; by default the peer with this host's name, or a loopback port " +
+        'if there are no peers.',
     }),
-    listen: address({ description: 'Address to listen on; by default a loopback --address, or its port everywhere.' }),
-    peers: addresses({ description: 'All nodes, with or without this one; none for a cluster of one.' }),
+    listen: address({
+      description:
+        'Address to listen on; by default --address if that is a loopback address, otherwise its port on all ' +
+        'interfaces.',
+    }),
+    peers: addresses({
+      description: 'Addresses of all nodes, with or without this one; omit it for a cluster of one node.',
+    }),
     secretFile: filePath({
-      description: 'File with the secret from which all certificates are made; needless for one node on loopback.',
+      description: 'File with the secret from which all certificates are made; a single node on loopback needs none.',
     }),
     ...storageOptions,
     ...workerOptions,

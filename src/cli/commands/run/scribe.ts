@@ -1,4 +1,9 @@
-/** `scribe`: a server that stores one copy of the log. Runs until it is stopped or its journal fails. */
+/**
+ * `scribe`: runs a server that stores one copy of the log, until it is stopped or its journal fails.
+ *
+ * A scribe learns its identity in one of two ways: from a directory that `init` or `--join` has formatted (`byFiles`),
+ * or by forming or joining a cluster with `--peers` (`byPeers`).
+ */
 
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
@@ -39,29 +44,28 @@ import {
   transport,
 } from '../../options/shared.ts';
 
-// Options for how a scribe writes its journal to disk. The `probe-disk` command helps to choose these options.
-
+/** Options for how a scribe writes its journal to disk. The command `probe-disk` helps to choose their values. */
 const writeOptions = {
   writeMode: choice({
-    description: 'How blocks are made durable; auto: the first that works there.',
+    description: 'How blocks are made durable; auto: the first mode that works on this disk.',
     defaultValue: 'auto',
     choices: ['auto', 'io_uring', 'dsync', 'fdatasync'],
   }),
   blocksInFlight: integer({
-    description: 'Group commits on their way to the disk at a time, with io_uring.',
+    description: 'With io_uring: how many group commits may be in flight to the disk at a time.',
     defaultValue: 4,
     minimum: 1,
     maximum: 64,
   }),
   maxBlockBytes: integer({
-    description: 'Largest group commit, one longer batch excepted.',
+    description: 'Largest size of a group commit; a single batch may exceed it.',
     defaultValue: 1 << 20,
     minimum: 64 << 10,
     maximum: 4 << 20,
     unit: 'bytes',
   }),
   lingerMicros: integer({
-    description: 'How long a group commit that is not full waits for company.',
+    description: 'How long a group commit that is not full waits for more writes.',
     defaultValue: 0,
     minimum: 0,
     maximum: 1_000_000,
@@ -74,19 +78,23 @@ function writing(settings: Required<Omit<WriteOptions, 'lingerBytes' | 'windowBy
   return { writeMode, blocksInFlight, maxBlockBytes, lingerMicros };
 }
 
+/** The options for a scribe's storage, which `node` has too. */
 export const storageOptions = {
   allowBuffered,
   ...writeOptions,
   maxUnarchivedMib: integer({
     description:
-      'Log that is kept while the archive lacks it, and as much of dead data blobs; less if the disk runs short.',
+      'Most log that is kept because it is not archived yet; the same limit applies to unneeded data blobs. Less ' +
+      'is kept if the disk runs short.',
     defaultValue: 16 * 1024,
     minimum: 0,
     maximum: 1024 ** 3,
     unit: 'MiB',
   }),
   maxLocalMib: integer({
-    description: 'With tiering: data blobs above which the oldest are left to the archive; at most half of the disk.',
+    description:
+      'With tiering: when data blobs exceed this size, the oldest are kept only in the archive. At most half of ' +
+      'the disk is used.',
     minimum: 1,
     maximum: 1024 ** 3,
     unit: 'MiB',
@@ -97,12 +105,14 @@ const options = {
   dir: directoryPath({ description: 'Directory made by `scriptorium init`, or by --join or --peers.' }),
   join: filePath({
     description:
-      'Cluster file: a blank --dir becomes the home of the non-voter --id, which waits for `members add` or `members replace`.',
+      'Cluster file: format a blank --dir as the non-voter --id, which then waits for `members add` or `members ' +
+      'replace`.',
   }),
-  id: identifier({ description: 'Name of the non-voter, with --join.' }),
+  id: identifier({ description: 'With --join: the id of the new scribe.' }),
   listen: address({
     description:
-      'Address to listen on, without certificates a loopback address; by default the one in the cluster file beside the directory.',
+      'Address to listen on, which must be a loopback address without certificates; by default the address in ' +
+      'the cluster file beside the directory.',
   }),
   advertise,
   admin,
@@ -113,11 +123,12 @@ const options = {
   transport,
   ...storageOptions,
   electionTimeoutMillis,
-  maxLeaseMillis: lease('Longest lease promised to a leader'),
+  maxLeaseMillis: lease('Longest lease that this scribe grants to a leader'),
   logLevel,
   json,
 };
 
+/** The identity that a cluster file gives a scribe. `address` is undefined if the file does not list the scribe yet. */
 interface Expected {
   readonly clusterId: string;
   readonly scribeId: string;
@@ -145,6 +156,7 @@ type OwnSettings = Pick<
   keyof typeof storageOptions | 'zone' | 'transport' | 'electionTimeoutMillis' | 'maxLeaseMillis'
 >;
 
+/** Returns the directory of a scribe, and a function that starts the scribe once its address and identity are known. */
 export const scribeRole = (settings: OwnSettings, directory: string, logger: Logger): ScribeRole => ({
   directory,
   allowBuffered: settings.allowBuffered,
@@ -164,6 +176,7 @@ export const scribeRole = (settings: OwnSettings, directory: string, logger: Log
     }),
 });
 
+/** Starts a scribe on a formatted directory. With `--join`, a blank directory is formatted first. */
 async function byFiles(settings: Settings<typeof options>, dir: string, log: Logger) {
   const { listen, join: clusterFile, id } = settings;
   if ((clusterFile === undefined) !== (id === undefined)) throw badOption('--join and --id go together');
@@ -202,6 +215,9 @@ async function byFiles(settings: Settings<typeof options>, dir: string, log: Log
   return { node, security, ended: node.failed, whyNotReady: () => node.status().notReady, stop: () => node.stop() };
 }
 
+/**
+ * Starts a scribe that forms or joins its cluster through `--peers`. Resolves with null if a stop signal comes first.
+ */
 async function byPeers(settings: Settings<typeof options>, dir: string, log: Logger) {
   const { startByPeers } = await import('../../by-peers.ts');
   const running = await startByPeers(settings, { scribe: scribeRole(settings, dir, log), worker: null }, log);
@@ -237,18 +253,18 @@ export const scribe = defineCommand({
     const answers = adminOfScribe(node, security);
     const starting =
       admin === undefined ? null : startAdminServer({ ...splitAddress(admin), security, ...answers, whyNotReady });
-    const side = starting === null ? null : await orStop(starting, stop);
+    const adminServer = starting === null ? null : await orStop(starting, stop);
     const { scribeId, state, links } = node.status();
     const waits = state === 'not-member' ? ', no member yet' : '';
     announce(
-      { id: scribeId, pid: process.pid, address: node.address, dir, admin: side?.address ?? null },
+      { id: scribeId, pid: process.pid, address: node.address, dir, admin: adminServer?.address ?? null },
       settings.json,
       `scribe ${scribeId} listens on ${node.address}${waits}`,
     );
     const transport = describeTransport(links);
     log.info({ scribeId, address: node.address, transport, recovery: node.report }, 'scribe ready');
     await serve(ended, async () => {
-      await side?.close();
+      await adminServer?.close();
       await stop();
     });
     return EXIT.done;

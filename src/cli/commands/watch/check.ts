@@ -1,4 +1,4 @@
-/** `check`: says what is wrong with a running cluster, what it costs, and what to do. */
+/** `check`: prints the alarms of a running cluster: what is wrong, what the consequences are, and what to do. */
 import { checkCluster, type Verdict } from '../../../ops/operator/monitor/check.ts';
 import { writeReport } from '../../../ops/operator/monitor/report.ts';
 import { defineCommand, EXIT } from '../../command.ts';
@@ -10,7 +10,9 @@ import { alarmLines } from './status.ts';
 
 const options = {
   ...clusterContacts,
-  out: outputPath({ description: 'Write what a bug report needs into this new file: no keys, commands or state.' }),
+  out: outputPath({
+    description: 'Write the information for a bug report to this new file; it has no keys, commands or state.',
+  }),
   json,
 };
 

@@ -8,16 +8,23 @@ import { formatBytes, formatCount, formatTable, print, printJson } from '../../o
 
 const options = {
   dir: directoryPath({ description: "A scribe's directory." }),
-  blocks: integer({ description: 'Newest blocks listed.', defaultValue: 10, minimum: 0, maximum: 100_000 }),
+  blocks: integer({
+    description: 'How many of the newest blocks to list.',
+    defaultValue: 10,
+    minimum: 0,
+    maximum: 100_000,
+  }),
   json,
 };
 
-/** What the logs of a scribe are for. */
+/** Labels a sublog (one of the logs in a journal) with its number, and with whether it holds a cluster's entries. */
 const nameOf = (sublog: number): string => `${sublog} (${sublog === CLUSTER_SUBLOG ? 'entries' : "not a cluster's"})`;
 const sizeOf = ({ bytes, snapshotBytes }: InspectReport['logs'][number]): string =>
   formatBytes(bytes) + (snapshotBytes === undefined ? '' : `, and a snapshot of ${formatBytes(snapshotBytes)}`);
+/** At most this many sublogs are listed. */
 const MAX_LOGS = 20;
 
+/** Reads a journal without changing it. Rejects if the journal is so unreadable that even its identity is unknown. */
 export async function inspectJournal(directory: string, maxBlocks: number): Promise<InspectReport> {
   const found = await inspectDirectory(directory, maxBlocks);
   if (found.identity === null && found.failure !== null) throw found.failure.error;
@@ -25,19 +32,27 @@ export async function inspectJournal(directory: string, maxBlocks: number): Prom
 }
 
 /** Copies the error's code and message to a plain object, because `JSON.stringify` omits the message of an error. */
-export const tellFailure = (failure: InspectReport['failure']): object | null =>
+export const failureToJson = (failure: InspectReport['failure']): object | null =>
   failure === null ? null : { ...failure, error: { code: failure.error.code, message: failure.error.message } };
 
+/**
+ * Describes the damaged blocks that recovery keeps, because the damage is limited to some of their batches.
+ * `isLogDamaged` is true if a log needs a batch that cannot be read.
+ */
 function describeDamagedBlocks(
   { damagedBlocks, rebuiltBlocks }: InspectReport['report'],
   isLogDamaged: boolean,
 ): string {
   const counted = `${damagedBlocks} damaged blocks whose checksums verify what they held`;
   if (isLogDamaged) return counted;
-  if (rebuiltBlocks > 0) return `${counted}, ${rebuiltBlocks} of them by the block behind alone`;
-  return `${counted}, repaired: no log needs what cannot be read of them`;
+  if (rebuiltBlocks > 0) return `${counted}, ${rebuiltBlocks} of them only by the next block`;
+  return `${counted}, repaired: no log needs their unreadable parts`;
 }
 
+/**
+ * Says in one line whether the journal would open, and what is damaged. `clean`: it opens as it is. `torn`: it opens
+ * after dropping a write that a crash interrupted. `refused`: it does not open.
+ */
 export function describeVerdict({ identity, verdict, failure, report, damage }: InspectReport): string {
   const elsewhere = identity?.scribeId === DURABLE_LOG_OWNER ? '' : ' that other scribes have';
   const blocks = report.damagedBlocks === 0 ? '' : `, ${describeDamagedBlocks(report, damage.length > 0)}`;
@@ -65,30 +80,34 @@ function printFound(found: InspectReport): void {
   if (logs.length > 0) {
     const logRows = logs
       .slice(0, MAX_LOGS)
-      .map((it) => [nameOf(it.sublog), it.logStart.index, it.tail.index, sizeOf(it)]);
+      .map((log) => [nameOf(log.sublog), log.logStart.index, log.tail.index, sizeOf(log)]);
     print(`\n${formatTable([['log', 'after entry', 'to entry', 'size'], ...logRows])}`);
     if (logs.length > MAX_LOGS) print(`and ${formatCount(logs.length - MAX_LOGS)} more logs`);
   }
-  const segmentRows = segments.map((it) => [it.name, it.segmentBytes, new Date(it.createdMillis).toISOString()]);
+  const segmentRows = segments.map((segment) => [
+    segment.name,
+    segment.segmentBytes,
+    new Date(segment.createdMillis).toISOString(),
+  ]);
   print(`\n${formatTable([['segment', 'bytes', 'created'], ...segmentRows])}`);
   if (damage.length > 0) {
-    const damageRows = damage.map((it) => [
-      it.inSnapshot ? `${it.sublog} (snapshot)` : it.sublog,
-      it.from,
-      it.to,
-      it.segment ?? 'nowhere',
-      it.offset ?? '',
+    const damageRows = damage.map((range) => [
+      range.inSnapshot ? `${range.sublog} (snapshot)` : range.sublog,
+      range.from,
+      range.to,
+      range.segment ?? 'nowhere',
+      range.offset ?? '',
     ]);
     print(`\n${formatTable([['damaged: sublog', 'from', 'to', 'segment', 'offset'], ...damageRows])}`);
   }
   if (blocks.length === 0) return;
-  const blockRows = blocks.map((it) => [
-    it.segment,
-    it.offset,
-    it.sequence,
-    it.durableThrough,
-    it.records,
-    it.blockBytes,
+  const blockRows = blocks.map((block) => [
+    block.segment,
+    block.offset,
+    block.sequence,
+    block.durableThrough,
+    block.records,
+    block.blockBytes,
   ]);
   print(`\n${formatTable([['segment', 'offset', 'sequence', 'durable through', 'records', 'bytes'], ...blockRows])}`);
 }
@@ -100,7 +119,7 @@ export const inspect = defineCommand({
   async run(settings) {
     if (settings.dir === undefined) throw badOption('--dir is needed');
     const found = await inspectJournal(settings.dir, settings.blocks);
-    if (settings.json) printJson({ ...found, failure: tellFailure(found.failure) });
+    if (settings.json) printJson({ ...found, failure: failureToJson(found.failure) });
     else printFound(found);
     return EXIT.done;
   },

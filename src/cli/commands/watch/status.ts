@@ -1,4 +1,9 @@
-/** `status`: shows what each server of a running cluster reports. It ends with 0 if the next server may be stopped. */
+/**
+ * `status`: shows what each server of a running cluster reports, and the alarms that follow from the reports.
+ *
+ * Exit code 0 means that the cluster is healthy enough for one server to be stopped. A script for a rolling restart can
+ * therefore run `status` before it stops each server.
+ */
 
 import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
@@ -28,7 +33,7 @@ const DAY_MILLIS = 24 * 3600 * 1000;
 
 const options = { ...clusterContacts, json };
 
-/** With these alarms clients are not served, and `status` fails as their calls do. */
+/** The alarms that mean clients are not served, each with the error code with which `status` then fails. */
 const OUTAGES: ReadonlyMap<string, ErrorCode> = new Map<DerivedAlarmCode, ErrorCode>([
   ['no-quorum', 'NO_QUORUM'],
   ['halted-log', 'HALTED'],
@@ -36,7 +41,7 @@ const OUTAGES: ReadonlyMap<string, ErrorCode> = new Map<DerivedAlarmCode, ErrorC
   ['full-memory', 'MEMORY_FULL'],
 ]);
 
-/** Alarms as lines of text, for `status` and `check`. Alarms that say the same of several subjects share one line. */
+/** Formats alarms for `status` and `check`. Alarms that differ only in their subject and start time share one line. */
 export function alarmLines(alarms: readonly Alarm[]): readonly string[] {
   const groups = new Map<string, Alarm[]>();
   for (const alarm of alarms) {
@@ -55,6 +60,7 @@ export function alarmLines(alarms: readonly Alarm[]): readonly string[] {
   });
 }
 
+/** Returns the exit code for these alarms, most severe first. Throws if one of them is an outage. */
 function exitCodeFor(alarms: readonly Alarm[]): number {
   for (const { code, message, costs, remedy } of alarms) {
     const outage = OUTAGES.get(code);
@@ -73,7 +79,9 @@ function leaseOf({ role, lease }: WorkerStatus): string {
   return lease.held ? 'held' : 'not held';
 }
 
-/** One line for each address and reason: several servers often fail for the same one. */
+/**
+ * Describes the connections that fail. Servers that fail to reach the same address for the same reason share a line.
+ */
 function brokenLines(links: readonly BrokenLink[]): readonly string[] {
   const tries = new Map<string, string[]>();
   for (const { from, address, why } of links) {
@@ -88,7 +96,7 @@ const serversIn = ({ scribes, workers }: ClusterStatus) => [
   ...workers.map(({ workerId, links, host }) => ({ id: workerId, links, host })),
 ];
 
-/** Says which library serves the links of which servers. */
+/** Describes the transport, such as the WebSocket library, that each server uses. There is one line per transport. */
 function describeLinks(status: ClusterStatus): string[] {
   const ids = new Map<string, string[]>();
   for (const { id, links } of serversIn(status)) {
@@ -99,7 +107,7 @@ function describeLinks(status: ClusterStatus): string[] {
   return [...ids].map(([transport, served]) => `links of ${[...new Set(served)].join(', ')}: ${transport}`);
 }
 
-/** Says in how many days the certificates of which servers end, by the clocks of these servers. The first to end comes first. */
+/** Describes how many days each server's certificate has left by that server's clock, the soonest to expire first. */
 function describeCertificates(status: ClusterStatus): string[] {
   const ids = new Map<number, string[]>();
   for (const { id, host } of serversIn(status)) {
@@ -108,7 +116,7 @@ function describeCertificates(status: ClusterStatus): string[] {
     ids.set(days, [...(ids.get(days) ?? []), id]);
   }
   return [...ids]
-    .toSorted(([one], [other]) => one - other)
+    .toSorted(([left], [right]) => left - right)
     .map(([days, holders]) => `certificates of ${[...new Set(holders)].join(', ')}: ${daysLeft(days)}`);
 }
 
@@ -117,7 +125,9 @@ const settingsInWords = (settings: object): string =>
     .map(([name, value]) => `${name} ${value}`)
     .join(', ');
 
-/** Names the servers whose settings `tune` has changed. */
+/**
+ * Describes the settings that `tune` has changed on servers: `kept` until a restart, `override` during a measurement.
+ */
 const describeOverrides = (status: ClusterStatus): string[] =>
   [...status.scribes.filter(answered), ...status.workers].flatMap((server) => {
     const kept = settingsInWords(server.kept ?? {});
@@ -135,48 +145,49 @@ const daysLeft = (days: number): string => (days < 0 ? 'ended' : `${days} day${d
 function printStatus(status: ClusterStatus, alarms: readonly Alarm[]): void {
   const applied = status.appliedIndex === null ? '' : `, applied ${status.appliedIndex}`;
   print(
-    `cluster ${status.clusterId ?? 'unknown'}: term ${status.term}, leader ${status.leader ?? 'none'}, commit ${status.commitIndex}${applied}`,
+    `cluster ${status.clusterId ?? 'unknown'}: term ${status.term}, leader ${status.leader ?? 'none'}, ` +
+      `commit ${status.commitIndex}${applied}`,
   );
   const withZone = zoneColumn([...status.scribes.filter(answered), ...status.workers].map(zoneOf));
-  const scribeRow = (it: ScribeReport): (string | number)[] =>
-    answered(it)
+  const scribeRow = (scribe: ScribeReport): (string | number)[] =>
+    answered(scribe)
       ? [
-          it.scribeId,
-          it.address,
-          stateOf(alarmsAbout(alarms, titleOf(it))),
-          it.term,
-          it.tail.index,
-          it.durableIndex,
-          it.commitIndex,
-          formatBytes(it.logBytes),
-          it.snapshot?.index ?? 'none',
-          it.maxLeaseMillis,
+          scribe.scribeId,
+          scribe.address,
+          stateOf(alarmsAbout(alarms, titleOf(scribe))),
+          scribe.term,
+          scribe.tail.index,
+          scribe.durableIndex,
+          scribe.commitIndex,
+          formatBytes(scribe.logBytes),
+          scribe.snapshot?.index ?? 'none',
+          scribe.maxLeaseMillis,
         ]
-      : [it.scribeId ?? '?', it.address, it.state];
+      : [scribe.scribeId ?? '?', scribe.address, scribe.state];
   print(
     formatTable([
       withZone(
         ['scribe', 'address', 'state', 'term', 'tail', 'durable', 'commit', 'log', 'snapshot', 'lease ms'],
         'zone',
       ),
-      ...status.scribes.map((it) => withZone(scribeRow(it), answered(it) ? zoneOf(it) : null)),
+      ...status.scribes.map((scribe) => withZone(scribeRow(scribe), answered(scribe) ? zoneOf(scribe) : null)),
     ]),
   );
-  const workerRow = (it: WorkerStatus): (string | number)[] => [
-    it.workerId,
-    it.role,
-    it.notReady?.split(':')[0] ?? 'ready',
-    it.term,
-    it.tailIndex,
-    it.commitIndex,
-    it.appliedIndex,
-    leaseOf(it),
-    it.memory === null ? '' : formatShare(it.memory.share),
-    it.machine,
-    it.code.slice(0, 6),
+  const workerRow = (worker: WorkerStatus): (string | number)[] => [
+    worker.workerId,
+    worker.role,
+    worker.notReady?.split(':')[0] ?? 'ready',
+    worker.term,
+    worker.tailIndex,
+    worker.commitIndex,
+    worker.appliedIndex,
+    leaseOf(worker),
+    worker.memory === null ? '' : formatShare(worker.memory.share),
+    worker.machine,
+    worker.code.slice(0, 6),
   ];
   const rows = [
-    ...status.workers.map((it) => withZone(workerRow(it), zoneOf(it))),
+    ...status.workers.map((worker) => withZone(workerRow(worker), zoneOf(worker))),
     ...status.unreachableWorkers.map((at) => withZone([at, 'unreachable'], null)),
   ];
   if (rows.length > 0)
@@ -202,7 +213,7 @@ function printStatus(status: ClusterStatus, alarms: readonly Alarm[]): void {
   for (const line of alarmLines(alarms)) print(line);
 }
 
-/** One line for each code that runs with settings. There are two while a worker has not applied a deploy yet. */
+/** Returns one line for each version of the code that has settings. During a deploy, workers may run two versions. */
 function describeMachineSettings(workers: readonly WorkerStatus[]): Set<string> {
   const lines = workers
     .filter(({ machineSettings }) => machineSettings !== undefined)

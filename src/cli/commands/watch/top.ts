@@ -12,8 +12,9 @@ import { toggle } from '../../options/options.ts';
 import { formatTable, print, printable } from '../../output.ts';
 
 const REFRESH_MILLIS = 1000;
-/** A server that hangs is shown as silent after this time. */
+/** A server that has not answered within this time is shown as silent, so that it cannot freeze the screen. */
 const ANSWER_MILLIS = 800;
+// ANSI escape sequences. The first switches to the terminal's alternate screen and hides the cursor.
 const OPEN_SCREEN = '\u001b[?1049h\u001b[?25l';
 const CLOSE_SCREEN = '\u001b[?25h\u001b[?1049l';
 const START_OF_SCREEN = '\u001b[H';
@@ -22,7 +23,9 @@ const CLEAR_REST_OF_SCREEN = '\u001b[J';
 
 const options = {
   ...clusterContacts,
-  once: toggle({ description: 'Print the statistics once, for scripts; also done where the output is no terminal.' }),
+  once: toggle({
+    description: 'Print the statistics once and exit; this is the default if the output is not a terminal.',
+  }),
 };
 
 interface Screen {
@@ -35,15 +38,18 @@ const COLOURS: Readonly<Record<Health, string>> = { good: '\u001b[32m', warning:
 const BOLD = '\u001b[1m';
 const PLAIN = '\u001b[0m';
 
-/** The state of a server must be seen without colours, too. */
+/** A mark before each row shows its health on terminals without colours, too. */
 const MARKS: Readonly<Record<Health, string>> = { good: ' ', warning: '!', bad: '✗' };
 
-/** The table of a service must not push the events off the screen. */
+/** At most this many rows of a service's table are shown, so that the events below it stay on the screen. */
 const SERVICE_ROWS = 3;
 
 type Line = readonly [text: string, style?: string | undefined];
 
-/** `isTitled`: the head alone does not say what the table shows. */
+/**
+ * Returns the lines of a table, followed by the reason for each unhealthy row. `isTitled` adds the table's title, for
+ * tables whose column headings do not say what they show. A titled table without rows is left out.
+ */
 const tableLines = ({ title, head, rows }: StatusTable, isTitled: boolean): readonly Line[] => {
   if (isTitled && rows.length === 0) return [];
   const cells = [['', ...head], ...rows.map((row) => [MARKS[row.health], ...row.cells])];
@@ -62,7 +68,7 @@ const tableLines = ({ title, head, rows }: StatusTable, isTitled: boolean): read
 
 const styleOf = (health: Health = 'good'): string | undefined => (health === 'good' ? undefined : COLOURS[health]);
 
-/** Draws the statistics of a cluster for a terminal. */
+/** Returns the text of one screen, cut to the size of the terminal. The first two tables list scribes and workers. */
 function screenOf(text: OverviewText, { columns, rows, hasColours }: Screen): string {
   const { clusterId, tiles, tables, events } = text;
   const width = Math.max(...tiles.map(({ label }) => label.length));
@@ -92,7 +98,7 @@ export const top = defineCommand({
     const { contacts } = await contactsIn(settings);
     const { stdout } = process;
     const isScreen = stdout.isTTY && !settings.once;
-    // A single look has no next one to correct it, so it waits as long as `status` does.
+    // Output that is printed only once cannot be corrected by a refresh, so it waits for slow servers as `status` does.
     const watch = new ClusterWatch(isScreen ? ANSWER_MILLIS : undefined);
     const draw = async (): Promise<string> => {
       const status = await watch.poll(contacts);

@@ -12,13 +12,14 @@ import { describeVerdict, inspectJournal } from './inspect.ts';
 
 const options = {
   dir: directoryPath({
-    description: "A scribe's directory: every block of it is read and checked, nothing is written.",
+    description: "A scribe's directory: read and check every block, without writing anything.",
   }),
-  cluster: filePath({ description: "A running cluster's file: the scribes' committed logs are compared." }),
+  cluster: filePath({ description: "Cluster file: compare the committed logs of this running cluster's scribes." }),
   ...accessOptions,
   json,
 };
 
+/** Checks the journal and the blobs of one scribe, and prints the result. Returns false if it finds a fault. */
 async function verifyDirectory(directory: string, asJson: boolean): Promise<boolean> {
   const found = await inspectJournal(directory, 0);
   const { verdict, report, failure, damage } = found;
@@ -43,6 +44,7 @@ async function verifyDirectory(directory: string, asJson: boolean): Promise<bool
   return verdict !== 'refused' && damage.length === 0 && report.rebuiltBlocks === 0 && blobs.damaged.length === 0;
 }
 
+/** Compares the committed logs of all scribes, and prints the result. Returns whether the logs are sound. */
 async function verifyCluster(settings: ClusterAccess, asJson: boolean): Promise<boolean> {
   const { file: cluster, access } = await readCluster(settings);
   const { clusterId } = cluster;

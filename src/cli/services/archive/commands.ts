@@ -1,4 +1,7 @@
-/** `archive`: changes where a running cluster archives, makes keys, and says what can be restored. */
+/**
+ * `archive set | off | key | verify`: changes where a running cluster archives its log, makes encryption keys, and
+ * checks what can be restored from an archive.
+ */
 
 import { pause, systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -35,15 +38,25 @@ import { archiveIn, archiveKey, archiveOptions, archiveSource } from './options.
 
 const parent = 'archive';
 
+/** How long to wait for the leader to commit a change of the archive's settings. */
 const CHANGE_MILLIS = 30_000;
-/** So long the first upload is waited for. A large snapshot takes longer, and `status` tells of it. */
+/**
+ * How long `archive set` waits for the first upload. A large snapshot takes longer; `status` then shows the progress.
+ */
 const FIRST_UPLOAD_MILLIS = 5000;
 const POLL_MILLIS = 100;
 
+/**
+ * Changes the archive's settings; null turns the archive off. The settings are part of the cluster's configuration, so
+ * they change in the same way as its members.
+ */
 const change = (contacts: Contacts, leader: Leader, archive: ArchiveSetting | null): Promise<Leader> =>
   completeMembershipChange(contacts, { leader, change: { kind: 'archive', archive }, deadlineMillis: CHANGE_MILLIS });
 
-/** What is not named stays as it is. One place must not get objects under two keys. */
+/**
+ * Merges the options in `named` into the archive's current settings. Refuses a new key for the same URL, because all
+ * objects of one archive must be encrypted with the same key.
+ */
 async function settingWith(named: ArchiveOptions, leader: WorkerStatus): Promise<ArchiveSetting> {
   const now = leader.configuration.archive;
   const { url = now?.url, keyFile, retentionDays = now?.retentionDays, tiering = now?.tiering } = named;
@@ -55,6 +68,10 @@ async function settingWith(named: ArchiveOptions, leader: WorkerStatus): Promise
   return { ...wanted, ...(keyId !== undefined && { keyId }) };
 }
 
+/**
+ * Waits up to `FIRST_UPLOAD_MILLIS` until the changed configuration is archived, and returns the leader's latest
+ * status.
+ */
 async function firstUpload(contacts: Contacts, { configuration }: WorkerStatus): Promise<WorkerStatus> {
   for (const end = systemClock.now() + FIRST_UPLOAD_MILLIS; ; await pause(POLL_MILLIS)) {
     const { status } = await findLeader(contacts);
@@ -65,21 +82,21 @@ async function firstUpload(contacts: Contacts, { configuration }: WorkerStatus):
 const set = defineCommand({
   parent,
   name: 'set',
-  summary: 'turn the archive on, or change the settings that are named; exit 5 if the leader cannot write there',
+  summary: 'turn the archive on, or change some of its settings; exits with 5 if the leader cannot write to it',
   examples: [
     's3://backups/orders --cluster data/cluster.json --archive-days 30',
     '--cluster data/cluster.json --archive-days 0',
   ],
   options: {
     ...archiveOptions,
-    archive: url({ description: 's3://BUCKET/PREFIX, or a folder of all workers; without it the place stays.' }),
+    archive: url({ description: 's3://BUCKET/PREFIX, or a folder that all workers share; unchanged by default.' }),
     archiveDays: integer({
-      description: 'So far back it must stay restorable, 0 for ever; without it the days stay.',
+      description: 'How far back the archive must stay restorable, or 0 for ever; unchanged by default.',
       minimum: 0,
       maximum: MAX_RETENTION_DAYS,
       unit: 'days',
     }),
-    archiveKey: filePath({ description: 'File with a new key, which all workers need too; without it the key stays.' }),
+    archiveKey: filePath({ description: 'File with a new key, which all workers need too; unchanged by default.' }),
     cluster,
     workers,
     ...accessOptions,
@@ -87,7 +104,7 @@ const set = defineCommand({
   },
   optionalOperand: 'archive',
   async run(settings) {
-    // As a URL it would name a folder.
+    // A user who types `archive set off` means `archive off`, but the word would be taken as the name of a folder.
     if (settings.archive === 'off') throw badOption('`archive off` turns the archive off; write ./off for a folder');
     const contacts = await readContacts(settings, settings.workers);
     const leader = await findLeader(contacts);
@@ -134,6 +151,7 @@ const key = defineCommand({
   },
 });
 
+/** Asks the scribes of a running cluster where its archive is. */
 async function archiveOf(access: ClusterAccess): Promise<ArchivePlace> {
   const contacts = await readContacts(access);
   const configuration = await newestConfiguration(contacts.scribes, contacts);
@@ -163,12 +181,14 @@ function describe({ url, isWhole, spans, holes, faults, checked }: Verified): st
 const verify = defineCommand({
   parent,
   name: 'verify',
-  summary: 'read all of an archive, and show what can be restored; exit 5 for a hole or damage',
+  summary: 'read a whole archive, and show what can be restored; exits with 5 if data is missing or damaged',
   examples: ['s3://backups/orders', '--cluster data/cluster.json --json'],
   options: {
     from: archiveSource({ description: 'The archive: s3://BUCKET/PREFIX or a folder.' }),
-    cluster: filePath({ description: "A running cluster's file: its archive is meant." }),
-    repair: toggle({ description: 'With --cluster: first write what is damaged or missing again, from the scribes.' }),
+    cluster: filePath({ description: 'Cluster file: verify the archive of this running cluster.' }),
+    repair: toggle({
+      description: "With --cluster: first rewrite damaged or missing objects from the scribes' copies.",
+    }),
     archiveKey,
     ...accessOptions,
     json,

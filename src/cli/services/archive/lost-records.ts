@@ -1,4 +1,4 @@
-/** Says which named logs had records in the data blobs that a restore did without. */
+/** After `init --without-lost-data-blobs`, finds out which named logs had records in the data blobs that were lost. */
 
 import { FLUSHED_QUERY, FLUSHED_RANGES, type FlushedRange } from '../../../apps/logs/format/queries.ts';
 import { NAMED_LOGS } from '../../../apps/logs/module.ts';
@@ -7,7 +7,10 @@ import type { Restored } from '../../../ops/operator/archive/restore.ts';
 import { withRestoredState } from '../../../ops/operator/archive/restored-state.ts';
 import { note } from '../../output.ts';
 
-/** Resolves with warnings. It never rejects, since the restore is complete. */
+/**
+ * Returns warnings that name the affected logs. Only the state of the named logs says which records a data blob holds,
+ * so the restored log is applied first. A failure becomes a warning too, because the restore itself has succeeded.
+ */
 export async function describeLostRecords(archive: Archive, restored: Restored): Promise<readonly string[]> {
   const dataBlobs = restored.lostDataBlobs;
   if (dataBlobs.length === 0) return [];
@@ -23,7 +26,8 @@ export async function describeLostRecords(archive: Archive, restored: Restored):
     });
   } catch (error) {
     return [
-      `the logs that have records in the lost data blobs cannot be named (${(error as Error).message}); reading them will fail`,
+      `the logs that have records in the lost data blobs cannot be named (${(error as Error).message}); ` +
+        'reading them will fail',
     ];
   }
   if (found.length === 0) return ['no log has records in the lost data blobs any more'];
@@ -32,6 +36,7 @@ export async function describeLostRecords(archive: Archive, restored: Restored):
       ({ log, firstIndex, lastIndex }) =>
         `log ${log} has records in lost data blobs, between ${firstIndex} and ${lastIndex}`,
     ),
-    'where reads of these fail, trim the log past them: until then the new cluster cannot be archived or exported',
+    'where reads of these records fail, trim the log past them: until then the new cluster cannot be archived or ' +
+      'exported',
   ];
 }

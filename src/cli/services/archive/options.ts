@@ -1,4 +1,7 @@
-/** The options that say where an archive is, and how far to read it. Every worker loads them, so they load nothing of the archive. */
+/**
+ * The options that say where an archive is, and up to which entry to restore it. This file imports only types from the
+ * archive's code, so that a worker without an archive does not load that code.
+ */
 
 import type { Until } from '../../../ops/archive/plan/restore.ts';
 import type { ArchiveOptions } from '../../../ops/archive/service/open.ts';
@@ -21,20 +24,21 @@ export const archiveOptions = {
   }),
   archiveKey: filePath({ description: 'File with the key that encrypts the archive.' }),
   archiveDays: integer({
-    description: 'So far back the archive must stay restorable; without it nothing is deleted.',
+    description: 'How far back the archive must stay restorable; by default nothing is deleted.',
     minimum: 1,
     maximum: MAX_RETENTION_DAYS,
     unit: 'days',
   }),
   archiveTiering: text({ placeholder: 'on|off', rule: 'on or off', test: (value) => ['on', 'off'].includes(value) })({
-    description: 'Let scribes that are short of space leave old records to the archive alone; off at first.',
+    description: 'Let scribes that are short of space drop old records that the archive has; off by default.',
   }),
 };
 
 export const archiveReadOnly = toggle({
-  description: "Never write to the archive: for a cluster that runs on a copy of another's disks.",
+  description: "Never write to the archive: for a cluster that runs on a copy of another cluster's disks.",
 });
 
+/** Converts the parsed options to the form that the archive's code takes. */
 export const archiveIn = ({
   archive,
   archiveKey,
@@ -48,10 +52,11 @@ export const archiveIn = ({
 });
 
 export const startEmptyBeside = clusterIdentifiers({
-  description: 'Let a cluster that forms itself begin empty, although its archive has the histories of these clusters.',
+  description:
+    'Let a new cluster start empty, although its archive holds the histories of the clusters with these ids.',
 });
 
-/** The archive that a command reads. */
+/** Declares an option that names an archive to read from. */
 export const archiveSource = text({
   placeholder: 'source',
   rule: 's3://BUCKET/PREFIX or the path of a folder',
@@ -60,27 +65,31 @@ export const archiveSource = text({
 
 export const archiveKey = filePath({ description: 'File with the key that the archive is encrypted with.' });
 
-/** A time without a zone is refused: hosts differ in theirs, and hours of writes would be lost or kept by mistake. */
+/**
+ * A date and time with its time zone. The zone is required because hosts differ in their local zones, and a wrong guess
+ * would restore hours of writes too few or too many.
+ */
 const TIME = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d:?\d\d)$/i;
 const RULE = 'the index of an entry, or a time with its zone like 2026-03-01T14:05:00Z or 2026-03-01T15:05:00+01:00';
 
-/** A moment in an archive, as the index of an entry or as a time. */
+/** The option `--until`: the point at which a restore or a replay ends, as the index of an entry or as a time. */
 export const until: Option<Until | undefined> = {
   kind: 'single',
   placeholder: 'time|index',
-  description: 'The last entry to take from the archive: its index, or a time with its zone; without it the newest.',
+  description: 'The last entry to take from the archive: its index, or a time with its zone; by default the newest.',
   defaultValue: undefined,
   parse(given) {
+    // TOML parses an unquoted time into a Date, possibly in the local zone. Such a value is refused.
     const text = given instanceof Date ? '' : String(given);
     if (/^[1-9]\d*$/.test(text) && Number.isSafeInteger(Number(text))) return { index: Number(text) };
     const [, day, time, zone] = TIME.exec(text.toUpperCase()) ?? [];
     const millis = Date.parse(`${day}T${time}${zone}`);
-    // The parser takes 30 February for a day in March.
+    // `Date.parse` accepts 30 February as a day in March, so check that the day survives a round trip.
     if (Number.isNaN(millis) || !new Date(`${day}T00:00Z`).toISOString().startsWith(day!)) return refuse(given, RULE);
     return { millis };
   },
 };
 
 export const hold = toggle({
-  description: 'Hold the expiry of restored named logs, and the timers of a typed machine, until `release`.',
+  description: 'Pause the expiry of restored named logs, and the timers of a typed machine, until `release` is run.',
 });

@@ -1,4 +1,8 @@
-/** `log append | read | follow | list | trim | dead-letters | retry`: named logs for pipes. Only data goes to standard output. */
+/**
+ * `log append | read | follow | list | trim | dead-letters | retry`: access to named logs from shell pipelines. Only
+ * data goes to standard output. This file also has `release`, which lets records expire again after a restore with
+ * `--hold`.
+ */
 
 import { type Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -17,19 +21,20 @@ import { withLogs } from './reach-logs.ts';
 import { contentOf, encodeRecord, FORMATS, type Format, RecordDecoder } from './record-formats.ts';
 
 const BATCH_BYTES = 512 * 1024;
-/** What a record takes in a batch besides its bytes, at most. */
+/** The most bytes that a record adds to a batch, besides its own content. */
 const RECORD_OVERHEAD_BYTES = 12;
 
 export interface Appended {
   readonly count: number;
-  /** Null without records. Those of other writers may lie between the two. */
+  /** Index of the first record; null if there was none. Records of other writers may lie between it and `lastIndex`. */
   readonly firstIndex: number | null;
   readonly lastIndex: number | null;
 }
 
 /**
- * Appends the records of a stream in their order. One batch is in flight while the next one gathers, so a failure leaves
- * the beginning of the input in the log, and never a hole. An error says how much of the input is in the log.
+ * Appends the records in `input` to `log`, in order. Only one batch is in flight at a time, while the next batch is
+ * collected. After a failure the log therefore holds a prefix of the input, without holes, and the error says how long
+ * that prefix is.
  */
 export async function appendInput(
   input: Readable,
@@ -61,17 +66,19 @@ export async function appendInput(
     return appended;
   } catch (error) {
     const known = isScriptoriumError(error);
-    const isOpen = inFlight > 0 && !(known && error.outcome === 'not-executed');
-    const rest = isOpen ? `perhaps the next ${inFlight} too (all or none), and no later one` : 'and no later one';
+    const isUncertain = inFlight > 0 && !(known && error.outcome === 'not-executed');
+    const rest = isUncertain ? `perhaps the next ${inFlight} too (all or none), and no later one` : 'and no later one';
     const first = `appended the first ${formatCounted(appended.count, 'record')}, ${rest}`;
-    const message = `${(error as Error).message}; ${appended.count > 0 || isOpen ? first : 'nothing was appended'}`;
+    const outcome = appended.count > 0 || isUncertain ? first : 'nothing was appended';
+    const message = `${(error as Error).message}; ${outcome}`;
     throw new ScriptoriumError(known ? error.code : 'IO_ERROR', message, { cause: error });
   }
 }
 
-/** If `records` throws, the records before that are still yielded. */
+/** Groups records into batches of about `BATCH_BYTES`. If `records` throws, the records so far are yielded first. */
 function* batchesOf(records: Iterable<Uint8Array>): Generator<Uint8Array[], void> {
-  let [batch, bytes]: [Uint8Array[], number] = [[], 0];
+  let batch: Uint8Array[] = [];
+  let bytes = 0;
   try {
     for (const record of records) {
       if (batch.length > 0 && bytes + record.length > BATCH_BYTES) {
@@ -99,18 +106,21 @@ const index = (description: string) =>
   integer({ description, unit: 'index', minimum: 1, maximum: Number.MAX_SAFE_INTEGER });
 
 const log = logName({ description: 'Name of the log.' });
-const fromIndex = index('First record to print; without it the oldest.');
+const fromIndex = index('Index of the first record to print; by default the oldest.');
 const afterRecord = text({
   placeholder: 'logId:index',
   rule: 'the logId and the index of a record, as --format json prints them',
   test: (value) => /^\d{1,16}:\d{1,16}$/.test(value),
-})({ description: 'Go on after this record; refused if a restore or a deletion has lost it.' });
+})({ description: 'Continue after this record; refused if the record was lost in a restore or a deletion.' });
 const format = choice({
-  description: 'A record is a line, a line of JSON with "text" or "base64", or a u32 length (little-endian) and bytes.',
+  description:
+    'Format of a record. lines: one line; json: a line of JSON with "text" or "base64"; binary: a u32 length ' +
+    '(little-endian), then the bytes.',
   defaultValue: 'lines',
   choices: FORMATS,
 });
 
+/** Converts `--from-index` or `--after-record` to the position at which reading starts. */
 function startOf(settings: Settings<{ fromIndex: typeof fromIndex; afterRecord: typeof afterRecord }>): FollowOptions {
   const { fromIndex: from, afterRecord: record } = settings;
   if (record === undefined) return from === undefined ? {} : { from };
@@ -119,18 +129,25 @@ function startOf(settings: Settings<{ fromIndex: typeof fromIndex; afterRecord: 
   return { after: { logId, index } };
 }
 
+/** True if a log has this name. Names are listed in order, so an exact match is the first name with this prefix. */
 async function exists(logs: NamedLogs, name: string): Promise<boolean> {
   for await (const first of logs.list({ prefix: name })) return first === name;
   return false;
 }
 
-/** To the client a missing log is an empty one. On a command line it is more likely a typing error. */
+/**
+ * Returns the log `name`, or throws BAD_OPTION if it does not exist. The client treats a missing log as empty, but on a
+ * command line the name is more likely a typo.
+ */
 async function existing(logs: NamedLogs, name: string): Promise<NamedLog> {
   if (await exists(logs, name)) return logs.log(name);
   throw badOption(`there is no log ${name}, so nothing was done; \`scriptorium log list\` shows the names`);
 }
 
-/** Returns what prints a record. A record must not pass for several without a word. */
+/**
+ * Returns a function that encodes a record for standard output. In the format `lines`, a record with a line feed looks
+ * like several records, so the function warns about the first such record.
+ */
 function printerOf(chosen: Format): (name: string, record: LogRecord) => readonly Uint8Array[] {
   let hasWarned = chosen !== 'lines';
   return (name, record) => {
@@ -142,7 +159,7 @@ function printerOf(chosen: Format): (name: string, record: LogRecord) => readonl
   };
 }
 
-/** A record must not command a terminal. */
+/** If the output is a terminal, replaces control characters, so that a record cannot send escape sequences to it. */
 function harmless(pieces: readonly Uint8Array[]): readonly Uint8Array[] {
   if (process.stdout.isTTY !== true) return pieces;
   const shown = Buffer.concat(pieces).toString();
@@ -176,7 +193,7 @@ const read = defineCommand({
     fromIndex,
     afterRecord,
     limit: integer({
-      description: 'Records to print at most.',
+      description: 'Largest number of records to print.',
       minimum: 1,
       maximum: 2 ** 32 - 1,
     }),
@@ -201,7 +218,9 @@ const follow = defineCommand({
   operands: ['log'],
   options: {
     log,
-    asPrefix: toggle({ description: 'Follow all logs whose names begin with this one, also later ones.' }),
+    asPrefix: toggle({
+      description: 'Follow all logs whose names begin with the given name, including logs that are created later.',
+    }),
     fromIndex,
     afterRecord,
     format,
@@ -228,6 +247,7 @@ const follow = defineCommand({
 /** How many logs are asked for their status at once. */
 const STATUS_WINDOW = 256;
 
+/** Yields a line of JSON with the status of each log in `names`, in the same order. */
 async function* describeAll(logs: NamedLogs, names: AsyncIterable<string>): AsyncGenerator<string, void> {
   const describe = async (name: string): Promise<string> => {
     const { firstIndex, lastIndex, bytes } = await logs.log(name).status();
@@ -261,7 +281,7 @@ const list = defineCommand({
     }),
 });
 
-/** Throws if a cursor or a consumer group of the log has not come to `index`. */
+/** Throws BAD_OPTION if a cursor or a consumer group of the log has not yet reached the record at `index`. */
 async function assertRead(found: NamedLog, cursors: ReadonlyMap<string, number>, index: number): Promise<void> {
   const readers = [...cursors].map(([name, position]) => ({ reader: `cursor ${name}`, position }));
   for (const name of await found.groups())
@@ -274,13 +294,13 @@ async function assertRead(found: NamedLog, cursors: ReadonlyMap<string, number>,
 const trim = defineCommand({
   parent,
   name: 'trim',
-  summary: 'drop the oldest records of a log, for good',
+  summary: 'permanently drop the oldest records of a log',
   examples: ['orders --through 100'],
   operands: ['log'],
   options: {
     log,
-    through: index('Last record to drop.'),
-    dropUnread: toggle({ description: 'Also drop records that a cursor or a consumer group has not come to.' }),
+    through: index('Index of the last record to drop.'),
+    dropUnread: toggle({ description: 'Also drop records that a cursor or a consumer group has not read yet.' }),
     ...clusterContacts,
     json,
   },
@@ -309,7 +329,7 @@ const group = logName({ description: 'Name of the consumer group.' });
 const deadLetters = defineCommand({
   parent,
   name: 'dead-letters',
-  summary: 'print the records that a consumer group has given up, a line of JSON each',
+  summary: 'print the records that a consumer group has given up on, one line of JSON each',
   examples: ['orders mail'],
   operands: ['log', 'group'],
   options: { log, group, ...clusterContacts },
@@ -335,7 +355,9 @@ const retry = defineCommand({
   run: (settings) =>
     withLogs(settings, async (logs) => {
       const retried = await (await existing(logs, settings.log!)).group(settings.group!).retryDeadLetters();
-      const rest = retried.hasMore ? '; more are left: repeat this when the group has worked on those that wait' : '';
+      const rest = retried.hasMore
+        ? '; more are left: repeat this when the group has worked on the waiting records'
+        : '';
       if (settings.json) printJson(retried);
       else print(`sent ${formatCounted(retried.count, 'dead letter')} back to group ${settings.group}${rest}`);
     }),

@@ -1,4 +1,4 @@
-/** Connects a command to the named logs of a running cluster. */
+/** Connects a command to the leader of a running cluster, to use its named logs or its typed machine. */
 
 import { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
 import { logsStats } from '../../../apps/logs/server/status.ts';
@@ -13,10 +13,16 @@ import { assertReached, type clusterContacts, contactsIn } from '../../options/c
 import { badOption, type Settings } from '../../options/options.ts';
 import { printable } from '../../output.ts';
 
-/** Long enough for a failover, since a pipe that has broken cannot simply be run again. */
+/**
+ * The deadline of each call. It is long enough for a failover, because a failed pipeline cannot simply be run again.
+ */
 export const DEADLINE_MILLIS = 30_000;
 const RETRY_MILLIS = 200;
 
+/**
+ * Waits for a leader whose status shows whether it has named logs: it reports statistics about them, or it is ready
+ * without any. Rejects with NO_LEADER after `DEADLINE_MILLIS`.
+ */
 async function findLeader(contacts: ClusterContacts): Promise<WorkerStatus> {
   const watch = new ClusterWatch();
   for (const end = systemClock.now() + DEADLINE_MILLIS; systemClock.now() < end; await pause(RETRY_MILLIS)) {
@@ -28,7 +34,10 @@ async function findLeader(contacts: ClusterContacts): Promise<WorkerStatus> {
   throw new ScriptoriumError('NO_LEADER', 'no worker leads, so nothing was done; `scriptorium status` says why');
 }
 
-/** Connects if the state machine has named logs, as every typed one has. `refusal` ends the message if it has none. */
+/**
+ * Returns a client for the cluster. Throws BAD_OPTION unless its state machine has named logs, which every typed
+ * machine has. `refusal` completes that error's message: "these workers run MACHINE, …".
+ */
 export async function connectTo(settings: Settings<typeof clusterContacts>, refusal: string): Promise<Client> {
   const { contacts } = await contactsIn(settings);
   const status = await findLeader(contacts);
@@ -38,6 +47,9 @@ export async function connectTo(settings: Settings<typeof clusterContacts>, refu
   return await Client.connect({ workers: [...addresses], clusterId, tls: contacts.access?.security });
 }
 
+/**
+ * Connects to the cluster, calls `use` with its named logs, and disconnects. Resolves with the exit code for success.
+ */
 export async function withLogs(
   settings: Settings<typeof clusterContacts>,
   use: (logs: NamedLogs) => Promise<void>,

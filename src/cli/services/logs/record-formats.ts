@@ -1,4 +1,11 @@
-/** How records travel through a pipe. No form of input makes the reader hold more than one record's worth of it. */
+/**
+ * Encodes and decodes the records that the `log` commands write to and read from pipes. There are three formats:
+ * - `lines`: each record is one line.
+ * - `json`: each record is a line of JSON, with its content in `text` or `base64`.
+ * - `binary`: each record is its length as a little-endian u32, followed by its bytes.
+ *
+ * The decoder limits the size of an incomplete record, so that malformed input cannot fill the memory.
+ */
 import { isUtf8 } from 'node:buffer';
 import { MAX_RECORD_BYTES } from '../../../apps/logs/format/out-of-line.ts';
 import type { LogRecord } from '../../../apps/logs/format/queries.ts';
@@ -9,16 +16,19 @@ export type Format = (typeof FORMATS)[number];
 
 const NEWLINE = Buffer.from('\n');
 const LENGTH_BYTES = 4;
-/** JSON spells a control character with six bytes. */
+/**
+ * The largest encoded size of one record in each format. JSON needs up to six bytes for each byte (`\u0001`), and some
+ * more for its other fields.
+ */
 const MAX_UNIT_BYTES = { lines: MAX_RECORD_BYTES, json: 7 * MAX_RECORD_BYTES, binary: LENGTH_BYTES + MAX_RECORD_BYTES };
 
 const bufferOf = ({ buffer, byteOffset, length }: Uint8Array): Buffer => Buffer.from(buffer, byteOffset, length);
 
-/** How JSON holds the bytes of a record. */
+/** Returns the JSON field for a record's bytes: `text` if they are valid UTF-8, otherwise `base64`. */
 export const contentOf = (bytes: Uint8Array): { text: string } | { base64: string } =>
   isUtf8(bytes) ? { text: bufferOf(bytes).toString() } : { base64: bufferOf(bytes).toString('base64') };
 
-/** The pieces that stand for a record of the log `log`. */
+/** Encodes a record of the log named `log`. Returns buffers to be written in order, which avoids copying the record. */
 export function encodeRecord(format: Format, log: string, record: LogRecord): readonly Uint8Array[] {
   const { logId, index, timestampMillis, bytes } = record;
   if (format === 'lines') return [bytes, NEWLINE];
@@ -30,23 +40,31 @@ export function encodeRecord(format: Format, log: string, record: LogRecord): re
   return [Buffer.from(JSON.stringify({ log, index, logId, timestampMillis, ...contentOf(bytes) })), NEWLINE];
 }
 
-/** Cuts a stream of bytes into records. Its methods yield all records before a mistake, and then throw. */
+/** Splits a stream of bytes into records. On malformed input, its methods yield all earlier records and then throw. */
 export class RecordDecoder {
   readonly #format: Format;
+  /** The input that has not been decoded yet. */
   #rest: Buffer = Buffer.alloc(0);
-  /** Free memory behind `#rest`, so that a long record is not copied anew for each chunk. */
+  /**
+   * Unused memory directly after `#rest`. Chunks are copied into it, so that a long record is not moved for each chunk.
+   */
   #free: Buffer = Buffer.alloc(0);
+  /** The number of records decoded so far, for error messages. */
   #count = 0;
 
   constructor(format: Format) {
     this.#format = format;
   }
 
+  /** Adds a chunk of input, and yields the records that are now complete. */
   *push(chunk: Buffer): Generator<Uint8Array, void> {
     const length = this.#rest.length + chunk.length;
     if (chunk.length > this.#free.length) {
+      // Move to a larger buffer, with as much room to spare as `#rest` takes now.
       const memory = Buffer.concat([this.#rest], this.#rest.length + length);
-      [this.#rest, this.#free] = [memory, memory.subarray(this.#rest.length)];
+      const free = memory.subarray(this.#rest.length);
+      this.#rest = memory;
+      this.#free = free;
     }
     this.#free = this.#free.subarray(chunk.copy(this.#free));
     this.#rest = Buffer.from(this.#rest.buffer, this.#rest.byteOffset, length);
@@ -56,13 +74,17 @@ export class RecordDecoder {
       throw new ScriptoriumError('TOO_LARGE', `record ${this.#count + 1} of the input has more than 16 MiB`);
   }
 
-  /** The last line needs no line feed. */
+  /** Ends the input, and yields the last line if it has no line feed. Throws if a binary record is incomplete. */
   *end(): Generator<Uint8Array, void> {
     if (this.#rest.length === 0) return;
     if (this.#format === 'binary') throw this.#malformed('is cut off');
     yield this.#recordOf(this.#rest);
   }
 
+  /**
+   * Removes the next complete record from `#rest`, and returns it without its length or line feed. Null if there is
+   * none.
+   */
   #cut(): Buffer | null {
     const rest = this.#rest;
     const isBinary = this.#format === 'binary';
@@ -85,7 +107,10 @@ export class RecordDecoder {
   }
 }
 
-/** Null for whatever `Buffer` would silently change: broken UTF-8, half a surrogate pair, foreign characters in base64. */
+/**
+ * Returns the bytes of the record in a line of JSON, or null if the line is invalid. That includes content that
+ * `Buffer` would silently alter: invalid UTF-8, half a surrogate pair, or characters that are not base64.
+ */
 function fromJson(line: Buffer): Buffer | null {
   if (!isUtf8(line)) return null;
   try {

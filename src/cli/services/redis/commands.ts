@@ -1,4 +1,9 @@
-/** `redis import | export`: moves data into a cluster with the Redis engine, and out of its backups. */
+/**
+ * `redis import | export`: moves data into a cluster that runs the Redis engine, or from its backup into an RDB file.
+ *
+ * An import from a running Redis server copies all keys, and then follows the changes. It ends with a cut-over: the
+ * source stops accepting writes, the last changes are copied, and the clients can move to the cluster.
+ */
 import { createInterface } from 'node:readline';
 import { endpointOf } from '../../../apps/redis/migration/endpoint.ts';
 import { importFile } from '../../../apps/redis/migration/import-file.ts';
@@ -48,7 +53,7 @@ const importCommand = defineCommand({
       unit: 'ms',
     }),
     engine: filePath({
-      description: 'Server that reads an RDB file here; take the one that the workers run.',
+      description: 'Redis server program that reads the RDB file on this machine; use the same one as the workers.',
       defaultValue: 'redis-server',
     }),
     engineConfig: engineOptions.engineConfig,
@@ -89,13 +94,14 @@ const importCommand = defineCommand({
   },
 });
 
-/** It takes a word, so that a stray key does not cut over. */
+/** Waits until the user types `yes`. A whole word is required, so that a stray key press cannot start the cut-over. */
 async function confirmed(): Promise<void> {
   note('All keys are copied, and changes follow. To cut over, answer yes.');
   for await (const answer of createInterface({ input: process.stdin })) if (answer.trim() === 'yes') return;
   throw badOption('the input has ended without a yes; give --cut-over if nobody is there to ask');
 }
 
+/** Like `progressLine`, but shows at most one update per `PROGRESS_MILLIS`. */
 function throttledProgress(): { update(text: string): void; end(): void } {
   const line = progressLine();
   let shownAt: number | null = null;
@@ -119,7 +125,7 @@ const exportCommand = defineCommand({
   examples: ['monday --out dump.rdb'],
   operands: ['backup'],
   options: {
-    backup: archiveSource({ description: 'What `snapshot export` has written, or another archive.', defaultValue: '' }),
+    backup: archiveSource({ description: 'The output of `snapshot export`, or another archive.', defaultValue: '' }),
     archiveKey,
     out: outputPath({ description: 'File to write; it must not exist.' }),
     json,

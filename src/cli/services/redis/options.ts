@@ -1,4 +1,4 @@
-/** The options that put a Redis server in the place of the state machine. */
+/** The options for the Redis engine, with which workers run a Redis server in place of a state machine. */
 import { badOption, filePath, identifier, integer, list, type Settings } from '../../options/options.ts';
 
 export const SENTINEL_NAME = 'scriptorium';
@@ -14,7 +14,7 @@ export const engineOptions = {
     test: (value) => /^[\w.|:-]+$/.test(value),
   })({ description: 'Write commands that are allowed although a failover may change their results.' }),
   engineTimeoutMillis: integer({
-    description: 'Time after which a Redis server that hangs, or runs one command, is replaced.',
+    description: 'A Redis server that hangs, or runs one command, for this long is replaced.',
     defaultValue: 10_000,
     minimum: 100,
     maximum: 600_000,
@@ -40,7 +40,7 @@ export function checkEngineOptions({
   if (engine === undefined && engineAllow.length > 0) throw badOption('--engine-allow needs --engine');
 }
 
-/** The same options as flags for a worker; undefined without an engine. */
+/** Converts the options back to flags, which `dev` passes to its workers. Returns undefined without `--engine`. */
 export function engineFlags({
   engine,
   engineConfig,

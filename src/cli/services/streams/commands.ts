@@ -1,4 +1,7 @@
-/** `token add | list | remove`: the bearer tokens of the HTTP port. Workers read the file again by themselves. */
+/**
+ * `token add | list | remove`: edits the file with the bearer tokens for the workers' HTTP port. Workers notice changes
+ * of the file without a restart.
+ */
 import { existsSync } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
 import { formatTokenFile, newToken, readTokenFile, type TokenEntry } from '../../../apps/streams/http/token-file.ts';
@@ -10,29 +13,36 @@ import { formatTable, note, print, printJson } from '../../output.ts';
 
 const parent = 'token';
 
-const file = filePath({ description: 'Token file, as workers get it with --http-tokens.' });
-const name = identifier({ description: 'Name of the token, for people.' });
+const file = filePath({ description: 'Token file, which the workers get with --http-tokens.' });
+const name = identifier({ description: 'Name by which the token is listed and removed.' });
 
-/** The empty prefix is spelled out, so that an unset variable of the shell does not grant everything. */
+/**
+ * Stands for all logs on the command line. The file stores this as the empty prefix. An empty argument is refused, so
+ * that an unset shell variable cannot grant access to everything.
+ */
 const ALL = '*';
 const prefixes = list({
   placeholder: 'prefix',
   rule: `the beginning of names of logs, like orders/, or ${ALL} alone for all`,
   test: (value) => value === ALL || (value !== '' && !value.includes(ALL)),
 });
-const parsed = (given: readonly string[]): string[] => given.map((it) => (it === ALL ? '' : it));
-const shown = (stored: readonly string[]): string => stored.map((it) => it || ALL).join(',') || '-';
+const parsed = (given: readonly string[]): string[] => given.map((prefix) => (prefix === ALL ? '' : prefix));
+const shown = (stored: readonly string[]): string => stored.map((prefix) => prefix || ALL).join(',') || '-';
 
 function needed(value: string | undefined, flag: string): string {
   if (value === undefined) throw badOption(`${flag} is needed`);
   return value;
 }
 
-/** Under a lock: of two changes at once, one would be lost, and a removed token might come back. */
+/**
+ * Replaces the entries of the token file by the result of `changed`. A lock file excludes other commands: of two
+ * concurrent changes one would be lost, which could bring a removed token back.
+ */
 async function change(path: string, changed: (entries: readonly TokenEntry[]) => readonly TokenEntry[]): Promise<void> {
   const lockPath = `${path}.lock`;
   const lock = await open(lockPath, 'wx').catch((error: NodeJS.ErrnoException) => {
-    const why = error.code === 'EEXIST' ? `another command does; if none runs, remove ${lockPath}` : error.message;
+    const why =
+      error.code === 'EEXIST' ? `another command is changing it; if none runs, remove ${lockPath}` : error.message;
     throw badOption(`cannot change ${path}: ${why}`);
   });
   try {
@@ -51,9 +61,9 @@ const add = defineCommand({
   options: {
     file,
     name,
-    read: prefixes({ description: `It may read the logs whose names begin so; ${ALL} for all.` }),
+    read: prefixes({ description: `The token may read the logs whose names have this prefix; ${ALL} for all.` }),
     write: prefixes({
-      description: `It may create, append to and delete the logs whose names begin so; ${ALL} for all.`,
+      description: `The token may create, append to and delete the logs whose names have this prefix; ${ALL} for all.`,
     }),
     json,
   },
@@ -62,7 +72,8 @@ const add = defineCommand({
     if (rights.read.length + rights.write.length === 0) throw badOption('--read or --write is needed');
     const { token, entry } = newToken(needed(settings.name, '--name'), rights);
     await change(needed(settings.file, '--file'), (entries) => {
-      if (entries.some((it) => it.name === entry.name)) throw badOption(`there is a token ${entry.name} already`);
+      if (entries.some((stored) => stored.name === entry.name))
+        throw badOption(`there is a token ${entry.name} already`);
       return [...entries, entry];
     });
     if (settings.json) printJson({ name: entry.name, token, ...rights });
@@ -85,7 +96,10 @@ const listTokens = defineCommand({
     if (settings.json) printJson(entries.map(({ name, read, write }) => ({ name, read, write })));
     else
       print(
-        formatTable([['token', 'read', 'write'], ...entries.map((it) => [it.name, shown(it.read), shown(it.write)])]),
+        formatTable([
+          ['token', 'read', 'write'],
+          ...entries.map((stored) => [stored.name, shown(stored.read), shown(stored.write)]),
+        ]),
       );
     return EXIT.done;
   },
@@ -94,15 +108,15 @@ const listTokens = defineCommand({
 const remove = defineCommand({
   parent,
   name: 'remove',
-  summary: 'withdraw a token; workers end its open requests',
+  summary: 'revoke a token; workers end the open requests that use it',
   examples: ['--file tokens.json --name shop'],
   options: { file, name, json },
   async run(settings) {
     const path = needed(settings.file, '--file');
     const removed = needed(settings.name, '--name');
     await change(path, (entries) => {
-      if (!entries.some((it) => it.name === removed)) throw badOption(`${path} has no token ${removed}`);
-      return entries.filter((it) => it.name !== removed);
+      if (!entries.some((stored) => stored.name === removed)) throw badOption(`${path} has no token ${removed}`);
+      return entries.filter((stored) => stored.name !== removed);
     });
     if (settings.json) printJson({ removed });
     else print(`removed the token ${removed}`);

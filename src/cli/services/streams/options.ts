@@ -1,16 +1,23 @@
-/** The options of a worker's port for Durable Streams. */
+/** The options for a worker's HTTP port, which serves named logs by the protocol Durable Streams. */
 import { address, badOption, directoryPath, filePath, type Settings } from '../../options/options.ts';
 
 export const httpOptions = {
   http: address({
-    description: 'Address for Durable Streams over HTTP; needs named logs, and off loopback TLS and --http-tokens.',
+    description:
+      'Address for Durable Streams over HTTP. Needs named logs; unless it is a loopback address, also TLS and ' +
+      '--http-tokens.',
   }),
-  httpTokens: filePath({ description: 'File of `token add`; every HTTP request then needs one of its tokens.' }),
+  httpTokens: filePath({
+    description: 'Token file from `token add`; every HTTP request then needs one of its tokens.',
+  }),
   httpCertificate: directoryPath({
-    description: "Directory with tls.key and tls.crt for the HTTP port; without it, off loopback, the worker's.",
+    description:
+      "Directory with tls.key and tls.crt for the HTTP port; by default the worker's own certificate, or none on " +
+      'loopback.',
   }),
 };
 
+/** Throws BAD_OPTION if the options do not go together. */
 export function checkHttpOptions(settings: Settings<typeof httpOptions> & { readonly machine?: unknown }): void {
   if (settings.http === undefined && (settings.httpTokens ?? settings.httpCertificate) !== undefined)
     throw badOption('--http-tokens and --http-certificate need --http');

@@ -16,13 +16,13 @@ const anyText = (placeholder: string) => text({ placeholder, rule: 'not empty', 
 
 const options = {
   handler: anyText('name')({ description: 'Name of the command or query.' }),
-  input: anyText('json')({ description: 'Its input as JSON, if it takes one.' }),
+  input: anyText('json')({ description: 'Input of the command or query as JSON, if it takes any.' }),
   idempotencyKey: anyText('key')({
-    description: 'Of all commands with this key, one takes effect, and the others get its result.',
+    description: 'Of all commands with this key, only the first takes effect; the others get its result.',
   }),
   watch: toggle({ description: 'Print the answer of a query, and again whenever it has changed.' }),
   as: choice({
-    description: 'Which is meant if a command and a query have this name.',
+    description: 'Which one to call if a command and a query have the same name.',
     defaultValue: 'either',
     choices: ['either', 'command', 'query'],
   }),
@@ -38,6 +38,10 @@ function parseInput(json: string | undefined): unknown {
   }
 }
 
+/**
+ * Decides whether the name on the command line is a command or a query. Throws BAD_OPTION if that is ambiguous, or if
+ * the machine has no such handler that fits the flags.
+ */
 function kindOf(machine: MachineDescription, settings: Settings<typeof options>): 'command' | 'query' {
   const { handler: name = '', as, watch, idempotencyKey } = settings;
   const isCommand = machine.commands.includes(name) && as !== 'query' && !watch;
@@ -78,9 +82,8 @@ export const call = defineCommand({
       return EXIT.done;
     } catch (error) {
       if (!isRefusal(error)) throw error;
-      note(
-        `scriptorium: refused: ${printable(error.code)}${error.data === undefined ? '' : ` ${valueToJson(error.data)}`}`,
-      );
+      const data = error.data === undefined ? '' : ` ${valueToJson(error.data)}`;
+      note(`scriptorium: refused: ${printable(error.code)}${data}`);
       return EXIT.refusedCall;
     }
   },

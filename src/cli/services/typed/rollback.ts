@@ -1,4 +1,9 @@
-/** `rollback`: takes a typed state machine back to the state and the code from before a migration. */
+/**
+ * `rollback`: takes a typed state machine back to the state and the code from before a migration.
+ *
+ * The old code replays the calls that were made since the migration. The command tries this on a copy of the state
+ * first, and needs `--accept-losses` if some calls cannot be replayed with the same result.
+ */
 import type { RollbackReport } from '../../../apps/typed/format/rollback.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { formatCount, formatCounted } from '../../../base/format.ts';
@@ -15,12 +20,13 @@ const SHOWN_CHARACTERS = 100;
 
 const options = {
   to: text({ placeholder: 'version', rule: 'a version, like 1', test: (value) => /^[1-9]\d*$/.test(value) })({
-    description: 'The version to go back to. `status` lists those that are kept.',
+    description: 'The version to go back to; `status` lists the versions that are available.',
   }),
-  dryRun: toggle({ description: 'Only print what would become of the calls since the migration.' }),
-  acceptLosses: toggle({ description: 'Go on although the old code cannot replay all calls alike.' }),
+  dryRun: toggle({ description: 'Only print what would happen to the calls since the migration.' }),
+  acceptLosses: toggle({ description: 'Go on even if the old code cannot replay all calls with the same results.' }),
   machine: filePath({
-    description: 'The old module, if the scribes lack it. It must lie beside the new one on the host of each worker.',
+    description:
+      "The old module, if the scribes no longer have it. It must be beside the new module on each worker's host.",
   }),
   machineSettings,
   cluster,
@@ -29,6 +35,8 @@ const options = {
   json,
 };
 
+/** Describes a rollback: the number of calls for each `fate` (what happens to a call), and the first few calls
+ * that are lost or give another result. */
 function describe(heading: string, { from, to, groups, calls }: RollbackReport): string {
   const lines = [`${heading} from version ${from} to ${to}; events, timers and idempotency keys stay as they are`];
   if (groups.length === 0) lines.push('  no call has followed the migration');

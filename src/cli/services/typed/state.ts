@@ -22,9 +22,14 @@ export const state = defineCommand({
   examples: ['accounts.ada', 'accounts --offset 100 --limit 20'],
   optionalOperand: 'path',
   options: {
-    path: statePath({ description: 'Which part, like accounts.ada.holds[0] or users["a@b.org"].' }),
+    path: statePath({ description: 'The part of the state to print, like accounts.ada.holds[0] or users["a@b.org"].' }),
     offset: integer({ description: 'Entries to skip.', minimum: 0, maximum: 2 ** 30, defaultValue: 0 }),
-    limit: integer({ description: 'Most entries to print.', minimum: 1, maximum: MAX_PAGE_ENTRIES, defaultValue: 100 }),
+    limit: integer({
+      description: 'Largest number of entries to print.',
+      minimum: 1,
+      maximum: MAX_PAGE_ENTRIES,
+      defaultValue: 100,
+    }),
     ...clusterContacts,
     json,
   },
@@ -40,7 +45,10 @@ export const state = defineCommand({
   },
 });
 
-/** Prints the state at `path` as it is and as `machine` would have it, and the verdict of the dry run. Returns the exit code. */
+/**
+ * Tries the module `machine` on a copy of the state. Prints the state at `path` before and after, and whether the new
+ * code passes. Returns the exit code.
+ */
 export async function dryRun(
   contacts: Contacts,
   machine: string,
@@ -58,7 +66,10 @@ export async function dryRun(
   return refusal === null ? EXIT.done : EXIT.foundWrong;
 }
 
-/** A migration may move what is at a path, so it is no failure if one of the states has nothing there. */
+/**
+ * Decodes the answer to a state query. An error is returned instead of thrown, because a migration may move data, so
+ * that the path exists in only one of the two states.
+ */
 function pageIn(answer: Uint8Array | null): StatePage | { readonly error: string } | null {
   try {
     return answer === null ? null : (answerOf('state', answer) as StatePage);

@@ -1,4 +1,7 @@
-/** `timers failed | retry | drop`: the timers of a typed state machine that have thrown. */
+/**
+ * `timers failed | retry | drop`: lists, retries or removes the timers of a typed state machine whose command has
+ * thrown.
+ */
 
 import { type FailedTimer, failedTimersOf } from '../../../apps/typed/client/failed-timers.ts';
 import { SKIPPED } from '../../../apps/typed/timers/format.ts';
@@ -12,6 +15,7 @@ import { valueToJson } from './json.ts';
 
 const NOT_TYPED = 'which was not made by defineMachine: nothing was done';
 const DEADLINE = { deadlineMillis: DEADLINE_MILLIS };
+/** How many timers are retried or dropped in one call. */
 const BATCH = 200;
 
 const parent = 'timers';
@@ -30,6 +34,7 @@ const failed = defineCommand({
   },
 });
 
+/** Defines `timers retry` or `timers drop`. `outcome` completes the final message: "3 timers …". */
 const resolving = (name: 'retry' | 'drop', summary: string, outcome: string) =>
   defineCommand({
     parent,
@@ -38,7 +43,7 @@ const resolving = (name: 'retry' | 'drop', summary: string, outcome: string) =>
     examples: ['--number 17', '--all'],
     options: {
       number: integer({
-        description: 'The timer, as `timers failed` numbers it.',
+        description: 'Number of the timer, as `timers failed` prints it.',
         unit: 'number',
         minimum: 0,
         maximum: Number.MAX_SAFE_INTEGER,
@@ -55,13 +60,15 @@ const resolving = (name: 'retry' | 'drop', summary: string, outcome: string) =>
       let count = 0;
       for await (const timer of timers.list(DEADLINE)) {
         if (!all && timer.number !== number) continue;
+        // A timer with the error SKIPPED has crashed the workers before, so `--all` must not fire it again.
         if (all && name === 'retry' && timer.error === SKIPPED) {
           note(
-            `timer ${timer.number} is left out, since it has stopped the workers; once it is fixed, give its --number`,
+            `timer ${timer.number} is left out, since it has stopped the workers; ` +
+              'once its code is fixed, give its --number',
           );
           continue;
         }
-        // Printed first, so that one that is dropped by mistake can be set again.
+        // Print the timer before changing it, so that a timer that is dropped by mistake can be set again.
         print(valueToJson(timer));
         if (batch.push(timer.number) === BATCH) count += await timers[name](batch.splice(0), DEADLINE);
       }
@@ -75,5 +82,5 @@ const resolving = (name: 'retry' | 'drop', summary: string, outcome: string) =>
 export const TIMER_COMMANDS = [
   failed,
   resolving('retry', 'fire failed timers again', 'due now; `timers failed` shows any that throws again'),
-  resolving('drop', 'remove failed timers, for good', 'dropped'),
+  resolving('drop', 'permanently remove failed timers', 'dropped'),
 ];
