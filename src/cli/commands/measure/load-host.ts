@@ -28,8 +28,7 @@ const SAVE_SECONDS = 20;
 export const loadOn: Option<string | undefined> = {
   kind: 'single',
   placeholder: 'host',
-  description:
-    `For a fleet: the host that generates the load, or "${HERE}" for this machine; ` + "by default the leader's host.",
+  description: `For a fleet: the host that makes the load, or "${HERE}" for this machine; by default the leader's host.`,
   defaultValue: undefined,
   parse: (given) => (typeof given === 'string' && given !== '' ? given : refuse(given, `a host, or ${HERE}`)),
 };
@@ -160,7 +159,7 @@ async function runJob(host: Host, job: Job, context: RunContext): Promise<unknow
     ? `if the load still runs, it saves its report on that host in ${job.file}`
     : 'or give --load-on';
   if (signal.aborted)
-    throw new ScriptoriumError('ABORTED', `interrupted: the load on ${host.name} ends, and there is no report`);
+    throw new ScriptoriumError('ABORTED', `told to stop: the load on ${host.name} ends, and there is no report`);
   throw new ScriptoriumError(
     'UNREACHABLE',
     `the load on ${host.name} has sent no report (${lastLines(stderr)}): see fleet status; ${remedy}`,

@@ -49,8 +49,7 @@ import { checkStorable, failWith, removeStored, store } from './tune-fleet.ts';
 const target: Option<Goal> = {
   kind: 'single',
   placeholder: 'goal',
-  description:
-    `Goal: the highest throughput within a latency limit, such as 'p99<2ms', ` + `or ${MAX_THROUGHPUT} (default).`,
+  description: `The highest throughput within a latency limit, such as 'p99<2ms', or ${MAX_THROUGHPUT} (default).`,
   defaultValue: null,
   parse: (given) => {
     const goal = typeof given === 'string' ? parseGoal(given) : undefined;

@@ -35,8 +35,10 @@ const options = {
   json,
 };
 
-/** Describes a rollback: the number of calls for each `fate` (what happens to a call), and the first few calls
- * that are lost or give another result. */
+/**
+ * Describes a rollback: the number of calls for each `fate` (what happens to a call), and the first few calls
+ * that are lost or give another result.
+ */
 function describe(heading: string, { from, to, groups, calls }: RollbackReport): string {
   const lines = [`${heading} from version ${from} to ${to}; events, timers and idempotency keys stay as they are`];
   if (groups.length === 0) lines.push('  no call has followed the migration');
