@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Reply } from '../../src/apps/resp/reply-parser.ts';
 import type { Action } from '../../src/tools/stress/linearizability/history.ts';
-import { interpret, type Said, type StoreAccess, wordsOf } from '../../src/tools/stress/store-access.ts';
+import { interpret, type CallOutcome, type StoreAccess, wordsOf } from '../../src/tools/stress/store-access.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 
 const RETRY_MILLIS = 20;
@@ -32,7 +32,7 @@ export class RedisAccess implements StoreAccess {
     }
   }
 
-  async call(key: string, action: Action): Promise<Said> {
+  async call(key: string, action: Action): Promise<CallOutcome> {
     if (this.#client?.open !== true) return { kind: 'not-executed', why: 'no connection' };
     let reply: Reply;
     try {

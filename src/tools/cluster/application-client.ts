@@ -1,4 +1,7 @@
-/** Has the applications of `node-main.ts` make calls on their embedded nodes, by turns. It never repeats what may have been executed. */
+/**
+ * A client that calls a cluster of embedded nodes through their applications (`node-main.ts`), over HTTP. Each attempt
+ * goes to the next application. A write is retried only if it is certain that the write was not executed.
+ */
 import { once } from 'node:events';
 import { Agent, request } from 'node:http';
 import { buffer } from 'node:stream/consumers';
@@ -10,18 +13,21 @@ import { type CallOptions, DEFAULT_DEADLINE_MILLIS, type LogService } from '../.
 
 export type Method = 'propose' | 'proposeBatch' | 'proposeEncoded' | 'read' | 'readRanges';
 
+/** An application's answer to one call: the return value or the error. */
 export interface Outcome {
   readonly value?: object;
-  /** Those of a batch, whose errors would lose their codes in `value`. */
+  /** The results of a batch. They are sent apart from `value`, where the errors among them would lose their codes. */
   readonly results?: readonly (Uint8Array | EncodedError)[];
   readonly error?: EncodedError;
 }
 
-/** After the deadline, so that a node that runs says itself how a call has ended. */
+/** The client waits this long beyond the deadline, so that a running node can report how the call ended. */
 const GRACE_MILLIS = 250;
 const RETRY_MILLIS = 20;
+/** Error codes that mean that the application or its node is down. */
 const GONE = ['UNREACHABLE', 'CLOSED', 'CONNECTION_LOST'];
 
+/** Returns a client of the applications at `addresses`. It calls `answered` after each call that succeeds. */
 export function applicationClient(addresses: readonly string[], answered: () => void) {
   const agent = new Agent({ keepAlive: true });
   let turn = 0;
@@ -51,7 +57,8 @@ export function applicationClient(addresses: readonly string[], answered: () => 
   const caller =
     (method: Method) =>
     async (input: unknown, { signal, ...options }: CallOptions = {}): Promise<never> => {
-      const call = serialize([input, options]); // at once: the caller may use the memory of an out-of-line value again
+      // Serialize before the first await, because the caller may then reuse the memory of an out-of-line value.
+      const call = serialize([input, options]);
       const end = performance.now() + (options.deadlineMillis ?? DEFAULT_DEADLINE_MILLIS);
       for (; !isClosed; await pause(RETRY_MILLIS)) {
         const deadlineMillis = Math.ceil(end - performance.now());
@@ -60,7 +67,7 @@ export function applicationClient(addresses: readonly string[], answered: () => 
           return (await attempt(method, call, deadlineMillis, signal)) as never;
         } catch (cause) {
           if (!isScriptoriumError(cause) || !GONE.includes(cause.code)) throw cause;
-          // Callers take CLOSED for the end of their own client.
+          // Do not pass on the node's CLOSED. The caller would conclude that this client has been closed.
           if (cause.outcome !== 'not-executed') throw new ScriptoriumError('CONNECTION_LOST', cause.message, { cause });
         }
       }

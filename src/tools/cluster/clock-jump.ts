@@ -1,6 +1,9 @@
 /**
- * Loaded into a server's process before its program: with each signal its wall clock jumps an hour ahead, or back again. With
- * `?shared=FILE` it is also ahead by the milliseconds in that file, which steps the clocks of many servers, and outlasts their restarts.
+ * Lets a test shift a server's wall clock. Node loads this module with `--import`, before the server's program.
+ *
+ * SIGUSR2 moves `Date.now` an hour ahead, and the next SIGUSR2 moves it back. If the module's URL has the query
+ * `?shared=FILE`, the clock is also ahead by the number of milliseconds in that file. Many servers can share the file,
+ * so that their clocks move together and keep the shift after a restart.
  */
 import { readFileSync, watchFile } from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
@@ -9,9 +12,9 @@ const HOUR_MILLIS = 3_600_000;
 const WATCH_MILLIS = 100;
 
 if (isMainThread && process.send !== undefined) {
-  const truth = Date.now;
+  const realNow = Date.now;
   const ahead = { own: 0, shared: 0 };
-  Date.now = () => truth() + ahead.own + ahead.shared;
+  Date.now = () => realNow() + ahead.own + ahead.shared;
   process.on('SIGUSR2', () => {
     ahead.own = ahead.own === 0 ? HOUR_MILLIS : 0;
   });

@@ -1,6 +1,15 @@
 /**
- * A local cluster to be harmed: in a temporary directory, on ports that are free, and on request with relays between
- * its servers and with disks that can lose power.
+ * A throwaway cluster on this machine, into which `scriptorium stress` and the end-to-end tests inject faults. It uses
+ * a temporary directory and free ports.
+ *
+ * This folder runs real servers as child processes, in three layers:
+ * - server-process.ts starts and stops one server.
+ * - local-cluster.ts gives each server its addresses and its directory, which stay the same across restarts.
+ * - This file adds the faults. node-cluster.ts does the same for nodes that are embedded in applications.
+ *
+ * Network faults need TCP relays in front of the servers (relay.ts, wire.ts). Disk faults need the "lazy disk", a FUSE
+ * file system that keeps writes in memory until they are synced (lazy-disk.ts). Both are optional. clock-jump.ts and
+ * other-network.ts are loaded into a server's process, to shift its clock or to redirect its connections.
  */
 import { rmSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -30,33 +39,35 @@ export interface ClusterOptions extends Omit<ServerOptions, 'machine' | 'foregro
   /** Default 3. */
   readonly workers?: number;
   /**
-   * Module of the state machine, or what writes it into the directory of the cluster and returns its path; without it the
-   * key-value store, with Redis ports.
+   * The module of the state machine, or a function that writes the module into the given directory and returns its
+   * path. Default: the key-value store, with Redis ports.
    */
   readonly machine?: string | ((directory: string) => string);
   /** Whether all servers have certificates. */
   readonly tls?: boolean;
   /** Further flags for `init`. */
   readonly initFlags?: readonly string[];
-  /** The scribes are reached through relays, so that a worker can be cut off from them; with `all` the workers too. */
+  /** `true` puts a relay in front of each scribe, so that workers can be cut off. `all` also relays each worker. */
   readonly relayed?: boolean | 'all';
-  /** What passing through these relays costs. */
+  /** The delay and bandwidth of the relays. */
   readonly speed?: LinkSpeed;
-  /** The scribes' disks forget what was not synced when `losePower` says so. Needs what `noLazyDisk` asks for. */
+  /** Puts the scribes' data on a lazy disk, for disk faults. Needs root and FUSE; `noLazyDisk` checks for both. */
   readonly lazyDisk?: boolean;
 }
 
-/** Clients get many answers in this time, if servers give any. */
+/** How long disks hang before a power cut. A server that acknowledges without an fsync does so often in this time. */
 const STALL_MILLIS = 250;
 
 type Scratch = ReturnType<typeof scratchDirectory>;
 
+/** Creates the temporary directory of a cluster, and mounts a lazy disk in it if the options ask for that. */
 export async function makeHome({ lazyDisk = false }: Pick<ClusterOptions, 'lazyDisk'>) {
   const scratch = scratchDirectory();
   const directory = lazyDisk ? join(scratch.path, 'lazy') : scratch.path;
   return { scratch, directory, disk: lazyDisk ? await LazyDisk.mount(directory, join(scratch.path, 'synced')) : null };
 }
 
+/** Chooses the id, the ports and the directory of each server. */
 async function layOut(directory: string, options: ClusterOptions): Promise<Omit<Layout, 'clusterId'>> {
   const { scribes = 3, workers = 3, relayed = false } = options;
   const ports = await freePorts(3 * scribes + 5 * workers);
@@ -75,12 +86,12 @@ async function layOut(directory: string, options: ClusterOptions): Promise<Omit<
 }
 
 export class Cluster extends LocalCluster {
-  /** Where modules of the state machine lie. */
+  /** The directory for the modules of the state machine. */
   readonly machineDirectory: string;
   /** The directory with the operator's certificate, if the servers have any. */
   readonly tls: string | undefined;
   readonly #speed: LinkSpeed | undefined;
-  /** In front of scribes, by id. */
+  /** The relays in front of the scribes, by scribe id. */
   readonly #relays = new Map<string, Relay>();
   readonly #workerRelays = new Map<string, Relay>();
   readonly #remove: () => void;
@@ -97,7 +108,7 @@ export class Cluster extends LocalCluster {
     this.tls = options.tls === true ? join(this.directory, 'tls') : undefined;
   }
 
-  /** Makes the directories and starts nothing. */
+  /** Creates the directories and certificates of a cluster and starts its relays, but starts no server. */
   static async create(options: ClusterOptions = {}): Promise<Cluster> {
     const { tls = false, initFlags = [] } = options;
     const { scratch, directory, disk } = await makeHome(options);
@@ -112,7 +123,7 @@ export class Cluster extends LocalCluster {
     return cluster;
   }
 
-  /** Resolves when a worker leads, and all others follow it. */
+  /** Creates and starts a cluster. Resolves when a worker leads and all other workers follow that leader. */
   static async start(options: ClusterOptions = {}): Promise<Cluster> {
     return await (await Cluster.create(options)).formOrEnd();
   }
@@ -127,12 +138,12 @@ export class Cluster extends LocalCluster {
     return this;
   }
 
-  /** Starts a cluster for the time of `use`. */
+  /** Starts a cluster, calls `use`, and ends the cluster. */
   static async with(options: ClusterOptions, use: (cluster: Cluster) => Promise<void>): Promise<void> {
     await (await Cluster.start(options)).endAfter(use);
   }
 
-  /** Calls `use` and ends the cluster; when `use` fails, its error is followed by what the servers printed. */
+  /** Calls `use` and ends the cluster. If `use` fails, the servers' output is appended to its error message. */
   async endAfter<T>(use: (cluster: Cluster) => Promise<T>): Promise<T> {
     try {
       return await use(this);
@@ -143,7 +154,7 @@ export class Cluster extends LocalCluster {
     }
   }
 
-  /** Makes a certificate where a server with the directory `home` looks for it. Returns the directory with the certificate. */
+  /** Makes a certificate for the server whose directory is `home`. Returns the directory of the certificate. */
   async certify(role: string, name: string, home = join(this.directory, name)): Promise<string> {
     const directory = join(home, 'tls');
     await mustRun(['certificate', role, name, '--cluster', this.clusterFile, '--out-dir', directory]);
@@ -155,7 +166,10 @@ export class Cluster extends LocalCluster {
     return this.#nonVoters;
   }
 
-  /** Starts a scribe that no configuration names, on a blank directory: at the address of `like`, or at one of its own. */
+  /**
+   * Starts a scribe on a blank directory, without making it a member. It takes over the address of the scribe whose id
+   * is `like`, or gets a new address if `like` is omitted.
+   */
   async startNonVoter(id: string, like?: string): Promise<LocalScribe> {
     const [port = 0, adminPort = 0, portBehind = 0] = await freePorts(3);
     const old = this.scribes.find((place) => place.id === like);
@@ -188,7 +202,7 @@ export class Cluster extends LocalCluster {
     });
   }
 
-  /** Ends a scribe that the members have let go, and removes its directory. */
+  /** Kills a scribe that has been removed from the membership, and deletes its directory. */
   async forgetScribe(id: string): Promise<void> {
     await this.process(id).killHard();
     const at = this.scribes.findIndex((place) => place.id === id);
@@ -196,16 +210,16 @@ export class Cluster extends LocalCluster {
   }
 
   /**
-   * Nothing passes between this worker and the scribes, which are relayed, until `heal`, or nothing in one direction; no
-   * connection is seen to close.
+   * Blocks the traffic between the worker `id` and the scribes until `heal`, in one or both directions. The connections
+   * stay open. Needs the option `relayed`.
    */
   cutOff(id: string, cut: Cut = 'both'): void {
     for (const relay of this.#relays.values()) relay.cutOff([this.process(id).pid], cut);
   }
 
   /**
-   * Cuts the network in two, until `heal`; no connection is seen to close. Clients reach both sides. Everybody must be
-   * relayed.
+   * Partitions the network until `heal`: the servers in `side` cannot reach the other servers. The connections stay
+   * open, and clients reach both sides. Needs `relayed: 'all'`.
    */
   split(side: readonly string[]): void {
     const everybody = [...this.scribes, ...this.workers].map(({ id }) => ({ id, pid: this.process(id).pid }));
@@ -220,14 +234,15 @@ export class Cluster extends LocalCluster {
     }
   }
 
-  /** All that passes relays takes so long, until `heal`. */
+  /** Limits all relays to this delay and bandwidth, until `heal`. */
   slowDown(speed: LinkSpeed): void {
     for (const relay of this.#allRelays()) relay.slowDown(speed);
   }
 
   /**
-   * The power of these scribes fails: what they had not synced is gone, but for a share of its sectors, and they are killed.
-   * Their disks hang for a moment before, so that somebody who acknowledges without an fsync is found out.
+   * Cuts the power of these scribes: they are killed, and lose their unsynced writes. `share` is the fraction of the
+   * unsynced sectors that survives, from 0 to 1. The disks hang for a moment first, which exposes a scribe that
+   * acknowledges writes before its fsync has completed.
    */
   async losePower(ids: readonly string[], share: number): Promise<void> {
     this.setDisks(ids, 'frozen');
@@ -242,16 +257,17 @@ export class Cluster extends LocalCluster {
     for (const disk of this.#disksOf(ids)) this.#disk?.setCondition(disk, condition);
   }
 
-  /** Sets how long each fsync of each scribe takes; without a time, as long as at first. Needs `lazyDisk`. */
+  /** Sets how long each fsync of each scribe takes. Without an argument, restores the default. Needs `lazyDisk`. */
   setSyncMillis(millis = NORMAL_SYNC_MILLIS): void {
     this.#disk?.setSyncMillis(millis);
   }
 
-  /** Ends all connections that this process has to a relayed cluster. */
+  /** Closes all connections that the calling process has to the scribes through their relays. */
   interrupt(): void {
     for (const relay of this.#relays.values()) relay.interrupt(process.pid);
   }
 
+  /** Ends all partitions and slowdowns of the network. */
   heal(): void {
     for (const relay of this.#allRelays()) relay.heal();
   }
@@ -260,7 +276,7 @@ export class Cluster extends LocalCluster {
     return this.processes.get(id)?.running === true;
   }
 
-  /** Waits for a worker, none of `except`, that leads and has applied what was committed before. */
+  /** Waits for a leader that has applied all committed entries, and returns it. Ignores the workers in `except`. */
   async leader(except: readonly string[] = []): Promise<LocalWorker> {
     return await until('a leader', async () => {
       const candidates = this.workers.filter(({ id }) => this.isRunning(id) && !except.includes(id));
@@ -272,7 +288,10 @@ export class Cluster extends LocalCluster {
     });
   }
 
-  /** Waits for all workers to agree: two that start together may both stand, and the first leader then lasts only a moment. */
+  /**
+   * Starts all servers, and waits until all workers follow the same leader. Waiting for any leader is not enough: two
+   * workers that start together may both become candidates, and the first leader then lasts only a moment.
+   */
   protected async form(): Promise<void> {
     await this.startAll();
     await until('a leader that all workers follow', async () => {
@@ -285,13 +304,13 @@ export class Cluster extends LocalCluster {
     });
   }
 
-  /** What the servers printed, each under its name. */
+  /** Returns what the servers have printed, under a heading for each server. */
   output(): string {
     const printed = [...this.processes].filter(([, server]) => server.output !== '');
     return printed.map(([id, server]) => `--- ${id}\n${server.output}`).join('\n');
   }
 
-  /** Kills what still runs and removes the directory. */
+  /** Kills the servers that still run, and removes the cluster's directory. */
   async end(): Promise<void> {
     await Promise.all([...this.processes.values()].map((server) => server.killHard()));
     for (const relay of this.#allRelays()) relay.close();

@@ -1,4 +1,4 @@
-/** Runs a command to its end, as a shell would: what it printed and how it ended. */
+/** Runs a command to completion, and collects its output and its exit code. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { environment, PROGRAM } from './server-process.ts';
@@ -23,7 +23,7 @@ export async function runCommand(program: string, ...args: readonly string[]): P
 export const scriptorium = (...args: readonly string[]): Promise<Finished> =>
   runCommand(process.execPath, PROGRAM, ...args);
 
-/** Rejects, with what the command has said, unless it succeeds. */
+/** Runs `scriptorium ARGS`. If the command fails, rejects with its stderr. */
 export async function mustRun(args: readonly string[], program = PROGRAM): Promise<void> {
   const { code, stderr } = await runCommand(process.execPath, program, ...args);
   if (code !== 0) throw new Error(`${args[0]}: ${stderr}`);

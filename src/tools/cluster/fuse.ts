@@ -1,11 +1,11 @@
 /**
- * Serves a file system through /dev/fuse: mounts it, reads the kernel's requests one after the other, and sends the answers. The
- * file system itself is the function that it is given.
+ * A minimal FUSE server. It mounts a file system, reads the kernel's requests from /dev/fuse one at a time, and sends
+ * the answers. The caller, lazy-disk-server.ts, supplies the function that implements the file system.
  */
 import { spawnSync } from 'node:child_process';
 import { openSync, readSync, writeSync } from 'node:fs';
 
-/** Numbers of requests, from linux/fuse.h. */
+/** The opcodes of requests, from linux/fuse.h. */
 export const REQUEST = {
   lookup: 1,
   forget: 2,
@@ -36,7 +36,7 @@ export const REQUEST = {
 
 export const IN_HEADER_BYTES = 40;
 export const OUT_HEADER_BYTES = 16;
-/** What stands before the data of a write. */
+/** The size of `fuse_write_in`, which precedes the data of a write. */
 export const TRANSFER_HEADER_BYTES = 40;
 export const PAGE_BYTES = 4096;
 export const MAX_TRANSFER_BYTES = 1 << 20;
@@ -45,10 +45,13 @@ export const NOT_IMPLEMENTED = -38;
 const device = openSync('/dev/fuse', 'r+');
 /** The request that is being served. */
 export const request = Buffer.alloc(MAX_TRANSFER_BYTES + PAGE_BYTES);
-/** The answer, which begins at OUT_HEADER_BYTES. */
+/** The answer that is being built. Its payload begins at OUT_HEADER_BYTES. */
 export const answer = Buffer.alloc(MAX_TRANSFER_BYTES + PAGE_BYTES);
 
-/** Sends so many bytes of `answer` behind its header or, if negative, an error. `unique` names the request. */
+/**
+ * Answers the request whose id is `unique`. `bytes` is the length of the payload in `answer`, or a negated errno to
+ * answer with an error.
+ */
 export function reply(unique: bigint, bytes: number): void {
   const length = OUT_HEADER_BYTES + Math.max(bytes, 0);
   answer.writeUInt32LE(length, 0);
@@ -57,14 +60,14 @@ export function reply(unique: bigint, bytes: number): void {
   writeSync(device, answer, 0, length);
 }
 
-/** Answers the kernel's first request, in which both sides say what they can do. */
+/** Builds `fuse_init_out`, the answer to the kernel's first request, and returns its length. */
 function begin(): number {
   const payloadAt = OUT_HEADER_BYTES;
   answer.fill(0, payloadAt, payloadAt + 64);
   answer.writeUInt32LE(7, payloadAt);
   answer.writeUInt32LE(31, payloadAt + 4);
   answer.writeUInt32LE(request.readUInt32LE(IN_HEADER_BYTES + 8), payloadAt + 8);
-  answer.writeUInt32LE((1 << 5) | (1 << 22), payloadAt + 12); // transfers of more than a page, and of how many
+  answer.writeUInt32LE((1 << 5) | (1 << 22), payloadAt + 12); // FUSE_BIG_WRITES | FUSE_MAX_PAGES
   answer.writeUInt16LE(16, payloadAt + 16);
   answer.writeUInt16LE(12, payloadAt + 18);
   answer.writeUInt32LE(MAX_TRANSFER_BYTES, payloadAt + 20);
@@ -74,8 +77,10 @@ function begin(): number {
 }
 
 /**
- * Mounts the file system, prints a line when it serves, and returns when it is unmounted. `serve` does what `request` asks for,
- * which has so many bytes. It returns how many bytes of `answer` to send, an error as a negative number, or null for nothing.
+ * Mounts the file system, prints a line when it is ready, and serves requests until it is unmounted.
+ *
+ * `serve` handles the request in `request`, given its opcode and its length. It returns the length of the payload that
+ * it has put into `answer`, or a negated errno, or null if no answer is to be sent now.
  */
 export function serveMount(
   name: string,

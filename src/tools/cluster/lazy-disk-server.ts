@@ -1,19 +1,22 @@
 /**
- * A file system that loses its power on demand: it keeps written data in memory until an fsync, and on demand forgets what was
- * not synced, or some sectors of it. It serves a directory of the real disk through /dev/fuse. Names and sizes of files are
- * kept at once: only data is lost. One thread answers one request after the other.
+ * The "lazy disk": a FUSE file system that simulates power loss and other disk faults. Killing a process does not show
+ * whether it syncs correctly, because the kernel still writes its data back. This file system keeps written data in
+ * memory until an fsync, and can discard the unsynced data on command. Synced data goes to a directory of the real
+ * disk. Only data can be lost: creating, renaming and truncating a file take effect at once.
+ *
+ * lazy-disk.ts runs this program as a child process. It answers one request at a time.
  *
  *   node lazy-disk-server.js MOUNTPOINT DIRECTORY
  *
- * Prints a line when it serves, and ends when it is unmounted. It takes orders through the file `.control` of the mount. All
- * but the last are for the files below the directory `a`:
+ * The program prints a line when it is ready, and exits when it is unmounted. It takes commands that are written to
+ * the file `.control` of the mount. In these examples, `a` is a top-level directory, whose files the command affects:
  *
  *   a off 0.5   cuts the power: half of the unsynced sectors survive, and nothing can be read or written
- *   a frozen    no fsync ends
+ *   a frozen    no fsync completes
  *   a full      every write fails with ENOSPC
  *   a lying     every fsync succeeds, and stores nothing
- *   a good      ends each of these
- *   * slow 5    every fsync takes 5 ms, in which nothing else is served
+ *   a good      returns to normal
+ *   * slow 5    every fsync in the whole mount takes 5 ms, during which nothing else is served
  */
 import {
   closeSync,
@@ -50,14 +53,14 @@ const [mountPoint, directory] = process.argv.slice(2) as [string, string];
 
 const ENTRY_BYTES = 128;
 const OPEN_BYTES = 16;
-/** What a disk writes whole or not at all. */
+/** The unit that a disk writes atomically. */
 const SECTOR_BYTES = 512;
 const ERRORS: Readonly<Record<string, number>> = { ENOENT: -2, EEXIST: -17, ENOTDIR: -20, EISDIR: -21, ENOTEMPTY: -39 };
 const IO_ERROR = -5;
 const NO_SPACE = -28;
 const NOT_SUPPORTED = -95;
 const SIZE_CHANGES = 1 << 3;
-/** The kernel keeps no copy of the data, which would outlive the power. */
+/** FOPEN_DIRECT_IO. The kernel must not cache the data, because its copy would survive a simulated power cut. */
 const UNCACHED = 1;
 /** How long a sync takes, for all files. */
 let syncMillis = NORMAL_SYNC_MILLIS;
@@ -68,15 +71,16 @@ interface File {
   path: string;
   /** Writes that no fsync has covered, oldest first. */
   unsynced: { readonly offset: number; readonly bytes: Buffer }[];
-  /** On the real disk; null for a directory, and before the first use. */
+  /** The descriptor of the file on the real disk. Null for a directory, and before the first use. */
   descriptor: number | null;
 }
 
+/** The files by node number, by which FUSE identifies them. `numbers` maps each path to its node number. */
 const files = new Map<bigint, File>([[ROOT, { path: '', unsynced: [], descriptor: null }]]);
 const numbers = new Map<string, bigint>([['', ROOT]]);
 let nextNumber = 2n;
 
-/** By the name of a directory of the mount. */
+/** The condition of each top-level directory (`off`, `frozen`, `full`, `lying` or `good`), by its name. */
 const conditions = new Map<string, string>();
 /** The fsyncs of frozen files that are not answered yet. */
 let waiting: { readonly unique: bigint; readonly file: File }[] = [];
@@ -109,6 +113,7 @@ function statusOf(file: File): Stats {
   return file.descriptor === null ? lstatSync(real(file.path)) : fstatSync(file.descriptor);
 }
 
+/** Writes the `fuse_attr` of a node into `answer`, at the offset `at`. */
 function putAttributes(node: bigint, at: number): void {
   const file = fileOf(node);
   const isControl = file.path === CONTROL;
@@ -123,7 +128,7 @@ function putAttributes(node: bigint, at: number): void {
   answer.writeUInt32LE(PAGE_BYTES, at + 80);
 }
 
-/** Nothing is remembered by the kernel: a power cut changes what is there. */
+/** Writes a `fuse_entry_out` into `answer`. Its cache timeouts are zero, because a power cut changes files. */
 function putEntry(path: string, at: number): void {
   if (path !== CONTROL) lstatSync(real(path));
   const node = numberOf(path);
@@ -137,15 +142,16 @@ function putOpened(at: number): void {
   answer.writeUInt32LE(UNCACHED, at + 8);
 }
 
+/** Detaches a path from its node, before the path is removed or replaced. */
 function forget(path: string): void {
   const node = numbers.get(path);
   if (node === undefined) return;
-  // Whoever has it open goes on with it; its number is not given again.
+  // A process that has the file open may go on using it, so open the real file while it still has a name.
   if (fileOf(node).descriptor === null && !lstatSync(real(path)).isDirectory()) descriptorOf(fileOf(node));
   numbers.delete(path);
 }
 
-/** The kernel needs this number no more. A file that still has its name keeps it. */
+/** Frees a node that the kernel no longer refers to. A file that still has a name keeps its node. */
 function release(node: bigint): void {
   const file = files.get(node);
   if (file === undefined || numbers.get(file.path) === node) return;
@@ -165,6 +171,7 @@ function rename(from: string, to: string): void {
     }
 }
 
+/** Reads the synced data into `answer`, overlays the unsynced writes, and returns the number of bytes read. */
 function read(file: File, offset: number, length: number, at: number): number {
   const stored = readSync(descriptorOf(file), answer, at, length, offset);
   const end = Math.min(length, Math.max(stored, sizeOf(file, 0) - offset));
@@ -190,7 +197,7 @@ function truncate(file: File, size: number): void {
   ftruncateSync(descriptorOf(file), size);
 }
 
-/** Forgets what was not synced, but for a share of its sectors. */
+/** Discards the unsynced writes of a file. Each of their sectors survives with the probability `share`. */
 function lose(file: File, share: number): void {
   for (const { offset, bytes } of file.unsynced)
     for (let at = 0; at < bytes.length; at += SECTOR_BYTES)
@@ -212,6 +219,7 @@ function trySync(file: File, unique: bigint): number | null {
   return 0;
 }
 
+/** Executes a command from the control file, and then retries the fsyncs that were frozen. */
 function obey(command: string): void {
   const [below = '', condition = '', amount = ''] = command.trim().split(' ');
   if (condition === 'slow') syncMillis = Number(amount);
@@ -225,7 +233,7 @@ function obey(command: string): void {
   }
 }
 
-/** Entries of a directory from a place on, as many as fit. */
+/** Writes a directory's entries from number `offset` on into `answer`, up to `max` bytes. Returns their length. */
 function putNames(file: File, offset: number, max: number, at: number): number {
   let length = 0;
   const entries = readdirSync(real(file.path), { withFileTypes: true });
@@ -245,7 +253,7 @@ function putNames(file: File, offset: number, max: number, at: number): number {
   return length;
 }
 
-/** Does what a request asks for: how many bytes of `answer` to send, or an error; null for nothing. */
+/** Handles one request. Returns the length of the answer's payload, a negated errno, or null to send no answer. */
 function serve(kind: number): number | null {
   const node = request.readBigUInt64LE(16);
   const given = IN_HEADER_BYTES;
@@ -344,7 +352,7 @@ function serve(kind: number): number | null {
       return 0;
     case REQUEST.forget:
       release(node);
-      return null; // not answered
+      return null; // the kernel expects no answer
     case REQUEST.batchForget:
       for (let left = request.readUInt32LE(given); left > 0; left -= 1)
         release(request.readBigUInt64LE(given + 16 * left - 8));

@@ -1,4 +1,7 @@
-/** A directory whose disk can lose its power, and be slow, frozen, full or lying (see lazy-disk-server.ts). */
+/**
+ * Mounts and controls a "lazy disk": a file system that keeps writes in memory until they are synced. It can simulate
+ * power loss, and can be slow, frozen, full or lying. lazy-disk-server.ts implements it, in a child process.
+ */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { accessSync, constants, mkdirSync, writeFileSync } from 'node:fs';
@@ -7,13 +10,13 @@ import { endOnSignals } from './server-process.ts';
 
 const SERVER = join(import.meta.dirname, 'lazy-disk-server.js');
 
-/** How long an fsync takes at first: as on a fast disk. */
+/** How long an fsync takes by default. This is typical of a fast disk. */
 export const NORMAL_SYNC_MILLIS = 1;
 
-/** `frozen`: no fsync ends. `full`: writes fail with ENOSPC. `lying`: an fsync succeeds, but stores nothing. */
+/** `frozen`: no fsync completes. `full`: writes fail with ENOSPC. `lying`: an fsync succeeds, but stores nothing. */
 export type DiskCondition = 'good' | 'frozen' | 'full' | 'lying';
 
-/** Why there can be no such disk here, or null. */
+/** Returns the reason why this process cannot mount a lazy disk, or null if it can. */
 export function noLazyDisk(): string | null {
   if (process.getuid?.() !== 0)
     return 'it mounts a file system: run it as root, or after `unshare --user --map-root-user --mount`';
@@ -39,12 +42,12 @@ export class LazyDisk {
     this.#server = server;
   }
 
-  /** Mounts on an empty directory, and keeps the synced data in another one; makes what is missing of the two. */
+  /** Mounts a lazy disk on `mountPoint`, with its synced data in `directory`. Creates both if they are missing. */
   static async mount(mountPoint: string, directory: string): Promise<LazyDisk> {
     for (const path of [mountPoint, directory]) mkdirSync(path, { recursive: true });
     endOnSignals();
     const server = spawn(process.execPath, [SERVER, mountPoint, directory], {
-      detached: true, // Ctrl+C must not end it before the servers that write to it
+      detached: true, // Ctrl+C must not end the file system before the servers that write to it
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     const ended = once(server, 'exit').then(() => {
@@ -57,17 +60,20 @@ export class LazyDisk {
     return disk;
   }
 
-  /** Sets how the files below a directory of the mount behave from now on. Their power is on then. */
+  /** Sets how the files in the top-level directory `below` behave. This also restores their power after a cut. */
   setCondition(below: string, condition: DiskCondition): void {
     this.#command(`${below} ${condition}`);
   }
 
-  /** Forgets what was not synced below a directory of the mount, but for a share of its sectors, and fails from now on. */
+  /**
+   * Discards the unsynced writes in the top-level directory `below`, except for the fraction `share` of their sectors.
+   * Reads and writes there fail until the next `setCondition`.
+   */
   cutPower(below: string, share: number): void {
     this.#command(`${below} off ${share}`);
   }
 
-  /** From now on, every fsync takes so long, and the disk does nothing else meanwhile. */
+  /** Makes every fsync take `millis`, during which the disk serves nothing else. */
   setSyncMillis(millis: number): void {
     this.#command(`* slow ${millis}`);
   }

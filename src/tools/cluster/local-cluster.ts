@@ -1,6 +1,6 @@
 /**
- * A cluster on this machine, with one process per scribe and worker, on ports and directories that they keep over
- * restarts. Restarts nothing by itself, so that the effect of a failure is seen.
+ * A cluster on this machine, with one process for each scribe and each worker. A server keeps its ports and its
+ * directory across restarts. A server that dies is not restarted automatically, so that its failure can be observed.
  */
 
 import { existsSync } from 'node:fs';
@@ -15,19 +15,19 @@ import { makeDirectory } from '../../ops/operator/files/directories.ts';
 import { makeCluster } from '../../ops/operator/offline/new-cluster.ts';
 import { type ProcessOptions, ServerProcess } from './server-process.ts';
 
-/** What stays of a server when its process is killed and started again. */
+/** The identity and addresses of a server, which stay the same when its process is restarted. */
 interface LocalServer {
   readonly id: string;
   /** `host:port` for links and clients. */
   readonly address: string;
-  /** `host:port`, and perhaps a path, before /status. */
+  /** `host:port` of the admin server, optionally with a path. Appending /status gives the URL of the status. */
   readonly admin: string;
-  /** Where it listens behind a relay; without it, at its address. */
+  /** Where the server listens if a relay has taken `address`. Default: the server listens at `address`. */
   readonly behind?: string;
 }
 
 export interface LocalScribe extends LocalServer {
-  /** May be changed before the scribe is started, to one on another disk. */
+  /** The scribe's data directory. The caller may change it before the scribe starts, to use another disk. */
   directory: string;
 }
 
@@ -36,14 +36,14 @@ export interface LocalWorker extends LocalServer {
   readonly redis: string;
   /** `host:port` for Durable Streams. Nobody listens there unless the cluster `hasHttpPorts`. */
   readonly http: string;
-  /** `host:port` at which it answers like a Redis Sentinel. Only with an engine. */
+  /** `host:port` at which the worker answers like a Redis Sentinel. Set only if the worker runs an engine. */
   readonly sentinel?: string;
 }
 
 export interface ServerOptions extends Pick<ProcessOptions, 'program' | 'descriptors' | 'foreground'> {
   /** Module of the state machine. Default: the key-value store, with Redis ports. */
   readonly machine?: string | undefined;
-  /** Whether it has named logs. Default: if it is the built-in one. */
+  /** Whether the state machine has named logs. Default: true if `machine` is `scriptorium/logs`. */
   readonly hasLogs?: boolean;
   /** Further flags for every server, for every scribe, and for every worker. */
   readonly flags?: readonly string[];
@@ -54,9 +54,9 @@ export interface ServerOptions extends Pick<ProcessOptions, 'program' | 'descrip
   /** Flags for Node itself in every server, and in every worker. */
   readonly nodeFlags?: readonly string[];
   readonly workerNodeFlags?: readonly string[];
-  /** What each server prints is added to a file of its name there. */
+  /** The output of each server is appended to `NAME.log` in this directory. */
   readonly logDirectory?: string;
-  /** Begins the names of these files, where clusters share that directory. */
+  /** A prefix for the names of the log files, so that several clusters can share `logDirectory`. */
   readonly logPrefix?: string;
 }
 
@@ -83,11 +83,11 @@ export class LocalCluster {
   readonly processes = new Map<string, ServerProcess>();
   /** The script that servers run from their next start on. */
   program: string | undefined;
-  /** The same for the program of Node.js. */
+  /** The Node.js executable that servers run from their next start on. */
   node: string | undefined;
   readonly options: ServerOptions;
 
-  /** Starts nothing. */
+  /** Starts no server. Call `startAll` for that. */
   constructor({ clusterId, directory, scribes, workers }: Layout, options: ServerOptions) {
     this.clusterId = clusterId;
     this.directory = directory;
@@ -98,7 +98,7 @@ export class LocalCluster {
     this.options = options;
   }
 
-  /** Workers with named logs serve HTTP. With certificates they need tokens for that. */
+  /** Whether the workers serve HTTP: they need named logs and, in a cluster with certificates, `--http-tokens`. */
   get hasHttpPorts(): boolean {
     const { machine, workerFlags = [] } = this.options;
     const isOpen = !existsSync(join(this.directory, 'tls'));
@@ -142,7 +142,7 @@ export class LocalCluster {
     return server;
   }
 
-  /** What it says of itself; undefined when it does not answer. */
+  /** Returns the status of a worker, or undefined if the worker does not answer. */
   async workerStatus(id: string): Promise<WorkerStatus | undefined> {
     return await this.#status<WorkerStatus>(this.workers.find((place) => place.id === id)!);
   }
@@ -151,7 +151,7 @@ export class LocalCluster {
     return await this.#status<ScribeStatus>(this.scribes.find((place) => place.id === id)!);
   }
 
-  /** Stops the workers before the scribes, so that workers can still finish their commands. Kills those that hang. */
+  /** Stops all servers, the workers first so that they can finish their commands. Kills a server that hangs. */
   async stop(): Promise<void> {
     const stopOrKill = async (server: ServerProcess): Promise<void> => {
       const timer = setTimeout(() => server.kill('SIGKILL'), STOP_TIMEOUT_MILLIS);
@@ -172,7 +172,7 @@ export class LocalCluster {
 
   async #status<T>(place: LocalScribe | LocalWorker): Promise<T | undefined> {
     try {
-      // A frozen process takes the connection and says nothing.
+      // The timeout is needed because a frozen process accepts the connection and never answers.
       const response = await fetch(`http://${place.admin}/status`, { signal: AbortSignal.timeout(1_000) });
       return ((await response.json()) as T | null) ?? undefined;
     } catch {
@@ -203,7 +203,7 @@ const HOST = '127.0.0.1';
 const DEFAULT_BASE_PORT = 7100;
 const DEFAULT_SCRIBES = 3;
 const FIRST_WORKER_PORT = 20;
-/** Between the ports of two workers, there is one for a scribe. */
+/** Each worker has a block of PORT_STEP ports. One port of each block is the admin port of a scribe. */
 const FIRST_SCRIBE_ADMIN_PORT = 25;
 const PORT_STEP = 10;
 export const MAX_LOCAL_WORKERS = 16;

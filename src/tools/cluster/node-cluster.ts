@@ -1,4 +1,7 @@
-/** A cluster to be harmed, of three applications that call `startNode`. Each id names a scribe, a worker and their one process. */
+/**
+ * A cluster of three embedded nodes, into which faults can be injected. Each node runs in an application that calls
+ * `startNode` (node-main.ts). One id names the node's scribe, its worker, and the process that both run in.
+ */
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -30,7 +33,7 @@ export class NodeCluster extends Cluster {
   readonly #peers = this.scribes.map(({ address }) => address);
   readonly #starting = new Map<string, Promise<void>>();
 
-  /** Resolves when the nodes have formed a cluster, and an operator has a certificate and a cluster file for it. */
+  /** Starts the nodes. Resolves when they have formed a cluster, and its cluster file and admin certificate exist. */
   static async startNodes(options: NodeClusterOptions): Promise<NodeCluster> {
     const { scratch, directory, disk } = await makeHome(options);
     const free = (await freePorts(3 * NODES)).map((port) => `127.0.0.1:${port}`);
@@ -70,7 +73,7 @@ export class NodeCluster extends Cluster {
     return this.startScribe(id);
   }
 
-  /** Nobody tells the cluster. */
+  /** Restarts a node on a blank disk, and waits until it votes again. The node must rejoin without an operator. */
   override async replaceDisk(id: string): Promise<void> {
     await this.process(id).killHard();
     rmSync(join(this.directory, id), { recursive: true });

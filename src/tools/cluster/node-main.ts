@@ -1,4 +1,7 @@
-/** An application that embeds a node, and lets `stress` use it over HTTP. It has no protection, so it listens on loopback. */
+/**
+ * An application that embeds a node, and forwards HTTP requests from `scriptorium stress` to the node. node-cluster.ts
+ * starts it, with its options as JSON in the first argument. It has no authentication, so it listens on loopback only.
+ */
 import { readFileSync, writeSync } from 'node:fs';
 import { createServer, type IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
@@ -30,6 +33,10 @@ async function call(method: Method, request: IncomingMessage, limits: CallOption
   return { value, results: value.results.map((it) => (it instanceof Error ? encodeError(it) : it)) };
 }
 
+/**
+ * Answers one request. `/scribe/status` and `/worker/status` return a status. `/block/MILLIS` blocks the event loop.
+ * `/METHOD/DEADLINE_MILLIS` calls a method of the node, for application-client.ts.
+ */
 async function answer(request: IncomingMessage, signal: AbortSignal): Promise<string | Buffer> {
   const [, what, detail] = request.url!.split('/');
   if (what === 'scribe' || what === 'worker') return JSON.stringify((await node.status())[what]);
@@ -49,6 +56,6 @@ const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
   );
 });
 await listen(server, '127.0.0.1', http);
-// A scribe that refuses its directory must end this process before it counts as started.
+// Report readiness only once the scribe runs, so that a scribe that refuses its directory makes the start fail.
 await until('the scribe to run', async () => (await node.status()).scribe ?? undefined);
 process.send!('ready');

@@ -1,12 +1,15 @@
 /**
- * Loaded into a server's process before its program, with a query like `?7101=8101&7102=8102`: its connections go to these other
- * ports, and to no further ones. So a copy of a cluster, whose log names the original's addresses, can run beside it without root.
+ * Redirects a server's outgoing connections to other ports. Node loads this module with `--import`, before the
+ * server's program. A query such as `?7101=8101&7102=8102` maps the ports, and connections to any other port fail.
+ *
+ * The log of a copied cluster names the addresses of the original. With this module the copy can run beside the
+ * original without reaching it, and without the root privileges that a network namespace would need.
  */
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
 import tls from 'node:tls';
 
-/** Nobody can listen there. */
+/** Nothing can listen on port 0, so a connection to it fails. */
 const NO_PORT = 0;
 const ports = new URL(import.meta.url).searchParams;
 

@@ -1,17 +1,20 @@
 /**
- * A TCP relay in front of a server, which can cut a process off from it as a network would: bytes are held back, in one
- * direction or both, and nothing is seen to close, until the cut is healed and all of it arrives late. Which connections are
- * that process's, the kernel says. It can also be as far away, or as narrow, as a network is.
+ * A TCP relay in front of a server, which simulates a network partition between the server and chosen processes.
+ * During a cut the relay holds bytes back, in one direction or both, and the connections stay open. When the cut is
+ * healed, the bytes arrive late. The relay can also add delay and limit bandwidth.
+ *
+ * All connections come from loopback, so the relay asks the kernel which process owns each (socket-owners.ts).
  */
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { type Owners, ownersOf } from './socket-owners.ts';
 import { type LinkSpeed, Wire } from './wire.ts';
 
-/** What does not pass: everything, what the process says to the server, or what the server says to it. */
+/** Which traffic a cut blocks: both directions, only bytes to the server, or only bytes from the server. */
 export type Cut = 'both' | 'to-server' | 'from-server';
 
-interface Direction {
+/** One relayed connection. `near` is the socket to the caller, and `far` the socket to the server. */
+interface RelayedConnection {
   readonly near: Socket;
   readonly far: Socket;
   readonly toServer: Wire;
@@ -19,15 +22,15 @@ interface Direction {
 }
 
 const portOf = (address: string): number => Number(address.split(':').at(-1));
-const isHeld = ({ toServer, fromServer }: Direction): boolean => toServer.held || fromServer.held;
+const isHeld = ({ toServer, fromServer }: RelayedConnection): boolean => toServer.held || fromServer.held;
 
 export class Relay {
   readonly #server: Server;
   readonly #port: number;
-  readonly #directions = new Set<Direction>();
+  readonly #connections = new Set<RelayedConnection>();
   readonly #defaultSpeed: LinkSpeed;
   #speed: LinkSpeed;
-  /** By process id. */
+  /** The cuts in force, by the id of the process that is cut off. */
   readonly #cuts = new Map<number, Cut>();
 
   private constructor(port: number, speed: LinkSpeed) {
@@ -37,73 +40,74 @@ export class Relay {
     this.#server = createServer({ allowHalfOpen: true, pauseOnConnect: true }, (near) => this.#take(near));
   }
 
-  /** Listens at the first address and passes on to the second, loopback both; nobody need listen there yet. */
+  /** Starts a relay from one loopback address to another. The server need not be listening at `to` yet. */
   static async start(from: string, to: string, speed: LinkSpeed = {}): Promise<Relay> {
     const relay = new Relay(portOf(to), speed);
     await once(relay.#server.listen(portOf(from), '127.0.0.1'), 'listening');
     return relay;
   }
 
-  /** From now on nothing passes between these processes and the server, or nothing in one direction. */
+  /** Blocks the traffic between these processes and the server until `heal`, in one or both directions. */
   cutOff(pids: readonly number[], cut: Cut = 'both', owners: Owners = ownersOf(pids)): void {
     for (const pid of pids) this.#cuts.set(pid, cut);
-    for (const direction of this.#directions) this.#holdBack(direction, owners);
+    for (const connection of this.#connections) this.#holdBack(connection, owners);
   }
 
-  /** From now on everything takes so long, until `heal`. */
+  /** Limits all connections to this delay and bandwidth, until `heal`. */
   slowDown(speed: LinkSpeed): void {
     this.#speed = speed;
-    for (const { toServer, fromServer } of this.#directions)
+    for (const { toServer, fromServer } of this.#connections)
       for (const wire of [toServer, fromServer]) wire.speed = speed;
   }
 
-  /** Ends the connections that this process has now. What is under way to it is lost. */
+  /** Closes the current connections of the process `pid`. Bytes in flight are lost. */
   interrupt(pid: number): void {
     const owners = ownersOf([pid]);
-    for (const direction of [...this.#directions])
-      if (owners.get(direction.near.remotePort!) === pid) this.#end(direction);
+    for (const connection of [...this.#connections])
+      if (owners.get(connection.near.remotePort!) === pid) this.#end(connection);
   }
 
+  /** Ends all cuts and slowdowns, and delivers the bytes that were held back. */
   heal(): void {
     this.#cuts.clear();
     this.slowDown(this.#defaultSpeed);
-    for (const direction of [...this.#directions].filter(isHeld)) {
-      direction.toServer.release();
-      direction.fromServer.release();
-      if (direction.near.destroyed || direction.far.destroyed) this.#end(direction);
+    for (const connection of [...this.#connections].filter(isHeld)) {
+      connection.toServer.release();
+      connection.fromServer.release();
+      if (connection.near.destroyed || connection.far.destroyed) this.#end(connection);
     }
   }
 
   close(): void {
     this.#server.close();
-    for (const direction of [...this.#directions]) this.#end(direction);
+    for (const connection of [...this.#connections]) this.#end(connection);
   }
 
   #take(near: Socket): void {
     const far = connect({ host: '127.0.0.1', port: this.#port, allowHalfOpen: true });
-    const direction = { near, far, toServer: new Wire(this.#speed), fromServer: new Wire(this.#speed) };
-    this.#directions.add(direction);
-    if (this.#cuts.size > 0) this.#holdBack(direction, ownersOf([...this.#cuts.keys()]));
+    const connection = { near, far, toServer: new Wire(this.#speed), fromServer: new Wire(this.#speed) };
+    this.#connections.add(connection);
+    if (this.#cuts.size > 0) this.#holdBack(connection, ownersOf([...this.#cuts.keys()]));
     for (const socket of [near, far]) {
       socket.setNoDelay(true);
-      socket.on('error', () => {}); // its close follows
+      socket.on('error', () => {}); // a 'close' event follows
       socket.on('close', () => {
-        if (!isHeld(direction)) this.#end(direction);
+        if (!isHeld(connection)) this.#end(connection);
       });
     }
-    near.pipe(direction.toServer).pipe(far);
-    far.pipe(direction.fromServer).pipe(near);
+    near.pipe(connection.toServer).pipe(far);
+    far.pipe(connection.fromServer).pipe(near);
   }
 
-  #holdBack({ near, toServer, fromServer }: Direction, owners: Owners): void {
+  #holdBack({ near, toServer, fromServer }: RelayedConnection, owners: Owners): void {
     const cut = this.#cuts.get(owners.get(near.remotePort!) ?? -1);
     if (cut === undefined) return;
     if (cut !== 'from-server') toServer.hold();
     if (cut !== 'to-server') fromServer.hold();
   }
 
-  #end(direction: Direction): void {
-    this.#directions.delete(direction);
-    for (const stream of [direction.near, direction.far, direction.toServer, direction.fromServer]) stream.destroy();
+  #end(connection: RelayedConnection): void {
+    this.#connections.delete(connection);
+    for (const stream of [connection.near, connection.far, connection.toServer, connection.fromServer]) stream.destroy();
   }
 }

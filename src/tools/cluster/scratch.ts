@@ -1,4 +1,4 @@
-/** Directories for servers' data: on a real disk, because what is tested is what a disk does. */
+/** Temporary directories for servers' data. They avoid tmpfs, because the tests depend on how a real disk behaves. */
 import { mkdtempSync, rmSync, statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,7 +7,7 @@ const TMPFS_MAGIC = 0x01021994;
 
 const isRealDisk = (path: string): boolean => statfsSync(path).type !== TMPFS_MAGIC;
 
-/** A new directory, removed with everything in it by `remove`. */
+/** Creates a temporary directory. `remove` deletes the directory with its contents. */
 export function scratchDirectory(): { readonly path: string; remove(): void } {
   const parent = [tmpdir(), '/var/tmp', process.cwd()].find(isRealDisk);
   if (parent === undefined) throw new Error('no temporary directory on a real disk; set TMPDIR to one');

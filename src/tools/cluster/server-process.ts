@@ -13,23 +13,23 @@ import { ERRORS, type ErrorCode, ScriptoriumError } from '../../base/errors.ts';
 export const PROGRAM = join(import.meta.dirname, '..', '..', 'cli', 'main.js');
 
 export interface ProcessOptions {
-  /** What errors call it. Default: its first argument. */
+  /** The name of the server in error messages. Default: its first argument. */
   readonly name?: string;
-  /** The program of Node.js. Default: that of this process. */
+  /** The Node.js executable. Default: the executable of this process. */
   readonly node?: string | undefined;
   /** Flags for Node itself. */
   readonly nodeFlags?: readonly string[];
-  /** The most file descriptors it may have (`ulimit -n`). */
+  /** The most file descriptors that the server may have (`ulimit -n`). */
   readonly descriptors?: number | undefined;
-  /** Everything it prints is added to this file. Default: a temporary one. */
+  /** The server's output is appended to this file. Default: a temporary file. */
   readonly logFile?: string | undefined;
   /** The `scriptorium` script. Default: PROGRAM. */
   readonly program?: string | undefined;
-  /** A command that runs the server in other surroundings, such as a network namespace, and becomes it. */
+  /** A command prefix that execs the server in another environment, such as a network namespace. */
   readonly within?: readonly string[];
   /**
-   * True if the caller stops it, also after a signal; it then shares the caller's terminal. Otherwise it is killed when
-   * this process ends, even if it hangs.
+   * If true, the server shares the caller's terminal, and the caller must stop the server, also after a signal.
+   * Otherwise the server is killed when this process exits, even if the server hangs.
    */
   readonly foreground?: boolean | undefined;
 }
@@ -39,7 +39,7 @@ export interface Exit {
   readonly signal: NodeJS.Signals | null;
 }
 
-/** Of what a process prints, the end is read. */
+/** `output` returns at most this many bytes, from the end of what the process has printed. */
 const MAX_OUTPUT_BYTES = 64 * 1024;
 
 const inBackground = new Set<ChildProcess>();
@@ -48,15 +48,15 @@ process.on('exit', () => {
 });
 
 /**
- * A signal that nobody else handles must end this process through `exit`, which kills the servers and unmounts their
- * disks. A second signal does not interrupt that.
+ * Turns SIGINT and SIGTERM into `process.exit`, unless they have handlers already. The `exit` listeners then kill the
+ * servers and unmount their disks. A second signal does not interrupt that cleanup.
  */
 export function endOnSignals(): void {
   for (const signal of ['SIGINT', 'SIGTERM'] as const)
     if (process.listenerCount(signal) === 0) process.on(signal, () => process.exit(1));
 }
 
-/** The environment without the settings of whoever starts the server. */
+/** Returns this process's environment without the variables that configure Scriptorium or Node's test runner. */
 export const environment = (): NodeJS.ProcessEnv =>
   Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(SCRIPTORIUM_|NODE_TEST_)/.test(name)));
 
@@ -66,7 +66,7 @@ export class ServerProcess {
   readonly #log: number;
   /** Bytes that earlier processes wrote to the log. */
   readonly #logStart: number;
-  /** Null while it runs. */
+  /** The output at the time when the process exited. Null while the process runs. */
   #lastOutput: string | null = null;
 
   private constructor(args: readonly string[], options: ProcessOptions) {
@@ -102,7 +102,7 @@ export class ServerProcess {
     });
   }
 
-  /** Starts `scriptorium ARGS`. Resolves when the server says that it is ready; if it ends first, rejects with its error. */
+  /** Starts `scriptorium ARGS`. Resolves when the server is ready. If the server exits first, rejects with its error. */
   static async start(args: readonly string[], options: ProcessOptions = {}): Promise<ServerProcess> {
     const server = new ServerProcess(args, options);
     const ready = new Promise<null>((resolve) => server.#child.once('message', () => resolve(null)));
@@ -119,7 +119,7 @@ export class ServerProcess {
     return this.#child.pid!;
   }
 
-  /** The end of what it printed so far. */
+  /** What the process has printed so far, limited to the last MAX_OUTPUT_BYTES. */
   get output(): string {
     if (this.#lastOutput !== null) return this.#lastOutput;
     const { size } = fstatSync(this.#log);
@@ -127,18 +127,18 @@ export class ServerProcess {
     return bytes.toString('utf8', 0, readSync(this.#log, bytes, 0, bytes.length, size - bytes.length));
   }
 
-  /** Nothing happens when it is gone. */
+  /** Sends a signal. Does nothing if the process has exited. */
   kill(signal: NodeJS.Signals): void {
     this.#child.kill(signal);
   }
 
-  /** kill -9, and wait until it is gone and its ports and locks are free. */
+  /** Sends SIGKILL, and waits until the process has exited and its ports and locks are free. */
   async killHard(): Promise<void> {
     this.kill('SIGKILL');
     await this.exited;
   }
 
-  /** Asks it to stop; a process that SIGSTOP froze is let go on, so that it can hear. */
+  /** Sends SIGTERM and waits for the exit. Also sends SIGCONT, in case SIGSTOP has frozen the process. */
   async stop(): Promise<Exit> {
     // A child that has closed its IPC channel is exiting already, and may no longer handle the signal.
     if (this.#child.connected) this.kill('SIGTERM');

@@ -1,12 +1,13 @@
-/** Which process has a connection, by its local TCP port, as the kernel says. */
+/** Finds out from /proc which process owns a TCP connection. Relays use this to cut off chosen processes. */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
+/** Process ids by local TCP port. */
 export type Owners = ReadonlyMap<number, number>;
 
 const LOCAL_FIELD = 1;
 const INODE_FIELD = 9;
 
-/** Maps each local port of a connection of these processes to the process id. Those that have ended have none. */
+/** Maps the local port of each TCP socket of these processes to the process id. Skips processes that have exited. */
 export function ownersOf(pids: readonly number[]): Owners {
   const sockets = new Map(pids.flatMap((pid) => socketsOf(pid).map((inode): [string, number] => [inode, pid])));
   const owners = new Map<number, number>();
@@ -26,7 +27,7 @@ function socketsOf(pid: number): string[] {
   }
 }
 
-/** Empty when it was closed meanwhile. */
+/** Returns the target of a descriptor's link, or an empty string if the descriptor has been closed meanwhile. */
 function targetOf(link: string): string {
   try {
     return readlinkSync(link);

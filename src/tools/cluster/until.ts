@@ -1,12 +1,12 @@
-/** Waiting for what a server reports about itself: asked again and again until it is so, with a deadline that fails. */
+/** Polls for a condition, such as a state that a server reports, until the condition holds or a timeout expires. */
 import { setTimeout as pause } from 'node:timers/promises';
 
-/** The pause grows, because asking takes the processors from the servers that are awaited. */
+/** The pause between polls grows, because polling takes processor time from the servers that are being waited for. */
 const FIRST_PAUSE_MILLIS = 10;
 const MAX_PAUSE_MILLIS = 100;
 const TIMEOUT_MILLIS = 60_000;
 
-/** Resolves to the first answer of `ask` that is not undefined; rejects naming `what` after a minute, unless told otherwise. */
+/** Calls `ask` until its result is not undefined, and returns that result. On timeout, the error names `what`. */
 export async function until<T>(
   what: string,
   ask: () => Promise<T | undefined> | T | undefined,

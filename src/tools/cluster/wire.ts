@@ -1,24 +1,24 @@
 /**
- * Network emulation. One direction of a connection: passes bytes on in order, as late and as slowly as a network would, or
- * holds them back.
+ * Emulates one direction of a network connection, for relay.ts. A `Wire` passes bytes on in order, with a delay and a
+ * bandwidth limit. It can also hold all bytes back, as a partition does.
  */
 import { Transform, type TransformCallback } from 'node:stream';
 
-/** What passing through costs, each way. */
+/** The delay and bandwidth of a link, in each direction. */
 export interface LinkSpeed {
   /** Default 0. */
   readonly delayMillis?: number;
-  /** Default without bound. */
+  /** Default: unlimited. */
   readonly bytesPerSecond?: number;
 }
 
 export class Wire extends Transform {
   speed: LinkSpeed;
   readonly #underWay: { readonly piece: Buffer; readonly due: number }[] = [];
-  /** When everything that was taken so far has been sent, however long it is under way then. */
+  /** The time at which the bandwidth limit has let out all bytes accepted so far. It does not include the delay. */
   #sentBy = 0;
   #held = false;
-  /** Takes the next piece, once nothing is held back any more. */
+  /** Asks the sender for the next piece. Set while the wire is held, and called on release. */
   #goOn: (() => void) | null = null;
   #ended: TransformCallback | null = null;
   #timer: NodeJS.Timeout | null = null;
@@ -51,7 +51,7 @@ export class Wire extends Transform {
     const due = Math.max(this.#sentBy + delayMillis, this.#underWay.at(-1)?.due ?? 0);
     this.#underWay.push({ piece, due });
     this.#deliver();
-    // A sender must feel that nothing passes, or it would fill this process's memory.
+    // Apply backpressure while the wire is held. Otherwise the sender would fill this process's memory.
     if (this.#held) this.#goOn = () => done();
     else if (this.#sentBy > now) setTimeout(done, this.#sentBy - now);
     else done();

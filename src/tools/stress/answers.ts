@@ -1,18 +1,21 @@
-/** Reads what the key-value store has answered. Bytes that it can never answer are a verdict about the cluster, not an accident. */
+/**
+ * Parses the answers of the key-value store, which are replies in the Redis protocol. A malformed answer throws
+ * WrongAnswer, because it shows a bug in the cluster and cannot be explained by an injected fault.
+ */
 import { decodeAnswer } from '../../apps/kv/format.ts';
 import { type Reply, replyParser } from '../../apps/resp/reply-parser.ts';
 
 const SHOWN_CHARACTERS = 80;
-/** Parsed after an answer. It comes out whole only if the answer ends where a reply ends. */
+/** A sentinel reply that is appended to the answer. It parses intact only if the answer consists of whole replies. */
 const END = 'end of the answer';
 
-/** The state machine gave an answer that no state of it gives. */
+/** The cluster gave an answer that a correct cluster cannot give. This error makes a stress run's verdict `invalid`. */
 export class WrongAnswer extends Error {}
 
-/** The reply in the result of a command. Throws WrongAnswer unless the result is exactly one reply. */
+/** Returns the reply in the result of a command. Throws WrongAnswer unless the result is exactly one reply. */
 export const replyToCommand = (result: Uint8Array): Reply => exactly(1, result, () => result)[0] as Reply;
 
-/** The replies in the answer to a query of `count` reads. Throws WrongAnswer unless there are exactly so many. */
+/** Returns the replies to a query of `count` reads. Throws WrongAnswer unless there are exactly `count` replies. */
 export const repliesToQuery = (answer: Uint8Array, count: number): Reply[] =>
   exactly(count, answer, () => decodeAnswer(answer).replies);
 

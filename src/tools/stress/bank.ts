@@ -1,7 +1,9 @@
 /**
- * Clients that move money between accounts all the time. A transfer is one transaction: it changes two balances and adds its
- * number to a ledger. So the ledger says which transfers took effect, how often and in which order, and what every balance was
- * after each: check-bank.ts compares that with what the clients were told.
+ * The bank workload: clients that keep moving money between accounts in the key-value store. A transfer is one
+ * transaction, which changes two balances and appends the transfer's id to a ledger. The ledger therefore shows which
+ * transfers took effect, how often and in which order. check-bank.ts compares the ledger with the clients' answers.
+ *
+ * Each phase of a run (one fault and the recovery from it) uses a new bank, so that histories stay short.
  */
 
 import { encodeQuery, encodeTransaction } from '../../apps/kv/format.ts';
@@ -15,7 +17,7 @@ import type { Operation } from './linearizability/history.ts';
 import { Recorder } from './linearizability/recorder.ts';
 import { MAX_DEADLINE_MILLIS, MIN_DEADLINE_MILLIS } from './load.ts';
 import type { Random } from './random.ts';
-import type { Said } from './store-access.ts';
+import type { CallOutcome } from './store-access.ts';
 
 export const ACCOUNTS = 5;
 const MAX_AMOUNT = 100;
@@ -31,25 +33,25 @@ export type BankAction =
   | { readonly kind: 'balances' };
 
 interface BankAnswer {
-  /** After a transfer those of its two accounts, else all of them. */
+  /** For a transfer, the new balances of its two accounts. For a read, the balances of all accounts. */
   readonly balances: readonly number[];
-  /** Bytes of the ledger at that moment. */
+  /** The length of the ledger when the call took effect. It identifies the call's place in the order of transfers. */
   readonly ledgerBytes: number;
 }
 
 export type BankOperation = Operation<BankAction, BankAnswer>;
 
-/** What happened to one bank. */
+/** The history of one bank: all calls, and the final ledger. */
 export interface BankPhase {
   readonly operations: readonly BankOperation[];
-  /** The numbers of the transfers that took effect, each followed by a comma. */
+  /** The ids of the transfers that took effect, in order, each followed by a comma. */
   readonly ledger: string;
 }
 
 interface Bank {
   readonly name: string;
   readonly recorder: Recorder<BankAction, BankAnswer>;
-  /** Calls that have not ended. */
+  /** The number of calls in flight. */
   open: number;
 }
 
@@ -68,9 +70,9 @@ const numberIn = (reply: Reply | undefined): number => {
 };
 
 interface BankOptions {
-  /** Makes the keys differ from those of anybody else. */
+  /** Part of every key, so that the keys differ from those of other users of the cluster. */
   readonly prefix: string;
-  /** Is told of each call that has ended. */
+  /** Called after each call has ended. */
   readonly observe: (call: Call) => void;
 }
 
@@ -103,7 +105,7 @@ export class BankLoad {
     for (const [position, client] of this.#clients.entries()) this.#run(`teller${position}`, client);
   }
 
-  /** Goes on with a new bank, and resolves to what happened to the old one. */
+  /** Switches the clients to a new bank, and resolves to the history of the old bank. */
   async closePhase(): Promise<BankPhase> {
     const old = this.#bank;
     this.#bank = this.#newBank();
@@ -113,7 +115,7 @@ export class BankLoad {
     return { operations: old.recorder.history(), ledger };
   }
 
-  /** Stops the clients, and resolves to what happened to the last bank. */
+  /** Stops the clients, and resolves to the history of the last bank. */
   async finish(): Promise<BankPhase> {
     this.#stopped = true;
     const phase = await this.closePhase();
@@ -149,7 +151,7 @@ export class BankLoad {
     bank.open += 1;
     const startMillis = performance.now();
     const pending = bank.recorder.start(name, bank.name, action);
-    let said: Said;
+    let said: CallOutcome;
     try {
       const answer =
         action.kind === 'transfer'

@@ -1,8 +1,11 @@
 /**
- * Checks what happened to a bank (bank.ts). The ledger is an order of all transfers. It explains the history if every transfer
- * that was acknowledged is in it, none is in it twice, every answer is what the ledger gives at its place, and no call took
- * effect before one that had ended when it began. Then the bank is linearizable, each call took effect once, and no money
- * appeared or went.
+ * Checks the history of a bank (bank.ts). The ledger lists the transfers in the order in which they took effect, so no
+ * search for an order is needed. The history is valid if:
+ * - every acknowledged transfer is in the ledger, and no transfer is there twice;
+ * - every answer equals the balances that result from the ledger up to that call;
+ * - a call that began after another call had ended also took effect after that call.
+ *
+ * Then the bank is linearizable, and no money appeared or vanished.
  */
 import { ACCOUNTS, type BankOperation, type BankPhase } from './bank.ts';
 
@@ -22,13 +25,13 @@ const describe = ({ client, action, startedAt, ending }: BankOperation): string 
   return `[${startedAt}, ${ending.at}] ${client} ${what} → ${balances.join(' ')} at ${ledgerBytes}`;
 };
 
-/** What is wrong, in words, or null. */
+/** Returns a description of the first violation, or null if the history is valid. */
 export function checkBank({ operations, ledger }: BankPhase): string | null {
   const transfers = new Map<number, BankOperation>();
   for (const operation of operations)
     if (operation.action.kind === 'transfer') transfers.set(operation.action.id, operation);
 
-  /** By the length of the ledger after each transfer. */
+  /** The state after each transfer, keyed by the length of the ledger at that point. */
   const places = new Map<number, Place>([[0, { id: 0, balances: new Array(ACCOUNTS).fill(0) }]]);
   const found = new Set<number>();
   let bytes = 0;
@@ -66,11 +69,14 @@ export function checkBank({ operations, ledger }: BankPhase): string | null {
 interface Effect {
   readonly operation: BankOperation;
   readonly endedAt: number;
-  /** Transfers take effect at odd places, and reads at the even ones between them. */
+  /** The call's rank in the ledger's order. Transfers get odd numbers, and reads the even numbers between them. */
   readonly place: number;
 }
 
-/** A call that took effect before another one that had ended when it began, or null. */
+/**
+ * Looks for a call that began after another call had ended, and yet took effect first. Returns a description of the
+ * pair, or null. `lengths` maps the id of each transfer to the length of the ledger after that transfer.
+ */
 function outOfOrder(operations: readonly BankOperation[], lengths: ReadonlyMap<number, number>): string | null {
   const effects = operations.flatMap((operation): Effect[] => {
     const { action, ending } = operation;

@@ -1,22 +1,25 @@
-/** The clients of one workload. Each repeats a step until it is stopped, and the first that fails stops all. */
+/**
+ * Runs the clients of one workload of a stress run. Each client repeats a step until it is stopped. If a client fails,
+ * all clients stop. The outcome of each call is reported to the run's timeline (timeline.ts).
+ */
 import { EventEmitter, once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isScriptoriumError } from '../../base/errors.ts';
 import { WrongAnswer } from './answers.ts';
-import type { Said } from './store-access.ts';
+import type { CallOutcome } from './store-access.ts';
 
-/** A cluster that makes no progress for so long does not serve. */
+/** How long `until` waits before it concludes that the cluster is not serving. */
 const PROGRESS_MILLIS = 60_000;
 const AFTER_FAILURE_MILLIS = 20;
-/** Errors that say that something is lost. */
+/** Error codes that mean that the cluster has lost data. */
 const LOSSES = ['BEYOND_TAIL', 'GROUP_GONE', 'LOG_DELETED', 'RANGE_GONE'];
 
-/** One call that has ended, in milliseconds of `performance.now()`. */
+/** One call that has ended. The times are readings of `performance.now()`. */
 export interface Call {
   readonly isWrite: boolean;
   readonly startMillis: number;
   readonly endMillis: number;
-  readonly said: Said;
+  readonly said: CallOutcome;
 }
 
 /** How a call ended. */
@@ -53,12 +56,12 @@ export class Clients {
     this.#running.push(running);
   }
 
-  /** Has `until` look again. */
+  /** Wakes all pending calls of `until`, so that they test their conditions again. */
   progressed(): void {
     this.#events.emit('progress');
   }
 
-  /** Rejects with the failure of a client, or after a minute. */
+  /** Waits until `holds` returns true. Rejects if a client fails, or after a minute with an error that names `what`. */
   async until(what: string, holds: () => boolean): Promise<void> {
     const signal = AbortSignal.timeout(PROGRESS_MILLIS);
     while (this.#failure === undefined && !holds()) {
@@ -68,12 +71,15 @@ export class Clients {
     this.check();
   }
 
-  /** Throws the failure of a client. */
+  /** Throws the error of the first client that failed, if any has. */
   check(): void {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  /** Makes a call of the library, for the timeline. Rejects if it fails for a reason that is no fault. */
+  /**
+   * Runs `make`, reports the call to the timeline, and returns how the call ended. A ScriptoriumError is returned as an
+   * ending, because faults cause such errors. Rejects on any other error, and with WrongAnswer if data was lost.
+   */
   async call<T>(kind: 'read' | 'write', make: () => Promise<T>): Promise<Ending<T>> {
     const startMillis = performance.now();
     try {
@@ -90,13 +96,13 @@ export class Clients {
     }
   }
 
-  /** Tells the timeline of a call that has just been answered. */
+  /** Reports to the timeline that a call has just been answered. */
   answered(kind: 'read' | 'write', startMillis: number): void {
     const said = { kind: 'answered', result: null } as const;
     this.#observe({ isWrite: kind === 'write', startMillis, endMillis: performance.now(), said });
   }
 
-  /** Tells the timeline of a request that has just ended without an answer. */
+  /** Reports to the timeline that a request has just ended without an answer. */
   unanswered(kind: 'read' | 'write', startMillis: number, why: string): void {
     const said = { kind: 'unknown', why } as const;
     this.#observe({ isWrite: kind === 'write', startMillis, endMillis: performance.now(), said });

@@ -1,4 +1,7 @@
-/** The wall clocks of a cluster under faults, and the checker of what the log makes of them. */
+/**
+ * Shifts the wall clocks of all servers in a stress run, and checks that the timestamps of new log entries follow.
+ * The shift is stored in a file that each server reads through ../cluster/clock-jump.ts.
+ */
 import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { committedCommands } from '../../ops/operator/control/committed-commands.ts';
@@ -9,7 +12,7 @@ import { WrongAnswer } from './answers.ts';
 const TOLERANCE_MILLIS = 5000;
 
 export class Clocks {
-  /** For each server. */
+  /** The Node.js flags that make a server use the shifted clock. */
   readonly nodeFlags: readonly string[];
   readonly #file: string;
   #aheadMillis = 0;
@@ -21,14 +24,17 @@ export class Clocks {
     this.step(0);
   }
 
-  /** Sets all clocks forward, for good. */
+  /** Moves all clocks forward by `millis`, permanently. */
   step(millis: number): void {
     this.#aheadMillis += millis;
     writeFileSync(`${this.#file}.new`, String(this.#aheadMillis));
     renameSync(`${this.#file}.new`, this.#file);
   }
 
-  /** Resolves when new entries have the time that most clocks show. Rejects with WrongAnswer if they have a later one. */
+  /**
+   * Waits until the timestamps of new entries have caught up with the shared clock. Rejects with WrongAnswer if they
+   * are ahead of the shared clock, as they would be if the log followed a single server whose clock is wrong.
+   */
   async awaitLog(cluster: Cluster): Promise<void> {
     await until("the log's time to follow the clocks", async () => {
       const before = Date.now() + this.#aheadMillis;
@@ -40,7 +46,7 @@ export class Clocks {
   }
 }
 
-/** Of the next command that is committed; 0 if none comes soon. */
+/** Returns the timestamp of the next command that is committed, or 0 if no command is committed soon. */
 async function nextTimestamp(cluster: Cluster): Promise<number> {
   const status = await cluster.workerStatus((await cluster.leader()).id);
   if (status === undefined) return 0;

@@ -1,4 +1,4 @@
-/** Damages the files of a scribe, and brings the scribe back. */
+/** Simulates bit rot in the files of a scribe, and restarts or replaces the scribe afterwards. */
 import { closeSync, existsSync, fstatSync, openSync, readdirSync, readFileSync, readSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { BLOBS_FOLDER } from '../../storage/blobs/folder.ts';
@@ -21,20 +21,20 @@ const segmentsIn = (directory: string): string[] =>
     .filter((name) => name.startsWith('segment-'))
     .map((name) => join(directory, name));
 
-/** Changes a bit of a byte that is not zero: most of a new segment holds nothing yet. Looks until it has found one. */
+/** Flips one bit in a segment of the journal. It picks a non-zero byte, because most of a new segment is unused. */
 export function flipBit(directory: string, random: Random): void {
   const paths = segmentsIn(directory);
   while (!flipBitIn(random.pick(paths), random));
 }
 
-/** Changes a bit in a few data blobs of named logs, if there are any. Returns in how many. */
+/** Flips one bit in each of a few data blobs. Returns the number of data blobs that were changed. */
 export function flipBitsInDataBlobs(directory: string, random: Random): number {
   const paths = blobsIn(directory, /^\d{16}\.blob$/);
   const chosen = new Set(paths.slice(0, ROTTING_DATA_BLOBS).map(() => random.pick(paths)));
   return [...chosen].filter((path) => flipBitIn(path, random)).length;
 }
 
-/** Changes a bit wherever `mark` stands. Returns how often that is. */
+/** Flips one bit in every occurrence of `mark` in segments and blobs. Returns the number of occurrences. */
 export function flipMarked(directory: string, mark: Buffer): number {
   let count = 0;
   for (const path of [...segmentsIn(directory), ...blobsIn(directory, /\.blob$/)]) {
@@ -47,7 +47,7 @@ export function flipMarked(directory: string, mark: Buffer): number {
   return count;
 }
 
-/** Returns false if the file has only zeros where this has looked. */
+/** Flips one bit of a non-zero byte in a random page of the file. Returns false if that page holds only zeros. */
 function flipBitIn(path: string, random: Random): boolean {
   const file = openSync(path, 'r+');
   try {
@@ -65,7 +65,10 @@ function flipBitIn(path: string, random: Random): boolean {
   }
 }
 
-/** Resolves to false if the leader reports that the scribe lacks what it has acknowledged (S40), else when it has caught up. */
+/**
+ * Waits to see whether the leader still counts a restarted scribe in its quorums. Resolves to true when the scribe has
+ * caught up. Resolves to false if the leader reports that the scribe has lost entries that it had acknowledged (S40).
+ */
 async function isCounted(cluster: Cluster, id: string): Promise<boolean> {
   const leader = await cluster.leader();
   const commitIndex = (await cluster.workerStatus(leader.id))?.commitIndex ?? 0;
@@ -78,7 +81,10 @@ async function isCounted(cluster: Cluster, id: string): Promise<boolean> {
   });
 }
 
-/** Starts a scribe again while clients write. It gets a blank disk if it refuses its own, or if the leader does. */
+/**
+ * Restarts a scribe whose disk may be damaged. If the scribe does not start, or the leader rejects its disk, the scribe
+ * gets a blank disk. Clients must be writing meanwhile, because the check waits for a new entry.
+ */
 export async function restartOrReplace(cluster: Cluster, id: string): Promise<'restarted' | 'replaced'> {
   await cluster.process(id).killHard();
   const hasStarted = await cluster.startScribe(id).then(

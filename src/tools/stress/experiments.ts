@@ -1,6 +1,7 @@
 /**
- * Repeats what Jepsen did to another system that promises replicated, acknowledged writes, and counts the writes that are lost.
- * An acknowledged write counts as found if a quorum of scribes holds exactly its bytes at its index when everything is over.
+ * Repeats experiments in which Jepsen made another replicated system lose acknowledged writes, and counts how many
+ * writes Scriptorium loses. A write counts as found if, at the end, a quorum of scribes holds exactly its bytes at its
+ * index.
  */
 
 import { Client } from '../../node/client/client.ts';
@@ -11,25 +12,26 @@ import { runLoad } from '../load/load.ts';
 import { Acknowledgements } from '../load/readback.ts';
 import { keyValueWorkload } from '../load/workload.ts';
 import { flipBit, restartOrReplace } from './damage.ts';
-import { FAULTS, whole } from './faults.ts';
+import { FAULTS, untilCaughtUp } from './faults.ts';
 import { Random } from './random.ts';
 
 export interface Experiment {
   readonly cluster: ClusterOptions;
-  /** What was done to the other system, and what became of its writes. */
+  /** The original experiment on the other system: its fault (`harm`), its result, and where it was published. */
   readonly elsewhere: { readonly harm: string; readonly result: string; readonly source: string };
+  /** The fault that this experiment injects, in words. */
   readonly harm: string;
-  /** Harms the cluster once. `place` counts from 0. */
+  /** Injects the fault once. `place` is the number of faults that were injected before. */
   strike(cluster: Cluster, random: Random, place: number): Promise<unknown>;
 }
 
 const MINORITY = ['d', 'e'];
-/** So often a scribe with a damaged disk also starts again, and reads what it has. */
+/** After this many bit flips a damaged scribe is restarted, which makes it read its files. */
 const FAULTS_PER_RESTART = 25;
 
 export const EXPERIMENTS = {
   'power-loss': {
-    // After each cut, every worker applies the whole log again. More than one would only take longer.
+    // One worker is enough. After each power cut every worker applies the whole log again, so more would be slower.
     cluster: { lazyDisk: true, workers: 1 },
     elsewhere: {
       harm: 'all servers lose what they had not synced',
@@ -60,7 +62,7 @@ export type ExperimentName = keyof typeof EXPERIMENTS;
 export interface ExperimentOptions {
   /** The least number of writes to be acknowledged. */
   readonly writes: number;
-  /** How often the cluster is harmed, evenly over the writes. */
+  /** How many faults to inject. They are spread evenly over the writes. */
   readonly faultCount: number;
   readonly seed: number;
   readonly signal: AbortSignal;
@@ -118,7 +120,7 @@ export async function runExperiment(name: ExperimentName, options: ExperimentOpt
     ending.abort();
     await load;
     isLoaded = false;
-    await whole(cluster);
+    await untilCaughtUp(cluster);
     const { found } = await acknowledgements.readBack(await readClusterFile(cluster.clusterFile), command);
     const seconds = (performance.now() - start) / 1000;
     return { acknowledged: acknowledgements.count, found, faultCount: struck, seconds };

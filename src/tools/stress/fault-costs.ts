@@ -1,4 +1,7 @@
-/** What each kind of fault has cost the clients, why, and what an operator can do about it. */
+/**
+ * Explains the results of a stress run for its report page: how long each kind of fault kept clients waiting, what
+ * they waited for, and what an operator can do about it.
+ */
 
 import { median } from '../../base/statistics.ts';
 import { BUSY } from '../bench/limit.ts';
@@ -46,7 +49,7 @@ const UNKNOWN: Explanation = {
   remedy: 'finding its cause: scriptorium check and the dashboard say what the servers saw',
 };
 
-/** `is`: what the fault is, for a reader who has only the page. */
+/** The explanation of each fault. `is` describes the fault for somebody who reads only the report page. */
 const FAULTS: Readonly<Record<string, Explanation & { readonly is: string }>> = {
   kill: { is: 'a server is killed', ...ELECTION },
   'kill-all': { is: 'all workers, all scribes or both are killed', ...START },
@@ -104,19 +107,25 @@ const FAULTS: Readonly<Record<string, Explanation & { readonly is: string }>> = 
   'power-loss': { is: 'disks lose what was not synced', ...START },
 } satisfies Record<FaultName, unknown>;
 
-/** Such as `upgrade-code: the state machine gets new code`. What is no planned fault is an outage that was only seen. */
+/**
+ * Returns a legend entry such as `upgrade-code: the state machine gets new code`. An unknown name stands for an outage
+ * that the run observed but did not cause.
+ */
 export const meaningOf = (fault: string): string => `${fault}: ${FAULTS[fault]?.is ?? 'no write is acknowledged'}`;
 
 const explanationOf = (fault: string): Explanation => FAULTS[fault] ?? UNKNOWN;
 
-/** What a group of slow calls waited for. Busy processors explain it unless the fault itself holds calls up. */
+/**
+ * Explains what a group of slow calls waited for. If the fault gives no specific reason and the processors were busy,
+ * the processors get the blame.
+ */
 export function explainSlowCalls({ fault, busyShare }: SlowShare): Explanation {
   const own = fault === null ? BETWEEN : fault === RECOVERY ? CATCHING_UP : explanationOf(fault);
   const isVague = [BETWEEN, CATCHING_UP, NOTHING].some(({ waitsFor }) => waitsFor === own.waitsFor);
   return busyShare > BUSY && isVague ? PROCESSORS : own;
 }
 
-/** The kind with the longest time without an acknowledged write comes first. */
+/** Returns the cost of each kind of fault, sorted by the longest time without an acknowledged write, worst first. */
 export function costsOf(faults: readonly FaultRecord[]): FaultCost[] {
   const sorted = faults.toSorted((left, right) => right.longestGapMillis - left.longestGapMillis);
   return [...new Set(sorted.map(({ name }) => name))].map((name) => {

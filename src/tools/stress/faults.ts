@@ -1,4 +1,8 @@
-/** The faults that a cluster can be tried under. Each harms it for a while, heals it, and says in words what it did. */
+/**
+ * The faults that a stress run injects into a cluster that it has started itself. Each fault disturbs the cluster for
+ * a while, ends the disturbance, and resolves with a description for the report. Faults on remote hosts are in
+ * fleet/faults.ts.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Cluster } from '../cluster/cluster.ts';
 import { scriptorium } from '../cluster/command.ts';
@@ -21,14 +25,14 @@ interface Environment {
 
 export type Fault = (cluster: Cluster, random: Random, environment: Environment) => Promise<string>;
 
-/** Of an operator's command. */
+/** How often an operator's command is tried before the run gives up. */
 const ATTEMPTS = 5;
 const BLOCKED_SECONDS = 2;
 
 const idsOf = (servers: readonly { readonly id: string }[]): string[] => servers.map(({ id }) => id);
 const everyone = (cluster: Cluster): string[] => [...idsOf(cluster.scribes), ...idsOf(cluster.workers)];
 
-/** Half of the time the leader, otherwise anybody. */
+/** Picks a server: the leader half of the time, and otherwise any server. */
 async function someone(cluster: Cluster, random: Random): Promise<string> {
   const { id } = await cluster.leader();
   return random.chance(0.5) ? id : random.pick(everyone(cluster));
@@ -37,14 +41,14 @@ async function someone(cluster: Cluster, random: Random): Promise<string> {
 const start = (cluster: Cluster, id: string): Promise<void> =>
   idsOf(cluster.scribes).includes(id) ? cluster.startScribe(id) : cluster.startWorker(id);
 
-/** Waits a moment, and says how long it was. */
+/** Waits for a random time between `from` and `to` milliseconds. Returns that time as text, such as `1.5 s`. */
 export async function hold(random: Random, from: number, to: number): Promise<string> {
   const millis = random.integer(from, to);
   await pause(millis);
   return `${(millis / 1000).toFixed(1)} s`;
 }
 
-/** Neighbours in a ring, from a random one on. Without `count`: one, some or all. */
+/** Picks `count` consecutive items from a random start, wrapping around. Default: a random count, at least 1. */
 export function someOf<T>(random: Random, items: readonly T[], count?: number): T[] {
   const first = random.integer(0, items.length);
   return [...items, ...items].slice(first, first + (count ?? random.integer(1, items.length + 1)));
@@ -59,7 +63,7 @@ async function degradeDisks(cluster: Cluster, random: Random, condition: DiskCon
   return `${ids.join(' ')}, for ${time}`;
 }
 
-/** Runs an operator's command until it succeeds: a leader may be elected meanwhile, or a busy machine be too slow. */
+/** Runs an operator's command, with retries. An attempt may fail during an election, or on a busy machine. */
 async function command(cluster: Cluster, ...args: readonly string[]): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
     const { code, stderr } = await scriptorium(...args, '--cluster', cluster.clusterFile);
@@ -77,9 +81,9 @@ const restartWorkers = (cluster: Cluster): Promise<void> => restart(cluster, ids
 const newVersion = (random: Random): number => random.integer(2, 1_000_000);
 
 const archiveFault =
-  (harm: StoreFault): Fault =>
+  (fault: StoreFault): Fault =>
   ({ clusterId }, random, { store }) =>
-    store.harm(clusterId, harm, random, () => hold(random, 1_000, 4_000));
+    store.damage(clusterId, fault, random, () => hold(random, 1_000, 4_000));
 
 export const FAULTS = {
   kill: async (cluster, random) => {
@@ -176,7 +180,8 @@ export const FAULTS = {
   },
   'lossy-deploy': async (cluster, random) => {
     const isRefused = (await rollOut(cluster, newVersion(random), true)) !== null;
-    await scriptorium('snapshot', 'take', '--compact', '--cluster', cluster.clusterFile); // it may be refused
+    // The leader may refuse to take this snapshot, so the exit code is ignored.
+    await scriptorium('snapshot', 'take', '--compact', '--cluster', cluster.clusterFile);
     await restartWorkers(cluster);
     await rollOut(cluster, newVersion(random));
     return `a release whose snapshots forget all keys was ${isRefused ? 'refused' : 'deployed'}, and replaced`;
@@ -215,7 +220,7 @@ export const FAULTS = {
   },
   'bit-flip': async (cluster, random) => {
     const { id, directory } = random.pick(cluster.scribes);
-    await cluster.process(id).killHard(); // a running scribe may delete the file meanwhile
+    await cluster.process(id).killHard(); // a running scribe might delete a file while it is being changed
     flipBit(directory, random);
     const dataBlobs = flipBitsInDataBlobs(directory, random);
     return `one bit changed in a file${dataBlobs === 0 ? '' : ` and in ${dataBlobs} data blobs`} of scribe ${id}, which was ${await restartOrReplace(cluster, id)}`;
@@ -264,7 +269,7 @@ export const FAULTS = {
 export type FaultName = keyof typeof FAULTS;
 export const FAULT_NAMES = Object.keys(FAULTS) as FaultName[];
 
-/** Faults that need what not every machine allows (see `noLazyDisk`). They come only if they are named. */
+/** Faults that mount a FUSE file system, which needs root (see `noLazyDisk`). They run only if the user names them. */
 export const MOUNTING_FAULTS: readonly FaultName[] = [
   'slow-disk',
   'frozen-disk',
@@ -273,7 +278,7 @@ export const MOUNTING_FAULTS: readonly FaultName[] = [
   'torn-tail',
   'power-loss',
 ];
-/** With one of these, the cluster has an archive. */
+/** If a run includes any of these faults, its cluster gets an archive. */
 export const ARCHIVE_FAULTS = FAULT_NAMES.filter((name) => name.startsWith('archive-') || name === 'copy');
 
 const ONLY_EMBEDDED: readonly FaultName[] = ['restart', 'blocked-loop'];
@@ -288,7 +293,7 @@ const NOT_EMBEDDED: { readonly [name in FaultName]?: string } = {
 
 const NEED_SNAPSHOTS = ['snapshot', 'upgrade-code', 'deploy', 'snapshot-rot', 'sick-scribe', ...ARCHIVE_FAULTS];
 
-/** Why a fault cannot be made in this kind of cluster, or null. */
+/** Returns the reason why this kind of cluster does not support a fault, or null if it does. */
 export function whyUnsupported(name: FaultName, isEmbedded: boolean, machine?: UserMachine | null): string | null {
   if (machine && name === 'lossy-deploy') return 'it does not go with --machine: it would test other code than yours';
   if (machine?.canSnapshot === false && NEED_SNAPSHOTS.includes(name)) return 'the state machine has no `snapshot`';
@@ -299,7 +304,7 @@ export function whyUnsupported(name: FaultName, isEmbedded: boolean, machine?: U
 export const faultsFor = (isEmbedded: boolean, machine?: UserMachine | null): FaultName[] =>
   FAULT_NAMES.filter((name) => whyUnsupported(name, isEmbedded, machine) === null);
 
-/** Gives one fault after the other. All come once before any comes again. */
+/** Returns a function that yields the faults in random order. Every fault comes once before any is repeated. */
 export function orderOf(seed: number, faults: readonly FaultName[]): () => FaultName {
   const random = new Random(seed);
   let left: FaultName[] = [];
@@ -309,11 +314,11 @@ export function orderOf(seed: number, faults: readonly FaultName[]): () => Fault
   };
 }
 
-/** The first scribes are a, b and c; no name is used again. */
+/** Returns an unused id for a new scribe: s1, s2 and so on. The initial scribes are a, b and c. */
 const nextName = (cluster: Cluster): string => `s${cluster.nonVoters + 1}`;
 
-/** Resolves when a worker leads and everybody has what it had committed: the next fault finds a whole cluster. */
-export async function whole(cluster: Cluster): Promise<void> {
+/** Waits until there is a leader and all servers have its committed entries, so that faults do not overlap. */
+export async function untilCaughtUp(cluster: Cluster): Promise<void> {
   const { id } = await cluster.leader();
   const commitIndex = (await cluster.workerStatus(id))?.commitIndex ?? 0;
   for (const scribe of idsOf(cluster.scribes))

@@ -9,18 +9,18 @@ import { type Operation, REFUSED } from './linearizability/history.ts';
 
 const TYPE = { unknown: 'info', 'not-executed': 'fail' } as const;
 
-/** One call as Jepsen writes it: the function, its value when it begins, and when it has ended. */
+/** One call in Jepsen's format: the function `f`, and the call's value at its invocation and at its completion. */
 interface Entry {
   readonly f: string;
   readonly invoked: string;
   readonly answered: string;
-  /** An answer that says that nothing was done counts as a failure. */
+  /** True if the answer says that nothing was changed. Jepsen records such a call as failed. */
   readonly isRefused?: boolean;
 }
 
 const text = (value: string): string => JSON.stringify(value);
 
-/** A register per key, as Knossos and Porcupine check it; null for a call on anything else. */
+/** Converts a call to the register model that Knossos and Porcupine check. Returns null if the call does not fit. */
 function registerEntry({ key, action, ending }: Operation): Entry | null {
   const pair = (value: string): string => `[${text(key)} ${value}]`;
   const result = ending.kind === 'answered' ? ending.result : null;
@@ -40,7 +40,7 @@ function registerEntry({ key, action, ending }: Operation): Entry | null {
   }
 }
 
-/** A list per key, as Elle checks it (list-append). */
+/** Converts a call to Elle's list-append model. Returns null if the call does not fit. */
 function listEntry({ key, action, ending }: Operation): Entry | null {
   const transaction = (step: string): string => `[[${step}]]`;
   if (action.kind === 'append') {
@@ -57,11 +57,14 @@ function listEntry({ key, action, ending }: Operation): Entry | null {
   };
 }
 
-/** A file in Jepsen's format. Numbers its events through all chapters. */
+/** A history file in Jepsen's format. The indexes of its events continue from one `write` to the next. */
 class JepsenFile {
   readonly #file: number;
   readonly #entryOf: (operation: Operation) => Entry | null;
-  /** A client whose call was lost goes on as another process: Jepsen lets no process begin anything after that. */
+  /**
+   * The Jepsen process number of each client. A client gets a new number after a call with an unknown outcome, because
+   * Jepsen does not let a process invoke anything after such a call.
+   */
   readonly #processes = new Map<string, number>();
   #nextProcess = 0;
   #index = 0;

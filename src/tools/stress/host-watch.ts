@@ -1,21 +1,27 @@
-/** Asks the servers what they and their hosts use. The machine of the clients may be another, and says nothing about them. */
+/**
+ * Samples the servers' memory and their hosts' processor load during a stress run, for its report. The values come from
+ * the servers, because the clients may run on another machine.
+ */
 import { workerAt } from '../../net/address.ts';
 import { type Peer, Peers } from '../../net/rpc/peers.ts';
 import { askUsage, type Usage } from '../../net/rpc/probes.ts';
 import { ClusterWatch } from '../../ops/operator/monitor/cluster-status.ts';
 import type { Servers } from './target.ts';
 
-/** Resident memory, in seconds since the run began. Of workers and of scribes the largest counts; null if none tells. */
+/**
+ * Resident memory at one moment, `seconds` after the run began: of this process, of the largest worker, and of the
+ * largest scribe. A value is null if no such server has answered.
+ */
 type MemorySample = Readonly<
   Record<'seconds' | 'ownBytes', number> & Record<'workerBytes' | 'scribeBytes', number | null>
 >;
 
 export class HostWatch {
   readonly found = {
-    /** For each second, how busy the processors of the busiest host that answered were, up to 1; 0 if none did. */
+    /** For each second of the run, the processor load of the busiest host, from 0 to 1. 0 if no host answered. */
     busyShares: [] as number[],
     memory: [] as MemorySample[],
-    /** The shortest, from the clients to a server. */
+    /** The shortest round trip from this process to a server. Null until a server has answered. */
     roundTripMillis: null as number | null,
   };
   readonly #servers: Servers;
@@ -32,12 +38,13 @@ export class HostWatch {
     this.#peers.close();
   }
 
-  /** Faults may change the members. */
+  /** Updates the list of scribes. Call it after each fault, because faults may change the membership. */
   async findScribes(): Promise<void> {
     const { scribes } = await new ClusterWatch().poll({ ...this.#servers, scribes: this.#scribes });
     this.#scribes = scribes.map(({ address }) => address);
   }
 
+  /** Asks all servers for their usage, and fills `busyShares` up to `seconds` since the run began. */
   async sample(seconds: number): Promise<void> {
     const { busyShares } = this.found;
     const from = busyShares.length;
@@ -50,7 +57,8 @@ export class HostWatch {
       this.found.roundTripMillis = Math.min(this.found.roundTripMillis ?? Infinity, performance.now() - start);
       this.#last.set(peer.address, usage);
       const { busyMillis, totalMillis } = usage.processors;
-      if (before === undefined || totalMillis <= before.totalMillis) return 0; // it counts from the boot
+      // A share needs two samples. The counters start at boot, so they fall back after a reboot.
+      if (before === undefined || totalMillis <= before.totalMillis) return 0;
       return Math.round((100 * (busyMillis - before.busyMillis)) / (totalMillis - before.totalMillis)) / 100;
     };
     const shares = await Promise.all(
@@ -59,6 +67,7 @@ export class HostWatch {
     busyShares.fill(Math.min(1, Math.max(0, ...shares)), from, Math.round(seconds));
   }
 
+  /** Adds a memory sample, from the latest usage that each server has reported. */
   noteMemory(seconds: number): void {
     const largest = (all: readonly string[]) =>
       Math.max(0, ...all.map((it) => this.#last.get(it)?.residentBytes ?? 0)) || null;

@@ -1,8 +1,11 @@
 /**
- * Clients that write and read all the time and write down what they were told. Keys come in sets: a fault falls into
- * the life of a key set and not between two, yet no key's history grows without bound. Many writes go to a key of their
- * own that nothing touches again until the end: it must still be there when everything is over. A long run closes one
- * chapter after another, and forgets each once it is checked.
+ * Clients that keep reading and writing the key-value store, and record a history for the linearizability checker.
+ *
+ * The clients contend for a small set of keys. The caller moves them to a new set between faults, so that each set is
+ * in use before, during and after a fault, and no key's history grows without bound. Some writes instead go to a unique
+ * key (`kept:…`) that is never written again, so that a lost write cannot be hidden by a later one.
+ *
+ * A long run is divided into phases. `closePhase` hands over the history so far and forgets it.
  */
 
 import { until } from '../cluster/until.ts';
@@ -10,7 +13,7 @@ import { type Call, Clients } from './clients.ts';
 import type { Action, Operation } from './linearizability/history.ts';
 import { Recorder } from './linearizability/recorder.ts';
 import type { Random } from './random.ts';
-import type { Said, StoreAccess } from './store-access.ts';
+import type { CallOutcome, StoreAccess } from './store-access.ts';
 
 const KEYS_OF_A_KIND = 3;
 export const MIN_DEADLINE_MILLIS = 50;
@@ -22,18 +25,18 @@ interface Planned {
   readonly deadlineMillis: number;
 }
 
-/** What happens on some key sets, and on no others. */
+/** The history of one phase. No key is used in more than one phase, so each phase can be checked alone. */
 interface Phase {
   readonly recorder: Recorder;
   readonly keys: Set<string>;
-  /** Calls that have not ended. */
+  /** The number of calls in flight. */
   open: number;
 }
 
 const emptyPhase = (): Phase => ({ recorder: new Recorder(), keys: new Set(), open: 0 });
 
 interface LoadOptions {
-  /** Makes the keys differ from those of any other load, for none is expected to be there. */
+  /** Part of every key. It must be unique to this load, because the checker assumes that all keys start out absent. */
   readonly prefix?: string;
   readonly observe?: (call: Call) => void;
   /** Further clients, which only read. */
@@ -71,26 +74,26 @@ export class Load {
     for (const [position, access] of this.#readers.entries()) this.#run(`watcher${position}`, access);
   }
 
-  /** From here on other keys are used. */
+  /** Moves the clients to a new set of keys. */
   nextKeySet(): void {
     this.#keySet += 1;
   }
 
   /**
-   * Resolves when `count` more writes were acknowledged. Rejects if this takes more than a minute, and when a client was told
-   * something it cannot be told.
+   * Resolves when `count` more writes have been acknowledged. Rejects if this takes more than a minute, or if a client
+   * has received a malformed answer.
    */
   moreWrites(count: number): Promise<void> {
     const target = this.#acknowledgedWrites + count;
     return this.#clients.until(`${count} acknowledged writes`, () => this.#acknowledgedWrites >= target);
   }
 
-  /** Goes on with other keys. Resolves to everything that happened on those before, with a last read of each. */
+  /** Starts a new phase. Reads each key of the old phase one last time, and resolves to the old phase's history. */
   async closePhase(): Promise<Operation[]> {
     const old = this.#phase;
     this.#phase = emptyPhase();
     this.nextKeySet();
-    await this.#clients.until('the last calls of a chapter', () => old.open === 0);
+    await this.#clients.until('the last calls of a phase', () => old.open === 0);
     const keys = old.keys.values();
     await Promise.all(
       this.#accesses.map(async (access, position) => {
@@ -100,7 +103,7 @@ export class Load {
     return old.recorder.history();
   }
 
-  /** Stops the clients, closes the last chapter, and resolves to what happened in it. */
+  /** Stops the clients, closes the last phase, and resolves to its history. */
   async finish(): Promise<Operation[]> {
     this.#stopped = true;
     const history = await this.closePhase();
@@ -108,7 +111,7 @@ export class Load {
     return history;
   }
 
-  /** A test that fails before `finish` must not be kept from ending. */
+  /** Stops the clients and closes their connections, so that a test that fails before `finish` can still exit. */
   [Symbol.dispose](): void {
     this.#stopped = true;
     for (const access of [...this.#accesses, ...this.#readers]) void access.close();
@@ -125,11 +128,11 @@ export class Load {
     });
   }
 
-  /** One call, recorded with the outcome the system claims for it. */
+  /** Makes one call, and records it with the outcome that the cluster reports. */
   async #perform(
     phase: Phase,
     { name, access, key, action, deadlineMillis }: Planned & { readonly name: string; readonly access: StoreAccess },
-  ): Promise<Said> {
+  ): Promise<CallOutcome> {
     phase.keys.add(key);
     phase.open += 1;
     const startMillis = performance.now();
@@ -147,7 +150,7 @@ export class Load {
     return `${this.#prefix}${this.#keySet}:${random.integer(0, KEYS_OF_A_KIND)}`;
   }
 
-  /** Texts are left out: they grow, and each answer is written down. */
+  /** Chooses a call for a read-only client. It avoids the `text` keys, whose long values would bloat the history. */
   #chooseRead(random: Random): { readonly key: string; readonly action: Action } {
     return { key: `${random.pick(['register', 'counter'])}:${this.#place(random)}`, action: { kind: 'get' } };
   }

@@ -1,4 +1,4 @@
-/** A cluster that is started for one run, and harmed once in each phase. */
+/** The default target of a stress run: a local cluster that is started for the run, and gets one fault after another. */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -16,7 +16,7 @@ import type { UserMachine } from '../machine/calls.ts';
 import { FaultyStore } from './archive/faulty-store.ts';
 import { checkRestore } from './archive/restore.ts';
 import { Clocks } from './clocks.ts';
-import { ARCHIVE_FAULTS, FAULTS, type FaultName, MOUNTING_FAULTS, orderOf, whole } from './faults.ts';
+import { ARCHIVE_FAULTS, FAULTS, type FaultName, MOUNTING_FAULTS, orderOf, untilCaughtUp } from './faults.ts';
 import { Random } from './random.ts';
 import { writeBase, writeMachine, writeRelease, writeTypedBase } from './releases.ts';
 import type { Target } from './target.ts';
@@ -27,31 +27,31 @@ export interface OwnClusterOptions {
   readonly faults: readonly FaultName[];
   /** The workers run named logs, and not the key-value store. */
   readonly hasLogs?: boolean;
-  /** With `hasLogs`: they are those of a typed state machine. */
+  /** With `hasLogs`: the workers run the typed state machine of typed/machine.ts, which writes to a named log. */
   readonly isTyped?: boolean;
-  /** The workers run this one. */
+  /** A user's state machine, which the workers run in place of a built-in one. */
   readonly machine?: UserMachine | null;
-  /** All links use TLS. Not for the workload `streams`. */
+  /** All links use TLS. The workload `streams` does not support this. */
   readonly hasCertificates?: boolean;
-  /** Three applications call `startNode`. Their links always use TLS, and `program` does not count. */
+  /** Runs three applications that call `startNode`. Their links always use TLS, and `program` is ignored. */
   readonly isEmbedded?: boolean;
-  /** Gets a directory with what the servers print. */
+  /** The servers' output is written to the folder `logs` in this directory. */
   readonly directory: string;
   /** The `scriptorium` script that the servers run. Default: the one of this package. */
   readonly program?: string;
 }
 
-/** Several data blobs a second, so that each fault falls into the writing, merging or deleting of one. */
+/** Flushes several data blobs per second, so that each fault interrupts a flush, a compaction or a deletion. */
 const SMALL_DATA_BLOBS = { flushBytes: 256 * 1024, flushMillis: 500 };
 
 const SNAPSHOT_LOG_MIB = 16;
-/** Nearly all records are soon cold, and snapshots are frequent. */
+/** Flags for a run with an archive. They make nearly all records cold soon, and make snapshots frequent. */
 const WITH_ARCHIVE = {
   scribeFlags: ['--max-local-mib', '1'],
   workerFlags: ['--archive-tiering', 'on', '--snapshot-log-mib', String(SNAPSHOT_LOG_MIB)],
 };
 
-/** What the cluster has in common with a restore of it. */
+/** Returns the options that the cluster shares with the cluster that is later restored from its archive. */
 function serverOptions({ directory, program, hasLogs = false, machine }: OwnClusterOptions, { nodeFlags }: Clocks) {
   const logDirectory = join(directory, 'logs');
   mkdirSync(logDirectory, { recursive: true });
@@ -100,7 +100,7 @@ async function startCluster(options: OwnClusterOptions, clocks: Clocks, archive:
   });
 }
 
-/** Rejects with IO_ERROR if the cluster cannot be started. */
+/** Starts a local cluster, and returns it as the target of a run. Rejects with IO_ERROR if it cannot be started. */
 export async function startOwnCluster(options: OwnClusterOptions): Promise<Target> {
   const scratch = scratchDirectory();
   const clocks = new Clocks(scratch.path);
@@ -133,7 +133,7 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
       return timeline.during(
         name,
         () => FAULTS[name](cluster, random, { clocks, store }),
-        () => whole(cluster).then(served),
+        () => untilCaughtUp(cluster).then(served),
       );
     },
     ...(hasArchive && {

@@ -1,6 +1,6 @@
 /**
- * Random numbers for tests: small, fast, seeded, the same on every machine. Never for production; a test that uses it
- * prints its seed when it fails.
+ * A seeded random number generator for tests and stress runs. A seed gives the same numbers on every machine. Do not
+ * use it in servers. A test that uses it should print its seed when it fails.
  */
 
 /** sfc32 (Chris Doty-Humphrey's Small Fast Counter), seeded from one integer. */
@@ -46,7 +46,7 @@ export class Random {
     return items.filter(() => this.chance(probability));
   }
 
-  /** Many values near `low`, a few up to `high`: how delays look. */
+  /** Returns a value between `low` and `high` that is usually near `low`, as network delays are. */
   skewed(low: number, high: number): number {
     return low + (high - low) * this.next() ** 4;
   }
@@ -57,7 +57,7 @@ export class Random {
     return words.map((word) => word.toString(16).padStart(8, '0')).join('');
   }
 
-  /** An independent stream, so that one consumer's draws never shift another's. */
+  /** Returns a new generator, seeded from this one. Drawing from either does not affect the other's numbers. */
   fork(): Random {
     return new Random(this.integer(0, 2 ** 32) + this.integer(0, 2 ** 20) * 2 ** 32);
   }

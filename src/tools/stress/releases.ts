@@ -1,13 +1,21 @@
-/** The code that a cluster under faults runs: a built-in state machine inside a module, in releases that can be deployed. */
+/**
+ * Generates the state machine's code for a stress run, so that faults can deploy new code. It consists of three files:
+ * - `base.mjs` exports the real state machine.
+ * - `release.mjs` holds the number of the current release. Rewriting this file and restarting the workers is a deploy.
+ * - `store-N.mjs` is the module that workers load. It imports both files, and wraps the state machine's snapshots.
+ */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Cluster } from '../cluster/cluster.ts';
 import { until } from '../cluster/until.ts';
 
-/** Each snapshot begins with these bytes, by which a fault finds it on a disk. The code itself must not contain them. */
+/**
+ * Each snapshot begins with these bytes, so that a fault can find snapshots on a disk. The generated code has them only
+ * in hex, because scribes store the code too, and the fault would otherwise damage the code.
+ */
 export const SNAPSHOT_MARK = Buffer.from('a snapshot of the store begins here');
 
-/** A dry run yields the processor to the clients, so under their full load it takes minutes. */
+/** The timeout of a deploy. Its dry run yields the processor to clients, so under full load it takes minutes. */
 const DRY_RUN_MILLIS = 600_000;
 
 const moduleText = (version: number): string => `import createStore from './base.mjs';
@@ -31,12 +39,12 @@ export default function create(settings) {
 }
 `;
 
-/** Says which state machine all modules of this directory wrap. */
+/** Writes a `base.mjs` that exports the state machine in `module`. */
 export function writeBase(directory: string, { module }: { readonly module: URL }): void {
   writeFileSync(join(directory, 'base.mjs'), `import made from "${module}";\nexport default made.default ?? made;\n`);
 }
 
-/** Has all modules of this directory wrap the typed state machine. Each release is a new version of it, with a migration. */
+/** Writes a `base.mjs` that exports the typed state machine. Each release raises its version and adds a migration. */
 export function writeTypedBase(directory: string): void {
   const text = `import * as library from 'scriptorium/machine';
 import { stressMachine } from '${new URL('typed/machine.js', import.meta.url)}';
@@ -46,14 +54,14 @@ export default stressMachine(library, release.version);
   writeFileSync(join(directory, 'base.mjs'), text);
 }
 
-/** Changes only the file that the modules import. The snapshots of a lossy release forget all keys. */
+/** Writes `release.mjs`. A lossy release has a deliberate bug: its snapshots hold the initial state. */
 export function writeRelease(directory: string, number: number, isLossy = false): void {
   const path = join(directory, 'release.mjs');
   const version = 1 + (existsSync(path) ? Number(/"version":(\d+)/.exec(readFileSync(path, 'utf8'))?.[1]) : 0);
   writeFileSync(path, `export const release = ${JSON.stringify({ number, version, isLossy })};\n`);
 }
 
-/** Writes a module whose bytes differ from those of all other versions: new code, as far as workers know. */
+/** Writes `store-VERSION.mjs` and returns its path. Each version has different text, so workers see it as new code. */
 export function writeMachine(directory: string, version: number): string {
   const path = join(directory, `store-${version}.mjs`);
   writeFileSync(path, moduleText(version));
@@ -69,14 +77,17 @@ export async function restartInTurn(cluster: Cluster): Promise<void> {
   }
 }
 
-/** Restarts the workers in turn with a release. Resolves with the leader's refusal, or with null when it runs. */
+/**
+ * Deploys a new release by restarting the workers in turn. Resolves with null when the cluster runs the release, or
+ * with the leader's reason for refusing a lossy release.
+ */
 export async function rollOut(cluster: Cluster, number: number, isLossy = false): Promise<string | null> {
   writeRelease(cluster.machineDirectory, number, isLossy);
   await restartInTurn(cluster);
   const outcome = async (): Promise<string | null | undefined> => {
     const status = await cluster.workerStatus((await cluster.leader()).id);
     if (status?.code === status?.startedCode && status !== undefined) return null;
-    // A dry run that has failed only because the machine is busy is repeated.
+    // Keep waiting if a correct release is refused. Its dry run may have failed on a busy host, and will be repeated.
     return isLossy ? (status?.deploy?.refusal ?? undefined) : undefined;
   };
   return await until(`release ${number} to run, or to be refused`, outcome, DRY_RUN_MILLIS);

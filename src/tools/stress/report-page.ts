@@ -1,4 +1,4 @@
-/** The report of a run as a page: the verdict, throughput and latency over time, each fault as a shaded part of it. */
+/** Builds the HTML report of a stress run: the verdict, and throughput and latency over time with the faults shaded. */
 
 import { formatCount, formatCounted, formatMicros, formatShare, formatSpan } from '../../base/format.ts';
 import { median } from '../../base/statistics.ts';
@@ -11,7 +11,7 @@ import { RECOVERY, type SlowShare, slowestCallsOf } from './slowest-calls.ts';
 const span = (millis: number): string => formatMicros(millis * 1000);
 const mebibytes = (bytes: number | null): number | null => (bytes === null ? null : Math.round(bytes / 2 ** 20));
 
-/** A chart of latencies shows so long a part of the run, so that there is room for the name of each fault. */
+/** The time span of one latency chart. It is short enough to leave room for the name of each fault. */
 const PART_SECONDS = 120;
 const MAX_PARTS = 6;
 
@@ -20,11 +20,11 @@ const faultEventsOf = ({ faults }: StressResult): ChartEvent[] =>
     name === 'outage' ? [] : { from, to, label: name },
   );
 
-/** A gap may last much longer than the fault that causes it. */
+/** Returns the periods without an acknowledged write. They are drawn apart from faults, which they may outlast. */
 const gapEventsOf = ({ gaps }: StressResult): ChartEvent[] =>
   gaps.map((gap) => ({ ...gap, label: '', kind: 'bad gap' }));
 
-/** Of what the servers saw, only that is drawn which no fault of this run explains. */
+/** Returns the marks of a latency chart: faults, gaps, and the server events that no injected fault explains. */
 function eventsOf(result: StressResult): ChartEvent[] {
   const made = result.faults.filter(({ name }) => name !== 'outage');
   const isExplained = (seconds: number): boolean =>
@@ -35,7 +35,7 @@ function eventsOf(result: StressResult): ChartEvent[] {
   return [...faultEventsOf(result), ...gapEventsOf(result), ...seen];
 }
 
-/** The first second of each part that is drawn. Of a long run, these are the parts with the slowest calls. */
+/** Returns the first second of each latency chart. For a long run, only the parts with the slowest calls are drawn. */
 function partsOf({ recorded: { perSecond } }: StressResult): number[] {
   const slowest = (from: number): number =>
     Math.max(...perSecond.slice(from, from + PART_SECONDS).map(({ maxMicros }) => maxMicros));
@@ -69,7 +69,7 @@ function latencyChart(result: StressResult, from: number): Chart {
   };
 }
 
-// The answers at the top of the page of a run.
+// The tiles at the top of the page.
 
 const VERDICTS = {
   valid: {
@@ -99,7 +99,7 @@ function worstFaultTiles({ faults, events }: StressResult): Tile[] {
   const [cost] = costsOf(faults);
   if (cost === undefined) return [];
   const { name, description, startSeconds, endSeconds, longestGapMillis } = cost.worst;
-  // The servers' clocks and the clients' last write do not agree to the millisecond.
+  // Allow one second of slack, because the times of server events and of the clients' last write are not exact.
   const lost = events.filter(
     ({ kind, seconds }) => kind === 'lost' && seconds > startSeconds - 1 && seconds < endSeconds,
   );
@@ -176,7 +176,7 @@ function memoryChart({ memory }: StressResult, x: Chart['x']): Chart {
   };
 }
 
-/** An outage is what a run notes of faults that others make. */
+/** Returns a phrase for the title, such as `with 3 faults`. Faults that the run only observed are called outages. */
 function conditionsOf({ faults }: StressResult): string {
   if (faults.length === 0) return 'without faults';
   return `with ${formatCounted(faults.length, faults.every(({ name }) => name === 'outage') ? 'outage' : 'fault')}`;
@@ -220,7 +220,7 @@ export function stressPage(result: StressResult, seed: number, command: string):
   const { recorded, faults, verdict, report, calls } = result;
   const { p50, p99 } = recorded.latencyMicros;
   const costs = costsOf(faults);
-  // The last second is cut short, and would be drawn as a fall.
+  // Leave out the last, partial second, which would look like a drop in throughput.
   const whole = recorded.perSecond.slice(0, Math.max(1, Math.floor(recorded.seconds)));
   const x = timeAxis(whole.length);
   const parts = partsOf(result);

@@ -1,6 +1,15 @@
 /**
- * Tries a cluster under faults. The clients of its workloads write and read all the time. After each fault a chapter ends,
- * and is checked. In the end the logs of the scribes are compared, and the archive, if there is one, is restored and checked.
+ * The main loop of `scriptorium stress`, which checks that a cluster keeps its guarantees under faults, as Jepsen does.
+ *
+ * A run combines a target with workloads. The target (target.ts) is the cluster, and decides which faults occur. It is
+ * a local cluster (own-cluster.ts, faults.ts), a fleet of remote hosts (fleet/), or an existing cluster into which no
+ * faults are injected (running-cluster.ts). A workload (workload.ts) is a set of clients that keep reading and writing,
+ * with a checker for their answers. There are workloads for the key-value store (store-workload.ts), named logs
+ * (logs/), a typed state machine (typed/) and a user's state machine (machine/).
+ *
+ * The run proceeds in phases. A phase consists of one fault and the recovery from it, and is checked while the next
+ * phase runs. At the end, old data is read again, the scribes' logs are compared, and the archive, if there is one, is
+ * restored and checked. timeline.ts measures latencies and outages throughout, and report-page.ts presents the result.
  */
 
 import { workerStatus } from '../../net/rpc/status-queries.ts';
@@ -18,16 +27,16 @@ import { type CallCounts, type FaultRecord, Timeline } from './timeline.ts';
 import type { OpenWorkload, Workload } from './workload.ts';
 
 export interface StressOptions {
-  /** The run takes longer if not every fault has come once by then. */
+  /** The minimum duration. The run also continues until every fault has been injected once. */
   readonly seconds: number;
-  /** Decides what the clients ask for. */
+  /** Seeds the clients' choice of calls. */
   readonly seed: number;
   /** An empty directory for histories. */
   readonly directory: string;
-  /** They run at the same time. Default: the key-value store's. */
+  /** The workloads, which run concurrently. Default: the workload of the key-value store. */
   readonly workloads?: readonly OpenWorkload[];
   readonly onFault?: (fault: FaultRecord) => void;
-  /** Aborting ends the run early; what has happened is checked. */
+  /** Aborting ends the run early. The calls made until then are still checked. */
   readonly signal?: AbortSignal;
 }
 
@@ -35,7 +44,7 @@ interface ServerEvent {
   /** Since the run began. */
   readonly seconds: number;
   readonly kind: string;
-  /** The event in a few words, and in full. */
+  /** A short name of the event. `text` is its full description. */
   readonly label: string;
   readonly text: string;
 }
@@ -43,8 +52,8 @@ interface ServerEvent {
 const ANSWER_MILLIS = 2000;
 
 /**
- * What the servers themselves saw during a run. It tells of faults that others made, and of the elections that
- * followed. The oldest first. A server remembers only its last events, and none from before a restart.
+ * Returns the events that the servers recorded during the run, oldest first. They reveal elections, and faults that the
+ * run did not inject. A server remembers only its latest events, and none from before a restart.
  */
 async function askServerEvents(
   { workers, access }: Target,
@@ -54,14 +63,14 @@ async function askServerEvents(
   const { events } = overviewOf(await new ClusterWatch(ANSWER_MILLIS).poll({ access, scribes: [], workers }));
   return events
     .map(({ ageMillis, kind, label, text }) => ({ seconds: asked - ageMillis / 1000, kind, label, text }))
-    .filter(({ seconds, kind }) => seconds >= 0 && kind !== 'outage') // the clients have measured those themselves
+    .filter(({ seconds, kind }) => seconds >= 0 && kind !== 'outage') // the clients measure outages themselves
     .reverse();
 }
 
 export interface StressResult extends Readonly<HostWatch['found']> {
   /** `unknown`: the run could not be checked. */
   readonly verdict: 'valid' | 'invalid' | 'unknown';
-  /** Why it is not valid, in words. */
+  /** Explains why the verdict is not `valid`. Empty if it is. */
   readonly report: string;
   readonly calls: CallCounts;
   readonly stats: Stats;
@@ -72,7 +81,7 @@ export interface StressResult extends Readonly<HostWatch['found']> {
   readonly recorded: Recorded;
 }
 
-/** The exit code of `scriptorium verify` if logs differ; others say that it could not look. */
+/** The exit code of `scriptorium verify` if the logs differ. Other failures mean that it could not compare them. */
 const VERIFY_FOUND_WRONG = 5;
 
 class Stress {
@@ -96,8 +105,8 @@ class Stress {
     const sampling = setInterval(() => void this.#hosts.sample(this.#timeline.seconds), 1000);
     try {
       await Promise.all([this.#open(), this.#hosts.findScribes().then(() => this.#hosts.sample(0))]);
-      await this.#unlessItFails(() => this.#harmAndCheck());
-      // Also where the cluster did not recover: what clients were told before may be wrong.
+      await this.#unlessItFails(() => this.#runPhases());
+      // Check the last phase even if the cluster did not recover, because its earlier answers may have been wrong.
       if (this.#verdict !== 'invalid') await this.#unlessItFails(() => this.#closePhase((it) => it.finish()));
       if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#readAgain(this.#target));
       if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#compareLogs());
@@ -146,6 +155,7 @@ class Stress {
     this.#phases += 1;
   }
 
+  /** Runs one step of the run. If the step rejects, its error becomes the verdict and is not thrown. */
   async #unlessItFails(step: () => Promise<void>): Promise<void> {
     try {
       await step();
@@ -157,7 +167,7 @@ class Stress {
     }
   }
 
-  /** Why the cluster serves nobody until an operator decides, or null. No fault of this run may bring it to that. */
+  /** Returns why the cluster has halted, or null if it has not. No injected fault may cause a halt. */
   async #whyHalted(): Promise<string | null> {
     if (!this.#timeline.isHalted) return null;
     const { workers, access } = this.#target;
@@ -165,24 +175,25 @@ class Stress {
     return all.map((status) => status?.notReady ?? '').find((reason) => reason.startsWith('HALTED')) ?? 'HALTED';
   }
 
-  async #harmAndCheck(): Promise<void> {
+  /** Runs and checks one phase after another, until the run is complete or aborted, or a check fails. */
+  async #runPhases(): Promise<void> {
     const { seconds, signal, onFault } = this.#options;
-    const isOver = (): boolean =>
+    const isComplete = (): boolean =>
       this.#timeline.seconds >= seconds && this.#timeline.faults.length >= this.#target.minFaults;
     for (const workload of this.#workloads) workload.start();
     const served = (): Promise<void> => this.#each((it) => it.served());
     await served();
     let checked = Promise.resolve();
     const isValid = (): Promise<boolean> => checked.then(() => this.#verdict === 'valid');
-    while (!isOver() && signal?.aborted !== true && this.#verdict === 'valid') {
+    while (!isComplete() && signal?.aborted !== true && this.#verdict === 'valid') {
       const fault = await this.#target.phase(this.#timeline, served, isValid);
       if (fault !== null) onFault?.(fault);
       this.#hosts.noteMemory(this.#timeline.seconds);
       if (fault !== null) void this.#hosts.findScribes();
-      // At most two chapters are in memory: the one that is checked and the one that goes on.
+      // Wait for the previous check, so that only two phases are in memory: one being checked and one running.
       await checked;
       checked = this.#closePhase((it) => it.closePhase());
-      checked.catch(() => {}); // awaited with the next one
+      checked.catch(() => {}); // a rejection is thrown later, where `checked` is awaited
     }
     await checked;
     if (signal?.aborted === true) this.#fail('unknown', 'told to stop early; nothing wrong was found before');
@@ -206,7 +217,7 @@ class Stress {
     }
   }
 
-  /** What is invalid stays invalid; the first reason is reported. */
+  /** Records a failure. `invalid` overrides `unknown`, and the first report for a verdict is kept. */
   #fail(verdict: 'invalid' | 'unknown', report: string): void {
     if (this.#verdict === 'invalid' || this.#verdict === verdict) return;
     this.#verdict = verdict;
@@ -214,7 +225,7 @@ class Stress {
   }
 }
 
-/** Ends `target` in any case. Whatever goes wrong with the cluster is part of the result. */
+/** Runs a stress test, and always ends `target`. Failures of the cluster are reported in the result, not thrown. */
 export async function runStress(target: Target, options: StressOptions): Promise<StressResult> {
   try {
     return await new Stress(options, target).run();

@@ -1,4 +1,7 @@
-/** A cluster that somebody else runs, on any machines. A run must never touch keys that are not its own. */
+/**
+ * The target of a stress run on an existing cluster (`--cluster`). The run injects no faults, and only records the
+ * outages that it observes. The cluster may hold real data, so the run's keys get a unique prefix.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
 import { randomHex } from '../../base/random.ts';
@@ -9,7 +12,10 @@ import type { Target } from './target.ts';
 
 const PHASE_MILLIS = 2_000;
 
-/** Rejects with BAD_OPTION if the workers have another state machine than `machine`, by default the key-value store. */
+/**
+ * Returns an existing cluster as the target of a run. Rejects with BAD_OPTION unless its workers run `machine`, which
+ * defaults to the key-value store.
+ */
 export async function joinCluster(
   clusterFile: string,
   contacts: Contacts,
@@ -27,7 +33,7 @@ export async function joinCluster(
     workers: [address, ...status.workers.map((worker) => worker.address)],
     access: contacts,
     tls,
-    // `foreignData` knows the keys of a run by this form.
+    // ../fleet/foreign-data.ts relies on this format to tell the keys of stress runs from users' keys.
     prefix: `stress-${randomHex(8)}:`,
     minFaults: 0,
     phase: (timeline, served) => timeline.watch(() => pause(PHASE_MILLIS).then(served)),

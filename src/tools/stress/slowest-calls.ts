@@ -1,21 +1,25 @@
-/** Finds out what sets the 99th percentile of a run: when the slowest calls ended, and how busy the processors were then. */
+/**
+ * Finds out what determines the 99th percentile of latency in a stress run. It groups the slowest calls by the fault
+ * during which they ended, and notes how busy the processors were at the time.
+ */
 import { countsOf } from '../load/latencies.ts';
 import type { StressResult } from './run.ts';
 import type { FaultRecord } from './timeline.ts';
 
-/** Stands for the name of a fault from the end of any fault until the cluster is whole again. */
+/** Used in place of a fault's name for the time from the end of any fault until the cluster has recovered. */
 export const RECOVERY = 'recovery';
 
+/** One group of the calls that took at least as long as the 99th percentile. */
 export interface SlowShare {
-  /** The name of a fault, or RECOVERY. Null: the cluster was whole. */
+  /** When the calls ended: during the fault with this name, during a RECOVERY, or, if null, between faults. */
   readonly fault: string | null;
-  /** Part of all calls that took at least as long as p99, from 0 to 1. */
+  /** The group's fraction of all slow calls, from 0 to 1. */
   readonly share: number;
-  /** How busy the processors were on average when these calls ended, up to 1; 0 if no server has told. */
+  /** The mean processor load of the busiest host when these calls ended, from 0 to 1. 0 if no server reported it. */
   readonly busyShare: number;
 }
 
-/** The fault or recovery that covers most of the second that begins at `second`, or null. */
+/** Returns the fault or recovery that overlaps most with the given second of the run, or null if none overlaps. */
 function faultAt(faults: readonly FaultRecord[], second: number): string | null {
   const overlap = (from: number, to: number): number => Math.min(to, second + 1) - Math.max(from, second);
   const spans = faults.flatMap(({ name, startSeconds, endSeconds, recoveredSeconds }) => [
@@ -27,13 +31,14 @@ function faultAt(faults: readonly FaultRecord[], second: number): string | null 
   );
 }
 
-/** The largest share comes first. Empty if no call was answered. */
+/** Returns the groups of slow calls, the largest first. Returns no group if no call was answered. */
 export function slowestCallsOf({
   recorded: { perSecond, latencyMicros },
   faults,
   busyShares,
 }: Pick<StressResult, 'recorded' | 'faults' | 'busyShares'>): SlowShare[] {
-  const groups = new Map<string | null, Record<'count' | 'told' | 'busy', number>>();
+  // `sampled` counts the calls for which the processor load is known, and `busy` sums that load over these calls.
+  const groups = new Map<string | null, Record<'count' | 'sampled' | 'busy', number>>();
   let total = 0;
   for (const [second, { histogram }] of perSecond.entries()) {
     const slow = countsOf(histogram).reduce(
@@ -42,12 +47,12 @@ export function slowestCallsOf({
     );
     if (slow === 0) continue;
     const fault = faultAt(faults, second);
-    const { count, told, busy } = groups.get(fault) ?? { count: 0, told: 0, busy: 0 };
+    const { count, sampled, busy } = groups.get(fault) ?? { count: 0, sampled: 0, busy: 0 };
     const share = busyShares[second] ?? 0;
-    groups.set(fault, { count: count + slow, told: share > 0 ? told + slow : told, busy: busy + slow * share });
+    groups.set(fault, { count: count + slow, sampled: share > 0 ? sampled + slow : sampled, busy: busy + slow * share });
     total += slow;
   }
   return [...groups]
-    .map(([fault, { count, told, busy }]) => ({ fault, share: count / total, busyShare: busy / (told || 1) }))
+    .map(([fault, { count, sampled, busy }]) => ({ fault, share: count / total, busyShare: busy / (sampled || 1) }))
     .sort((left, right) => right.share - left.share);
 }

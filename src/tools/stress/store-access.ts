@@ -1,6 +1,7 @@
 /**
- * The key-value store as a client of the checker's model sees it. It says how a call ended exactly as the system said it: what
- * it did not answer is unknown, never "no".
+ * Connects the linearizability checker to the key-value store: translates the checker's actions into Redis commands,
+ * and the replies into results. A call counts as not executed only if the cluster or its client guarantees that. Any
+ * other call without an answer has an unknown outcome.
  */
 
 import { encodeCommand, encodeQuery } from '../../apps/kv/format.ts';
@@ -15,19 +16,19 @@ const KEYS_AT_ONCE = 1000;
 
 export type Caller = LogService & Pick<Client, 'close'>;
 
-/** How a call ended, with what was said about it. */
-export type Said =
+/** How a call ended: with a result, or without one. `why` is then the code or the message of the error. */
+export type CallOutcome =
   | { readonly kind: 'answered'; readonly result: Result }
   | { readonly kind: 'unknown' | 'not-executed'; readonly why: string };
 
 export interface StoreAccess {
-  /** Resolves when there is somebody to talk to. */
+  /** Call this before each `call`. It connects if necessary. */
   ready(): Promise<void>;
-  call(key: string, action: Action, deadlineMillis: number): Promise<Said>;
+  call(key: string, action: Action, deadlineMillis: number): Promise<CallOutcome>;
   close(): Promise<void>;
 }
 
-/** A call as a command of Redis. */
+/** Returns the words of the Redis command for an action on a key. */
 export function wordsOf(key: string, action: Action): readonly string[] {
   switch (action.kind) {
     case 'get':
@@ -47,8 +48,8 @@ export function wordsOf(key: string, action: Action): readonly string[] {
   }
 }
 
-/** What a reply says in the words of the model. */
-export function interpret(action: Action, reply: Reply): Said {
+/** Translates a Redis reply into an outcome. Throws WrongAnswer if the action cannot have such a reply. */
+export function interpret(action: Action, reply: Reply): CallOutcome {
   if (reply instanceof Error) {
     if (/^(TRYAGAIN|CLUSTERDOWN) /.test(reply.message)) return { kind: 'not-executed', why: reply.message };
     if (reply.message.startsWith('UNKNOWN outcome')) return { kind: 'unknown', why: reply.message };
@@ -64,14 +65,14 @@ export function interpret(action: Action, reply: Reply): Said {
   return { kind: 'answered', result: action.kind === 'delete' ? reply === 1 : reply };
 }
 
-/** The same for the answer to a query of one read. */
-export const interpretRead = (action: Action, answer: Uint8Array): Said =>
+/** Like `interpret`, for the encoded answer to a query with one read. */
+export const interpretRead = (action: Action, answer: Uint8Array): CallOutcome =>
   interpret(action, repliesToQuery(answer, 1)[0] as Reply);
 
 export class ClientAccess implements StoreAccess {
   readonly #client: Promise<Caller>;
 
-  /** `through`: a caller, or the addresses of workers. `tls`: the directory with the certificates for those. */
+  /** `through` is a client, or the addresses of workers to connect to with the certificates in the directory `tls`. */
   constructor(through: Promise<Caller> | readonly string[], tls?: string) {
     this.#client = through instanceof Promise ? through : Client.connect({ workers: through, tls });
   }
@@ -80,7 +81,7 @@ export class ClientAccess implements StoreAccess {
     await this.#client;
   }
 
-  async call(key: string, action: Action, deadlineMillis: number): Promise<Said> {
+  async call(key: string, action: Action, deadlineMillis: number): Promise<CallOutcome> {
     const client = await this.#client;
     const words = wordsOf(key, action).map((word) => Buffer.from(word, 'latin1'));
     try {
@@ -93,7 +94,7 @@ export class ClientAccess implements StoreAccess {
     }
   }
 
-  /** Removes keys that nobody will ask for again. If this fails, they only take memory. */
+  /** Deletes keys that are no longer needed. Failures are ignored, because leftover keys only cost memory. */
   async remove(keys: readonly string[]): Promise<void> {
     const client = await this.#client;
     for (let at = 0; at < keys.length; at += KEYS_AT_ONCE) {

@@ -1,7 +1,9 @@
 /**
- * The workload of the key-value store. When a chapter ends, all that happened in it is read once more, checked, written to
- * files and forgotten, so a long run needs no more memory than a short one. In the end some values of every chapter are read
- * again.
+ * The stress workload for the key-value store. It runs clients on single keys (load.ts) and bank transfers (bank.ts).
+ *
+ * After each phase (one fault and the recovery from it), the phase's history is written to files and checked. Its keys
+ * are then deleted, so a long run needs little more memory than a short one. A sample of keys from each phase is kept
+ * and read again at the end of the run.
  */
 import { until } from '../cluster/until.ts';
 import { WrongAnswer } from './answers.ts';
@@ -18,10 +20,10 @@ import type { Workload, WorkloadContext } from './workload.ts';
 
 const CLIENTS = 6;
 const TELLERS = 3;
-/** Acknowledged writes that must come through between two faults. */
+/** The number of writes that must be acknowledged between two faults. */
 const WRITES_BETWEEN = 100;
 const READ_MILLIS = 3_000;
-/** Values of each chapter that are read again at the very end. */
+/** The number of values from each phase that are kept, and read again at the end of the run. */
 const KEPT_VALUES = 100;
 
 export async function openStore(context: WorkloadContext): Promise<Workload> {
@@ -82,7 +84,7 @@ class StoreWorkload implements Workload {
           return said.kind === 'answered' ? { value: said.result } : undefined;
         });
         if (result.value !== value)
-          throw new WrongAnswer(`${key} was ${value} until its chapter ended, and is ${String(result.value)} now`);
+          throw new WrongAnswer(`${key} was ${value} until its phase ended, and is ${String(result.value)} now`);
       }
     } finally {
       await access.close();
@@ -108,7 +110,7 @@ class StoreWorkload implements Workload {
     const { verdict, report } = checkHistory(operations);
     if (verdict !== 'valid') fail({ verdict: verdict === 'invalid' ? 'invalid' : 'unknown', report });
     const wrong = checkBank(bank);
-    if (wrong !== null) fail({ verdict: 'invalid', report: `the bank of chapter ${this.#phases}: ${wrong}` });
+    if (wrong !== null) fail({ verdict: 'invalid', report: `the bank of phase ${this.#phases}: ${wrong}` });
     const written = operations.filter(({ key, ending }) => key.startsWith('kept:') && ending.kind === 'answered');
     let kept = 0;
     for (const { key, action } of written) {

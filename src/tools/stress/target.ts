@@ -1,4 +1,7 @@
-/** The cluster that a run writes to and checks: one of its own, or one that somebody else runs. */
+/**
+ * The interface between a stress run (run.ts) and the cluster that it tests. own-cluster.ts, running-cluster.ts and
+ * fleet/fleet-target.ts implement it.
+ */
 
 import type { Access } from '../../net/security.ts';
 import { Client } from '../../node/client/client.ts';
@@ -6,43 +9,44 @@ import type { Finished } from '../cluster/command.ts';
 import type { Caller } from './store-access.ts';
 import type { FaultRecord, Timeline } from './timeline.ts';
 
-/** Counts by what they count, in words. They show that the run did what it claims to have tried. */
+/** Counters for the report, keyed by their descriptions. They show which cases the run has actually exercised. */
 export type Stats = Readonly<Record<string, number>>;
 
 /** How clients reach a cluster. */
 export interface Servers {
-  /** Addresses. */
+  /** The addresses of the workers. */
   readonly workers: readonly string[];
   /** Addresses of the workers' HTTP ports, if they are known. */
   readonly http?: readonly string[];
   readonly access: Access;
   /** The directory with the certificates, if the cluster needs any. */
   readonly tls: string | undefined;
-  /** If applications embed the servers: a way to call through them. */
+  /** Returns a client that calls through the applications that embed the nodes. Present only for embedded nodes. */
   throughApplications?(): Caller;
 }
 
-/** The caller with this number in a workload. Each second one calls through the applications, if there are any. */
+/** Connects client `number` of a workload. If the nodes are embedded, odd numbers call through the applications. */
 export const callerOf = async (servers: Omit<Servers, 'access'>, number: number): Promise<Caller> =>
   (number % 2 === 1 ? servers.throughApplications?.() : undefined) ??
   (await Client.connect({ workers: servers.workers, tls: servers.tls }));
 
 export interface Target extends Servers {
   readonly clusterFile: string;
-  /** Part of every key. No key of somebody else may have it. */
+  /** Part of every key that the run writes. No other user of the cluster may have keys that contain it. */
   readonly prefix: string;
-  /** The run goes on until there were so many faults. */
+  /** The run continues until at least this many faults have occurred. */
   readonly minFaults: number;
   /**
-   * Lets a chapter pass, and resolves to its fault. `served` resolves when some more writes are acknowledged, and
-   * `isValid` when the chapters before have been read again and checked.
+   * Runs one phase: injects a fault, if this target does so, and waits for the recovery. Resolves to the record of the
+   * fault, or to null if there was none. `served` resolves when the workloads have made further progress. `isValid`
+   * waits for the checks of all earlier phases, and resolves to whether they passed.
    */
   phase(timeline: Timeline, served: () => Promise<void>, isValid: () => Promise<boolean>): Promise<FaultRecord | null>;
-  /** If it has an archive: restores that into a new cluster, which runs until `check` has ended. */
+  /** Restores the archive into a new cluster, and calls `check` on that cluster. Present only with an archive. */
   restore?(check: (restored: Servers) => Promise<void>): Promise<Stats>;
-  /** Runs `verify` near the scribes, so that their logs need not come here. */
+  /** Runs `scriptorium verify` on a host of the cluster, so that the logs need not be sent to this machine. */
   verify?(): Promise<Finished>;
-  /** If it outlives the run: resolves when `status` would end with 0. */
+  /** Waits until `scriptorium status` reports a healthy cluster. Present only for a fleet, which outlives the run. */
   healthy?(): Promise<void>;
   stats?(): Stats;
   end(): Promise<void>;

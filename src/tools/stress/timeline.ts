@@ -1,4 +1,7 @@
-/** What clients saw over the time of a run: how many calls were answered, how fast, and the longest gap of each fault. */
+/**
+ * Records what the clients of a stress run experience over time: the number and latency of calls, and the gaps in which
+ * no write is acknowledged. Also records when each fault began and ended.
+ */
 import { type Recorded, Recorder } from '../load/recorder.ts';
 import type { Call } from './clients.ts';
 
@@ -9,18 +12,18 @@ export interface FaultRecord {
   /** Seconds since the run began. */
   readonly startSeconds: number;
   readonly endSeconds: number;
-  /** When the cluster was whole again. */
+  /** When the cluster had recovered: all servers had caught up, and the workloads made progress again. */
   readonly recoveredSeconds: number;
-  /** The longest time without an acknowledged write, from the beginning of the fault until the cluster was whole again. */
+  /** The longest time without an acknowledged write, between the start of the fault and the recovery. */
   readonly longestGapMillis: number;
 }
 
 export interface CallCounts {
   acknowledgedWrites: number;
   answeredReads: number;
-  /** Calls whose outcome the clients were not told. */
+  /** Calls that failed with an unknown outcome. */
   unknown: number;
-  /** Calls that were promised to have no effect. */
+  /** Calls that failed and are guaranteed to have had no effect. */
   notExecuted: number;
 }
 
@@ -32,7 +35,7 @@ export class Timeline {
   readonly faults: FaultRecord[] = [];
   /** Each outage, from the last acknowledged write to the next, in seconds since the run began. */
   readonly gaps: { readonly from: number; readonly to: number }[] = [];
-  /** Clients are told HALTED, and no write is acknowledged. */
+  /** True if a call has failed with HALTED, and no write has been acknowledged since. */
   isHalted = false;
   readonly #startMillis = performance.now();
   readonly #recorder = new Recorder(this.#startMillis);
@@ -44,7 +47,7 @@ export class Timeline {
     return (performance.now() - this.#startMillis) / 1000;
   }
 
-  /** Is told of each call that has ended. */
+  /** Records a call that has ended. */
   readonly observe = ({ isWrite, startMillis, endMillis, said }: Call): void => {
     this.#lastCallMillis = endMillis;
     if (isWrite && this.calls.acknowledgedWrites > 0) this.#noteGap(endMillis);
@@ -63,7 +66,7 @@ export class Timeline {
     this.#lastWriteMillis = endMillis;
   };
 
-  /** Runs a fault, and `recovery` after it. Resolves when writes are acknowledged again. */
+  /** Runs `inject` and then `recovery`, and records them as one fault. `inject` resolves to the fault's description. */
   async during(name: string, inject: () => Promise<string>, recovery: () => Promise<void>): Promise<FaultRecord> {
     const startSeconds = this.seconds;
     this.#longestGapMillis = 0;
@@ -76,7 +79,10 @@ export class Timeline {
     return fault;
   }
 
-  /** For faults that others make: notes the longest outage that ends before `time` does, if there is one. */
+  /**
+   * Waits for `time`, and records the longest outage meanwhile as a fault named `outage`. Returns that record, or null
+   * if there was no outage. This is for runs that inject no faults themselves.
+   */
   async watch(time: () => Promise<void>): Promise<FaultRecord | null> {
     const since = (this.#lastWriteMillis - this.#startMillis) / 1000;
     await time();
@@ -92,11 +98,12 @@ export class Timeline {
   }
 
   finish(): Recorded {
-    this.#recorder.end(this.#lastCallMillis ?? performance.now()); // the checks after it would look like an outage
+    // End the recording at the last call. The final checks make no calls, so their time would look like an outage.
+    this.#recorder.end(this.#lastCallMillis ?? performance.now());
     return this.#recorder.finish();
   }
 
-  /** Writes that fail count too, or an outage without an end would be missing. */
+  /** Starts or extends a gap. Failed writes call this too, so that an outage that never ends is still recorded. */
   #noteGap(endMillis: number): void {
     if (endMillis - this.#lastWriteMillis <= OUTAGE_MILLIS) return;
     const from = (this.#lastWriteMillis - this.#startMillis) / 1000;

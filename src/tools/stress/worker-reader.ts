@@ -1,6 +1,6 @@
 /**
- * Reads from one worker, and must never turn to another. A `Client` goes to the leader, so it would rarely hear what a learner
- * answers, or a leader that was replaced.
+ * A client of a stress run that reads from one fixed worker. It exists to catch stale reads from a learner or a deposed
+ * leader. An ordinary `Client` would rarely see those, because it switches to the current leader.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { encodeQuery } from '../../apps/kv/format.ts';
@@ -12,7 +12,7 @@ import type { Access } from '../../net/security.ts';
 import { encodeRequest } from '../../wire/client-protocol.ts';
 import { WrongAnswer } from './answers.ts';
 import type { Action } from './linearizability/history.ts';
-import { interpretRead, type Said, type StoreAccess, wordsOf } from './store-access.ts';
+import { interpretRead, type CallOutcome, type StoreAccess, wordsOf } from './store-access.ts';
 
 const AFTER_FAILURE_MILLIS = 20;
 
@@ -28,7 +28,7 @@ export class WorkerReader implements StoreAccess {
     this.#access = access;
   }
 
-  /** Tries once to connect: the worker may be gone for good. */
+  /** Connects if necessary. It tries only once, because the worker may never come back. */
   async ready(): Promise<void> {
     if (this.#hasFailed) await pause(AFTER_FAILURE_MILLIS);
     if (this.#connection?.isOpen !== true)
@@ -36,7 +36,7 @@ export class WorkerReader implements StoreAccess {
     if (this.#isClosed) this.#connection?.close();
   }
 
-  async call(key: string, action: Action, deadlineMillis: number): Promise<Said> {
+  async call(key: string, action: Action, deadlineMillis: number): Promise<CallOutcome> {
     const said = await this.#read(key, action, deadlineMillis);
     this.#hasFailed = said.kind !== 'answered';
     return said;
@@ -47,7 +47,7 @@ export class WorkerReader implements StoreAccess {
     this.#connection?.close();
   }
 
-  async #read(key: string, action: Action, deadlineMillis: number): Promise<Said> {
+  async #read(key: string, action: Action, deadlineMillis: number): Promise<CallOutcome> {
     if (this.#connection === null) return { kind: 'not-executed', why: 'UNREACHABLE' };
     const query = encodeQuery([wordsOf(key, action).map((word) => Buffer.from(word, 'latin1'))]);
     try {

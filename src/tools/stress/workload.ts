@@ -1,4 +1,7 @@
-/** Clients that use a cluster in one way while it is harmed, with the checker of what they are told. */
+/**
+ * The interface of a workload in a stress run (run.ts). A workload is a set of clients that use the cluster while
+ * faults are injected, together with a checker for the answers that they receive.
+ */
 import type { Call } from './clients.ts';
 import type { Random } from './random.ts';
 import type { Servers, Stats, Target } from './target.ts';
@@ -12,25 +15,27 @@ interface Failure {
 export interface WorkloadContext {
   readonly target: Target;
   readonly random: Random;
-  /** For histories. */
+  /** The directory for history files. */
   readonly directory: string;
+  /** Reports a call that has ended to the run's timeline. */
   readonly observe: (call: Call) => void;
+  /** Sets the run's verdict, without throwing. */
   readonly fail: (failure: Failure) => void;
 }
 
-/** Each step rejects with WrongAnswer if a guarantee was broken, and with another error if it cannot tell. */
+/** Each method rejects with WrongAnswer if a guarantee was broken, and with another error if it could not check. */
 export interface Workload {
   start(): void;
-  /** Resolves when some more writes are acknowledged. */
+  /** Resolves when more writes have been acknowledged. The run waits for this between faults. */
   served(): Promise<void>;
-  /** Checks what has happened so far, while the clients go on. */
+  /** Checks the calls so far, while the clients keep running. The run calls this after each fault. */
   closePhase(): Promise<void>;
-  /** Stops the clients, and checks the rest. */
+  /** Stops the clients, and checks the remaining calls. */
   finish(): Promise<void>;
-  /** After `finish`, if nothing was found: looks whether what was written long ago is there, in the target or a restore of it. */
+  /** Checks that old data is still there, in the target or in a restored cluster. Called after a valid `finish`. */
   readAgain(servers: Servers): Promise<void>;
   stats(): Stats;
-  /** Never rejects. After a valid run it removes what it has written. */
+  /** Closes the clients, and never rejects. If `isValid`, the workload may also delete the data that it wrote. */
   close(isValid: boolean): Promise<void>;
 }
 

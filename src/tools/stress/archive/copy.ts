@@ -1,4 +1,7 @@
-/** Starts a second cluster on a copy of the disks, as somebody does for an experiment. It sees the same store, and is not told to keep out. */
+/**
+ * The fault `copy`: starts a second cluster on a copy of the disks, as an operator might for an experiment. The copy is
+ * configured with the same archive as the original, and must find out by itself that it may not write there.
+ */
 import { existsSync } from 'node:fs';
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -11,15 +14,15 @@ import { scratchDirectory } from '../../cluster/scratch.ts';
 import { until } from '../../cluster/until.ts';
 import { archivedThrough, leaderStatus } from './archived.ts';
 
-/** Resolves when the copy has a leader that has noticed the other history, and has been ended. */
+/** Runs the copy until its worker raises the alarm `other-history`, and then removes the copy. */
 export async function runCopy(cluster: Cluster): Promise<void> {
   const scratch = scratchDirectory();
   const copy = await layOut(cluster, scratch.path);
   const { id } = copy.workers[0]!;
   try {
     await copyDisks(cluster, copy);
-    // Copying may have cost the original its leader, or stalled the disk of the store. Until the original archives again, nothing
-    // tells it from a cluster that has moved, and the copy may rightly take the archive over.
+    // Copying may have cost the original its leader, or stalled the disk of the store. Wait until the original archives
+    // again. Before that, the copy looks like a cluster that has moved, and may rightly take the archive over.
     await archivedThrough(cluster, (await leaderStatus(cluster)).tailIndex + 1);
     await copy.startAll();
     await until('the copy to keep out of the archive', async () =>
@@ -35,7 +38,10 @@ export async function runCopy(cluster: Cluster): Promise<void> {
   }
 }
 
-/** A majority of the scribes and one worker. They keep their addresses, and listen elsewhere. */
+/**
+ * Lays out the copy: a majority of the scribes and one worker. They advertise the original addresses but listen on
+ * other ports, to which other-network.ts redirects their connections.
+ */
 async function layOut(cluster: Cluster, directory: string): Promise<LocalCluster> {
   const ports = await freePorts(2 * cluster.scribes.length + 4);
   const take = (): string => `127.0.0.1:${ports.pop()}`;
@@ -54,7 +60,7 @@ async function layOut(cluster: Cluster, directory: string): Promise<LocalCluster
   );
 }
 
-/** The scribes stand still meanwhile, which stands in for a snapshot of their volumes. */
+/** Copies the servers' directories. The scribes are paused meanwhile, which imitates a snapshot of their volumes. */
 async function copyDisks(cluster: Cluster, copy: LocalCluster): Promise<void> {
   const { id: worker } = copy.workers[0]!;
   await cp(cluster.clusterFile, clusterFileIn(copy.directory));

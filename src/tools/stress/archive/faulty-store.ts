@@ -1,4 +1,7 @@
-/** The folder into which a cluster under faults archives, and what can happen to it. */
+/**
+ * The folder into which the cluster of a stress run writes its archive. Faults can make the folder unavailable, or
+ * delete, corrupt and truncate the objects in it.
+ */
 import {
   existsSync,
   mkdirSync,
@@ -15,7 +18,7 @@ import { UNFINISHED } from '../../../ops/archive/store/store.ts';
 import { until } from '../../cluster/until.ts';
 import type { Random } from '../random.ts';
 
-/** What becomes of an object's bytes; null if it is gone. */
+/** The kinds of damage to an object. Each function returns the object's new bytes, or null to delete the object. */
 const STORE_FAULTS = {
   lost: () => null,
   damaged(bytes: Buffer, random: Random) {
@@ -27,10 +30,11 @@ const STORE_FAULTS = {
 };
 export type StoreFault = keyof typeof STORE_FAULTS;
 
-/** So many of the newest objects of a kind are likely to be needed still. */
+/** For each kind of object, how many of the newest are candidates for damage. A restore probably needs these. */
 const RECENT = { segments: 5, snapshots: 1, parts: 1, dataBlobs: 100 };
 const SHARE_OF_DATA_BLOBS = 0.25;
 
+/** A damaged object, with its bytes before and after the damage. `after` is null if the object was deleted. */
 interface Victim {
   readonly path: string;
   readonly before: Buffer;
@@ -41,9 +45,10 @@ const isStillDamaged = ({ path, after }: Victim): boolean =>
   existsSync(path) ? after?.equals(readFileSync(path)) === true : after === null;
 
 export class FaultyStore {
-  /** A link to the folder, so that the store can go away and come back in one step. */
+  /** The path that the cluster uses. It is a symbolic link, so that the store can vanish and return atomically. */
   readonly url: string;
   readonly #folder: string;
+  /** The objects whose damage this class does not undo. */
   readonly #forGood: Victim[] = [];
 
   constructor(directory: string) {
@@ -53,25 +58,26 @@ export class FaultyStore {
     this.#leadTo(this.#folder);
   }
 
-  /** Of the objects that were harmed for good. */
-  get counts(): { readonly harmed: number; readonly repaired: number } {
-    return { harmed: this.#forGood.length, repaired: this.#forGood.filter((it) => !isStillDamaged(it)).length };
+  /** How many objects were damaged permanently, and how many of these have been repaired since. */
+  get counts(): { readonly damaged: number; readonly repaired: number } {
+    return { damaged: this.#forGood.length, repaired: this.#forGood.filter((it) => !isStillDamaged(it)).length };
   }
 
-  /** Every request fails until `during` has ended. */
+  /** Makes every request to the store fail while `during` runs. */
   async away<T>(during: () => Promise<T>): Promise<T> {
     this.#leadTo('/dev/null');
     return await during().finally(() => this.#leadTo(this.#folder));
   }
 
   /**
-   * Harms a piece of the log and of the newest snapshot for good. Data blobs are put back after `during`, unless the cluster has
-   * repaired them: a cold one has no other copy. Resolves with what was done, in words.
+   * Permanently damages one recent object of the log and one of the newest snapshot. Also damages some data blobs, but
+   * only while `during` runs, because the archive may hold the only copy of a cold data blob. `during` resolves with
+   * its duration as text. This method resolves with a description of the damage, for the report.
    */
-  async harm(clusterId: string, harm: StoreFault, random: Random, during: () => Promise<string>): Promise<string> {
+  async damage(clusterId: string, fault: StoreFault, random: Random, during: () => Promise<string>): Promise<string> {
     const hurt = (path: string): Victim => {
       const before = readFileSync(path);
-      const after = STORE_FAULTS[harm](before, random);
+      const after = STORE_FAULTS[fault](before, random);
       this.#replace(path, after);
       return { path, before, after };
     };
@@ -82,7 +88,7 @@ export class FaultyStore {
     const dataBlobs = random.subset(recent('dataBlobs'), SHARE_OF_DATA_BLOBS).map(hurt);
     const time = await during();
     for (const { path, before } of dataBlobs.filter(isStillDamaged)) this.#replace(path, before);
-    const what = `a piece of the log${ofSnapshot.length > 0 ? ' and of a snapshot' : ''} ${harm}`;
+    const what = `a piece of the log${ofSnapshot.length > 0 ? ' and of a snapshot' : ''} ${fault}`;
     return dataBlobs.length === 0 ? what : `${what}; so were ${dataBlobs.length} data blobs, for ${time}`;
   }
 

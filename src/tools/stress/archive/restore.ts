@@ -1,4 +1,4 @@
-/** The end of a run with an archive: a new cluster is made from the store alone. */
+/** The last check of a stress run with an archive: restores a new cluster from the archive alone. */
 import { logsStats } from '../../../apps/logs/server/status.ts';
 import { ANYBODY } from '../../../net/rpc/status-queries.ts';
 import { Cluster, type ClusterOptions } from '../../cluster/cluster.ts';
@@ -8,7 +8,11 @@ import type { Servers, Stats } from '../target.ts';
 import { archivedThrough, leaderStatus } from './archived.ts';
 import type { FaultyStore } from './faulty-store.ts';
 
-/** `options`: how servers without an archive are started. Rejects with WrongAnswer if what is called archived cannot be restored. */
+/**
+ * Waits until all committed entries are archived, restores a cluster from the archive, and calls `check` on the new
+ * cluster. `options` configures the new servers, and must not name an archive. Resolves with statistics for the report.
+ * Rejects with WrongAnswer if data that the leader reported as archived cannot be restored.
+ */
 export async function checkRestore(
   cluster: Cluster,
   store: FaultyStore,
@@ -17,8 +21,9 @@ export async function checkRestore(
 ): Promise<Stats> {
   const before = await leaderStatus(cluster);
   await archivedThrough(cluster, before.commitIndex);
-  const { harmed, repaired } = store.counts;
-  // The scrubber is slow on purpose. What the scribes no longer have stays harmed, and lies before the newest snapshot.
+  const { damaged, repaired } = store.counts;
+  // The leader scrubs the archive slowly on purpose, so repair the remaining damage now. Objects whose data the scribes
+  // no longer have stay damaged, but they precede the newest snapshot, so the restore does not need them.
   const verified = await scriptorium('archive', 'verify', '--repair', '--cluster', cluster.clusterFile);
   const initFlags = [...(options.initFlags ?? []), '--from', store.url];
   const restored = await Cluster.create({
@@ -43,7 +48,7 @@ export async function checkRestore(
   }
   const storage = logsStats(before)?.storage;
   return {
-    'archive: objects harmed for good': harmed,
+    'archive: objects harmed for good': damaged, // stored reports have this key, so it keeps its spelling
     'archive: repaired by the leader': repaired,
     'archive: repaired by `archive verify`': store.counts.repaired - repaired,
     ...(storage && { 'archive: bytes of cold records in the end': storage.coldBytes ?? 0 }),

@@ -1,31 +1,34 @@
 /**
- * Applies a fault on a host so that it ends without the controller. Its undo is stored in a script, and a watchdog that runs
- * this script is started, before anything is harmed. A lock on the script keeps the undo from overtaking the fault.
+ * Injects a fault on a remote host in such a way that the fault ends even if this process dies or loses its connection.
+ *
+ * Before the fault is applied, the commands that undo it are stored in a script on the host, and a watchdog is started
+ * there. Normally this process runs the undo script. Otherwise the watchdog runs it after a deadline. The script is
+ * locked while the fault is being applied, so that the undo cannot run first.
  */
 import { allEnded } from '../../../base/concurrency.ts';
 import { randomHex } from '../../../base/random.ts';
 import { FOR_REMOVAL, type Host, outputOf } from '../../fleet/host.ts';
 import { quote } from '../../fleet/shell.ts';
 
-/** The watchdog undoes a fault after so long. No fault is held for more than 4 s. */
+/** The watchdog undoes a fault after this time. No fault is meant to last more than 4 s. */
 const DEADLINE_SECONDS = 20;
 
 /** The tools for networks and disks are not on the PATH of every user. */
 export const WITH_SYSTEM_TOOLS = 'PATH="$PATH:/usr/sbin:/sbin"';
 
-/** In an undo: what follows is left out when the fleet is being removed. */
+/** A line for an undo script. It skips the rest of the script if the fleet is being removed. */
 export const UNLESS_REMOVED = `[ "$1" != ${FOR_REMOVAL} ] || exit 0`;
 
-/** Both are sh text, and end at the first command that fails. */
+/** A fault on one host. `apply` and `undo` are shell scripts, which stop at the first command that fails. */
 export interface FaultInjection {
   readonly host: Host;
-  /** `$undo` is the path of the undo script, which exists for as long as the fault lasts. */
+  /** Causes the fault. It may use `$undo`, the path of the undo script, which exists as long as the fault lasts. */
   readonly apply: string;
-  /** Must also work if `apply` has done nothing, or a part, and after a reboot. */
+  /** Ends the fault. It must also work if `apply` ran only partly or not at all, and after a reboot. */
   readonly undo: string;
 }
 
-/** Sh text that runs `script` in a session of its own, which outlives the connection. Its `$0` is the undo script. */
+/** Returns a shell command that runs `script` detached, so that it outlives ssh. Its `$0` is the undo script's path. */
 export const detached = (script: string, sudo = ''): string =>
   `setsid ${sudo}sh -c ${quote(script)} "$undo" </dev/null >/dev/null 2>&1 9<&- &`;
 
@@ -42,7 +45,10 @@ ${undo}
 ) 9<&-
 rm -f "$undo"`;
 
-/** It acts at once if it is told to stop, as by a host that ends the processes of a user who has logged out. */
+/**
+ * The watchdog's script. On SIGTERM or SIGHUP it undoes the fault at once. Some hosts send these signals to all
+ * processes of a user who has logged out.
+ */
 const WATCHDOG = `left=${DEADLINE_SECONDS}
 trap left=0 TERM HUP
 while [ -e "$0" ] && [ $left -gt 0 ]; do sleep 1; left=$((left - 1)); done
@@ -62,21 +68,27 @@ ${detached(WATCHDOG)}
 ${apply}
 ) 9<&-`;
 
-/** Resolves to what the script prints. Rejects, naming the host and `what`, unless it succeeds. */
+/** Runs a script on a host, and resolves to its output. If the script fails, the error names the host and `what`. */
 export const runOn = async (host: Host, what: string, script: string): Promise<string> =>
   outputOf(`${what} on ${host.name}`, await host.run(script));
 
 const undoAll = (pattern: string): string =>
   `cd /; for script in ${pattern}; do [ ! -e "$script" ] || sh "$script" || [ ! -e "$script" ] || exit 1; done`;
 
-/** Ends what an earlier run has left on a host: its watchdog may have died in a reboot. Resolves to whether there was any. */
+/**
+ * Undoes the faults that an earlier run has left on a host, for example because a reboot killed their watchdog.
+ * Resolves to true if there were any.
+ */
 export async function undoLeftovers(host: Host): Promise<boolean> {
   const scripts = `${quote(host.root)}/undo/stress-*.sh`;
   const script = `ls ${scripts} 2>/dev/null; ${undoAll(scripts)}`;
   return (await runOn(host, 'undo the faults of an earlier run', script)) !== '';
 }
 
-/** Applies each harm, awaits `meanwhile`, and undoes them all, whatever has failed. `meanwhile` gets what they printed. */
+/**
+ * Applies the faults, calls `meanwhile` with the output of each `apply` script, and then undoes all faults, even if an
+ * earlier step has failed. Resolves to the result of `meanwhile`.
+ */
 export async function withFaultsInjected<T>(
   name: string,
   injections: readonly FaultInjection[],

@@ -1,4 +1,10 @@
-/** The faults of a fleet. They have the names of those of an own cluster, and each needs something of every host. */
+/**
+ * The faults that a stress run injects into a fleet: a cluster that `scriptorium fleet` has installed on hosts that it
+ * reaches over ssh. They have the same names as the faults of a local cluster (../faults.ts).
+ *
+ * Each fault is a pair of shell scripts, one to apply it and one to undo it, which arming.ts runs on the hosts. A fault
+ * also lists what it needs of every host, such as root or a tool, and inventory.ts checks those needs.
+ */
 
 import { isIPv6 } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -30,23 +36,24 @@ import {
   tool,
 } from './inventory.ts';
 
+/** All that a fault needs to know about the fleet and the run. */
 interface Scene {
   readonly fleet: Fleet;
   readonly contacts: Contacts;
   readonly inventories: readonly Inventory[];
   readonly random: Random;
-  /** How often this fault has come before. */
+  /** How many times this fault has been injected before in this run. */
   readonly round: number;
 }
 
 export interface FleetFault {
   readonly needs?: readonly Need[];
   readonly minHosts?: number;
-  /** Resolves, when the fault is undone, to what it did. */
+  /** Injects the fault and undoes it. Resolves to a description for the report. */
   strike(scene: Scene): Promise<string>;
 }
 
-/** Servers that start on a host that has just booted read their logs from a cold disk. */
+/** How long a recovery may take. It is long because servers on a rebooted host read their logs with a cold cache. */
 export const RECOVERY_MILLIS = 90_000;
 const REPLACE_ATTEMPTS = 20;
 const FREEZING: readonly Need[] = [ROOT, tool('fsfreeze'), OWN_DISK];
@@ -63,16 +70,19 @@ async function leaderOf({ fleet, contacts }: Scene): Promise<Server> {
   return leader;
 }
 
-/** Half of the time the leader, otherwise anybody. */
+/** Picks a server: the leader half of the time, and otherwise any server. */
 const someone = async (scene: Scene): Promise<Server> =>
   scene.random.chance(0.5) ? await leaderOf(scene) : scene.random.pick(scene.fleet.servers);
 
-/** Sh text. It fails unless the server runs. */
+/** Returns a script that sends the signal `name` to a server. The script fails if the server is not running. */
 const signal = ({ fleet }: Scene, server: Server, name: string): string =>
   `pid=$(${fleet.commands(server).pid}) || { echo ${quote(`${labelOf(server)} does not run`)} >&2; exit 1; }
 kill -${name} $pid`;
 
-/** A server that is started while the killed one still ends would be taken for running. */
+/**
+ * Returns a script that kills the servers and waits until their processes have exited. Without the wait, the start
+ * command could mistake a dying process for a running server.
+ */
 const killing = (scene: Scene, servers: readonly Server[]): string => `killed=
 ${servers.map((server) => `${signal(scene, server, 'KILL')}\nkilled="$killed $pid"`).join('\n')}
 for pid in $killed; do
@@ -89,11 +99,11 @@ function killed(scene: Scene, servers: readonly Server[]): FaultInjection[] {
   });
 }
 
-// Harms the links between hosts. Each rule names the address and port of a server and the address of another host, so
-// neither ssh nor clients elsewhere are hit. The rules have a table and a qdisc of their own, which the undo removes
-// whole.
+// Network faults. Each rule matches the address and port of a server together with the address of another host, so ssh
+// and clients on other machines are not affected. The rules live in their own nftables table and their own qdisc (a
+// packet queue of Linux), which the undo deletes.
 
-/** Each fleet has its own, so that two on one host do not end each other's cuts. */
+/** Returns the name of the fleet's nftables table. It differs per fleet, so fleets on one host do not interfere. */
 const tableOf = ({ root }: Host): string => `inet scriptorium_stress_${root.slice(root.lastIndexOf('-') + 1)}`;
 const QDISC = '5c71:';
 
@@ -106,7 +116,7 @@ interface Flow {
   readonly port: number;
 }
 
-/** What `caller` sends to a server, and what it gets back, in the IP addresses that the host knows. */
+/** Returns the flows from `caller` to `server` and back, with the IP addresses that the inventory's host resolves. */
 function flowsOf({ resolved }: Inventory, caller: Host, server: Server, all: readonly Server[]) {
   const addressesOf = ({ address }: Server): readonly string[] => resolved.get(splitAddress(address).host) ?? [];
   const { port } = splitAddress(server.address);
@@ -121,7 +131,7 @@ function flowsOf({ resolved }: Inventory, caller: Host, server: Server, all: rea
 
 const familyOf = ({ from }: Flow): string => (isIPv6(from) ? 'ip6' : 'ip');
 
-/** Drops the flows as they enter or leave this host. No connection is seen to close. */
+/** Returns a fault that drops these flows as they enter or leave the host. The connections stay open. */
 function cut({ host, sudo }: Inventory, flows: readonly Flow[]): FaultInjection {
   const rules = flows.map((flow) => {
     const family = familyOf(flow);
@@ -137,16 +147,17 @@ function cut({ host, sudo }: Inventory, flows: readonly Flow[]): FaultInjection 
   };
 }
 
-/** Sh text that prints how many packets `cut` has dropped. Rules for addresses that the hosts do not use drop none. */
+/** Returns a script that prints how many packets `cut` has dropped. Zero suggests that the rules matched nothing. */
 const droppedPackets = ({ host, sudo }: Inventory): string =>
   `${sudo}nft list table ${tableOf(host)} | awk '{ for (i = 1; i < NF; i++) if ($i == "packets") n += $(i + 1) } END { print n + 0 }'`;
 
-/** What `slowDown` prints if the kernel has netem, without which links are only narrow. */
+/** The script of `slowDown` prints this word if it could add a delay. Without netem it only limits the bandwidth. */
 const DELAYED = 'delayed';
 
 /**
- * Queues the flows as they leave this host; all else bypasses the queue. `tc qdisc add` fails if the device has a root qdisc
- * other than the kernel's default, and deleting ours brings the default back.
+ * Returns a fault that slows these flows down as they leave the host. Other traffic bypasses the queue. The host's own
+ * configuration is safe: `tc qdisc add` fails unless the device has the kernel's default root qdisc, and deleting our
+ * qdisc brings that default back.
  */
 function slowDown(
   { host, sudo, devices }: Inventory,
@@ -179,7 +190,7 @@ function slowDown(
   };
 }
 
-/** Both directions of all connections between the host and `others`. */
+/** Returns the flows that the inventory's host sends to and receives from the hosts in `others`. */
 function flowsBetween({ fleet: { servers } }: Scene, inventory: Inventory, others: readonly Inventory[]) {
   const calls = (caller: Host, callee: Host) =>
     servers.filter(({ host }) => host === callee).map((server) => flowsOf(inventory, caller, server, servers));
@@ -191,7 +202,7 @@ function flowsBetween({ fleet: { servers } }: Scene, inventory: Inventory, other
   };
 }
 
-/** Cuts for a while, and says for how long, and with what effect. */
+/** Drops `flows` on each host in `side` for a random time. Resolves to a text with that time and the packet count. */
 function cutFor(name: FaultName, { random }: Scene, side: readonly Inventory[], flows: (one: Inventory) => Flow[]) {
   const injections = side.map((one) => cut(one, flows(one)));
   return withFaultsInjected(name, injections, async () => {
@@ -201,7 +212,10 @@ function cutFor(name: FaultName, { random }: Scene, side: readonly Inventory[], 
   });
 }
 
-/** A wipe cannot be taken back, so its undo completes the replacement. It may find that done already. */
+/**
+ * Returns a fault that deletes a scribe's data. The data cannot be brought back, so the undo script makes the blank
+ * scribe a member in place of the old one. The script also succeeds if that has happened already.
+ */
 function wiped(scene: Scene, scribe: Server): FaultInjection {
   const { host, id, directory } = scribe;
   const replace = sh`${host.path('scriptorium')} members replace --id ${id} --cluster ${host.path('cluster.json')}`;
@@ -220,20 +234,23 @@ done`,
   };
 }
 
-// Harms the file system that holds the fleet's folder. The callers have seen to it that the host itself does not need
-// it.
+// Disk faults. They affect the whole file system that holds the fleet's folder. The need OWN_DISK makes sure that the
+// host does not use that file system for anything else.
 
-/** The stalls end by themselves after so many, even if nobody undoes them. */
+/** `stall` stops after this many stalls, even if its undo script never runs. */
 const MAX_STALLS = 200;
 
-/** No write ends until the undo. */
+/** Returns a fault that blocks all writes to the file system. */
 const freeze = ({ host, sudo, mountPoint }: Inventory): FaultInjection => ({
   host,
   apply: `${sudo}fsfreeze -f ${quote(mountPoint)}`,
   undo: `${sudo}fsfreeze -u ${quote(mountPoint)} 2>/dev/null || true`,
 });
 
-/** Writes stall for `millis` again and again. Each stall holds the lock of the undo script, so none begins after the undo. */
+/**
+ * Returns a fault that repeatedly blocks writes for `millis`. Each stall holds the lock of the undo script, so no stall
+ * can begin after the undo.
+ */
 function stall(inventory: Inventory, millis: number): FaultInjection {
   const { host, apply, undo } = freeze(inventory);
   const mountPoint = quote(inventory.mountPoint);
@@ -243,11 +260,11 @@ left=${MAX_STALLS}
 while flock 8 && [ -e "$0" ] && [ $left -gt 0 ] && fsfreeze -f ${mountPoint}; do
   sleep ${millis / 1000}; fsfreeze -u ${mountPoint}; flock -u 8; sleep 0.005; left=$((left - 1))
 done`;
-  // The first stall is not detached, so that its failure is seen.
+  // The first stall runs in the foreground, so that a failure of fsfreeze is reported.
   return { host, apply: `${apply}\n${undo}\n${detached(stalls, inventory.sudo ?? '')}`, undo };
 }
 
-/** Takes all space that the servers' user may have, without writing any data. */
+/** Returns a fault that allocates all disk space that the servers' user may use, without writing any data. */
 function fill({ host }: Inventory): FaultInjection {
   const ballast = quote(`${host.root}/ballast`);
   return {
@@ -264,29 +281,33 @@ done
   };
 }
 
-// Forces hosts to reboot without writing back their caches, and waits until they are there again.
+// Power loss. It is simulated by forcing the hosts to reboot without writing back their caches.
 
-/** A host that goes down does not close its connections, so a question may never be answered. */
+/** The timeout of a remote command. A host that goes down does not close its connections, so ssh could hang. */
 const ANSWER_MILLIS = 10_000;
 const BETWEEN_MILLIS = 500;
 const BOOT_MINUTES = 10;
 
-/** Differs after each boot. A container keeps the boot id of its kernel, but its first process has another start time. */
+/**
+ * A script whose output changes with each boot. It includes the start time of process 1, because a restarted container
+ * keeps the boot id of its kernel.
+ */
 const BOOT = "cat /proc/sys/kernel/random/boot_id; sed 's/.*) //' /proc/1/stat 2>/dev/null | cut -d' ' -f20";
 
 const bootOf = (host: Host): Promise<string> => runOn(host, 'read the boot id', BOOT);
 
-/** Resolves to nothing if the host does not answer. */
+/** Runs a script and resolves to its output, which is empty if the host does not answer. */
 const ask = async (host: Host, script: string): Promise<string> =>
   (await host.run(script, { timeoutMillis: ANSWER_MILLIS })).stdout;
 
-/** Not /proc/sysrq-trigger: in a container, that would reboot the machine around it. */
+/** Forces a reboot. It avoids /proc/sysrq-trigger, which in a container would reboot the machine around it. */
 async function force({ host, sudo }: Inventory): Promise<void> {
   const script = `said=$(${sudo}reboot -n -f 2>&1) || [ $? -gt 128 ] || echo "refused: $said"`;
   const said = await ask(host, `${WITH_SYSTEM_TOOLS}\n${script}`);
   if (said.startsWith('refused')) throw new Error(`${host.name}: the reboot was ${said.trim()}`);
 }
 
+/** Waits until the output of BOOT differs from `before`, and the fleet's folder is mounted again. */
 async function awaitBoot(host: Host, before: string): Promise<void> {
   const end = performance.now() + BOOT_MINUTES * 60_000;
   let hasBooted = false;
@@ -307,8 +328,9 @@ mounted" || echo "$boot"`,
 }
 
 /**
- * Every other time, the disks hang for a moment first, which finds out who acknowledges before its write has ended. But
- * freezing a file system syncs it, so only the other times find out who writes and never syncs.
+ * Reboots all hosts at once. In every second round the disks are frozen for a moment first, which exposes a server that
+ * acknowledges before its write has completed. Freezing a file system also syncs it, so the other rounds are needed to
+ * expose a server that never syncs.
  */
 async function losePower(scene: Scene): Promise<string> {
   const { fleet, inventories, round, random } = scene;

@@ -1,4 +1,7 @@
-/** A fleet that is harmed once in each phase. Nothing is done to it before it is known to be whole, and to hold nobody's data. */
+/**
+ * Makes a fleet (a cluster that `scriptorium fleet` has installed over ssh) the target of a stress run, which injects
+ * one fault after another. No fault is injected unless all servers have caught up and the cluster holds no user data.
+ */
 
 import { allEnded } from '../../../base/concurrency.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -19,10 +22,10 @@ import { type Inventory, obstacleOf, takeInventory, tool } from './inventory.ts'
 export interface FleetOptions {
   /** Decides which faults come, and in which order. */
   readonly seed: number;
-  /** If none is named, all come that the hosts can do. */
+  /** The faults to inject. If the list is empty, the run uses all faults that the hosts support. */
   readonly faults: readonly FaultName[];
   readonly allowReboot: boolean;
-  /** The user has said that nobody needs the state. */
+  /** The user has declared the state disposable, so the check for existing data is skipped. */
   readonly allowRandomCommands?: boolean;
   readonly onLeftOut: (fault: FaultName, reason: string) => void;
   readonly onWaiting: (text: string) => void;
@@ -33,6 +36,7 @@ const ARMING = [tool('flock'), tool('setsid')];
 const refusal = (code: 'BAD_OPTION' | 'NOT_EMPTY' | 'UNREACHABLE', reason: string, remedy: string): ScriptoriumError =>
   new ScriptoriumError(code, `${reason}; no fault was made: ${remedy}`, { outcome: 'not-executed' });
 
+/** Returns the reason why a fault cannot be injected on these hosts, or null if it can. */
 function whyNot(name: FaultName, inventories: readonly Inventory[], allowReboot: boolean): string | null {
   const fault = FLEET_FAULTS[name];
   if (fault === undefined) return 'only a cluster that this command starts itself can have it';
@@ -45,7 +49,7 @@ function whyNot(name: FaultName, inventories: readonly Inventory[], allowReboot:
   return null;
 }
 
-/** Throws BAD_OPTION if a fault is named that cannot be made, or if none is left. */
+/** Returns the faults of the run. Throws BAD_OPTION if the hosts do not support a named fault, or support none. */
 export function chooseFaults(
   inventories: readonly Inventory[],
   options: Omit<FleetOptions, 'seed' | 'onWaiting'>,
@@ -63,8 +67,8 @@ export function chooseFaults(
   return chosen;
 }
 
-/** Resolves when a worker leads, and every server counts and has what was committed: one more fault loses nothing. */
-async function whole({ servers }: Fleet, contacts: Contacts): Promise<void> {
+/** Waits until there is a leader and every server is ready and has its committed entries, so another fault is safe. */
+async function untilCaughtUp({ servers }: Fleet, contacts: Contacts): Promise<void> {
   const { commitIndex } = (await findLeader(contacts, RECOVERY_MILLIS)).status;
   const reached = async (role: string, address: string): Promise<number> => {
     if (role === 'worker') return (await workerStatus(address, contacts))?.appliedIndex ?? -1;
@@ -81,13 +85,13 @@ const unreachable = ({ message }: Error): never => {
   throw refusal('UNREACHABLE', message, 'see `scriptorium fleet status`');
 };
 
-/** A fault that an earlier run has left may keep the cluster from answering at all. */
+/** Undoes faults that an earlier run has left behind. Call it first: such a fault may make the cluster unreachable. */
 export async function healFleet(fleet: Fleet): Promise<void> {
   const undone = await allEnded(fleet.hosts.map(undoLeftovers)).catch(unreachable);
   if (undone.includes(true)) await untilHealthy(fleet, fleet.hosts[0]!, () => {}).catch(unreachable);
 }
 
-/** Adds faults to `joined`, which is the same cluster as `joinCluster` gives it. */
+/** Returns a target that injects faults. `joined` is the target without faults that `joinCluster` gave for the fleet. */
 export async function stressFleet(
   fleet: Fleet,
   contacts: Contacts,
@@ -99,11 +103,12 @@ export async function stressFleet(
     throw refusal('NOT_EMPTY', `this cluster holds ${data}`, 'use another fleet, or --faults none, which only checks');
   const inventories = await allEnded(fleet.hosts.map((host) => takeInventory(host, fleet))).catch(unreachable);
   const faults = chooseFaults(inventories, options);
-  await whole(fleet, contacts).catch(unreachable);
-  // What `fleet up` has installed may be only in the page cache yet.
+  await untilCaughtUp(fleet, contacts).catch(unreachable);
+  // The files that `fleet up` has installed may still be only in the page cache, where a reboot would lose them.
   if (faults.includes('power-loss'))
     await allEnded(fleet.hosts.map((host) => runOn(host, 'sync', `sync -f ${quote(host.root)} /etc`)));
-  if (faults.includes('power-loss')) faults.push('power-loss'); // it comes in two kinds, by turns
+  // A power loss alternates between two variants (see `losePower`), so it is listed twice.
+  if (faults.includes('power-loss')) faults.push('power-loss');
   const next = orderOf(options.seed, faults);
   return {
     ...joined,
@@ -113,14 +118,14 @@ export async function stressFleet(
     minFaults: faults.length,
     async phase(timeline, served, isValid) {
       const name = next();
-      // The last reads of a chapter give up sooner than a host may boot.
+      // Let the checks of the previous phase finish first. Their reads would time out while the hosts reboot.
       if (name === 'power-loss' && !(await isValid())) return null;
       const random = new Random(options.seed + timeline.faults.length + 1);
       const round = timeline.faults.filter((fault) => fault.name === name).length;
       return await timeline.during(
         name,
         () => FLEET_FAULTS[name]!.strike({ fleet, contacts, inventories, random, round }),
-        () => whole(fleet, contacts).then(served),
+        () => untilCaughtUp(fleet, contacts).then(served),
       );
     },
   };

@@ -1,4 +1,7 @@
-/** Looks at a host, and changes nothing: which faults it can do, and why not the others. */
+/**
+ * Inspects a host of a fleet, without changing it, to find out which faults a stress run can inject there. The result
+ * is an `Inventory`. Each fault lists its `Need`s, which say why an inventory rules the fault out.
+ */
 import { readFileSync, readlinkSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { splitAddress } from '../../../net/address.ts';
@@ -9,23 +12,23 @@ import { runOn, WITH_SYSTEM_TOOLS } from './arming.ts';
 
 export interface Inventory {
   readonly host: Host;
-  /** What stands before a command that needs root; null if there is no way to be root. */
+  /** The prefix of a command that needs root: empty for root, `sudo -n ` for other users, null if sudo fails. */
   readonly sudo: string | null;
   readonly tools: readonly string[];
   /** Where the file system of the fleet's folder is mounted. */
   readonly mountPoint: string;
   /** Why this file system must be neither filled nor frozen, or null. */
   readonly diskObstacle: string | null;
-  /** The IP addresses that the name of a server has on this host. */
+  /** Maps the host name of each server to the IP addresses that it resolves to on this host. */
   readonly resolved: ReadonlyMap<string, readonly string[]>;
-  /** The devices that lead to the other hosts, each with its root qdisc unless that is the kernel's default. */
+  /** Maps each network device that leads to other hosts to its root qdisc (packet queue), or to '' for the default. */
   readonly devices: ReadonlyMap<string, string>;
   /** True if a reboot of the host would end this process. */
   readonly isOwnMachine: boolean;
 }
 
 const TOOLS = ['flock', 'setsid', 'tc', 'ip', 'fsfreeze', 'fallocate', 'reboot'];
-/** The host needs to write there. */
+/** Folders that the operating system needs. A file system that holds one of them must not be filled or frozen. */
 const SYSTEM_FOLDERS = ['/', '/etc', '/home', '/tmp', '/usr', '/var', '/var/lib', '/var/log', '/var/tmp'];
 /**
  * File systems that can be filled and frozen, by their names in `stat -f`. Others share their space with further file
@@ -39,8 +42,11 @@ const FIRST_PID_NAMESPACE = 'pid:[4026531836]';
 const WRITTEN_FILES = `ls -l /proc/[0-9]*/fd 2>/dev/null | sed -n 's|^l.w[^>]*> /|/|p' | sort -u`;
 
 /**
- * Prints lines of a word and its values. The root of a container has the size of the file system that it lies on, and may
- * have an `nft` that the kernel refuses: the undo of a cut would then fail for ever.
+ * Returns the script that inspects a host. Each line of its output is a keyword followed by values.
+ *
+ * Two checks are for containers. A container's root is an overlay, and is taken to lie on the fleet's disk if both have
+ * the same size. And `nft` is run, not just looked up, because the kernel may refuse it: the undo script of a partition
+ * could then never succeed.
  */
 const script = (root: string, names: readonly string[]): string => `${WITH_SYSTEM_TOOLS}
 root=${quote(root)}
@@ -72,13 +78,14 @@ for name in ${names.map(quote).join(' ')}; do
 done
 echo kernel "$(cat /proc/sys/kernel/random/boot_id)" "$(readlink /proc/self/ns/pid)"`;
 
+/** Returns whether a host with this boot id and PID namespace is the machine or container that runs this process. */
 function isOwnMachine([bootId, namespace]: readonly string[]): boolean {
   if (process.platform !== 'linux') return false;
   if (bootId !== readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()) return false;
   return [FIRST_PID_NAMESPACE, readlinkSync('/proc/self/ns/pid'), '', undefined].includes(namespace);
 }
 
-/** Reads what the script has printed. */
+/** Parses the output of `script`. */
 function inventoryIn(host: Host, printed: string): Inventory {
   const lines = printed.split('\n').map((line) => line.split(' '));
   const all = (word: string): string[][] => lines.filter(([first]) => first === word).map((line) => line.slice(1));
@@ -107,7 +114,7 @@ export async function takeInventory(host: Host, { servers }: Fleet): Promise<Inv
   return inventoryIn(host, await runOn(host, 'find out what is possible', script(host.root, names)));
 }
 
-/** Says why a host cannot do something, or gives null. */
+/** A requirement of a fault. Returns the reason why a host does not meet the requirement, or null if it does. */
 export type Need = (inventory: Inventory) => string | null;
 
 export const ROOT: Need = ({ sudo }) => (sudo === null ? 'its user is not root, and `sudo -n` fails' : null);
@@ -125,6 +132,7 @@ export const DEFAULT_QDISCS: Need = ({ devices }) => {
   return device === undefined ? null : `${device} has a qdisc of yours (${qdisc}), which would have to be replaced`;
 };
 
+/** Returns the reason for the first need that the host does not meet, or null if it meets all. */
 export function obstacleOf(inventory: Inventory, needs: readonly Need[]): string | null {
   return needs.map((need) => need(inventory)).find((reason) => reason !== null) ?? null;
 }

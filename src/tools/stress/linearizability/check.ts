@@ -1,23 +1,29 @@
 /**
- * The verdict on a whole history. Keys are independent objects, and a history is linearizable exactly when that of every
- * object is (Herlihy and Wing), so each key is searched alone. `undecided` is a failure of the run that produced the
- * history, never a pass. The budget counts configurations and not seconds: the same history has the same verdict anywhere.
+ * Checks whether a history of calls to the key-value store is linearizable: whether each call can be given one instant
+ * between its start and its end, such that executing the calls in that order gives the answers that clients received.
+ *
+ * In this folder, recorder.ts records a history (history.ts), model.ts defines the correct answers, and search.ts looks
+ * for an order. This file runs the search and explains a failure. Each key is searched separately, because a history is
+ * linearizable exactly when the history of every key is (Herlihy and Wing).
+ *
+ * The search gives up after visiting a budget of states, called configurations. The verdict is then `undecided`, which
+ * never counts as a pass. The budget is not a time limit, so a history gets the same verdict on every machine.
  */
 import { type Action, type Operation, REFUSED, type Result } from './history.ts';
 import { perform } from './model.ts';
 import { type SearchResult, searchOrder } from './search.ts';
 
-/** Configurations visited per key before giving up; some hundred bytes of memory each. */
+/** The number of configurations to visit per key before giving up. Each takes a few hundred bytes of memory. */
 const DEFAULT_BUDGET = 2_000_000;
 
 export interface Verdict {
   readonly verdict: SearchResult['verdict'];
-  /** Keys in the history. */
+  /** The number of keys in the history. */
   readonly keys: number;
   readonly operations: number;
-  /** Configurations visited, all keys together. */
+  /** The number of configurations visited, summed over all keys. */
   readonly configurations: number;
-  /** Why not, in words, for the first key that is not valid; empty when valid. */
+  /** Explains the verdict, for the first key that has this verdict. Empty if the history is valid. */
   readonly report: string;
 }
 
@@ -31,7 +37,7 @@ function byKey(operations: readonly Operation[]): Map<string, Operation[]> {
   return keys;
 }
 
-/** Operations shown before the impossible one. */
+/** The most operations that a report shows in each of its lists. */
 const SHOWN = 12;
 
 const quote = (text: string): string =>
@@ -57,7 +63,7 @@ function describeResult(result: Result): string {
   return typeof result === 'string' ? quote(result) : String(result);
 }
 
-/** One line: when, who, what, and the answer. */
+/** Formats an operation as one line: its time span, client, action and answer. */
 function describe(operation: Operation): string {
   const { ending } = operation;
   const span = `[${operation.startedAt}, ${ending.kind === 'answered' ? ending.at : '∞'}]`;
@@ -65,7 +71,7 @@ function describe(operation: Operation): string {
   return `${span.padEnd(16)} ${operation.client.padEnd(8)} ${describeAction(operation.action)} → ${answer}`;
 }
 
-/** The history as an observer who stopped looking after `position` would have recorded it. */
+/** Returns the history as it was at `position`. Calls that were answered later have an unknown outcome. */
 function until(operations: readonly Operation[], position: number): Operation[] {
   return operations
     .filter((operation) => operation.startedAt <= position)
@@ -76,7 +82,10 @@ function until(operations: readonly Operation[], position: number): Operation[] 
     );
 }
 
-/** Linearizability is closed under prefixes, so the first impossible answer is found by halving. */
+/**
+ * Finds the shortest prefix of the history that is not linearizable, and the answer that ends it. A binary search
+ * works, because every prefix of a linearizable history is linearizable.
+ */
 function shortestInvalid(
   operations: readonly Operation[],
   budget: number,
@@ -95,9 +104,8 @@ function shortestInvalid(
 }
 
 /**
- * Turns "not linearizable" into something to read: the shortest beginning of the history that is already impossible,
- * the longest order that explains part of it, and the answers that fit nowhere after that. The report on one key whose
- * history (`operations`) is not linearizable.
+ * Returns the report on a key whose history is not linearizable. It shows the first impossible answer, the longest
+ * order that explains part of the history up to that answer, and the operations that do not fit after that order.
  */
 function explain(key: string, operations: readonly Operation[], budget: number): string {
   const { last, beginning } = shortestInvalid(operations, budget);
@@ -126,7 +134,7 @@ function explain(key: string, operations: readonly Operation[], budget: number):
   return lines.join('\n');
 }
 
-/** Checks `operations` in any order; `budget` bounds the configurations visited per key. */
+/** Checks a history. `operations` need not be sorted. `budget` limits the configurations visited per key. */
 export function checkHistory(operations: readonly Operation[], budget: number = DEFAULT_BUDGET): Verdict {
   const keys = byKey(operations);
   let verdict: Verdict['verdict'] = 'valid';

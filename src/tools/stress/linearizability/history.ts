@@ -1,6 +1,6 @@
 /**
- * What clients did and what they were told, as the linearizability checker takes it. Times are positions in one order of
- * events seen by one observer (see recorder.ts), never clock readings: a clock may step back or stand still.
+ * The input of the linearizability checker: the calls that clients made, and the answers that they received. Times are
+ * values of one event counter (see recorder.ts). They are not clock readings, because a clock may stall or step back.
  */
 
 /** One call on one key. `undefined` as `expected` means "only if the key is absent". */
@@ -11,21 +11,26 @@ export type Action =
   | { readonly kind: 'append'; readonly text: string }
   | { readonly kind: 'compareAndSet'; readonly expected: string | undefined; readonly value: string }
   | { readonly kind: 'delete' }
-  /** Reads and deletes at once. */
+  /** Reads and deletes atomically. */
   | { readonly kind: 'take' };
 
-/** The answer of a call that was executed and changed nothing because it made no sense (an increment of a word). */
+/** The result of a call that was executed but rejected by the store, such as an increment of a non-numeric value. */
 export const REFUSED = Symbol('refused');
 
 /**
- * What a call answers: a value or `null` for `get` and `take`, `null` for `set`, the new number for `increment`, the new length for
- * `append`, whether it took place for `compareAndSet`, whether there was something for `delete`; or REFUSED.
+ * The result of a call. Apart from REFUSED, it depends on the action:
+ * - `get` and `take`: the value, or null if the key is absent;
+ * - `set`: null;
+ * - `increment`: the new number;
+ * - `append`: the new length;
+ * - `compareAndSet`: whether the value was set;
+ * - `delete`: whether the key existed.
  */
 export type Result = string | number | boolean | null | typeof REFUSED;
 
 /**
- * How a call ended. `unknown`: it may take effect at any moment after its start, or never. `not-executed`: it was promised
- * never to take effect.
+ * How a call ended. An `unknown` call may take effect at any moment after its start, or never. For a `not-executed`
+ * call, the cluster has guaranteed that it will never take effect.
  */
 export type Ending<Answer = Result> =
   | { readonly kind: 'answered'; readonly at: number; readonly result: Answer }

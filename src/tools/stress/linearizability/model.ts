@@ -1,6 +1,6 @@
 /**
- * The sequential meaning of every action on one key: what a store without any concurrency would do. Written from the
- * description of the commands, not from the store it checks, and shares nothing with it.
+ * The reference model for the linearizability checker: what each action does to one key, without any concurrency. It
+ * follows the documentation of the commands and shares no code with the real store, so that they do not share bugs.
  */
 import { type Action, REFUSED, type Result } from './history.ts';
 
@@ -21,7 +21,7 @@ function increment(value: Value, by: number): Step {
   return { value: String(sum), result: sum };
 }
 
-/** The value after `action` on `value`, and what the caller is told. */
+/** Applies `action` to `value`. Returns the new value, and the result that the caller should receive. */
 export function perform(value: Value, action: Action): Step {
   switch (action.kind) {
     case 'get':

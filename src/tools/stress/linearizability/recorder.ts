@@ -1,7 +1,7 @@
 /**
- * Records what clients of one process do, in the order in which this process saw it happen. A call is recorded as started
- * before its bytes are handed on and as answered after its answer is read, so a recorded span is never narrower than the
- * true one: a checker may miss a violation through that, it cannot invent one.
+ * Records a history for the linearizability checker, in the order in which this process sees calls start and end. The
+ * start is recorded before the request is sent, and the end after the answer has arrived. A recorded interval therefore
+ * contains the true interval. This can hide a violation from the checker, but can never cause a false report.
  */
 import type { Action, Operation, Result } from './history.ts';
 
@@ -24,12 +24,12 @@ export class Recorder<Call = Action, Answer = Result> {
     this.#end(pending, { kind: 'answered', at: this.#position, result });
   }
 
-  /** `kind` as the error's outcome class says it. */
+  /** Records that a call has failed. `kind` is the `outcome` of its error. */
   failed(pending: Pending<Call>, kind: 'unknown' | 'not-executed'): void {
     this.#end(pending, { kind });
   }
 
-  /** Everything so far; what is still pending counts as unknown. */
+  /** Returns all calls so far. Calls that are still pending have an unknown outcome. */
   history(): Operation<Call, Answer>[] {
     return [
       ...this.#ended,

@@ -1,13 +1,19 @@
 /**
- * Decides whether the operations on one key are linearizable: the depth-first search of Wing and Gong with Lowe's memory of
- * configurations. A configuration is the set of answered operations placed so far, the value, and the unknown operations
- * used up. n lost answers must not cost 2^n configurations, so an unknown operation is used only where it can help: using
- * one only narrows what is left, hence
- *   - a configuration is skipped when one with the same placed set and value and fewer unknown operations was visited;
- *   - of several unknown operations that do the same, the one that started first is used first;
- *   - one is not used when it changes nothing, or when a write that looks at nothing would follow it.
+ * Decides whether the operations on one key are linearizable. This is the depth-first search of Wing and Gong, with
+ * Lowe's cache of visited configurations. The search builds an order by placing one operation after another, and
+ * backtracks when an answer contradicts the model (model.ts).
  *
- * It must never answer `valid` or `invalid` without having earned it: a search cut off by its budget is `undecided`.
+ * An answered operation must be placed. An "unknown" operation, whose answer was lost, may be placed or left out. A
+ * configuration consists of the answered operations placed so far, the unknown operations used, and the key's value.
+ *
+ * With n unknown operations, a naive search would visit 2^n configurations. But an unused unknown operation remains
+ * available later, so using fewer is never worse. That allows three shortcuts:
+ *   - A configuration is skipped if an earlier one had the same placed operations and the same value, and had used only
+ *     a subset of its unknown operations.
+ *   - Among unknown operations with the same action, only the earliest unused one is tried.
+ *   - An unknown operation is not used if it changes nothing, or if the next operation overwrites the value unseen.
+ *
+ * The verdicts `valid` and `invalid` are certain. A search that exhausts its budget returns `undecided`.
  */
 import type { Operation, Result } from './history.ts';
 import { perform, type Value } from './model.ts';
@@ -29,6 +35,7 @@ export interface SearchResult {
   readonly configurations: number;
 }
 
+/** An operation that may be placed next. */
 interface Choice {
   readonly operation: Operation;
   /** Position in `answered`, or in `unknown` when `isUnknown`. */
@@ -36,8 +43,10 @@ interface Choice {
   readonly isUnknown: boolean;
 }
 
+/** One level of the search's stack: a configuration, and the choices that lead on from it. */
 interface Frame {
   readonly value: Value;
+  /** A bit set of the unknown operations used so far, by their positions in `Search.unknown`. */
   readonly usedUnknown: bigint;
   readonly choices: readonly Choice[];
   next: number;
@@ -45,14 +54,14 @@ interface Frame {
   readonly made: Choice | undefined;
 }
 
-/** The changing part of one search. */
+/** The mutable state of one search. */
 class Search {
   readonly answered: readonly Answered[];
   readonly unknown: readonly Operation[];
   readonly placed: Uint8Array;
   /** Every answered operation before this position is placed. */
   lowest = 0;
-  /** Placed set and value → the sets of unknown operations it was visited with. */
+  /** Maps the placed operations and the value to each set of unknown operations with which they were visited. */
   readonly visited = new Map<string, bigint[]>();
   configurations = 0;
 
@@ -62,14 +71,17 @@ class Search {
       return ending.kind === 'answered' ? [{ operation, startedAt, endedAt: ending.at, result: ending.result }] : [];
     });
     this.answered = this.answered.toSorted((left, right) => left.startedAt - right.startedAt);
-    // A lost `get` tells nothing and does nothing; an operation that was promised not to happen must not be used.
+    // An unknown `get` has neither an answer nor an effect, so it is dropped. `not-executed` calls must never be used.
     this.unknown = operations
       .filter((operation) => operation.ending.kind === 'unknown' && operation.action.kind !== 'get')
       .toSorted((left, right) => left.startedAt - right.startedAt);
     this.placed = new Uint8Array(this.answered.length);
   }
 
-  /** What may come next: everything that started before the first end among what is not placed yet. Unknown ones last. */
+  /**
+   * Returns the operations that may be placed next, the unknown ones last. An operation qualifies if it started before
+   * every unplaced answered operation ended.
+   */
   choices(usedUnknown: bigint): Choice[] {
     const choices: Choice[] = [];
     let firstEnd = Number.POSITIVE_INFINITY;
@@ -83,7 +95,7 @@ class Search {
     return choices.concat(this.unknownChoices(usedUnknown, firstEnd));
   }
 
-  /** The first unused one of every kind of unknown operation that started before `firstEnd`. */
+  /** For each distinct action, returns the earliest unused unknown operation that started before `firstEnd`. */
   unknownChoices(usedUnknown: bigint, firstEnd: number): Choice[] {
     const choices = new Map<string, Choice>();
     for (const [position, operation] of this.unknown.entries()) {
@@ -107,7 +119,7 @@ class Search {
     this.lowest = Math.min(this.lowest, choice.position);
   }
 
-  /** Remembers the present configuration; false when it or one at least as good was visited before. */
+  /** Records the current configuration. Returns false if it was visited before with a subset of `usedUnknown`. */
   visit(value: Value, usedUnknown: bigint): boolean {
     let key = `${this.lowest}`;
     for (let position = this.lowest; position < this.placed.length; position += 1) {
@@ -124,13 +136,13 @@ class Search {
   }
 }
 
-/** Whether a choice overwrites the value without any answer that depends on it. */
+/** Returns whether a choice overwrites the value, and has no answer that depends on the old value. */
 function overwritesBlindly({ operation, isUnknown }: Choice): boolean {
   const { kind } = operation.action;
   return kind === 'set' || (isUnknown && (kind === 'delete' || kind === 'take'));
 }
 
-/** Searches an order of `operations` (all on one key) that explains every answer; gives up after `budget` configurations. */
+/** Searches for an order of one key's operations that explains every answer. Gives up after `budget` configurations. */
 export function searchOrder(operations: readonly Operation[], budget: number): SearchResult {
   const search = new Search(operations);
   const stack: Frame[] = [{ value: undefined, usedUnknown: 0n, choices: search.choices(0n), next: 0, made: undefined }];

@@ -1,6 +1,8 @@
 /**
- * Checks a consumer group by what its consumers are told. In the end each job is either acknowledged once, by the consumer
- * that got it last, or is a dead letter once, after a handler has seen it. Jobs are named by their index.
+ * Checks the guarantees of a consumer group, from what its consumers observe in a stress run. A job is one record of
+ * the group's log, and is identified by its index. Every job must end in exactly one of two ways: the consumer that
+ * received it last acknowledges it, or it becomes a dead letter after a handler has seen it. A violation throws
+ * WrongAnswer.
  */
 import { WrongAnswer } from '../answers.ts';
 
@@ -11,11 +13,11 @@ interface Delivery {
 }
 
 interface Job {
-  /** The deliveries that consumers have got, with the time at which each came. */
+  /** Maps the number of each delivery that a consumer has received to the logical time of its arrival. */
   readonly received: Map<number, number>;
-  /** The delivery that was acknowledged, or was the last of a dead letter; and when that became known. */
+  /** How the job ended, with which delivery, and the logical time at which the checker learned that. Null until then. */
   end: { readonly how: 'acknowledged' | 'a dead letter'; readonly deliveries: number; readonly at: number } | null;
-  /** A consumer has acknowledged it, and got no answer. */
+  /** True if a consumer has sent an acknowledgement whose outcome is unknown. */
   mayBeAcknowledged: boolean;
 }
 
@@ -24,19 +26,21 @@ const hasEnded = (job: Job | undefined): boolean => job !== undefined && (job.en
 export class GroupChecker {
   readonly #maxDeliveries: number;
   readonly #jobs = new Map<number, Job>();
-  /** Counts events, to tell which came before which. */
+  /** The logical time: a counter of events. */
   #now = 0;
+  /** The jobs up to this index have ended, and have been removed from `#jobs`. */
   #forgotten = 0;
 
   constructor(maxDeliveries: number) {
     this.#maxDeliveries = maxDeliveries;
   }
 
-  /** Call before a consumer asks for jobs, and the result with what it gets. */
+  /** Call this before a consumer asks for jobs. Then call the returned function with the jobs that it receives. */
   beginReceive(): (jobs: readonly Delivery[]) => void {
     const began = ++this.#now;
     return (jobs) => {
-      // Only within a batch: a job that was taken and reached no handler has its first delivery later.
+      // First deliveries must be in index order, but only within one batch. A job whose delivery never reached a
+      // handler has its first delivery again later.
       let newest = 0;
       for (const { index, deliveries } of jobs) {
         this.#deliver(index, deliveries, began);
@@ -47,17 +51,17 @@ export class GroupChecker {
     };
   }
 
-  /** A handler of `work` has got a job. When that was asked for is not known. */
+  /** Records that `ConsumerGroup.work` has passed a job to its handler. The time of the request is unknown. */
   handled({ index, deliveries }: Delivery): void {
     this.#deliver(index, deliveries, 0);
   }
 
-  /** A consumer was told that its acknowledgement counts. */
+  /** Records an acknowledgement that the group has accepted. */
   acknowledged(delivery: Delivery): void {
     this.#end('acknowledged', delivery);
   }
 
-  /** A consumer was not told whether its acknowledgement counts. */
+  /** Records an acknowledgement whose outcome is unknown. */
   mayBeAcknowledged(index: number): void {
     this.#job(index).mayBeAcknowledged = true;
   }
@@ -69,18 +73,22 @@ export class GroupChecker {
     this.#end('a dead letter', { index, deliveries });
   }
 
-  /** Frees the memory of jobs up to this one, as far as they have ended. What is said of them later is hardly checked. */
+  /** Forgets the jobs up to `index`, stopping at the first that has not ended. Forgotten jobs get few checks. */
   forget(index: number): void {
     while (this.#forgotten < index && hasEnded(this.#jobs.get(this.#forgotten + 1)))
       this.#jobs.delete(++this.#forgotten);
   }
 
-  /** The group says that it is done with all jobs up to this one, and all answers and dead letters are in. */
+  /**
+   * Checks that all jobs up to `lastIndex` have ended. Call this when the group reports them as done, and all
+   * acknowledgements and dead letters have been recorded.
+   */
   finish(lastIndex: number): void {
     this.forget(lastIndex);
     if (this.#forgotten < lastIndex) fail(this.#forgotten + 1, 'lost: it is neither acknowledged nor a dead letter');
   }
 
+  /** Checks and records delivery `number` of a job. `began` is the logical time of the request, or 0 if unknown. */
   #deliver(index: number, number: number, began: number): void {
     const { received, end } = this.#job(index);
     if (number > this.#maxDeliveries) fail(index, `doubled: delivery ${number} of ${this.#maxDeliveries}`);

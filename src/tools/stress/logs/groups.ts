@@ -1,7 +1,8 @@
 /**
- * The workload of consumer groups. One producer appends jobs. The consumers of one group acknowledge them, extend them, give
- * them back, and walk away from them. Half of them use `work`, and are stopped in good order again and again.
- * Some jobs always fail, and become dead letters. What is done is trimmed.
+ * The stress workload for consumer groups. One producer appends jobs to a named log, and the consumers of one group
+ * process them. Half of the consumers call `receive`, and then acknowledge, extend, release or abandon each job. The
+ * other half call `work`, and are repeatedly stopped and restarted. Some jobs always fail, and so become dead letters.
+ * Finished jobs are trimmed from the log. group-checker.ts checks what the consumers observe.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ConsumerGroup } from '../../../apps/logs/client/consumer-group.ts';
@@ -24,21 +25,21 @@ const JOBS = 'stress-jobs';
 const GROUP = { ackMillis: 500, maxPending: 200, maxDeliveries: 4, deadLetter: 'stress-dead-letters' } as const;
 const CONSUMERS = 4;
 const MAX_AT_ONCE = 8;
-/** Short, so that faults leave calls without an answer. */
+/** The deadline of a call. It is short, so that faults leave some calls without an answer. */
 const DEADLINE_MILLIS = 1_500;
 const WAIT_MILLIS = 500;
 const REST_MILLIS = 40;
 const STATUS_REST_MILLIS = 250;
-/** The producer waits while the group is so far behind. */
+/** The producer waits while the group is more than this many jobs behind. */
 const MAX_LAG = 500;
 /** Jobs that stay in the log after the group is done with them. */
 const KEPT_JOBS = 1_000;
-/** Acknowledgements that must come through between two faults. */
+/** The number of jobs that must be acknowledged between two faults. */
 const JOBS_BETWEEN = 50;
-/** Every so many jobs, one always fails. */
+/** A job always fails if its index is a multiple of this number. */
 const FAILING = 37;
 const FAILURE = new Error('the job has failed');
-/** A call of `work` is stopped after so long at most. */
+/** Each call of `work` is stopped after a random time of at most this length. */
 const LONGEST_WORK_MILLIS = 5_000;
 
 const jobOf = (index: number): Buffer => Buffer.from(JSON.stringify(messageOf(JOBS, 0, index)));
@@ -59,7 +60,7 @@ class GroupsWorkload implements Workload {
   readonly #checker = new GroupChecker(GROUP.maxDeliveries);
   readonly #jobs: NamedLog;
   readonly #deadLetters: NamedLog;
-  /** The group, as each consumer has it. */
+  /** Each consumer's handle of the group. */
   readonly #groups: readonly ConsumerGroup[];
   readonly #counts = {
     appended: 0,
@@ -71,11 +72,11 @@ class GroupsWorkload implements Workload {
     stale: 0,
     dead: 0,
   };
-  /** What the group has last said of itself. */
+  /** The group's latest status. The group is done with all jobs up to the index `floor`. */
   #status = { floor: 0, deadLetters: 0 };
   #isProducing = true;
   #hasProducerEnded = false;
-  /** Acknowledgements whose answers the checker has not seen yet. */
+  /** The number of acknowledgements in flight. */
   #open = 0;
 
   constructor({ random, observe }: WorkloadContext, connections: readonly Caller[]) {
@@ -120,7 +121,7 @@ class GroupsWorkload implements Workload {
     this.#checker.finish(counts.appended);
   }
 
-  /** The dead letters have been in data blobs for long. */
+  /** Checks that the group's progress and all dead letters are still there. By now, most letters are in data blobs. */
   async readAgain({ workers, tls }: Servers): Promise<void> {
     await using client = await Client.connect({ workers, tls });
     const logs = new NamedLogs(client);
@@ -129,7 +130,7 @@ class GroupsWorkload implements Workload {
       await this.#clients.call('read', async () => {
         const floor = (await logs.log(JOBS).group('stress', GROUP).status())?.floor;
         if (floor !== this.#counts.appended)
-          throw new WrongAnswer(`the group was done with ${this.#counts.appended} jobs, and is with ${floor} now`);
+          throw new WrongAnswer(`the group had finished ${this.#counts.appended} jobs, but now reports ${floor}`);
         const indexes = new Set<number>();
         for await (const { bytes } of logs.log(GROUP.deadLetter).read()) {
           const letter = parseDeadLetter(bytes);
@@ -162,7 +163,7 @@ class GroupsWorkload implements Workload {
     await Promise.all([this.#clients.stop(), ...this.#connections.map((client) => client.close())]);
   }
 
-  /** Appends at an expected index, so that a batch without an answer can be sent again. */
+  /** Appends one batch of jobs. The append names its index, so a retry after a lost answer cannot duplicate jobs. */
   async #produce(random: Random): Promise<'done' | undefined> {
     await pause(random.integer(0, REST_MILLIS));
     this.#hasProducerEnded = !this.#isProducing;
@@ -188,7 +189,7 @@ class GroupsWorkload implements Workload {
   async #consume(group: ConsumerGroup, random: Random): Promise<void> {
     const received = this.#checker.beginReceive();
     const options = { max: random.integer(1, MAX_AT_ONCE), waitMillis: WAIT_MILLIS, signal: this.#clients.signal };
-    // It may end without having written anything, so it does not show that the cluster takes writes.
+    // `receive` counts as a read: it may return without writing, so it does not show that the cluster accepts writes.
     const ending = await this.#clients.call('read', () => group.receive(options));
     if (ending.kind !== 'answered') return;
     for (const message of ending.value) checkJob(message);
@@ -218,11 +219,13 @@ class GroupsWorkload implements Workload {
     if (message.deliveries > 1) this.#counts.again += 1;
     if (random.chance(0.005)) await pause(random.integer(GROUP.ackMillis, 2 * GROUP.ackMillis));
     if (message.index % FAILING === 0 || random.chance(0.1)) throw FAILURE;
-    // `work` does not tell whether its acknowledgement has counted, and the checker is stricter if it knows.
+    // `work` does not report whether its acknowledgement was accepted. So acknowledge half of the jobs explicitly,
+    // which lets the checker be stricter.
     if (random.chance(0.5)) await this.#acknowledge(message);
     this.#checker.mayBeAcknowledged(message.index);
   }
 
+  /** Abandons, releases or acknowledges a received job, at random. */
   async #settle(message: Message, random: Random): Promise<void> {
     const clients = this.#clients;
     const counts = this.#counts;
@@ -259,13 +262,14 @@ class GroupsWorkload implements Workload {
     }
   }
 
+  /** Polls the group's status, checks that its progress never goes back, and trims old finished jobs. */
   async #trim(): Promise<void> {
     await pause(STATUS_REST_MILLIS);
     const ending = await this.#clients.call('read', () => this.#groups[0]!.status());
     if (ending.kind !== 'answered' || ending.value === null) return;
     const before = this.#status.floor;
     const { floor } = ending.value;
-    if (floor < before) throw new WrongAnswer(`the group was done up to job ${before}, and is up to ${floor} now`);
+    if (floor < before) throw new WrongAnswer(`the group had finished ${before} jobs, but now reports ${floor}`);
     this.#status = ending.value;
     if (floor <= KEPT_JOBS || floor === before) return;
     await this.#clients.call('write', () => this.#jobs.truncatePrefix(floor - KEPT_JOBS));

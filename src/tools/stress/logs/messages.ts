@@ -1,13 +1,16 @@
-/** What the workloads of named logs write. Its text follows from its name, so a reader can tell if a byte has changed. */
+/**
+ * The messages that the stress workloads write to named logs. A message's text is derived from its log, its producer
+ * and its number, so a reader can recompute the text and detect any changed byte.
+ */
 import { createHash } from 'node:crypto';
 
 const MAX_TEXT_BYTES = 1024;
-/** One message in 64 is so much longer, and travels as an out-of-line value. */
+/** One message in 64 is longer by this many bytes, so that it is sent as an out-of-line value. */
 const OUT_OF_LINE_BYTES = 16 * 1024;
 
 export interface Message {
   readonly producer: number;
-  /** Each producer counts from 1. */
+  /** Each producer numbers its messages from 1. */
   readonly number: number;
   readonly text: string;
 }

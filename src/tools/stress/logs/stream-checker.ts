@@ -1,12 +1,14 @@
 /**
- * Checks what readers see of one stream. A position is the number of messages before it. The first reader who comes to a
- * position must find the next message of some producer there, and all later ones the same message.
+ * Checks that the readers of one stream in a stress run all see the same messages, with none lost, duplicated or
+ * reordered. A position in the stream is the number of messages before it. The first reader to reach a position must
+ * find the next unread message of some producer there. Every later reader must find the same message. A violation
+ * throws WrongAnswer.
  */
 import { sum } from '../../../base/statistics.ts';
 import { WrongAnswer } from '../answers.ts';
 import { type Message, messageOf } from './messages.ts';
 
-/** Where a reader is. The offset is the server's name for the position. */
+/** A reader's place in the stream: the checker's position, and the server's opaque offset for that position. */
 export interface Bookmark {
   readonly position: number;
   readonly offset: string;
@@ -32,34 +34,37 @@ export class StreamChecker {
     this.#read = [...this.#sent];
   }
 
-  /** The stream has at most so many messages. */
+  /** The number of messages sent: an upper bound for the length of the stream. */
   get sent(): number {
     return sum(this.#sent);
   }
 
-  /** And at least so many. */
+  /** The number of messages acknowledged: a lower bound for the length of the stream. */
   get acknowledged(): number {
     return sum(this.#acknowledged);
   }
 
-  /** The next message that this producer is to send. */
+  /** Returns the producer's next message, and counts that message as sent. */
   next(producer: number): Message {
     this.#sent[producer]! += 1;
     return messageOf(this.name, producer, this.#sent[producer]!);
   }
 
-  /** All that this producer has sent is acknowledged. */
+  /** Records that all messages that the producer has sent are acknowledged. */
   acknowledge(producer: number): void {
     this.#acknowledged[producer] = this.#sent[producer]!;
   }
 
-  /** A reader got these messages from this position on. Returns its new position. */
+  /** Checks the messages that a reader has received, starting at the position `from`. Returns its new position. */
   read(from: number, messages: readonly Message[]): number {
     for (const [at, message] of messages.entries()) this.#check(from + at, message);
     return from + messages.length;
   }
 
-  /** Call before a read begins, and the result when the reader is told that it has all there is. */
+  /**
+   * Call this before a read begins. When the server reports that the reader is up to date, call the returned function
+   * with the reader's position. It checks that the reader has passed every message acknowledged before the read.
+   */
   beginRead(): (position: number) => void {
     const due = [...this.#acknowledged];
     return (position) => {
@@ -72,25 +77,25 @@ export class StreamChecker {
     };
   }
 
-  /** From now on, messages before this position may be gone. */
+  /** Records that messages before `position` may be trimmed from now on. */
   mayTrim(position: number): void {
     this.#mayBeTrimmed = Math.max(this.#mayBeTrimmed, position);
   }
 
   /**
-   * Whether the messages that have just come for this bookmark begin at its position. The offset of `START` means the oldest
-   * message that is left. So after a trim, the server answers it with later messages, and does not say how many it has left out.
+   * Returns whether a read from this bookmark is known to begin at the bookmark's position. That is false for `START`
+   * after a trim: its offset means the oldest remaining message, and the server does not say how many were trimmed.
    */
   canPlace({ position, offset }: Bookmark): boolean {
     return position !== START.position || offset !== START.offset || this.#mayBeTrimmed === 0;
   }
 
-  /** A reader at this position was told that what it wants was trimmed. */
+  /** Checks the server's answer that `position` has been trimmed. */
   gone(position: number): void {
     if (position >= this.#mayBeTrimmed) this.#fail(`lost: position ${position} is gone, and nobody has trimmed it`);
   }
 
-  /** Frees the memory of what was read before this position. Later reads of it are checked for their text only. */
+  /** Frees the memory of the messages before `position`. Later reads of them are checked for their text only. */
   forget(position: number): void {
     this.#forgotten += this.#order.splice(0, Math.max(0, position - this.#forgotten)).length;
   }

@@ -1,6 +1,7 @@
 /**
- * The workload of Durable Streams, with the protocol's stock client. Each stream has idempotent producers, a live reader at
- * each worker, a reader who catches up from old offsets, and is trimmed behind them.
+ * The stress workload for Durable Streams over HTTP, using the protocol's official client. Each stream has idempotent
+ * producers, a live reader at each worker, and a reader that catches up from old offsets. Messages that all live
+ * readers have passed are eventually trimmed. stream-checker.ts checks what the readers see.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { DurableStream, IdempotentProducer, type LiveMode, stream } from '@durable-streams/client';
@@ -15,7 +16,10 @@ import type { Workload, WorkloadContext } from '../workload.ts';
 import type { Message } from './messages.ts';
 import { type Bookmark, START, StreamChecker } from './stream-checker.ts';
 
-/** How many messages each stream keeps. The quiet one shares data blobs with the others, and outlives their part of them. */
+/**
+ * `keeps` is the number of messages that a trim leaves, and `restMillis` the producers' mean pause. The quiet stream's
+ * messages share data blobs with the other streams but live much longer, so those data blobs need compaction.
+ */
 const STREAMS = [
   { name: 'stress-short', keeps: 300, restMillis: 30 },
   { name: 'stress-long', keeps: 10_000, restMillis: 30 },
@@ -23,9 +27,9 @@ const STREAMS = [
 ] as const;
 const PRODUCERS = 2;
 const MAX_BURST = 16;
-/** A burst is several requests, which are in flight together. */
+/** The largest request of a producer. It is small, so that a burst becomes several concurrent requests. */
 const BATCH_BYTES = 2048;
-/** Acknowledged messages that must come through between two faults. */
+/** The number of messages that must be acknowledged between two faults. */
 const MESSAGES_BETWEEN = 200;
 const CATCH_UP_REST_MILLIS = 1_000;
 const TRIM_REST_MILLIS = 500;
@@ -36,9 +40,9 @@ interface Stream {
   readonly checker: StreamChecker;
   readonly keeps: number;
   readonly restMillis: number;
-  /** Of the live readers. */
+  /** The current place of each live reader. */
   readonly readers: { at: Bookmark }[];
-  /** Where readers have been, in order. The first ones may be trimmed. */
+  /** Places that live readers have reached, in order, for catch-up reads. The oldest may have been trimmed. */
   bookmarks: Bookmark[];
 }
 
@@ -51,12 +55,13 @@ export async function openStreams(context: WorkloadContext): Promise<Workload> {
 
 const ANSWER_MILLIS = 2_000;
 const BETWEEN_ATTEMPTS_MILLIS = 20;
+/** The fraction of answers that are dropped on purpose. */
 const LOST_ANSWERS = 0.02;
 
 /**
- * A `fetch` that does what a load balancer does: it repeats a request at another worker if one gives no answer. The
- * stock producer needs that, since it gives up for good after one failure. Some requests are repeated although they
- * were answered. `workers`: addresses. `onRepeat` is told why, and when the attempt began.
+ * Returns a `fetch` that acts like a load balancer over the addresses in `workers`: if a worker does not answer, the
+ * request is repeated at a random worker. The official producer needs this, because it gives up after one failure. Some
+ * answered requests are repeated too, to test idempotence. `onRepeat` receives the reason and the attempt's start time.
  */
 function balancedFetch(
   workers: readonly string[],
@@ -77,7 +82,7 @@ function balancedFetch(
   };
 }
 
-/** Resolves with the whole answer, or with why there is none. */
+/** Sends one request. Resolves with the fully buffered response, or with a text that says why the attempt failed. */
 async function attempt(url: URL, request: RequestInit): Promise<Response | string> {
   try {
     const response = await fetch(url, { ...request, signal: AbortSignal.timeout(ANSWER_MILLIS) });
@@ -136,7 +141,7 @@ class StreamsWorkload implements Workload {
     );
   }
 
-  /** Reads all that is kept, at each worker. */
+  /** Reads all messages that have not been trimmed, through each worker. */
   async readAgain({ http = [] }: Servers): Promise<void> {
     let reading = this.#streams.length * http.length;
     for (const one of this.#streams)
@@ -201,7 +206,7 @@ class StreamsWorkload implements Workload {
         this.#counts.repeats += 1;
         clients.unanswered('write', startMillis, why);
       }),
-      // `flush` resolves also after a failure.
+      // `flush` also resolves after a failure, so errors must be collected here.
       onError: (error) => {
         refusal ??= 'details' in error ? `${error.message}: ${error.details}` : error.message;
       },
@@ -210,7 +215,8 @@ class StreamsWorkload implements Workload {
     this.#producers += 1;
     clients.repeat(async () => {
       const startMillis = performance.now();
-      // The protocol demands 400 for a request that overtakes the first one of a later epoch, so that one goes alone.
+      // After a restart, the first message is sent alone. The protocol requires status 400 for a request that overtakes
+      // the first request of a producer's new epoch.
       for (let left = hasRestarted ? 1 : random.integer(1, MAX_BURST); left > 0; left--)
         producer.append(JSON.stringify(checker.next(number)));
       await producer.flush();
@@ -226,7 +232,7 @@ class StreamsWorkload implements Workload {
     });
   }
 
-  /** Nothing is trimmed before each live reader has it, so together they check every message. */
+  /** Runs a live reader. Nothing is trimmed before all live readers have read it, so they check every message. */
   async #follow(one: Stream, worker: string, reader: { at: Bookmark }, live: LiveMode): Promise<void> {
     const ending = await this.#read(one, { worker, from: reader.at, live }, (at) => {
       this.#counts.live += at.position - reader.at.position;
@@ -236,6 +242,7 @@ class StreamsWorkload implements Workload {
     if (ending === 'gone') throw new WrongAnswer(`stream ${one.checker.name}: ${reader.at.offset} is gone too early`);
   }
 
+  /** Reads from a bookmark to the end of the stream, and checks that no acknowledged message is missing. */
   async #catchUp(one: Stream, worker: string, from: Bookmark): Promise<Ending> {
     const startMillis = performance.now();
     const end = one.checker.beginRead();
@@ -257,7 +264,7 @@ class StreamsWorkload implements Workload {
     return ending;
   }
 
-  /** Shows the checker all that one call of the client yields. */
+  /** Makes one call of the client's `stream`, and passes each batch of messages to the checker and to `onBatch`. */
   async #read(
     one: Stream,
     { worker, from, live }: { readonly worker: string; readonly from: Bookmark; readonly live: LiveMode },
@@ -271,7 +278,7 @@ class StreamsWorkload implements Workload {
       const response = await stream<Message>({ ...options, signal: ending.signal });
       let { position } = from;
       return await new Promise<Ending>((resolve, reject) => {
-        // The client may call this later than it closes the response.
+        // A read that is not live ends in the subscriber below, which the client may call after closing the response.
         response.closed.then(() => live !== false && resolve('done'), reject);
         ending.signal.addEventListener('abort', () => resolve('done'));
         response.subscribeJson(({ items, offset, upToDate }) => {
@@ -295,7 +302,10 @@ class StreamsWorkload implements Workload {
     }
   }
 
-  /** Notes from time to time where the log ends, and trims to there when the live readers are far enough beyond. */
+  /**
+   * Periodically notes the last index of the stream's log, with a lower and an upper bound for the position there. Trims
+   * up to a noted index once all live readers are `keeps` messages beyond it.
+   */
   #keepTrimming(one: Stream): void {
     const { checker, keeps, readers } = one;
     const log = this.#logs.log(checker.name);
@@ -313,7 +323,7 @@ class StreamsWorkload implements Workload {
       checker.mayTrim(end.atMost);
       if ((await this.#clients.call('write', () => log.truncatePrefix(end.index))).kind !== 'answered') return;
       this.#counts.trims += 1;
-      // Offsets that this trim has cut off stay in use until the next one.
+      // Keep the bookmarks that this trim has cut off until the next trim, so that readers also try trimmed offsets.
       one.bookmarks = one.bookmarks.filter(({ position }) => position >= Math.max(1, trimmed));
       checker.forget(trimmed);
       trimmed = end.atLeast;
@@ -322,11 +332,12 @@ class StreamsWorkload implements Workload {
   }
 }
 
+/** How a read ended. `gone`: its offset was trimmed. `failed`: it met an error that a fault can cause. */
 type Ending = 'done' | 'gone' | 'failed';
 
 const urlOf = (worker: string, { checker }: Stream): string => `http://${worker}/v1/stream/${checker.name}`;
 
-/** Rejects if a fault does not explain the error of a reader. */
+/** Classifies the error of a reader. Rejects with WrongAnswer if no fault can explain the error. */
 async function endingOf({ checker }: Stream, error: unknown): Promise<Ending> {
   if (error instanceof WrongAnswer) throw error;
   const { status = 0, code, message } = error as Error & { readonly status?: number; readonly code?: string };

@@ -1,4 +1,4 @@
-/** The workloads of named logs, by name. */
+/** Loads the stress workloads that use named logs, by the names that `--workloads` accepts. */
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { decodeCatalog, encodeCatalogQuery } from '../../../apps/logs/format/queries.ts';
@@ -27,7 +27,10 @@ async function loadStreams(): Promise<OpenWorkload> {
 
 const REST_MILLIS = 250;
 
-/** Watches which data blobs the named logs have. A run in which records stay in memory would show little, so it waits for data blobs. */
+/**
+ * Opens a workload that only watches the data blobs of the named logs. It makes the run wait for a new data blob after
+ * each fault, because a run whose records all stay in memory would not test flushing.
+ */
 async function watchFlushing({ target }: WorkloadContext): Promise<Workload> {
   const client = await Client.connect({ workers: target.workers, tls: target.tls });
   const clients = new Clients(() => {});
@@ -62,7 +65,7 @@ async function watchFlushing({ target }: WorkloadContext): Promise<Workload> {
   };
 }
 
-/** Rejects with BAD_OPTION if one needs a package that is not installed. */
+/** Returns the named workloads and `watchFlushing`. Rejects with BAD_OPTION if a needed package is not installed. */
 export async function loadLogWorkloads(names: readonly (typeof LOG_WORKLOADS)[number][]): Promise<OpenWorkload[]> {
   const named = await Promise.all(
     names.map((name) => (name === 'streams' ? loadStreams() : { groups: openGroups, typed: openTyped }[name])),

@@ -1,26 +1,33 @@
-/** Compares what callers and workers say with a replay of the log. Throws WrongAnswer. */
+/**
+ * Compares the answers that callers received from a user's state machine with a local replay of the log. An
+ * acknowledged call must be in the log and give the same answer in the replay. No command may be applied more often
+ * than it was called. A violation throws WrongAnswer.
+ */
 import type { Outcome } from '../../../apps/testing/check/steps.ts';
 import { WrongAnswer } from '../answers.ts';
 
-/** `command`, `answer`: hashes; the latter is null if it was too large to arrive. `digest`: of the state afterwards. */
+/**
+ * The outcome of the command at `index`, as a caller or the replay saw it. `command` and `answer` are hashes. `answer`
+ * is null if the result was too large to be delivered. `digest` is a hash of the state after the command.
+ */
 export type Answered = Outcome & { index: number; command: string; answer: string | null; digest?: string | undefined };
 
-/** Many more than are applied while one call waits. */
+/** The number of replayed entries to remember. Far fewer are applied while a call waits for its answer. */
 const KEPT_ENTRIES = 20_000;
 
 export class ReplayChecker {
   readonly counts = { replies: 0, skipped: 0 };
-  /** How far the replay has come. */
+  /** The index of the last entry that was replayed. */
   index = 0;
-  /** It is not known what the entries up to here have done. */
+  /** The outcomes of the entries up to this index were dropped or never replayed, so they cannot be compared. */
   #forgottenIndex = 0;
   readonly entries: (Answered & { isAcknowledged?: boolean; isWorded?: boolean })[] = [];
-  /** Acknowledged, and not replayed yet. */
+  /** The calls that were acknowledged, but that the replay has not reached yet. */
   readonly waiting = new Set<Answered>();
-  /** How often each command may still be applied. */
+  /** How many more times each command may be applied, by the command's hash. */
   readonly #allowed = new Map<string, number>();
 
-  /** `times`: 1 before a call, and -1 when it is said not to have been executed. */
+  /** Changes how often a command may be applied: by 1 before a call, by -1 if it was not executed or was replayed. */
   allow(command: string, times: number): void {
     const left = (this.#allowed.get(command) ?? 0) + times;
     if (left < 0) throw new WrongAnswer(`by entry ${this.index}, a command was applied more often than it was called`);
@@ -33,7 +40,7 @@ export class ReplayChecker {
     else this.#compare(call);
   }
 
-  /** `isOfRun`: it was not in the log before the first call. */
+  /** Records a replayed entry. `isOfRun` is false if the entry was in the log before this run began. */
   replayed(entry: Answered, isOfRun: boolean): void {
     if (this.entries.push(entry) > KEPT_ENTRIES) {
       const { index, command } = this.entries.shift()!;
@@ -44,7 +51,7 @@ export class ReplayChecker {
     if (isOfRun && this.#allowed.has(entry.command)) this.allow(entry.command, -1);
   }
 
-  /** The log was compacted before the replay had read it. */
+  /** Records that the replay has jumped to the snapshot at `index`, because the entries before it were compacted. */
   restored(index: number): void {
     this.entries.length = 0;
     this.#forgottenIndex = index;
@@ -62,7 +69,8 @@ export class ReplayChecker {
       throw new WrongAnswer(`${text} as entry ${index}, but the log does not have that call: it is lost`);
     entry.isAcknowledged = true;
     if (answer === null) return;
-    // Versions of Node.js word their errors differently; see `StateMachine.comparable`.
+    // Answers that contain error messages are not compared, because the wording depends on the version of Node.js.
+    // See `StateMachine.comparable`.
     if (entry.ending !== ending || (entry.answer !== answer && ending !== 'failed' && !entry.isWorded))
       throw new WrongAnswer(`not deterministic: as entry ${index}, ${text}, but in a replay it ${entry.text}`);
     this.counts.replies += 1;

@@ -1,4 +1,8 @@
-/** The workload of a user's state machine. While callers send its commands, a copy of it replays the log of the scribes. */
+/**
+ * The stress workload for a user's state machine (`--machine`). Callers send generated commands to the cluster, while a
+ * local copy of the state machine replays the scribes' log. The replay must give the same answers as the cluster
+ * (checker.ts), reach the same states as the workers, and satisfy the user's invariants.
+ */
 import { hash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { observe } from '../../../apps/testing/check/observe.ts';
@@ -18,13 +22,16 @@ import { ReplayChecker } from './checker.ts';
 
 const CALLERS = 6;
 const REST_MILLIS = 30;
-/** For each call that waits for the replay: one that is slower than the workers must not fall ever further behind. */
+/** Callers pause longer by this time for each call that awaits the replay, so that a slow replay can keep up. */
 const LAG_MILLIS = 4;
 const POLL_MILLIS = 500;
-/** Replies that must be compared between two faults. */
+/** The number of replies that must be compared with the replay between two faults. */
 const REPLIES_BETWEEN = 50;
 
-/** The newest digests of the workers' states. In a status, each follows a checksum of 8 digits and a space. */
+/**
+ * Returns the recent hashes of the workers' states, without the 8-digit checksum and the space that precede each in a
+ * status. Rejects with WrongAnswer if a worker reports that its state has diverged.
+ */
 async function digestsOf({ workers, access }: Servers) {
   const statuses = await Promise.all(workers.map((address) => workerStatus(address, access)));
   for (const { code, message } of statuses.flatMap((it) => it?.alarms ?? []))
@@ -54,7 +61,7 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
     const bytes = source.bytesOf(input);
     const command = hash('sha1', bytes);
     checker.allow(command, 1);
-    // Only a batch tells the index of a command that throws.
+    // Use a batch of one, because only `proposeBatch` returns the index of a command that throws.
     const ending = await clients.call('write', () => caller.proposeBatch([bytes]));
     if (ending.kind === 'not-executed') checker.allow(command, -1);
     if (ending.kind !== 'answered') return;
@@ -89,26 +96,27 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
     const startMillis = performance.now();
     const where = { clusterId: start.clusterId, scribes, tls: target.tls };
     for await (const entry of committedCommands({ ...where, live: true, onSnapshot, signal: clients.signal })) {
-      // A restart shows what is kept outside the snapshot. It comes ever more seldom, since a module is never freed.
+      // Restart the copy from its own snapshot after 4, 32, 256, … entries, to expose state that the snapshot omits.
+      // Restarts become rarer because each one loads a module, which is never freed.
       if (machine.canSnapshot && Math.log2(++counts.replayed) % 3 === 2) await copy.run({ pieces: 'own' });
       const { applied } = await copy.run({ entries: [entry] });
       checker.replayed({ ...applied[0]!, command: hash('sha1', entry.command) }, entry.index > start.commitIndex);
-      // Invariants of a large state get a quarter of the time, so that the replay keeps up.
+      // Spend at most a quarter of the time on invariants, so that the replay keeps up even with a large state.
       if (checkMillis < (performance.now() - startMillis) / 4) await checkInvariants();
       clients.progressed();
     }
   }
 
-  /** Workers tell a digest only for seconds, and the replay may get there later. */
-  const told = new Map<string, { index: number; digest: string }>();
+  /** Digests that workers have reported. A status lists each for only a few seconds, and the replay may be slower. */
+  const reported = new Map<string, { index: number; digest: string }>();
 
   async function compareStates(): Promise<void> {
     await pause(POLL_MILLIS);
-    for (const it of await digestsOf(target)) told.set(`${it.index} ${it.digest}`, it);
-    for (const [key, { index, digest }] of told) {
-      if (index <= checker.index) told.delete(key);
+    for (const it of await digestsOf(target)) reported.set(`${it.index} ${it.digest}`, it);
+    for (const [key, { index, digest }] of reported) {
+      if (index <= checker.index) reported.delete(key);
       const expected = checker.entries.findLast((entry) => entry.index <= index)?.digest;
-      // Beyond the replay's last command there may be others.
+      // A digest from beyond the replay's position may differ just because of commands that are not replayed yet.
       if (expected === undefined || (index > checker.index && expected !== digest)) continue;
       if (expected !== digest)
         throw new WrongAnswer(`not deterministic: after entry ${index}, a worker has another state than a replay`);
@@ -129,7 +137,7 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
     },
     closePhase: async () => clients.check(),
     async finish() {
-      // The calls go on meanwhile: only a later command shows that a state differs, and is not just ahead.
+      // Keep calling during this wait. A differing digest counts as wrong only once a later command has been replayed.
       const index = checker.entries[0]?.digest === undefined ? 0 : acknowledgedIndex;
       await clients.until("a digest of the workers' state", () => comparedIndex >= index);
       isCalling = false;

@@ -1,13 +1,21 @@
-/** Checks a typed state machine by the events in its log, and by what callers and watchers were told. Throws WrongAnswer. */
+/**
+ * Checks the typed state machine of a stress run (machine.ts). The state machine numbers every call and every fired
+ * timer, and writes each as an event to a named log. The checker compares these events with what clients observe:
+ * - A call takes effect at most once, even if it is repeated, and its answer is the number of its event.
+ * - Each timer that is not cancelled or replaced fires exactly once, not early, and in the order of the due times.
+ * - A watcher, a client that subscribes to the count of events, never sees the count fall and ends on the final count.
+ *
+ * A violation throws WrongAnswer.
+ */
 import { WrongAnswer } from '../answers.ts';
 import type { LoggedEvent } from './events.ts';
 
-/** The number of a call's event, or that it has none. */
+/** The answer to a call: the sequence number of its event, or `refused`, in which case there must be no event. */
 export type Answer = number | 'refused';
 
 interface Timer {
   readonly dueMillis: number;
-  /** Of the event that has set it. */
+  /** The sequence number of the event that set the timer. */
   readonly sequence: number;
 }
 
@@ -16,21 +24,22 @@ export class TypedChecker {
   readonly #pending = new Map<string, Timer>();
   #lastFired: Timer = { dueMillis: 0, sequence: 0 };
   #version = { number: 0, firstSequence: 0 };
-  /** By call. An answer may come before its event, or after it. */
+  /** The sequence number of each call's event, by idempotency key. The answer may arrive before or after the event. */
   readonly #logged = new Map<string, number>();
   readonly #answers = new Map<string, Answer>();
+  /** The latest count that each watcher has received, or null before its first. */
   readonly #watched: (number | null)[];
 
   constructor(watchers: number) {
     this.#watched = Array.from({ length: watchers }, () => null);
   }
 
-  /** Whether nothing more is to come once the callers have ended. */
+  /** True if no timer is pending and all watchers are up to date, so that only a new call can change anything. */
   get isSettled(): boolean {
     return this.#pending.size === 0 && this.#watched.every((count) => count === this.counts.events);
   }
 
-  /** In the order of the log. */
+  /** Checks the next event. Events must be passed in the order of the log. */
   event(event: LoggedEvent): void {
     const { sequence, version } = event;
     if (sequence !== this.counts.events + 1) throw new WrongAnswer(`event ${sequence} follows ${this.counts.events}`);
@@ -58,7 +67,7 @@ export class TypedChecker {
     this.#watched[watcher] = count;
   }
 
-  /** `count`: what the state machine says in the end, after it has had time for its timers and watchers. */
+  /** Makes the final checks, once timers and watchers have settled. `count` is the state machine's count of events. */
   finish(count: number): void {
     if (count !== this.counts.events) throw new WrongAnswer(`the log has ${this.counts.events} of ${count} events`);
     for (const timer of this.#pending.keys()) throw new WrongAnswer(`timer ${timer} has never fired`);

@@ -2,13 +2,13 @@
 
 export const EVENTS = 'stress-events';
 
-/** `call`: the idempotency key. */
+/** What an event reports. `call` is the idempotency key of the call that caused the event. */
 export type Happening =
   | { readonly kind: 'set'; readonly call: string; readonly timer: string; readonly millis: number }
   | { readonly kind: 'cancel'; readonly call: string; readonly timer: string; readonly wasPending: boolean }
   | { readonly kind: 'fired'; readonly timer: string };
 
-/** `sequence` counts from 1. `version`: of the code that ran. */
+/** An event in the log. `sequence` numbers the events from 1. `version` is the version of the code that wrote it. */
 export type LoggedEvent = Happening & {
   readonly sequence: number;
   readonly version: number;

@@ -1,16 +1,17 @@
 /**
- * The typed state machine that is tried under faults. It guards against nothing: whatever runs, it numbers and writes to a
- * named log, so that the checker sees what ran twice or never.
+ * The typed state machine that a stress run tests. Its commands set and cancel timers. It numbers every command and
+ * every fired timer, and writes each to a named log. It deliberately does not guard against duplicates, so that the
+ * checker (checker.ts) can see whether anything ran twice or never.
  */
 import type * as Library from '../../../machine.ts';
 import { EVENTS, type Happening, type LoggedEvent } from './events.ts';
 
 interface State {
-  /** Each version counts under another name, so the count is lost if a migration is left out or runs twice. */
+  /** The count of events. Each version keeps it under another key, so a skipped or repeated migration loses it. */
   readonly counts: Record<string, number>;
 }
 
-/** A Standard Schema that passes everything: the checker's clients are the only ones. */
+/** Returns a Standard Schema that accepts any input. No validation is needed, because only the workload calls. */
 const trusted = <Input>() => ({
   '~standard': {
     version: 1 as const,
@@ -23,7 +24,10 @@ const trusted = <Input>() => ({
 const events = { [EVENTS]: trusted<LoggedEvent>() };
 const nameIn = (version: number): string => `v${version}`;
 
-/** `library`: a release imports `scriptorium/machine` like any user's module, which this file cannot do from the inside. */
+/**
+ * Defines the given version of the state machine. The generated module (../releases.ts) imports `scriptorium/machine`
+ * as a user's module would, and passes it in, because this file inside the package cannot import it by that name.
+ */
 export function stressMachine({ defineMachine, Refusal }: typeof Library, version: number) {
   const count = ({ counts }: State): number => counts[nameIn(version)] ?? Number.NaN;
   const record = (

@@ -1,6 +1,7 @@
 /**
- * The workload of a typed state machine. Callers set, replace and cancel timers, and repeat their calls through other
- * connections. One client follows the events, and others watch their count.
+ * The stress workload for a typed state machine (machine.ts). Callers set, replace and cancel timers, and repeat some
+ * calls with the same idempotency key over other connections. One client follows the log of events, and others
+ * subscribe to the count of events. checker.ts checks what they all observe.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
@@ -21,14 +22,14 @@ type Remote = MachineClient<StressMachine>;
 
 const CONNECTIONS = 3;
 const CALLERS = 8;
-/** Short, so that faults leave calls without an answer. */
+/** The deadline of a call. It is short, so that faults leave some calls without an answer. */
 const DEADLINE_MILLIS = 1_500;
 const REST_MILLIS = 40;
-/** The longest delays, of which the last outlasts most faults. */
+/** The upper bounds from which a timer's delay is drawn. The largest is longer than most faults. */
 const DELAYS_MILLIS = [0, 50, 1_000, 10_000];
-/** Timers that must fire between two faults. */
+/** The number of timers that must fire between two faults. */
 const FIRED_BETWEEN = 30;
-/** How far back a caller reaches for a timer to cancel or replace, and for a call to repeat. */
+/** A caller picks a timer to cancel or replace, or a call to repeat, among this many recent ones. */
 const RECENT_TIMERS = 50;
 const RECENT_CALLS = 2_000;
 
@@ -79,7 +80,10 @@ class TypedWorkload implements Workload {
     this.#clients.check();
   }
 
-  /** No call brings the time into the log any more, so the last timers depend on the leader. */
+  /**
+   * Stops the callers and waits for the remaining timers. Without calls, only the leader's own entries advance the
+   * log's time, so this also tests that the leader fires timers in an idle cluster.
+   */
   async finish(): Promise<void> {
     const clients = this.#clients;
     const checker = this.#checker;
@@ -87,7 +91,7 @@ class TypedWorkload implements Workload {
     await clients.until('all calls to be answered', () => this.#callers === 0);
     await clients
       .until('timers and watchers', () => checker.counts.events >= this.#highestAnswer && checker.isSettled)
-      .catch(() => clients.check()); // if the cluster still answers, the checker names what is missing
+      .catch(() => clients.check()); // ignore a timeout, because `checker.finish` reports what is missing
     checker.finish(await this.#remotes[0]!.queries.count());
   }
 
@@ -164,7 +168,7 @@ class TypedWorkload implements Workload {
     }
   }
 
-  /** One watch for the whole run: it must get over every fault by itself. */
+  /** Subscribes to the count of events once for the whole run. The subscription must survive every fault. */
   async #watch(watcher: number, remote: Remote): Promise<void> {
     const { signal } = this.#clients;
     for await (const count of remote.watch.count(undefined, { signal })) {
