@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Reply } from '../../src/apps/resp/reply-parser.ts';
 import type { Action } from '../../src/tools/stress/linearizability/history.ts';
-import { interpret, type CallOutcome, type StoreAccess, wordsOf } from '../../src/tools/stress/store-access.ts';
+import { type CallOutcome, interpret, type StoreAccess, wordsOf } from '../../src/tools/stress/store-access.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 
 const RETRY_MILLIS = 20;

@@ -41,10 +41,10 @@ export function applicationClient(addresses: readonly string[], answered: () => 
       .then(async ([response]) => deserialize(await buffer(response)))
       .finally(() => clearTimeout(late))
       .catch((cause: NodeJS.ErrnoException) => {
-        const isHarmless = cause.code === 'ECONNREFUSED' || method.startsWith('read');
-        const code = signal?.aborted ? 'ABORTED' : isHarmless ? 'UNREACHABLE' : 'CONNECTION_LOST';
+        const hadNoEffect = cause.code === 'ECONNREFUSED' || method.startsWith('read');
+        const code = signal?.aborted ? 'ABORTED' : hadNoEffect ? 'UNREACHABLE' : 'CONNECTION_LOST';
         throw new ScriptoriumError(code, `${url}: ${cause.message}`, {
-          outcome: isHarmless ? 'not-executed' : 'unknown',
+          outcome: hadNoEffect ? 'not-executed' : 'unknown',
         });
       });
     if (error !== undefined) throw decodeError(error);

@@ -51,7 +51,7 @@ export class LazyDisk {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     const ended = once(server, 'exit').then(() => {
-      throw new Error('the disk that loses its power cannot be mounted');
+      throw new Error('the FUSE file system that simulates disk faults cannot be mounted');
     });
     ended.catch(() => {});
     await Promise.race([once(server.stdout!, 'data'), ended]);

@@ -85,7 +85,7 @@ export class NodeCluster extends Cluster {
       const isSettled = isStable(configuration) && commitIndex >= configuration.index;
       return (isSettled && isVoter(configuration, storageUuid)) || undefined;
     };
-    await until(`${id} to take the place of its former self`, votes, JOIN_MILLIS);
+    await until(`${id} to vote again with its blank disk`, votes, JOIN_MILLIS);
   }
 
   #start(id: string): Promise<void> {

@@ -108,6 +108,7 @@ export class Relay {
 
   #end(connection: RelayedConnection): void {
     this.#connections.delete(connection);
-    for (const stream of [connection.near, connection.far, connection.toServer, connection.fromServer]) stream.destroy();
+    for (const stream of [connection.near, connection.far, connection.toServer, connection.fromServer])
+      stream.destroy();
   }
 }

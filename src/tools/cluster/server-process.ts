@@ -102,7 +102,7 @@ export class ServerProcess {
     });
   }
 
-  /** Starts `scriptorium ARGS`. Resolves when the server is ready. If the server exits first, rejects with its error. */
+  /** Starts `scriptorium ARGS`. Resolves when the server is ready, or rejects with its error if it exits. */
   static async start(args: readonly string[], options: ProcessOptions = {}): Promise<ServerProcess> {
     const server = new ServerProcess(args, options);
     const ready = new Promise<null>((resolve) => server.#child.once('message', () => resolve(null)));

@@ -151,20 +151,20 @@ export class BankLoad {
     bank.open += 1;
     const startMillis = performance.now();
     const pending = bank.recorder.start(name, bank.name, action);
-    let said: CallOutcome;
+    let outcome: CallOutcome;
     try {
       const answer =
         action.kind === 'transfer'
           ? await transfer(client, bank.name, action, deadlineMillis)
           : await balances(client, bank.name, deadlineMillis);
       bank.recorder.answered(pending, answer);
-      said = { kind: 'answered', result: null };
+      outcome = { kind: 'answered', result: null };
     } catch (error) {
       if (!isScriptoriumError(error) || error.outcome === 'executed') throw error;
       bank.recorder.failed(pending, error.outcome);
-      said = { kind: error.outcome, why: error.code };
+      outcome = { kind: error.outcome, why: error.code };
     }
-    this.#observe({ isWrite: action.kind === 'transfer', startMillis, endMillis: performance.now(), said });
+    this.#observe({ isWrite: action.kind === 'transfer', startMillis, endMillis: performance.now(), outcome });
     bank.open -= 1;
   }
 
@@ -191,8 +191,8 @@ async function transfer(
   const reply = replyToCommand(result);
   if (!Array.isArray(reply) || reply.length !== commands.length)
     throw new WrongAnswer(`a transfer was answered with ${JSON.stringify(reply)}`);
-  const [less, more, ledgerBytes] = reply.map(numberIn) as [number, number, number];
-  return { balances: [less, more], ledgerBytes };
+  const [fromBalance, toBalance, ledgerBytes] = reply.map(numberIn) as [number, number, number];
+  return { balances: [fromBalance, toBalance], ledgerBytes };
 }
 
 async function balances(client: Client, bank: string, deadlineMillis: number): Promise<BankAnswer> {

@@ -55,7 +55,7 @@ export function checkBank({ operations, ledger }: BankPhase): string | null {
     const answer = ending.result;
     if (action.kind === 'transfer' && !found.has(action.id)) return `acknowledged and lost: ${describe(operation)}`;
     const place = places.get(answer.ledgerBytes);
-    if (place === undefined) return `no moment has a ledger of that length: ${describe(operation)}`;
+    if (place === undefined) return `the ledger never had the length in this answer: ${describe(operation)}`;
     if (action.kind === 'transfer' && place.id !== action.id)
       return `${describe(operation)}, but the ledger has transfer ${place.id} there`;
     const expected =

@@ -19,7 +19,7 @@ export interface Call {
   readonly isWrite: boolean;
   readonly startMillis: number;
   readonly endMillis: number;
-  readonly said: CallOutcome;
+  readonly outcome: CallOutcome;
 }
 
 /** How a call ended. */
@@ -89,23 +89,23 @@ export class Clients {
     } catch (error) {
       if (!isScriptoriumError(error)) throw error;
       if (LOSSES.includes(error.code)) throw new WrongAnswer(error.message, { cause: error });
-      const said = { kind: error.outcome === 'not-executed' ? error.outcome : 'unknown', why: error.code } as const;
-      this.#observe({ isWrite: kind === 'write', startMillis, endMillis: performance.now(), said });
+      const outcome = { kind: error.outcome === 'not-executed' ? error.outcome : 'unknown', why: error.code } as const;
+      this.#observe({ isWrite: kind === 'write', startMillis, endMillis: performance.now(), outcome });
       await pause(AFTER_FAILURE_MILLIS);
-      return said;
+      return outcome;
     }
   }
 
   /** Reports to the timeline that a call has just been answered. */
   answered(kind: 'read' | 'write', startMillis: number): void {
-    const said = { kind: 'answered', result: null } as const;
-    this.#observe({ isWrite: kind === 'write', startMillis, endMillis: performance.now(), said });
+    const outcome = { kind: 'answered', result: null } as const;
+    this.#observe({ isWrite: kind === 'write', startMillis, endMillis: performance.now(), outcome });
   }
 
   /** Reports to the timeline that a request has just ended without an answer. */
   unanswered(kind: 'read' | 'write', startMillis: number, why: string): void {
-    const said = { kind: 'unknown', why } as const;
-    this.#observe({ isWrite: kind === 'write', startMillis, endMillis: performance.now(), said });
+    const outcome = { kind: 'unknown', why } as const;
+    this.#observe({ isWrite: kind === 'write', startMillis, endMillis: performance.now(), outcome });
   }
 
   async stop(): Promise<void> {

@@ -17,10 +17,10 @@ import { Random } from './random.ts';
 
 export interface Experiment {
   readonly cluster: ClusterOptions;
-  /** The original experiment on the other system: its fault (`harm`), its result, and where it was published. */
-  readonly elsewhere: { readonly harm: string; readonly result: string; readonly source: string };
+  /** The original experiment on the other system: its fault, its result, and where it was published. */
+  readonly elsewhere: { readonly fault: string; readonly result: string; readonly source: string };
   /** The fault that this experiment injects, in words. */
-  readonly harm: string;
+  readonly fault: string;
   /** Injects the fault once. `place` is the number of faults that were injected before. */
   strike(cluster: Cluster, random: Random, place: number): Promise<unknown>;
 }
@@ -34,21 +34,21 @@ export const EXPERIMENTS = {
     // One worker is enough. After each power cut every worker applies the whole log again, so more would be slower.
     cluster: { lazyDisk: true, workers: 1 },
     elsewhere: {
-      harm: 'all servers lose what they had not synced',
+      fault: 'all servers lose what they had not synced',
       result: '131,418 of 930,005 acknowledged messages lost',
       source: 'https://jepsen.io/analyses/nats-2.12.1, as quoted by https://pub.dev/packages/rk_nats',
     },
-    harm: 'all servers lose what they had not synced, or some sectors of it',
+    fault: 'all servers lose what they had not synced, or some sectors of it',
     strike: FAULTS['power-loss'],
   },
   'bit-flip-minority': {
     cluster: { scribes: 5 },
     elsewhere: {
-      harm: 'single bits change in the data files of a minority of five servers',
+      fault: 'single bits change in the data files of a minority of five servers',
       result: '20,350 acknowledged records lost, 299,525 kept',
       source: 'https://github.com/nats-io/nats-server/issues/7549, by the author of the report',
     },
-    harm: 'single bits change in the files of two of five scribes, which also crash',
+    fault: 'single bits change in the files of two of five scribes, which also crash',
     strike: async (cluster, random, place) => {
       const id = random.pick(MINORITY);
       flipBit(cluster.scribes.find((scribe) => scribe.id === id)!.directory, random);

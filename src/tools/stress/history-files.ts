@@ -1,6 +1,6 @@
 /**
- * Writes histories to files while a run goes on: `history.jsonl`, and two histories in Jepsen's format (EDN), which other
- * checkers read. docs/reference/report-formats.md describes all three.
+ * Writes the histories of a stress run to files while the run goes on: `history.jsonl`, and two files in Jepsen's
+ * format (EDN), which other checkers can read. docs/reference/report-formats.md describes all three.
  */
 import { closeSync, openSync, writeSync } from 'node:fs';
 import { join } from 'node:path';

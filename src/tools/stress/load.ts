@@ -137,13 +137,13 @@ export class Load {
     phase.open += 1;
     const startMillis = performance.now();
     const pending = phase.recorder.start(name, key, action);
-    const said = await access.call(key, action, deadlineMillis);
-    if (said.kind === 'answered') phase.recorder.answered(pending, said.result);
-    else phase.recorder.failed(pending, said.kind);
-    if (said.kind === 'answered' && action.kind !== 'get') this.#acknowledgedWrites += 1;
-    this.#observe({ isWrite: action.kind !== 'get', startMillis, endMillis: performance.now(), said });
+    const outcome = await access.call(key, action, deadlineMillis);
+    if (outcome.kind === 'answered') phase.recorder.answered(pending, outcome.result);
+    else phase.recorder.failed(pending, outcome.kind);
+    if (outcome.kind === 'answered' && action.kind !== 'get') this.#acknowledgedWrites += 1;
+    this.#observe({ isWrite: action.kind !== 'get', startMillis, endMillis: performance.now(), outcome });
     phase.open -= 1;
-    return said;
+    return outcome;
   }
 
   #place(random: Random): string {

@@ -1,4 +1,4 @@
-/** The default target of a stress run: a local cluster that is started for the run, and gets one fault after another. */
+/** The default target of a stress run: a local cluster that is started for the run and gets one fault after another. */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';

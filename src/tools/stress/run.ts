@@ -163,7 +163,7 @@ class Stress {
       const { message } = error as Error;
       this.#fail(error instanceof WrongAnswer ? 'invalid' : 'unknown', `the run ended early: ${message}`);
       const halted = await this.#whyHalted();
-      if (halted !== null) this.#fail('invalid', `the cluster itself says that it lost something: ${halted}`);
+      if (halted !== null) this.#fail('invalid', `the cluster has halted and reports lost data: ${halted}`);
     }
   }
 
@@ -196,24 +196,25 @@ class Stress {
       checked.catch(() => {}); // a rejection is thrown later, where `checked` is awaited
     }
     await checked;
-    if (signal?.aborted === true) this.#fail('unknown', 'told to stop early; nothing wrong was found before');
+    if (signal?.aborted === true)
+      this.#fail('unknown', 'the run was stopped early; nothing wrong was found until then');
   }
 
   async #compareLogs(): Promise<void> {
     const { clusterFile, tls } = this.#target;
     const flags = ['--cluster', clusterFile, ...(tls === undefined ? [] : ['--tls', tls])];
-    let said = '';
+    let output = '';
     let ended: number | null = null;
     try {
-      await until('the logs to be alike', async () => {
+      await until('the logs of the scribes to match', async () => {
         const { code, stdout, stderr } = await (this.#target.verify?.() ?? scriptorium('verify', ...flags));
-        said = stdout + stderr;
+        output = stdout + stderr;
         ended = code;
         return code === 0 ? true : undefined;
       });
     } catch {
-      if (ended === VERIFY_FOUND_WRONG) this.#fail('invalid', `the scribes' logs differ:\n${said}`);
-      else this.#fail('unknown', `the scribes' logs could not be compared:\n${said}`);
+      if (ended === VERIFY_FOUND_WRONG) this.#fail('invalid', `the scribes' logs differ:\n${output}`);
+      else this.#fail('unknown', `the scribes' logs could not be compared:\n${output}`);
     }
   }
 

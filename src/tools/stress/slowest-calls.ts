@@ -49,7 +49,11 @@ export function slowestCallsOf({
     const fault = faultAt(faults, second);
     const { count, sampled, busy } = groups.get(fault) ?? { count: 0, sampled: 0, busy: 0 };
     const share = busyShares[second] ?? 0;
-    groups.set(fault, { count: count + slow, sampled: share > 0 ? sampled + slow : sampled, busy: busy + slow * share });
+    groups.set(fault, {
+      count: count + slow,
+      sampled: share > 0 ? sampled + slow : sampled,
+      busy: busy + slow * share,
+    });
     total += slow;
   }
   return [...groups]

@@ -80,8 +80,8 @@ class StoreWorkload implements Workload {
     try {
       for (const [key, value] of this.#kept) {
         const result = await until(`an answer to a read of ${key}`, async () => {
-          const said = await access.call(key, { kind: 'get' }, READ_MILLIS);
-          return said.kind === 'answered' ? { value: said.result } : undefined;
+          const outcome = await access.call(key, { kind: 'get' }, READ_MILLIS);
+          return outcome.kind === 'answered' ? { value: outcome.result } : undefined;
         });
         if (result.value !== value)
           throw new WrongAnswer(`${key} was ${value} until its phase ended, and is ${String(result.value)} now`);

@@ -48,14 +48,14 @@ export class Timeline {
   }
 
   /** Records a call that has ended. */
-  readonly observe = ({ isWrite, startMillis, endMillis, said }: Call): void => {
+  readonly observe = ({ isWrite, startMillis, endMillis, outcome }: Call): void => {
     this.#lastCallMillis = endMillis;
     if (isWrite && this.calls.acknowledgedWrites > 0) this.#noteGap(endMillis);
-    if (said.kind !== 'answered') {
-      this.calls[said.kind === 'unknown' ? 'unknown' : 'notExecuted'] += 1;
-      if (said.kind === 'unknown') this.#recorder.wait(startMillis, startMillis, endMillis);
-      this.#recorder.fail(said.why);
-      this.isHalted ||= said.why === 'HALTED';
+    if (outcome.kind !== 'answered') {
+      this.calls[outcome.kind === 'unknown' ? 'unknown' : 'notExecuted'] += 1;
+      if (outcome.kind === 'unknown') this.#recorder.wait(startMillis, startMillis, endMillis);
+      this.#recorder.fail(outcome.why);
+      this.isHalted ||= outcome.why === 'HALTED';
       return;
     }
     this.#recorder.acknowledge(1, startMillis, startMillis, endMillis);

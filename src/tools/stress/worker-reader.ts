@@ -12,7 +12,7 @@ import type { Access } from '../../net/security.ts';
 import { encodeRequest } from '../../wire/client-protocol.ts';
 import { WrongAnswer } from './answers.ts';
 import type { Action } from './linearizability/history.ts';
-import { interpretRead, type CallOutcome, type StoreAccess, wordsOf } from './store-access.ts';
+import { type CallOutcome, interpretRead, type StoreAccess, wordsOf } from './store-access.ts';
 
 const AFTER_FAILURE_MILLIS = 20;
 
@@ -37,9 +37,9 @@ export class WorkerReader implements StoreAccess {
   }
 
   async call(key: string, action: Action, deadlineMillis: number): Promise<CallOutcome> {
-    const said = await this.#read(key, action, deadlineMillis);
-    this.#hasFailed = said.kind !== 'answered';
-    return said;
+    const outcome = await this.#read(key, action, deadlineMillis);
+    this.#hasFailed = outcome.kind !== 'answered';
+    return outcome;
   }
 
   async close(): Promise<void> {

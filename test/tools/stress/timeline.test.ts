@@ -11,7 +11,7 @@ test('the longest time without a write is an outage once, and reads do not end i
       isWrite,
       startMillis: start,
       endMillis: start + millis,
-      said: { kind: 'answered', result: null },
+      outcome: { kind: 'answered', result: null },
     });
   answered(true, 1000);
   const outage = await timeline.watch(async () => {
@@ -35,7 +35,7 @@ test('each gap is kept from write to write, also one that never ends', () => {
       isWrite: true,
       startMillis,
       endMillis: startMillis + millis,
-      said: millis === 1000 || millis > 5000 ? lost : done,
+      outcome: millis === 1000 || millis > 5000 ? lost : done,
     });
   assert.deepEqual(
     timeline.gaps.map(({ from, to }) => `${Math.round(from)}-${Math.round(to)}`),

@@ -136,7 +136,7 @@ async function experiment(
   name: ExperimentName,
   { writes, faultCount, seed }: { readonly writes: number; readonly faultCount: number; readonly seed: number },
 ): Promise<number> {
-  const { elsewhere, harm, cluster }: Experiment = EXPERIMENTS[name];
+  const { elsewhere, fault, cluster }: Experiment = EXPERIMENTS[name];
   const obstacle = cluster.lazyDisk === true ? noLazyDisk() : null;
   if (obstacle !== null) throw badOption(`--experiment ${name}: ${obstacle}`);
   const progress = progressLine();
@@ -156,7 +156,7 @@ async function experiment(
   print(
     formatTable([
       ['', 'NATS 2.12.1, tested by Jepsen', 'Scriptorium, here'],
-      ['harm', elsewhere.harm, harm],
+      ['fault', elsewhere.fault, fault],
       [
         'result',
         elsewhere.result,

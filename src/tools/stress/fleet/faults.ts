@@ -61,12 +61,14 @@ const CUTTING: readonly Need[] = [ROOT, tool('nft')];
 
 const namesOf = (inventories: readonly Inventory[]): string => inventories.map(({ host }) => host.name).join(', ');
 const labelOf = ({ role, id, host }: Server): string => `${role} ${id} on ${host.name}`;
-const inventoryOf = ({ inventories }: Scene, host: Host): Inventory => inventories.find((one) => one.host === host)!;
+const inventoryOf = ({ inventories }: Scene, host: Host): Inventory =>
+  inventories.find((inventory) => inventory.host === host)!;
 
 async function leaderOf({ fleet, contacts }: Scene): Promise<Server> {
   const { workerId } = (await findLeader(contacts, RECOVERY_MILLIS)).status;
   const leader = fleet.workers.find(({ id }) => id === workerId);
-  if (leader === undefined) throw new Error(`worker ${workerId} leads, which is not of the fleet: stop it`);
+  if (leader === undefined)
+    throw new Error(`worker ${workerId} leads, but does not belong to the fleet: stop that worker`);
   return leader;
 }
 
@@ -203,11 +205,18 @@ function flowsBetween({ fleet: { servers } }: Scene, inventory: Inventory, other
 }
 
 /** Drops `flows` on each host in `side` for a random time. Resolves to a text with that time and the packet count. */
-function cutFor(name: FaultName, { random }: Scene, side: readonly Inventory[], flows: (one: Inventory) => Flow[]) {
-  const injections = side.map((one) => cut(one, flows(one)));
+function cutFor(
+  name: FaultName,
+  { random }: Scene,
+  side: readonly Inventory[],
+  flows: (inventory: Inventory) => Flow[],
+) {
+  const injections = side.map((inventory) => cut(inventory, flows(inventory)));
   return withFaultsInjected(name, injections, async () => {
     const time = await hold(random, 500, 4_000);
-    const counts = await allEnded(side.map((one) => runOn(one.host, 'count packets', droppedPackets(one))));
+    const counts = await allEnded(
+      side.map((inventory) => runOn(inventory.host, 'count packets', droppedPackets(inventory))),
+    );
     return `for ${time}, in which ${sum(counts.map(Number))} packets were dropped`;
   });
 }
@@ -334,15 +343,17 @@ mounted" || echo "$boot"`,
  */
 async function losePower(scene: Scene): Promise<string> {
   const { fleet, inventories, round, random } = scene;
-  const hangs = round % 2 === 0 && inventories.every((one) => obstacleOf(one, FREEZING) === null);
+  const hangs = round % 2 === 0 && inventories.every((inventory) => obstacleOf(inventory, FREEZING) === null);
   const boots = await allEnded(inventories.map(({ host }) => bootOf(host)));
-  const injections = inventories.map((one): FaultInjection => {
-    const { host, apply, undo } = hangs ? freeze(one) : { host: one.host, apply: ':', undo: ':' };
+  const injections = inventories.map((inventory): FaultInjection => {
+    const { host, apply, undo } = hangs ? freeze(inventory) : { host: inventory.host, apply: ':', undo: ':' };
     return { host, apply, undo: `${undo}\n${starting(scene, fleet.serversOn(host))}` };
   });
   return await withFaultsInjected('power-loss', injections, async () => {
     const time = await hold(random, 500, 1_000);
-    await allEnded(inventories.map((one, at) => force(one).then(() => awaitBoot(one.host, boots[at]!))));
+    await allEnded(
+      inventories.map((inventory, at) => force(inventory).then(() => awaitBoot(inventory.host, boots[at]!))),
+    );
     return `all hosts were forced to reboot${hangs ? `, after their disks had hung for ${time}` : ''}`;
   });
 }
@@ -383,9 +394,9 @@ export const FLEET_FAULTS: { readonly [name in FaultName]?: FleetFault } = {
       const rest = inventories.filter(({ host }) => host !== leader.host);
       const company = someOf(random, rest, random.integer(0, Math.floor(rest.length / 2)));
       const side = [inventoryOf(scene, leader.host), ...company];
-      const others = rest.filter((one) => !company.includes(one));
-      const how = await cutFor('partition', scene, side, (one) => {
-        const { sent, received } = flowsBetween(scene, one, others);
+      const others = rest.filter((inventory) => !company.includes(inventory));
+      const how = await cutFor('partition', scene, side, (inventory) => {
+        const { sent, received } = flowsBetween(scene, inventory, others);
         return [...sent, ...received];
       });
       return `${namesOf(side)} cut off from the rest ${how}; ${leader.id} led there`;
@@ -397,8 +408,8 @@ export const FLEET_FAULTS: { readonly [name in FaultName]?: FleetFault } = {
     async strike(scene) {
       const { id, host } = await leaderOf(scene);
       const direction = scene.random.pick(['sent', 'received'] as const);
-      const others = scene.inventories.filter((one) => one.host !== host);
-      const flows = (one: Inventory): Flow[] => flowsBetween(scene, one, others)[direction];
+      const others = scene.inventories.filter((inventory) => inventory.host !== host);
+      const flows = (inventory: Inventory): Flow[] => flowsBetween(scene, inventory, others)[direction];
       const how = await cutFor('one-way', scene, [inventoryOf(scene, host)], flows);
       const what = direction === 'sent' ? `what ${host.name} says does not reach` : `${host.name} does not hear`;
       return `${what} the other hosts ${how}; ${id} led there`;
@@ -410,9 +421,9 @@ export const FLEET_FAULTS: { readonly [name in FaultName]?: FleetFault } = {
     async strike(scene) {
       const { random, inventories } = scene;
       const speed = { delayMillis: random.integer(5, 60), kibibytes: random.integer(20, 200) };
-      const injections = inventories.map((one) => {
-        const others = inventories.filter((other) => other !== one);
-        return slowDown(one, flowsBetween(scene, one, others).sent, speed);
+      const injections = inventories.map((inventory) => {
+        const others = inventories.filter((other) => other !== inventory);
+        return slowDown(inventory, flowsBetween(scene, inventory, others).sent, speed);
       });
       return await withFaultsInjected('slow-link', injections, async (printed) => {
         const delayed = inventories.filter((_, position) => printed[position]!.includes(DELAYED));
@@ -426,7 +437,7 @@ export const FLEET_FAULTS: { readonly [name in FaultName]?: FleetFault } = {
     needs: FREEZING,
     async strike({ random, inventories }) {
       const millis = random.integer(10, 100);
-      const injections = inventories.map((one) => stall(one, millis));
+      const injections = inventories.map((inventory) => stall(inventory, millis));
       const time = await withFaultsInjected('slow-disk', injections, () => hold(random, 1_000, 4_000));
       return `all disks stall for ${millis} ms again and again, for ${time}`;
     },

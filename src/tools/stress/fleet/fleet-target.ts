@@ -39,12 +39,12 @@ const refusal = (code: 'BAD_OPTION' | 'NOT_EMPTY' | 'UNREACHABLE', reason: strin
 /** Returns the reason why a fault cannot be injected on these hosts, or null if it can. */
 function whyNot(name: FaultName, inventories: readonly Inventory[], allowReboot: boolean): string | null {
   const fault = FLEET_FAULTS[name];
-  if (fault === undefined) return 'only a cluster that this command starts itself can have it';
+  if (fault === undefined) return 'it works only in a local cluster that this command starts';
   if (name === 'power-loss' && !allowReboot) return 'it forces all hosts to reboot, which needs --allow-reboot';
   if (inventories.length < (fault.minHosts ?? 1)) return `it needs ${fault.minHosts} hosts`;
-  for (const one of inventories) {
-    const obstacle = obstacleOf(one, [...ARMING, ...(fault.needs ?? [])]);
-    if (obstacle !== null) return `${one.host.name} cannot do it, because ${obstacle}`;
+  for (const inventory of inventories) {
+    const obstacle = obstacleOf(inventory, [...ARMING, ...(fault.needs ?? [])]);
+    if (obstacle !== null) return `${inventory.host.name} cannot do it, because ${obstacle}`;
   }
   return null;
 }
@@ -63,7 +63,8 @@ export function chooseFaults(
     onLeftOut(name, reason);
     return false;
   });
-  if (chosen.length === 0) throw refusal('BAD_OPTION', 'these hosts can do no fault', '--faults none only checks');
+  if (chosen.length === 0)
+    throw refusal('BAD_OPTION', 'these hosts support none of the faults', '--faults none only checks');
   return chosen;
 }
 
@@ -91,7 +92,7 @@ export async function healFleet(fleet: Fleet): Promise<void> {
   if (undone.includes(true)) await untilHealthy(fleet, fleet.hosts[0]!, () => {}).catch(unreachable);
 }
 
-/** Returns a target that injects faults. `joined` is the target without faults that `joinCluster` gave for the fleet. */
+/** Returns a target that injects faults. `joined` is the same cluster, as `joinCluster` has returned it. */
 export async function stressFleet(
   fleet: Fleet,
   contacts: Contacts,

@@ -88,21 +88,22 @@ function isOwnMachine([bootId, namespace]: readonly string[]): boolean {
 /** Parses the output of `script`. */
 function inventoryIn(host: Host, printed: string): Inventory {
   const lines = printed.split('\n').map((line) => line.split(' '));
-  const all = (word: string): string[][] => lines.filter(([first]) => first === word).map((line) => line.slice(1));
-  const one = (word: string): string => all(word)[0]?.join(' ') ?? '';
+  const all = (word: string): string[][] => lines.filter(([keyword]) => keyword === word).map((line) => line.slice(1));
+  const first = (word: string): string => all(word)[0]?.join(' ') ?? '';
   const resolved = new Map<string, string[]>();
   for (const [name = '', address = ''] of all('address'))
     if (isIP(address) !== 0) resolved.set(name, [...(resolved.get(name) ?? []), address]);
-  const inUse = one('written') === '' ? null : `another program writes to the same disk (${lastLines(one('written'))})`;
-  const foreign = PLAIN_FILE_SYSTEMS.includes(one('type'))
+  const inUse =
+    first('written') === '' ? null : `another program writes to the same disk (${lastLines(first('written'))})`;
+  const foreign = PLAIN_FILE_SYSTEMS.includes(first('type'))
     ? inUse
-    : `${host.root} is on ${one('type')}, not on ext4, XFS or F2FS`;
+    : `${host.root} is on ${first('type')}, not on ext4, XFS or F2FS`;
   return {
     host,
-    sudo: { self: '', sudo: 'sudo -n ' }[one('root')] ?? null,
+    sudo: { self: '', sudo: 'sudo -n ' }[first('root')] ?? null,
     tools: all('tool').flat(),
-    mountPoint: one('mount'),
-    diskObstacle: one('shares') === '' ? foreign : `${host.root} is on the file system that holds ${one('shares')}`,
+    mountPoint: first('mount'),
+    diskObstacle: first('shares') === '' ? foreign : `${host.root} is on the file system that holds ${first('shares')}`,
     resolved,
     devices: new Map(all('device').map(([device = '', qdisc = '']) => [device, qdisc])),
     isOwnMachine: isOwnMachine(all('kernel')[0] ?? []),

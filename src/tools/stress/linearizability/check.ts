@@ -113,7 +113,7 @@ function explain(key: string, operations: readonly Operation[], budget: number):
   const placed = new Set(longest);
   const unplaced = beginning.filter((operation) => !placed.has(operation) && operation.ending.kind !== 'not-executed');
   const lines = [
-    `key ${key}: not linearizable; the first answer that cannot be is`,
+    `key ${key}: not linearizable; the first impossible answer is`,
     `  ${describe(last)}`,
     `the longest order that explains ${longest.length} of ${beginning.length} operations ends with`,
     ...longest.slice(-SHOWN).map((operation) => `  ${describe(operation)}`),

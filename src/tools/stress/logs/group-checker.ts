@@ -15,7 +15,7 @@ interface Delivery {
 interface Job {
   /** Maps the number of each delivery that a consumer has received to the logical time of its arrival. */
   readonly received: Map<number, number>;
-  /** How the job ended, with which delivery, and the logical time at which the checker learned that. Null until then. */
+  /** How the job ended, with which delivery, and at which logical time. Null until the job is known to have ended. */
   end: { readonly how: 'acknowledged' | 'a dead letter'; readonly deliveries: number; readonly at: number } | null;
   /** True if a consumer has sent an acknowledgement whose outcome is unknown. */
   mayBeAcknowledged: boolean;

@@ -36,7 +36,7 @@ const TRIM_REST_MILLIS = 500;
 const BACKOFF = { initialDelay: 50, maxDelay: 200, multiplier: 2 };
 const CONTENT_TYPE = 'application/json';
 
-interface Stream {
+interface StreamState {
   readonly checker: StreamChecker;
   readonly keeps: number;
   readonly restMillis: number;
@@ -101,7 +101,7 @@ class StreamsWorkload implements Workload {
   readonly #client: Client;
   readonly #logs: NamedLogs;
   readonly #clients: Clients;
-  readonly #streams: readonly Stream[];
+  readonly #streams: readonly StreamState[];
   readonly #counts = { repeats: 0, live: 0, caughtUp: 0, trims: 0, gone: 0 };
   #producers = 0;
   #isProducing = true;
@@ -121,7 +121,7 @@ class StreamsWorkload implements Workload {
   }
 
   start(): void {
-    for (const one of this.#streams) this.#clients.repeat(() => this.#begin(one));
+    for (const state of this.#streams) this.#clients.repeat(() => this.#begin(state));
   }
 
   served(): Promise<void> {
@@ -144,11 +144,11 @@ class StreamsWorkload implements Workload {
   /** Reads all messages that have not been trimmed, through each worker. */
   async readAgain({ http = [] }: Servers): Promise<void> {
     let reading = this.#streams.length * http.length;
-    for (const one of this.#streams)
+    for (const state of this.#streams)
       for (const worker of http) {
-        const bookmarks = [...one.bookmarks];
+        const bookmarks = [...state.bookmarks];
         this.#clients.repeat(async () => {
-          const ending = await this.#catchUp(one, worker, bookmarks[0]!);
+          const ending = await this.#catchUp(state, worker, bookmarks[0]!);
           if (ending === 'gone') bookmarks.shift();
           if (ending !== 'done') return;
           reading -= 1;
@@ -179,23 +179,23 @@ class StreamsWorkload implements Workload {
   }
 
   /** Creates a stream, and starts its clients. */
-  async #begin(one: Stream): Promise<'done'> {
+  async #begin(state: StreamState): Promise<'done'> {
     const clients = this.#clients;
     const random = this.#context.random.fork();
-    const url = urlOf(random.pick(this.#http), one);
+    const url = urlOf(random.pick(this.#http), state);
     const handle = await DurableStream.create({ url, contentType: CONTENT_TYPE, signal: clients.signal });
-    for (let producer = 0; producer < PRODUCERS; producer++) this.#produce(one, handle, producer);
-    for (const [position, reader] of one.readers.entries())
-      clients.repeat(() => this.#follow(one, this.#http[position]!, reader, position % 2 ? 'long-poll' : 'sse'));
+    for (let producer = 0; producer < PRODUCERS; producer++) this.#produce(state, handle, producer);
+    for (const [position, reader] of state.readers.entries())
+      clients.repeat(() => this.#follow(state, this.#http[position]!, reader, position % 2 ? 'long-poll' : 'sse'));
     clients.repeat(async () => {
       await pause(CATCH_UP_REST_MILLIS);
-      await this.#catchUp(one, random.pick(this.#http), random.pick(one.bookmarks));
+      await this.#catchUp(state, random.pick(this.#http), random.pick(state.bookmarks));
     });
-    this.#keepTrimming(one);
+    this.#keepTrimming(state);
     return 'done';
   }
 
-  #produce({ checker, restMillis }: Stream, handle: DurableStream, number: number): void {
+  #produce({ checker, restMillis }: StreamState, handle: DurableStream, number: number): void {
     const clients = this.#clients;
     const random = this.#context.random.fork();
     let refusal: string | undefined;
@@ -233,24 +233,24 @@ class StreamsWorkload implements Workload {
   }
 
   /** Runs a live reader. Nothing is trimmed before all live readers have read it, so they check every message. */
-  async #follow(one: Stream, worker: string, reader: { at: Bookmark }, live: LiveMode): Promise<void> {
-    const ending = await this.#read(one, { worker, from: reader.at, live }, (at) => {
+  async #follow(state: StreamState, worker: string, reader: { at: Bookmark }, live: LiveMode): Promise<void> {
+    const ending = await this.#read(state, { worker, from: reader.at, live }, (at) => {
       this.#counts.live += at.position - reader.at.position;
       reader.at = at;
-      if (at.position > one.bookmarks.at(-1)!.position) one.bookmarks.push(at);
+      if (at.position > state.bookmarks.at(-1)!.position) state.bookmarks.push(at);
     });
-    if (ending === 'gone') throw new WrongAnswer(`stream ${one.checker.name}: ${reader.at.offset} is gone too early`);
+    if (ending === 'gone') throw new WrongAnswer(`stream ${state.checker.name}: ${reader.at.offset} is gone too early`);
   }
 
   /** Reads from a bookmark to the end of the stream, and checks that no acknowledged message is missing. */
-  async #catchUp(one: Stream, worker: string, from: Bookmark): Promise<Ending> {
+  async #catchUp(state: StreamState, worker: string, from: Bookmark): Promise<Ending> {
     const startMillis = performance.now();
-    const end = one.checker.beginRead();
+    const end = state.checker.beginRead();
     let at = from;
     let ending: Ending = 'done';
     // Without a live mode, the client ends after one answer, which need not reach the tail.
     for (let isUpToDate = false; !isUpToDate && ending === 'done' && !this.#clients.signal.aborted; )
-      ending = await this.#read(one, { worker, from: at, live: false }, (next, hasAll) => {
+      ending = await this.#read(state, { worker, from: at, live: false }, (next, hasAll) => {
         this.#counts.caughtUp += next.position - at.position;
         at = next;
         isUpToDate = hasAll;
@@ -258,7 +258,7 @@ class StreamsWorkload implements Workload {
       });
     if (ending === 'done') this.#clients.answered('read', startMillis);
     if (ending === 'gone') {
-      one.checker.gone(at.position);
+      state.checker.gone(at.position);
       this.#counts.gone += 1;
     }
     return ending;
@@ -266,7 +266,7 @@ class StreamsWorkload implements Workload {
 
   /** Makes one call of the client's `stream`, and passes each batch of messages to the checker and to `onBatch`. */
   async #read(
-    one: Stream,
+    state: StreamState,
     { worker, from, live }: { readonly worker: string; readonly from: Bookmark; readonly live: LiveMode },
     onBatch: (at: Bookmark, isUpToDate: boolean) => void,
   ): Promise<Ending> {
@@ -274,7 +274,7 @@ class StreamsWorkload implements Workload {
     const abort = (): void => ending.abort();
     this.#clients.signal.addEventListener('abort', abort);
     try {
-      const options = { url: urlOf(worker, one), offset: from.offset, live, backoffOptions: BACKOFF };
+      const options = { url: urlOf(worker, state), offset: from.offset, live, backoffOptions: BACKOFF };
       const response = await stream<Message>({ ...options, signal: ending.signal });
       let { position } = from;
       return await new Promise<Ending>((resolve, reject) => {
@@ -283,9 +283,9 @@ class StreamsWorkload implements Workload {
         ending.signal.addEventListener('abort', () => resolve('done'));
         response.subscribeJson(({ items, offset, upToDate }) => {
           if (ending.signal.aborted) return;
-          if (!one.checker.canPlace({ position, offset: from.offset })) return resolve('gone');
+          if (!state.checker.canPlace({ position, offset: from.offset })) return resolve('gone');
           try {
-            position = one.checker.read(position, items);
+            position = state.checker.read(position, items);
             onBatch({ position, offset }, upToDate);
             this.#clients.progressed();
             if (live === false) resolve('done');
@@ -295,7 +295,7 @@ class StreamsWorkload implements Workload {
         });
       });
     } catch (error) {
-      return await endingOf(one, error);
+      return await endingOf(state, error);
     } finally {
       this.#clients.signal.removeEventListener('abort', abort);
       abort();
@@ -303,11 +303,11 @@ class StreamsWorkload implements Workload {
   }
 
   /**
-   * Periodically notes the last index of the stream's log, with a lower and an upper bound for the position there. Trims
+   * Periodically notes the last index of the stream's log, with lower and upper bounds for the position there. Trims
    * up to a noted index once all live readers are `keeps` messages beyond it.
    */
-  #keepTrimming(one: Stream): void {
-    const { checker, keeps, readers } = one;
+  #keepTrimming(state: StreamState): void {
+    const { checker, keeps, readers } = state;
     const log = this.#logs.log(checker.name);
     const ends: { readonly index: number; readonly atLeast: number; readonly atMost: number }[] = [];
     let trimmed = 0;
@@ -324,7 +324,7 @@ class StreamsWorkload implements Workload {
       if ((await this.#clients.call('write', () => log.truncatePrefix(end.index))).kind !== 'answered') return;
       this.#counts.trims += 1;
       // Keep the bookmarks that this trim has cut off until the next trim, so that readers also try trimmed offsets.
-      one.bookmarks = one.bookmarks.filter(({ position }) => position >= Math.max(1, trimmed));
+      state.bookmarks = state.bookmarks.filter(({ position }) => position >= Math.max(1, trimmed));
       checker.forget(trimmed);
       trimmed = end.atLeast;
       return;
@@ -335,10 +335,10 @@ class StreamsWorkload implements Workload {
 /** How a read ended. `gone`: its offset was trimmed. `failed`: it met an error that a fault can cause. */
 type Ending = 'done' | 'gone' | 'failed';
 
-const urlOf = (worker: string, { checker }: Stream): string => `http://${worker}/v1/stream/${checker.name}`;
+const urlOf = (worker: string, { checker }: StreamState): string => `http://${worker}/v1/stream/${checker.name}`;
 
 /** Classifies the error of a reader. Rejects with WrongAnswer if no fault can explain the error. */
-async function endingOf({ checker }: Stream, error: unknown): Promise<Ending> {
+async function endingOf({ checker }: StreamState, error: unknown): Promise<Ending> {
   if (error instanceof WrongAnswer) throw error;
   const { status = 0, code, message } = error as Error & { readonly status?: number; readonly code?: string };
   if (status === 410) return 'gone';

@@ -21,6 +21,10 @@ export class ReplayChecker {
   index = 0;
   /** The outcomes of the entries up to this index were dropped or never replayed, so they cannot be compared. */
   #forgottenIndex = 0;
+  /**
+   * The most recently replayed entries. `isAcknowledged` is set once a call has been matched with the entry. `isWorded`
+   * means that the result contains the text of an error, which may differ between processes.
+   */
   readonly entries: (Answered & { isAcknowledged?: boolean; isWorded?: boolean })[] = [];
   /** The calls that were acknowledged, but that the replay has not reached yet. */
   readonly waiting = new Set<Answered>();
