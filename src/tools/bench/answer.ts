@@ -1,28 +1,38 @@
-/** The measurements that a run is made for, each with the range in which random noise may have moved it. */
+/**
+ * Defines an answer: one of the headline results of a benchmark run, such as the highest rate or a p99 latency. Each
+ * answer has a confidence interval, so that a comparison of two runs can tell a real difference from noise.
+ */
 import { mean } from '../../base/statistics.ts';
 import type { Limit } from './limit.ts';
 import type { BenchReport } from './report.ts';
 
 export interface Answer {
-  /** A label, a colon, and what else must be the same for two runs to be compared. */
+  /**
+   * A label, a colon, and the conditions of the measurement, such as `One write, p50: 256 B`. Answers of two runs are
+   * compared only if their names are equal.
+   */
   readonly name: string;
   readonly unit: 'writes/s' | 'bytes/s' | 'µs';
   readonly value: number;
-  /** Null if it was measured too briefly to tell. */
+  /** The interval in which another run is expected to find the value. Null if the measurement was too short. */
   readonly range: readonly [low: number, high: number] | null;
-  /** The `time` of the step that gave it. */
+  /** The start time of the load that gave this answer. It identifies that load in `BenchRun.steps`. */
   readonly time: string;
-  /** Null if nothing limits it, or if another answer of that load says what does. */
+  /** The bottleneck. Null if the load met none, or if another answer from the same load already names it. */
   readonly limit: Limit | null;
 }
 
-/** Student's t for 95 % confidence, by the number of blocks. */
+/** Student's t for 95 % confidence, indexed by the number of blocks. */
 const STUDENT = [0, 0, 12.71, 4.3, 3.18, 2.78, 2.57];
+/** A measurement of fewer seconds than this gets no confidence interval. */
 export const MIN_RANGE_SECONDS = 3;
 
 /**
- * The 95 % confidence interval around `value`, from that metric in each second. A flush or a busy neighbour slows several
- * seconds in a row, so what counts as independent is a few long blocks of them (the method of batch means).
+ * Returns the 95 % confidence interval around `value`, or null if there is too little data. `seconds` holds the value
+ * of the same metric in each second.
+ *
+ * Adjacent seconds are not independent, because a slow fsync or a busy neighbour slows several in a row. So the seconds
+ * are grouped into a few long blocks, and the blocks' means are treated as independent (the method of batch means).
  */
 export function rangeOf(value: number, seconds: readonly number[]): Answer['range'] {
   const length = Math.min(seconds.length, STUDENT.length - 1);
@@ -35,7 +45,7 @@ export function rangeOf(value: number, seconds: readonly number[]): Answer['rang
   return [value / factor, value * factor];
 }
 
-/** One measurement of one load. */
+/** Makes an answer from one metric of a measured load. */
 export function answerOf(name: string, metric: 'writes/s' | 'bytes/s' | 'p50' | 'p99', step: BenchReport): Answer {
   const { time, load, result, limit } = step;
   const isLatency = metric === 'p50' || metric === 'p99';

@@ -1,4 +1,7 @@
-/** Puts reports of `scriptorium bench` side by side, and tells a difference from noise. The first one is the baseline. */
+/**
+ * Compares the reports of several runs of `scriptorium bench`, and tells real differences from noise. The first run is
+ * the baseline. The headline results that are compared are called answers (see answer.ts).
+ */
 import type { Chart } from '../../ops/web/browser/data.ts';
 import type { Page, Table, Tile } from '../../ops/web/report-page.ts';
 import type { Answer } from './answer.ts';
@@ -8,19 +11,20 @@ import { type BenchRun, RUN_SCHEMA } from './run.ts';
 import { headingOf } from './run-table.ts';
 import { absencesOf, formatIn, formatRange, labelOf, verdictOf, warningsOf } from './summary.ts';
 
+/** One of the runs that are compared. */
 export interface Contender {
   readonly name: string;
   readonly run: BenchRun;
-  /** Of all its hosts for an hour, in any currency. */
+  /** The price of all hosts of this run for one hour, in any currency. */
   readonly price?: number | undefined;
 }
 
-/** Null if the text is not a whole report of this version. */
+/** Parses a report file. Returns null if the text is not a complete report with the current schema. */
 export function parseRun(text: string): BenchRun | null {
   try {
     const run: BenchRun = JSON.parse(text);
     if (run.schema !== RUN_SCHEMA) return null;
-    comparisonOf([{ name: '', run }]); // reads all that a comparison needs
+    comparisonOf([{ name: '', run }]); // throws if a field is missing that a comparison needs
     const values = run.answers.flatMap(({ value, range }) => [value, ...(range === null ? [] : [range[0], range[1]])]);
     return values.every((it) => Number.isFinite(it) && it >= 0) ? run : null;
   } catch {
@@ -28,11 +32,14 @@ export function parseRun(text: string): BenchRun | null {
   }
 }
 
-/** Above 1 if `answer` is better than `other`. */
+/** Returns how many times better `answer` is than `other`. For a latency, a lower value is better. */
 const gainOf = (answer: Answer, other: Answer): number =>
   answer.value === other.value ? 1 : (answer.value / other.value) ** (answer.unit === 'µs' ? -1 : 1);
 
-/** Runs differ more than the seconds of one run do. So a difference counts only if the two ranges do not even touch. */
+/**
+ * Classifies `answer` relative to `other`. A difference counts only if the two confidence intervals do not overlap at
+ * all. The test is this strict because separate runs vary more than the seconds within one run do.
+ */
 export function differenceOf(
   answer: Answer,
   other: Answer,
@@ -44,18 +51,24 @@ export function differenceOf(
 
 const answerIn = ({ run }: Contender, name: string): Answer | undefined => run.answers.find((it) => it.name === name);
 
-/** For each name that all runs have, their answers. */
+/** Returns one list for each answer name that occurs in all runs. Each list holds that answer from every run. */
 export const commonAnswers = (all: readonly Contender[]): Answer[][] =>
   all[0]!.run.answers
     .map(({ name }) => all.flatMap((it) => answerIn(it, name) ?? []))
     .filter(({ length }) => length === all.length);
 
-/** One stall can make a range so wide that it touches any other. So noise excuses a loss down to this part of a gate's share. */
+/**
+ * If a loss is within the noise, the required share of the baseline is multiplied by this factor. Noise must not excuse
+ * every loss, because a single stall can make a confidence interval so wide that it overlaps any other.
+ */
 const EXCUSED = 0.5;
 
 const workOf = ({ run }: Contender): string => `${run.steps[0]!.load.workload} (${run.steps[0]!.load.mode})`;
 
-/** Why runs do not pass: an answer is below this share of the baseline's, unless by noise, or a run is inconclusive. */
+/**
+ * The regression check. Returns a message for each failure, or an empty list if all runs pass. A run fails if it is
+ * inconclusive, if it measured another workload, or if an answer is below `share` (0 to 1) of the baseline's answer.
+ */
 export const failuresOf = (all: readonly Contender[], share: number): string[] =>
   all.flatMap((contender) => {
     const baseline = all[0]!;
@@ -74,6 +87,7 @@ export const failuresOf = (all: readonly Contender[], share: number): string[] =
     });
   });
 
+/** Formats the cost of a million writes, given a rate in writes per second and a price per hour. */
 const costOf = ({ value }: Answer, price: number): string =>
   value === 0 ? '' : ((price / 3600 / value) * 1e6).toLocaleString('en', { maximumSignificantDigits: 2 });
 
@@ -95,7 +109,7 @@ function answerTable(answers: readonly Answer[], all: readonly Contender[]): Tab
   return { title: first.name, head, rows };
 }
 
-/** Names the best run, or all that cannot be told from it. */
+/** Makes a tile that names the best run, together with any runs that are not clearly worse. */
 function winnerTile(
   label: string,
   answers: readonly Answer[],
@@ -124,7 +138,7 @@ function tilesOf(answers: readonly Answer[], all: readonly Contender[], label: s
   ];
 }
 
-/** A chart for each kind of call, with a line for each run. */
+/** Makes a latency chart for each combination of batch size and value size, with one line for each run. */
 function chartsOf(all: readonly Contender[]): Chart[] {
   const points = all.flatMap(({ name, run }) =>
     openPoints(run, 'p99').map((it) => ({ ...it, kind: it.line, line: name })),
@@ -135,6 +149,7 @@ function chartsOf(all: readonly Contender[]): Chart[] {
   });
 }
 
+/** Builds the content of the comparison report. `all` must not be empty. */
 export function comparisonOf(all: readonly Contender[]): Page {
   const common = commonAnswers(all);
   const labels = common.map(([first]) => labelOf(first!));

@@ -1,6 +1,6 @@
 /**
- * The demonstration that `npm start` runs: writes for some seconds and kills the leader with SIGKILL halfway. Then it
- * looks for every acknowledged entry on the scribes' disks. All printed numbers come from the same run.
+ * The demonstration that `npm start` runs. It writes to a local cluster for some seconds, and kills the leader with
+ * SIGKILL halfway through. Afterwards it looks for every acknowledged entry on the scribes' disks.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -17,6 +17,7 @@ import { keyValueWorkload } from '../load/workload.ts';
 export interface DemonstrationOptions {
   readonly cluster: LocalCluster;
   readonly seconds: number;
+  /** The number of calls in flight. */
   readonly outstanding: number;
   readonly valueBytes: number;
   readonly onProgress: (recorder: Recorder, second: number) => void;
@@ -28,7 +29,7 @@ export interface Demonstration {
   readonly recorded: Recorded;
   readonly leaderBefore: string;
   readonly leaderAfter: string;
-  /** What a commit quorum of scribes still has of the acknowledged entries. */
+  /** How many of the acknowledged entries were found on a commit quorum of scribes. */
   readonly readBack: ReadBack;
 }
 
@@ -48,7 +49,7 @@ export async function demonstrate(options: DemonstrationOptions): Promise<Demons
         options.onKill(leader.workerId, cluster.process(leader.workerId).pid);
         cluster.process(leader.workerId).kill('SIGKILL');
       },
-      () => {}, // aborted: the load stops too, so kill no leader
+      () => {}, // The demonstration was aborted, so the leader is not killed.
     );
     const [recorded] = await Promise.all([load, killed]);
     if (signal.aborted) throw new ScriptoriumError('ABORTED', 'told to stop before the demonstration was over');

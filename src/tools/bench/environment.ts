@@ -1,13 +1,16 @@
-/** The setup of a benchmark, besides its hardware. */
+/** Describes the software and configuration with which a benchmark ran. The hardware is in ../load/hardware.ts. */
 import { loadavg } from 'node:os';
 import { VERSION } from '../../base/version.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
 
 export interface Environment extends Pick<MeasuredSystem, 'transport' | 'directIo' | 'scribes' | 'writeMode'> {
+  /** When the run began, in ISO 8601. */
   readonly time: string;
+  /** The version of Node.js. */
   readonly node: string;
+  /** The version of Scriptorium. */
   readonly version: string;
-  /** Of the load's host, over the last minute. */
+  /** The one-minute load average of the host that runs the benchmark. */
   readonly loadAverage: number;
 }
 

@@ -1,4 +1,8 @@
-/** Asks the servers of a cluster, be it temporary or running, what their hardware allows and what a load uses of it. */
+/**
+ * Observes a cluster during a benchmark. It queries the servers for the speed of their disks and network links, for
+ * their use of processors and disks, and for events such as elections. It uses only network requests, so it works both
+ * for a temporary local cluster and for a cluster that was already running.
+ */
 import { hostname, networkInterfaces } from 'node:os';
 import { commitQuorumOf } from '../../core/quorum.ts';
 import { isLoopback, splitAddress } from '../../net/address.ts';
@@ -12,12 +16,15 @@ import { diskIn, type Hardware, hostOf, type ScribeHardware } from '../load/hard
 import { type MeasuredSystem, ownReading } from '../load/subject.ts';
 import type { Reading } from '../load/utilization.ts';
 
-/** By the address of a host, the name by which the user knows it. */
+/** Maps the address of a host to the name that reports show for it. */
 export type HostNames = Readonly<Record<string, string>>;
 
 export type Observer = Required<Pick<MeasuredSystem, 'hardware' | 'readings' | 'events'>> & { close(): void };
 
-/** `isEmbedded`: the leader runs in this process. Rejects with NO_LEADER, UNREACHABLE or a server's refusal. */
+/**
+ * Connects to the cluster and returns its observer. `isEmbedded` is true if the leader runs in this process.
+ * Rejects with NO_LEADER, UNREACHABLE, or the error with which a server refuses the request.
+ */
 export async function observe(contacts: Contacts, names: HostNames, isEmbedded: boolean): Promise<Observer> {
   let leader = await findLeader(contacts);
   const { configuration } = leader.status;
@@ -25,7 +32,7 @@ export async function observe(contacts: Contacts, names: HostNames, isEmbedded: 
   const found = scribesAmong(await askEach(addresses, contacts));
   const own = Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
   const here = own.flatMap((address) => names[address] ?? [])[0] ?? hostname();
-  // Not by the names that hosts give themselves: those of one image may all have the same.
+  // Hosts are named by address. Their own host names may all be equal, if they were made from one machine image.
   const hostAt = (server: string): string => {
     const { host } = splitAddress(server);
     return names[host] ?? (isLoopback(host) || own.includes(host) ? here : host);
@@ -33,10 +40,12 @@ export async function observe(contacts: Contacts, names: HostNames, isEmbedded: 
   const peers = new Peers(contacts);
   const tried = new Set<string>();
 
+  /** Reads the resource counters of one server. Returns an empty list if the server does not answer. */
   async function read(id: string, address: string, roles: Reading['roles']): Promise<Reading[]> {
     const peer = peers.at([address])[0]!;
     const asked = askUsage(peer).finally(() => tried.add(address));
-    // A scribe that hangs would add seconds to each load. Its link is opened meanwhile.
+    // Do not wait for a scribe that was tried before and is still not connected: it would delay every load by seconds.
+    // The request continues in the background, and reconnects if it can.
     const usage = roles[0] === 'scribe' && tried.has(address) && !peer.isOpen ? null : await asked;
     if (roles.includes('leader') && usage?.leadingTerm === undefined)
       leader = await findLeader(contacts).catch(() => leader);
@@ -53,11 +62,11 @@ export async function observe(contacts: Contacts, names: HostNames, isEmbedded: 
   }
 
   async function hardware(): Promise<Hardware> {
-    await readings(); // opens the links before a load, and finds a new leader
+    await readings(); // opens the connections before any load, and notices if the leader has changed
     const links = await linksOf(leader.address, contacts);
     const [link = null] = isEmbedded ? [] : Object.values(await measureLinks([leader.address], contacts));
     const scribes: ScribeHardware[] = [];
-    // One after the other, since scribes may share a disk.
+    // Measure one disk at a time, because several scribes may share a disk.
     for (const { scribeId: id, address } of configuration.scribes) {
       const status = found.find((it) => it.address === address)?.status;
       const probe = status && (await probeDiskOf(address, contacts).catch(() => null));

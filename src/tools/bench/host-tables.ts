@@ -1,4 +1,7 @@
-/** Puts the hardware, and what a load has used of it, into tables. */
+/**
+ * Builds the report tables about hardware: the hosts, the speed of disks and links, and the processor use of threads.
+ * "Alone" means that a disk or link was measured by itself, while no benchmark load was running.
+ */
 import { formatBytes, formatMicros, formatShare, formatSpeed } from '../../base/format.ts';
 import type { LinkStats } from '../../net/rpc/probes.ts';
 import type { Table } from '../../ops/web/report-page.ts';
@@ -11,9 +14,10 @@ const shown = (value: number | undefined, format: (value: number) => string): st
 const bandwidthOf = (link: LinkStats | null | undefined): string =>
   (link?.isLowerBound ? '≥ ' : '') + shown(link?.bytesPerSecond, formatSpeed);
 
+/** The column headings for the measurements of disks and links. */
 export const ALONE = ['disk p50', 'disk p99', 'disk bandwidth', 'round trip', 'link bandwidth'];
 
-/** The metrics named in ALONE that a quorum reaches. */
+/** Returns a cell for each column of ALONE. Each shows the slowest value that a commit quorum has to wait for. */
 export const quorumCells = (hardware: Hardware): string[] => [
   shown(quorumDisk(hardware, 'p50Micros'), formatMicros),
   shown(quorumDisk(hardware, 'p99Micros'), formatMicros),
@@ -22,18 +26,20 @@ export const quorumCells = (hardware: Hardware): string[] => [
   bandwidthOf(lastOfQuorum(hardware, ({ link }) => (link === null ? undefined : -link.bytesPerSecond))?.link),
 ];
 
-/** The end of a title, such as ` on vm1, vm2, vm3`. */
+/** Returns a suffix for a title that lists the hosts, such as ` on vm1, vm2, vm3`. */
 export const onHosts = ({ hosts }: Hardware): string => ` on ${hosts.map(({ name }) => name).join(', ')}`;
 
 export function hostsTable({ hosts, scribes }: Hardware): Table {
   const rows = hosts.map(({ name, cpu, cores, memoryBytes, kernel }) => {
     const disks = scribes.flatMap(({ host, disk }) => (host === name && disk !== null ? disk : []));
-    const told = (what: 'fileSystem' | 'device'): string => [...new Set(disks.map((disk) => disk[what]))].join(', ');
-    return [name, `${cores} × ${cpu}`, formatBytes(memoryBytes), kernel, told('fileSystem'), told('device')];
+    const listed = (field: 'fileSystem' | 'device'): string =>
+      [...new Set(disks.map((disk) => disk[field]))].join(', ');
+    return [name, `${cores} × ${cpu}`, formatBytes(memoryBytes), kernel, listed('fileSystem'), listed('device')];
   });
   return { title: 'Hosts', head: ['host', 'processor', 'memory', 'kernel', 'file system', 'drive'], rows };
 }
 
+/** Makes the table of each scribe's disk and link. `when` says if they were measured `before` or `after` the load. */
 export function aloneTable(hardware: Hardware, when = 'before'): Table {
   const { scribes, commitQuorum, leader, load } = hardware;
   const all = load.link === null ? scribes : [...scribes, { ...load, id: 'load', disk: null }];
@@ -54,12 +60,12 @@ export function aloneTable(hardware: Hardware, when = 'before'): Table {
   };
 }
 
-/** Threads that ran less are left out, but for the busiest of each process. */
+/** A thread that ran for less than this share of the time is omitted, unless it is the busiest of its process. */
 const NOTABLE = 0.03;
 
 export function threadsTable(utilization: readonly Utilization[], load: string): Table {
-  const threads = utilization.flatMap((it) =>
-    it.threads.flatMap((one, at) => (at > 0 && one.running < NOTABLE ? [] : { ...it, ...one })),
+  const threads = utilization.flatMap((use) =>
+    use.threads.flatMap((thread, at) => (at > 0 && thread.running < NOTABLE ? [] : { ...use, ...thread })),
   );
   return {
     title: `Processors by thread: ${load}`,

@@ -1,9 +1,12 @@
-/** Writes a run as a HdrHistogram interval log: one histogram for each second. Many tools merge and draw such logs. */
+/**
+ * Formats a benchmark run as an HdrHistogram interval log, with one latency histogram for each second. Many existing
+ * tools can merge and plot such logs.
+ */
 import { countsOf } from '../load/latencies.ts';
 import type { BenchRun } from './run.ts';
 import { nameOf } from './summary.ts';
 
-/** Histograms hold microseconds; the log gives the longest of each second in milliseconds. */
+/** The histograms hold microseconds, but the log's column of maximum latencies is in milliseconds. */
 const MICROS_PER_MILLI = 1000;
 
 export function intervalLogOf({ steps }: BenchRun): string {

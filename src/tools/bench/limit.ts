@@ -1,6 +1,13 @@
 /**
- * Bottleneck analysis, for `bench` and `tune`. A resource is named only if it was used up, or if its own time accounts for
- * that of a call. The time of a stage is not conclusive: on busy processors every stage is slow.
+ * Bottleneck analysis for `bench` and `tune`. Given the measurements of one load, it names the resource that limited
+ * the load (the "limit"), with the evidence and a remedy.
+ *
+ * A wrong diagnosis is worse than none. So a resource is named only if it was saturated, or if its own latency explains
+ * a large part of a call's latency. A slow stage of the write path is not enough evidence, because every stage is slow
+ * when the processors are busy. If the evidence points to several resources or to none, the limit is `unknown`.
+ *
+ * "Alone" refers to a disk or link as it was measured before the load. A slow scribe matters only if the fastest commit
+ * quorum includes it; `lastOfQuorum` selects the slowest scribe of that quorum.
  */
 
 import { formatMicros, formatShare, formatSpeed } from '../../base/format.ts';
@@ -11,7 +18,7 @@ import type { LoadOptions } from '../load/load.ts';
 import { faultsOf, type Recorded } from '../load/recorder.ts';
 import type { ThreadUse, Utilization } from '../load/utilization.ts';
 
-/** The name of each kind of limit, and what would help. */
+/** For each kind of limit, its name in reports and its remedy. */
 const KINDS = {
   'disk-latency': ["the disks' latency", 'disks with faster durable writes; probe-disk compares the write modes'],
   'disk-bandwidth': ["the disks' bandwidth", 'disks that write more bytes a second, and one for each scribe'],
@@ -29,7 +36,7 @@ const KINDS = {
 
 export interface Limit {
   readonly kind: keyof typeof KINDS;
-  /** Its name, a colon, and the evidence. */
+  /** The name of the limit, a colon, and the evidence. */
   readonly what: string;
   /** Empty if the limit is unknown. */
   readonly remedy: string;
@@ -41,21 +48,27 @@ export const limit = (kind: Limit['kind'], evidence: string): Limit => ({
   remedy: KINDS[kind][1],
 });
 
-/** Processors and threads are used up if they are busy for this share of the time. */
+/** A processor or thread counts as saturated if it is busy for at least this share of the time. */
 export const BUSY = 0.85;
-/** A thread that runs for this share of the time would gain little from more cores. */
+/** A thread that runs for this share of the time effectively has its own core, so more cores would not help it. */
 const OWN_CORE = 0.75;
-/** Processors are in the way if threads of a host wait for them this long together, as a share of the time. */
+/** A host's processors are contended if its threads' waits for a processor add up to this share of the time. */
 const CONTENDED = 0.4;
-/** What is held back for this share of the time, by a throttle or a quota, delays far more than 1 % of the calls. */
+/** Throttling or a CPU quota that blocks work for this share of the time delays far more than 1 % of the calls. */
 const HELD = 0.15;
-/** A disk or a link is used up between these shares of its measured bandwidth. Above them, that measurement was wrong. */
+/**
+ * A disk or link counts as saturated if it carries between these shares of its measured bandwidth. If it carries more,
+ * the bandwidth was measured wrongly, and nothing is concluded.
+ */
 const FULL = { from: 0.7, to: 1.6 };
-/** A call often waits for the write before its own too. So a latency accounts for it from this share on. */
+/**
+ * A disk or link latency explains a call's latency if it is at least this share of it. The share is below one half
+ * because a call often waits for the previous write as well as for its own.
+ */
 const DOMINANT = 0.4;
-/** A stall of the disks accounts for a p99 from this share on. */
+/** A disk stall explains a p99 latency if the stall lasted longer than this share of the p99. */
 const STALL = 0.7;
-/** On one host, a shorter round trip is only the time that two threads take to wake up. */
+/** Within one host, a round trip shorter than this is only the wake-up time of two threads, and is ignored. */
 const WAKING_MICROS = 3000;
 
 interface Measured {
@@ -67,14 +80,20 @@ interface Measured {
 const useOf = ({ utilization }: Measured, scribe: ScribeHardware): Utilization | undefined =>
   utilization.find(({ id, roles }) => id === scribe.id && roles.includes('scribe'));
 
-/** The threads through which calls pass, unlike those of snapshots or of the compiler. A node has both roles' threads. */
-function pathOf({ threads, roles }: Utilization): ThreadUse[] {
+/**
+ * Returns the threads of a process that handle calls. Others, such as those of snapshots or the JIT compiler, are left
+ * out. The threads are chosen by role, because the process of a node has both a scribe's and a worker's threads.
+ */
+function threadsOnWritePath({ threads, roles }: Utilization): ThreadUse[] {
   const ofRole: string[] = roles[0] === 'scribe' ? ['fast path', 'writer', 'reader'] : [THREAD_NAMES.machine];
   return threads.filter(({ name }) => name === THREAD_NAMES.own || ofRole.includes(name));
 }
 
-/** What `examine` says of the load and the leader, and of a scribe if every quorum has one of which it says something. */
-function inTheWay(step: Measured, hardware: Hardware, examine: typeof fullProcessors): Limit[] {
+/**
+ * Applies `examine` to each process, and returns the limits that can affect calls. Limits of the load generator and the
+ * leader always count. A scribe's limits count only if no commit quorum can be formed from scribes without any.
+ */
+function limitsOnWritePath(step: Measured, hardware: Hardware, examine: typeof fullProcessors): Limit[] {
   const find = (process: Utilization): Limit[] => examine(step, process);
   const ofScribe = (scribe: ScribeHardware): Limit[] => [useOf(step, scribe) ?? []].flat().flatMap(find);
   const needed = lastOfQuorum(hardware, (scribe) => useOf(step, scribe) && ofScribe(scribe).length);
@@ -82,20 +101,26 @@ function inTheWay(step: Measured, hardware: Hardware, examine: typeof fullProces
   return [...others.flatMap(find), ...(needed === null ? [] : ofScribe(needed))];
 }
 
-/** Whether the processors were full, and the threads of this host queued for them: if other processes can tell, besides `apart`. */
+/**
+ * Returns whether the processors of a host were saturated and its threads queued for them. The waiting time of the
+ * thread `apart` is not counted, unless its process is the only one that was observed on that host.
+ */
 function isContended({ utilization }: Measured, { host, processors }: Utilization, apart?: ThreadUse): boolean {
   const there = utilization.filter((it) => it.host === host);
-  const waiting = sum(there.flatMap(pathOf).map((it) => (it === apart && there.length > 1 ? 0 : it.waiting)));
+  const waiting = sum(
+    there.flatMap(threadsOnWritePath).map((it) => (it === apart && there.length > 1 ? 0 : it.waiting)),
+  );
   return processors.busy >= BUSY && waiting + processors.stolen >= CONTENDED;
 }
 
 const isSaturated = ({ running, waiting }: ThreadUse): boolean => running + waiting >= BUSY;
+/** Whether a thread waited for a processor much longer than it ran, as happens under a CPU quota. */
 const isStarved = ({ running, waiting }: ThreadUse): boolean => waiting >= Math.max(HELD, 3 * running);
 
-/** Threads that never slept, and not because all had to queue for a processor. */
+/** Returns a limit for each thread that hardly ever slept, unless contention for the host's processors explains it. */
 function saturatedThreads(step: Measured, process: Utilization, isUsedUp = isSaturated): Limit[] {
   const { id, host, roles } = process;
-  const found = pathOf(process).filter(
+  const found = threadsOnWritePath(process).filter(
     (it) => isUsedUp(it) && (it.running >= OWN_CORE || !isContended(step, process, it)),
   );
   return found.map(({ name, running, waiting }) => {
@@ -109,6 +134,7 @@ function saturatedThreads(step: Measured, process: Utilization, isUsedUp = isSat
   });
 }
 
+/** Returns a limit if the processors of this process's host were contended. */
 function fullProcessors(step: Measured, process: Utilization): Limit[] {
   if (!isContended(step, process)) return [];
   const { busy, stolen } = process.processors;
@@ -118,7 +144,7 @@ function fullProcessors(step: Measured, process: Utilization): Limit[] {
   ];
 }
 
-/** Disks and links that carried about as much as they do alone. */
+/** Returns a limit for each disk or link that carried about as many bytes per second as it can. */
 function fullBandwidths(step: Measured, hardware: Hardware): Limit[] {
   const written = (scribe: ScribeHardware): number => useOf(step, scribe)?.written.bytes ?? 0;
   const onDrive = ({ host, disk }: ScribeHardware): number =>
@@ -152,14 +178,18 @@ function fullBandwidths(step: Measured, hardware: Hardware): Limit[] {
   ];
 }
 
-/** How long a usual call takes, and what is known of that time. Times in microseconds. */
+/**
+ * Estimates the duration of a typical call (`call`), and the parts of it spent on applying, on the disk and on round
+ * trips. All are in microseconds. `last` is the slowest scribe that a commit waits for.
+ */
 function partsOfCall(step: Measured, hardware: Hardware) {
   const { load, result, utilization } = step;
   const stages = utilization.find(({ roles }) => roles.includes('leader'))?.stages;
-  // Calls that wait for earlier ones show only that something else is slow. Those that are late for no such reason count.
+  // If most callers are occupied, calls are made late because they queue behind earlier calls. That wait is only a
+  // symptom, so use the service time, which excludes it. Otherwise any delay before a call is part of its latency.
   const inFlight = ((result.throughput / load.batch) * result.serviceMicros.p50) / 1e6;
   const { p50 } = inFlight > load.outstanding / 2 ? result.serviceMicros : result.latencyMicros;
-  // The throughput of many callers follows from their mean call, which has the stalls in it.
+  // For a closed loop with many callers, derive the mean latency from the throughput. Unlike p50, it includes stalls.
   const whole =
     load.rate === null && load.outstanding > 1 ? (1e6 * load.outstanding * load.batch) / result.throughput : p50;
   const [queue = 0, quorum = 0, apply = 0] = [stages?.queue, stages?.quorum, stages?.apply].map((it) => it?.p50Micros);
@@ -171,7 +201,7 @@ function partsOfCall(step: Measured, hardware: Hardware) {
     const use = useOf(step, scribe);
     const alone = scribe.disk?.p50Micros ?? 0;
     const loaded = use === undefined ? Number.NaN : use.stages.fsync.p50Micros || alone;
-    // A scribe that waits for a processor notices late that a write is done.
+    // On busy processors a scribe notices late that a write is done, so its fsync time overstates the disk's latency.
     return use !== undefined && use.processors.busy >= BUSY ? Math.min(loaded, alone) : loaded;
   };
   const last = lastOfQuorum(hardware, (scribe) => trip(scribe) + sync(scribe));
@@ -179,7 +209,7 @@ function partsOfCall(step: Measured, hardware: Hardware) {
   return { call: Math.max(whole - queue, quorum + apply, disk), apply, disk, trips: trips + trip(hardware.load), last };
 }
 
-/** Parts of a call that account for its time. */
+/** Returns a limit for the disk latency or the round trips, if they make up a large share of a call's duration. */
 function longWaits(step: Measured, hardware: Hardware): Limit[] {
   const { call, disk, trips, last } = partsOfCall(step, hardware);
   const ifLong = (kind: Limit['kind'], micros: number, where: string): Limit[] =>
@@ -189,28 +219,28 @@ function longWaits(step: Measured, hardware: Hardware): Limit[] {
   return [...ifLong('disk-latency', disk, `, at ${last?.id} on ${last?.host}`), ...ifLong('link-latency', trips, '')];
 }
 
-/** One of these if they agree. */
+/** Returns the first limit if all are of the same kind, an `unknown` limit if they differ, and undefined if empty. */
 function agreed(found: readonly Limit[]): Limit | undefined {
   const names = [...new Set(found.map(({ kind }) => KINDS[kind][0]))];
   return names.length > 1 ? limit('unknown', `the measurements point at ${names.join(', and at ')}`) : found[0];
 }
 
-/** Finds what limits a load. `hardware`: as measured without it. */
+/** Finds the bottleneck of a measured load. `hardware` was measured while no load ran. */
 export function limitOf(step: Measured, hardware: Hardware): Limit {
   const { load, result, utilization } = step;
   if (faultsOf(result).length > 0) return limit('unknown', `calls failed with ${faultsOf(result).join(', ')}`);
   if (result.acknowledged === 0) return limit('unknown', 'no call was answered');
   if (utilization.find(({ roles }) => roles.includes('leader'))?.id !== hardware.leader?.id)
-    return limit('unknown', 'the lead has moved, or the leader does not tell what it uses');
+    return limit('unknown', 'the lead has moved, or the leader does not report its use of resources');
   const throttled = sum(utilization.map((it) => it.throttled));
   if (throttled >= HELD)
     return limit(
       'snapshots',
-      `to let one keep up, the leader held writes back for ${formatShare(throttled)} of the time`,
+      `to let a snapshot keep up, the leader held writes back for ${formatShare(throttled)} of the time`,
     );
-  const threads = inTheWay(step, hardware, saturatedThreads);
-  const computing = threads.length > 0 ? threads : inTheWay(step, hardware, fullProcessors);
-  // Disks and links were measured only in the direction of a write.
+  const threads = limitsOnWritePath(step, hardware, saturatedThreads);
+  const computing = threads.length > 0 ? threads : limitsOnWritePath(step, hardware, fullProcessors);
+  // The disks and links were measured only for writes, so those measurements say nothing about a read load.
   if (load.workload === 'read') return agreed(computing) ?? limit('unknown', 'no processor was used up');
   const full = fullBandwidths(step, hardware);
   const found = agreed([...computing, ...(full.length > 0 ? full : longWaits(step, hardware))]);
@@ -227,8 +257,12 @@ export function limitOf(step: Measured, hardware: Hardware): Limit {
 }
 
 /**
- * Finds why an open load has missed a p99. If most of its calls were fast, what they wait for explains nothing. Nor do busy
- * threads, far below the rate of a `closed` load: with time to spare they make smaller batches, so they are busy at any rate.
+ * Explains why a load at a fixed rate (`step`) missed the latency goal `p99Micros`. `closed` is a closed-loop load of
+ * the same calls, which shows the peak throughput.
+ *
+ * The general analysis in `step.limit` can mislead here, for two reasons. It describes the median call, which explains
+ * nothing if only the slowest calls missed the goal. And busy threads mean little far below the peak throughput:
+ * threads with spare time make smaller batches, so they look busy at any rate.
  */
 export function whyMissed(
   step: Measured & { limit: Limit },
@@ -240,7 +274,7 @@ export function whyMissed(
   const { kind } = step.limit;
   if (faultsOf(step.result).length > 0 || /bandwidth|processors|snapshots/.test(kind)) return step.limit;
   if (p50 > p99Micros / 2 && kind !== 'unknown') return step.limit;
-  const starved = agreed(inTheWay(step, hardware, (_, it) => saturatedThreads(step, it, isStarved)));
+  const starved = agreed(limitsOnWritePath(step, hardware, (_, it) => saturatedThreads(step, it, isStarved)));
   if (starved !== undefined) return starved;
   const stalled = lastOfQuorum(hardware, (scribe) => useOf(step, scribe)?.stages.fsync.maxMicros);
   const times = `half of the calls took ${formatMicros(p50)}, and the p99 was ${formatMicros(p99)}`;

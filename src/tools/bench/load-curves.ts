@@ -1,4 +1,4 @@
-/** Draws latency against throughput, with a line for each size of call. */
+/** Builds the charts of latency against throughput for `bench` and `tune`, with one line for each size of call. */
 
 import { formatCount, formatMicros, formatSize } from '../../base/format.ts';
 import { median } from '../../base/statistics.ts';
@@ -6,16 +6,21 @@ import type { Chart } from '../../ops/web/browser/data.ts';
 import type { BenchRun } from './run.ts';
 
 export interface CurvePoint {
-  /** The name of its line. */
+  /** The name of the line that this point belongs to. */
   readonly line: string;
-  /** Calls in flight, or the rate of an open load. A line joins its points in this order. */
+  /** The number of calls in flight or, for a load at a fixed rate, that rate. A line joins its points in this order. */
   readonly outstanding: number;
   readonly throughput: number;
+  /** The latency in microseconds. */
   readonly micros: number;
+  /** Whether the chart highlights this point as the best. */
   readonly isChosen: boolean;
 }
 
-/** `unit`: what the throughput counts. The lines come in the order of their first points. */
+/**
+ * Makes a chart of the points. `unit` names what the throughput counts, such as `writes`. The lines are listed in the
+ * order in which they first occur in `all`.
+ */
 export function loadCurves(all: readonly CurvePoint[], percentile: string, unit: string): Chart {
   // A logarithmic scale has no place for 0.
   const drawn = all.filter(({ throughput, micros }) => throughput > 0 && micros > 0);
@@ -51,10 +56,16 @@ export function loadCurves(all: readonly CurvePoint[], percentile: string, unit:
   };
 }
 
-/** Trials are short, and one stall spoils their p99. So a dot is the median of all within this factor of its rate. */
+/**
+ * Each dot shows the median of all trials whose rates are within this factor of its own. A single trial would be too
+ * noisy: trials are short, so one stall spoils their p99.
+ */
 const ALIKE = 1.15;
 
-/** A point for each rate that was tried. That of a highest rate is the load that has confirmed it. */
+/**
+ * Returns a point for each fixed rate that the run tried. A rate that the run reports as a result is not smoothed: its
+ * point shows the trial that confirmed it.
+ */
 export function openPoints(run: BenchRun, percentile: 'p50' | 'p99'): CurvePoint[] {
   const chosenTimes = run.answers.filter(({ value }) => value > 0).map(({ time }) => time);
   const trials = run.steps.flatMap(({ time, load: { batch, valueBytes, rate }, result }) => {
@@ -72,6 +83,7 @@ export function openPoints(run: BenchRun, percentile: 'p50' | 'p99'): CurvePoint
   });
 }
 
+/** Like `loadCurves`, for open-loop loads, whose calls are made at a fixed rate. `goalMicros` adds a goal line. */
 export function openCurves(points: readonly CurvePoint[], percentile: string, goalMicros?: number): Chart {
   const { x, labels = [], ...chart } = loadCurves(points, percentile, 'writes offered');
   return {

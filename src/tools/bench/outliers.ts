@@ -1,41 +1,48 @@
-/** Finds the seconds of a load that stand out, and says what was seen in them. It must never name a cause that was not seen. */
+/**
+ * Finds the seconds of a load that were unusually slow, and lists what else was observed at that time, such as a
+ * snapshot or a slow disk write. It reports only observations, and never guesses a cause.
+ */
 import { formatCount, formatCounted, formatMicros, formatShare } from '../../base/format.ts';
 import { median } from '../../base/statistics.ts';
 import type { BenchReport } from './report.ts';
 import type { SystemSample } from './system-samples.ts';
 
-/** Adjacent seconds that stand out. */
+/** A run of consecutive slow seconds. */
 export interface Outlier {
-  /** Seconds since the beginning of the load; `to` is the first one after the moment. */
+  /** The interval in seconds since the start of the load. `from` is inclusive, and `to` is exclusive. */
   readonly from: number;
   readonly to: number;
   readonly longestMicros: number;
-  /** What the callers saw. */
+  /** Describes the slowdown as the callers experienced it. */
   readonly effect: string;
-  /** What else was seen meanwhile. */
+  /** Describes the observations that may explain the slowdown. */
   readonly seen: string;
 }
 
-/** A second stands out if its longest call took so many times as long as usual, or if it had less than half of the writes. */
+/**
+ * A second is an outlier if its longest call took this many times as long as in a typical second. It is also an outlier
+ * if it had fewer than half of the typical number of writes.
+ */
 const SLOWER = 4;
-/** Other programs matter if they use this much more of the processors than usual. */
+/** Other programs are mentioned if their share of the processors exceeds their typical share by this much. */
 const MORE_SHARE = 0.15;
-/** A snapshot is reported when it is stored, which is some time after its work began. */
+/** Events up to this long after an outlier are mentioned, because a snapshot is reported only when it is finished. */
 const EVENT_SECONDS = 2;
 
-const typical = <T>(all: readonly T[], metric: (one: T) => number): number => median(all.map(metric)) ?? 0;
+const typical = <T>(all: readonly T[], metric: (item: T) => number): number => median(all.map(metric)) ?? 0;
 
+/** Describes what was observed in the seconds from `from` to `to`, whose longest call took `longestMicros`. */
 function seenIn(
   { samples, events, result, utilization }: BenchReport,
   from: number,
   to: number,
   longestMicros: number,
 ): string {
-  // A call counts in the second in which it ends. What has delayed it may lie in the second before.
+  // A call counts in the second in which it ends, so the cause of its delay may lie in the previous second.
   const first = Math.max(0, from - 1);
   const during = samples.slice(first, to);
   const max = (metric: (second: SystemSample) => number): number => Math.max(0, ...during.map(metric));
-  // When the longest write to a disk was is not known, so it is told only with the longest call.
+  // We do not know when the slowest disk write happened. So mention it only for the outlier with the slowest call.
   const isLongest = result.perSecond.every(({ maxMicros }) => maxMicros <= longestMicros);
   const fsyncMicros = Math.max(0, ...utilization.map(({ stages }) => stages.fsync.maxMicros));
   const blockedMicros = max((second) => second.blockedMicros);
@@ -54,7 +61,7 @@ function seenIn(
   return isIdle ? 'the load and the servers used less than half of their usual CPU time' : 'nothing that explains it';
 }
 
-/** In the order of time. */
+/** Returns the outliers of a load in chronological order. */
 export function outliersOf(step: BenchReport): Outlier[] {
   const { perSecond } = step.result;
   const typicalWrites = typical(perSecond, ({ acknowledged }) => acknowledged);

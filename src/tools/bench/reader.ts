@@ -1,6 +1,7 @@
 /**
- * Measures how long a write takes to reach a program that follows the log: from when the call was due until the reader has
- * its last entry. One reader follows all loads of a run, because a new one would first have to read the log so far.
+ * Measures how long a write takes to reach a program that follows the log. The time runs from when a call was due until
+ * the reader has received the call's last entry. One reader serves all loads of a run, because a new reader would first
+ * have to catch up with the whole log.
  */
 import { EventEmitter, once } from 'node:events';
 import { isScriptoriumError } from '../../base/errors.ts';
@@ -11,20 +12,20 @@ import { sequenceOf } from '../load/workload.ts';
 
 export interface ReaderStats {
   readonly latencyMicros: Latencies;
-  /** Calls whose entries did not reach the reader. They count with all the time that it has waited for them. */
+  /** The number of calls that never reached the reader. Each is recorded with the time for which it was awaited. */
   readonly unseen: number;
-  /** The code of the error that has ended the reader; null if there was none. */
+  /** The code of the error that stopped the reader, or null. */
   readonly error: string | null;
 }
 
-/** How long a reader may be behind at the end of a load. */
+/** How long to wait at the end of a load for the reader to catch up. */
 const TIMEOUT_MILLIS = 15_000;
 
 export class Reader {
   readonly #ending = new AbortController();
   readonly #events = new EventEmitter();
   readonly #reading: Promise<void>;
-  /** When each call was due that the reader has not seen, by the sequence number of its last entry. */
+  /** The due time of each call that the reader has not yet seen, keyed by the sequence number of its last entry. */
   readonly #due = new Map<number, number>();
   readonly #latencies = new LatencyHistogram();
   #valueBytes = 0;
@@ -35,7 +36,7 @@ export class Reader {
     this.#reading = this.#read(follow);
   }
 
-  /** Returns a target that makes the calls of `target`, and tells this reader of them. */
+  /** Wraps `target`, so that each of its calls is registered with this reader. */
   watch<Answer>(target: Target<Answer>, { batch, valueBytes }: Pick<Calls, 'batch' | 'valueBytes'>): Target<Answer> {
     this.#valueBytes = valueBytes;
     return {
@@ -45,7 +46,7 @@ export class Reader {
           const last = first + batch - 1;
           this.#due.set(last, dueMillis);
           const answer = call(first, dueMillis);
-          answer.catch(() => this.#due.delete(last)); // it may never be in the log
+          answer.catch(() => this.#due.delete(last)); // a failed call may never appear in the log
           return answer;
         };
       },
@@ -53,12 +54,12 @@ export class Reader {
     };
   }
 
-  /** Ends the warm-up: calls count that are due from this time of `performance.now()` on. */
+  /** Ends the warm-up. Only calls that are due at or after `millis`, a time of `performance.now()`, are measured. */
   start(millis: number): void {
     this.#startMillis = millis;
   }
 
-  /** Waits until the reader has all calls of a load that is over. */
+  /** Call after each load. Waits for the reader to catch up, returns its statistics, and resets them. */
   async finish(signal: AbortSignal): Promise<ReaderStats> {
     const timeout = new AbortController();
     const timer = setTimeout(() => timeout.abort(), TIMEOUT_MILLIS);
@@ -68,7 +69,8 @@ export class Reader {
     const unseen = this.#due.size;
     for (const last of this.#due.keys()) this.#record(last);
     const stats = { latencyMicros: this.#latencies.summary(), unseen, error: this.#error };
-    if (unseen > 0) this.#error ??= 'DEADLINE_EXCEEDED'; // late entries would pass for those of the next load
+    // Stop reading. Late entries would be mistaken for entries of the next load, which reuses the sequence numbers.
+    if (unseen > 0) this.#error ??= 'DEADLINE_EXCEEDED';
     this.#latencies.reset();
     this.#startMillis = Number.POSITIVE_INFINITY;
     return stats;

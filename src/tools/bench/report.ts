@@ -1,4 +1,7 @@
-/** Runs one load on a system and reports the results as JSON. See docs/reference/report-formats.md. */
+/**
+ * Runs one load on a system, and collects its results together with the system's use of resources. The resulting
+ * `BenchReport` is stored as JSON; see docs/reference/report-formats.md.
+ */
 
 import { formatCount, formatSize } from '../../base/format.ts';
 import { sum } from '../../base/statistics.ts';
@@ -17,29 +20,32 @@ export type WorkloadName = 'append' | 'synthetic' | 'set' | 'kv' | 'journal' | '
 export interface BenchReport {
   readonly load: {
     readonly workload: WorkloadName;
-    /** `embedded`, `client` or `running cluster`; for kv and journal what answered. */
+    /** How calls reach the system: `embedded`, `client` or `running cluster`. For other stores, the store's name. */
     readonly mode: string;
+    /** The maximum number of calls in flight. */
     readonly outstanding: number;
-    /** Entries per second of an open loop; null for a closed loop. */
+    /** Entries per second of an open loop. Null for a closed loop, in which each caller waits for its last answer. */
     readonly rate: number | null;
+    /** The number of entries in each call. */
     readonly batch: number;
     readonly valueBytes: number;
     /** Share of random bytes in each value. */
     readonly entropy: number;
   };
-  /** When it began, in ISO 8601. */
+  /** When the measurement began, in ISO 8601. */
   readonly time: string;
   readonly result: Recorded;
-  /** For each second of `result.perSecond`. */
+  /** One sample for each element of `result.perSecond`. */
   readonly samples: readonly SystemSample[];
-  /** What the scribes saw during the load, and how many seconds after its beginning. */
+  /** Events that the scribes recorded, such as elections. `seconds` counts from the start of the measurement. */
   readonly events: readonly { readonly seconds: number; readonly text: string }[];
-  /** Absent if no reader has followed the log. */
+  /** The latency until writes reached a program that follows the log. Absent if that was not measured. */
   readonly reader?: ReaderStats;
   /** CPU seconds of all processes per million entries; null for remote servers or if nothing was acknowledged. */
   readonly cpuSecondsPerMillion: number | null;
-  /** Of the load, the leader and each scribe. */
+  /** The resources that the load generator, the leader and each scribe used. */
   readonly utilization: readonly Utilization[];
+  /** The bottleneck of this load. */
   readonly limit: Limit;
 }
 
@@ -52,7 +58,7 @@ export interface MeasureOptions extends LoadOptions {
   readonly hardware: Hardware;
 }
 
-/** Measures calls of `target` while it watches the system that answers them. */
+/** Runs a load of calls to `target`, and meanwhile observes the `system` that answers them. */
 export async function measureTarget<Answer>(
   system: MeasuredSystem,
   target: Target<Answer>,
@@ -102,8 +108,11 @@ export async function measureTarget<Answer>(
 export const failedCalls = ({ errors }: Recorded): number => sum(Object.values(errors));
 
 /**
- * True for an open load that got 95 % of the rate which it has offered. A stall at its very end takes more than that, so
- * 80 % will do if the median call waited less than such a shortfall would have made it.
+ * Returns whether the system sustained a load with a fixed rate: no call failed, and the throughput reached 95 % of the
+ * rate. Always false for a closed loop.
+ *
+ * A stall at the very end can cost more than 5 % although the system is not overloaded. So 80 % is enough if the median
+ * latency is below 2.5 % of the load's duration. A steady shortfall of 5 % would have pushed the median that high.
  */
 export const isKeptUp = ({ load: { rate, batch }, result }: BenchReport): boolean =>
   rate !== null &&
@@ -113,8 +122,10 @@ export const isKeptUp = ({ load: { rate, batch }, result }: BenchReport): boolea
 
 type Load = Pick<BenchReport['load'], 'outstanding' | 'rate' | 'batch' | 'valueBytes'>;
 
+/** Describes a load's rate or its number of calls in flight, such as `64 at once`. */
 export const callersOf = ({ rate, outstanding }: Load): string =>
   rate !== null ? `${formatCount(rate)}/s` : outstanding === 1 ? '1 at a time' : `${formatCount(outstanding)} at once`;
 
+/** Describes a load in a few words: its rate or calls in flight, its batch size and its value size. */
 export const settingOf = (load: Load): string =>
   `${callersOf(load)}, ${load.batch} per call, ${formatSize(load.valueBytes)}`;

@@ -1,4 +1,4 @@
-/** Draws a run as one HTML page: the answers, the charts, and the measurements. */
+/** Renders a benchmark run as one HTML page, with its headline results, charts and tables. */
 import { formatCount, formatMicros } from '../../base/format.ts';
 import { type Chart, type ChartEvent, formatClock, type Line } from '../../ops/web/browser/data.ts';
 import { pageOf, type Table, timeAxis } from '../../ops/web/report-page.ts';
@@ -17,7 +17,7 @@ const PERCENTILES = ['p50', 'p90', 'p99', 'p999', 'p9999'] as const;
 /** More lines than this cannot be told apart in one chart. */
 const MAX_LINES = 4;
 
-/** The loads that get a line of their own: all of a few, else the first, the best and the last. */
+/** Selects the loads to plot: all of them if there are few, and otherwise the first, the best and the last. */
 const featuredOf = (steps: readonly BenchReport[]): readonly BenchReport[] =>
   steps.length <= MAX_LINES ? steps : [...new Set([steps[0]!, bestOf(steps), steps.at(-1)!])];
 
@@ -42,7 +42,7 @@ function latencyByPercentile(steps: readonly BenchReport[], hardware: Hardware):
   const line = (name: string, latencies: Partial<Latencies> | undefined): Line[] => {
     if (latencies === undefined) return [];
     const values = PERCENTILES.map((key) => latencies[key] || null);
-    // Passes over the percentiles that were not measured.
+    // The line skips percentiles that were not measured.
     return [{ name, values, order: [...values.keys()].filter((at) => values[at] !== null) }];
   };
   return {
@@ -101,7 +101,7 @@ function overTime(steps: readonly BenchReport[], metric: 'acknowledged' | 'p99Mi
   };
 }
 
-/** The parts of a sustained load as one line. */
+/** Makes the charts of a sustained load, which was measured in consecutive parts. They are joined into one line. */
 function sustainedCharts({ steps, sustained }: BenchRun): Chart[] {
   const seconds = steps.flatMap(({ result }) => result.perSecond);
   const events = sustained?.dropSecond == null ? [] : [{ from: sustained.dropSecond, label: 'the step' }];
@@ -156,7 +156,7 @@ function outliersTable(steps: readonly BenchReport[]): Table {
   return { title: 'What happened when', head, rows };
 }
 
-/** The run must have a step. */
+/** Returns the HTML of the page. The run must contain at least one measured load. */
 export function runPageOf(run: BenchRun): string {
   const { time, version, node } = run.environment;
   const steps = writesOf(run);
@@ -176,6 +176,7 @@ export function runPageOf(run: BenchRun): string {
       ...(run.sustained === undefined ? [stagesTable(run), outliersTable(steps)] : []),
     ],
     summary: [],
-    report: run.sustained === undefined ? run : { ...run, steps: [] }, // a day's histograms are too much for a browser
+    // The page embeds the raw report, except for the loads of a sustained run: a day's histograms overwhelm a browser.
+    report: run.sustained === undefined ? run : { ...run, steps: [] },
   });
 }

@@ -1,4 +1,7 @@
-/** Puts the measurements of a run into tables, beside those of the disk alone. */
+/**
+ * Builds the tables of a benchmark run for the terminal and the HTML page. Rates and latencies are also shown relative
+ * to the raw disk, as it was measured before the load. A "step" is one measured load of the run.
+ */
 
 import { formatCount, formatCounted, formatMicros } from '../../base/format.ts';
 import { median } from '../../base/statistics.ts';
@@ -12,11 +15,11 @@ import type { BenchReport, WorkloadName } from './report.ts';
 import type { BenchRun } from './run.ts';
 import { answeringSteps, nameOf, timesAsMuch } from './summary.ts';
 
-/** The other stores that took the same load as this step. */
+/** Returns the measurements of other stores, such as etcd, under the same load as this step. */
 export const besideOf = ({ load }: BenchReport, { others }: BenchRun): BenchReport[] =>
   others.filter((other) => JSON.stringify({ ...other.load, mode: load.mode }) === JSON.stringify(load));
 
-/** Says for each load how its throughput compares with that of each other store. */
+/** Returns a line for each load that compares its throughput with the throughput of the other stores. */
 export const ratiosOf = (run: BenchRun): string[] =>
   run.steps.flatMap((step) => {
     const ratios = besideOf(step, run).map(
@@ -45,6 +48,7 @@ function rowOf(name: string, { result, utilization }: BenchReport, hardware: Har
   ];
 }
 
+/** Returns the write loads from which the run's headline results come. */
 export const writesOf = (run: BenchRun): BenchReport[] =>
   answeringSteps(run).filter(({ load }) => load.workload !== 'read');
 
@@ -94,7 +98,7 @@ const MODES: Readonly<Record<string, string>> = {
   'running cluster': 'to a running cluster',
 };
 
-/** Says in one line what was written, and to what. */
+/** Returns a one-line heading that describes the workload and the system under test. */
 export function headingOf({ steps, environment }: BenchRun): string {
   const { workload, mode } = steps[0]!.load;
   const { scribes, writeMode, transport, directIo } = environment;

@@ -1,4 +1,16 @@
-/** Measures the hardware, and then the loads of a plan in turn on the same system. */
+/**
+ * The core of `scriptorium bench`. A run measures the hardware, and then a series of loads on the same system.
+ *
+ * The terms of this folder:
+ * - A subject is the system under test: a cluster, a `DurableLog`, or another store such as etcd. See subjects/.
+ * - A step is one load with fixed parameters. report.ts measures it with the load generator of ../load/.
+ * - A plan chooses the steps, often from the results of earlier steps. See plans/, and `fixedLoads` below.
+ * - An answer is a headline result with a confidence interval, such as the highest rate. See answer.ts.
+ * - A limit is the bottleneck of a step. limit.ts finds it, from the data that host-observer.ts collects.
+ *
+ * The result is a `BenchRun`, which is stored as JSON. summary.ts, run-table.ts and run-page.ts present one run, and
+ * compare.ts compares several.
+ */
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { formatCount, formatMicros } from '../../base/format.ts';
 import type { Hardware } from '../load/hardware.ts';
@@ -20,51 +32,62 @@ export interface BenchRun {
   readonly environment: Environment;
   readonly hardware: Hardware;
   readonly answers: Answer[];
-  /** Every load, in the order of time. */
+  /** Every measured load, in chronological order. */
   readonly steps: BenchReport[];
-  /** The same loads on other stores, each measured right after the step that has the same `load` but its `mode`. */
+  /** The same loads measured on other stores. Each matches the step whose `load` differs only in `mode`. */
   readonly others: BenchReport[];
-  /** Only if the highest rate was searched: the latency to keep. */
+  /** The p99 latency goal. Present only if the run searched for the highest rate. */
   p99Micros?: number;
-  /** Only of a sustained load: the second in which it slowed down for good, if it did, and the hardware afterwards. */
+  /**
+   * Present only for a sustained load. `dropSecond` is the second from which the throughput stayed lower, or null if it
+   * never dropped. `hardware` was measured again after the load, and is null if that was not possible.
+   */
   sustained?: { readonly dropSecond: number | null; readonly hardware: Hardware | null };
-  /** Only with a state machine of the user's. */
+  /** The cost of each command. Present only if the run used the user's own state machine. */
   readonly machine?: MachineCosts;
-  /** False if it was told to stop early, or if a load had only failures. */
+  /** False if the run was aborted, or if it ended early because all calls of a load failed. */
   isComplete: boolean;
-  /** Null if nothing was read back. */
+  /** The result of looking for the acknowledged writes afterwards. Null if they were not looked for. */
   readBack: ReadBack | null;
 }
 
+/** The parameters of one load. */
 export interface Step extends Pick<LoadOptions, 'outstanding' | 'batch' | 'rate' | 'seconds' | 'warmupSeconds'> {
   readonly valueBytes: number;
 }
 
 export interface RunOptions {
   readonly workload: WorkloadName;
+  /** The share of random bytes in each value, from 0 to 1. */
   readonly entropy: number;
-  /** Other stores to measure in turn with the first. */
+  /** Other stores. Each load is repeated on each of them, right after it ran on the subject. */
   readonly others: readonly Subject[];
-  /** Whether a reader follows the log of the first store. */
+  /** Whether to also measure how long writes take to reach a program that follows the subject's log. */
   readonly reader: boolean;
+  /** Prints a line that stays visible. */
   note(text: string): void;
-  /** Replaces the last progress. */
+  /** Shows a progress line, which replaces the previous one. */
   progress(text: string): void;
-  /** Aborting ends the run early and keeps what was measured. If that is nothing, the run fails with ABORTED. */
+  /** Aborting ends the run early and keeps the results so far. If there are none, the run fails with ABORTED. */
   readonly signal: AbortSignal;
 }
 
+/** What a plan works with. */
 export interface Bench extends Pick<RunOptions, 'workload' | 'note' | 'signal'> {
-  /** Grows while it is measured, so that an abort loses nothing. */
+  /** The report so far. Results are added as they are measured, so that an abort loses nothing. */
   readonly run: BenchRun;
   readonly system: MeasuredSystem;
-  /** Adds a load to the run: writes, or else `reads`. Rejects with ABORTED once the run was told to stop. */
+  /**
+   * Measures one load and adds it to the run. The load writes to the subject, unless `reads` gives the calls to make
+   * instead. Rejects with ABORTED if the run has been aborted.
+   */
   measure(step: Step, reads?: Target<unknown>): Promise<BenchReport>;
 }
 
-/** Chooses the loads, and adds the answers. */
+/** Chooses and measures the loads of a run, and adds the headline results to `run.answers`. */
 export type Plan = (bench: Bench) => Promise<void>;
 
+/** The plan that measures the given loads in order, and reports the throughput and latency of each. */
 export const fixedLoads =
   (steps: readonly Step[]): Plan =>
   async ({ run, measure, note }) => {
@@ -81,9 +104,10 @@ export const fixedLoads =
     }
   };
 
+/** Measures the hardware, runs the plan, and then looks for the acknowledged writes. */
 export async function runPlan(subject: Subject, plan: Plan, options: RunOptions): Promise<BenchRun> {
   const { entropy, progress } = options;
-  // A system that is gone, full or forbidden would otherwise be called for the rest of the plan, which may be a day.
+  // Aborted when all calls of a load fail. Otherwise we would keep calling a dead system, possibly for a whole day.
   const broken = new AbortController();
   const signal = AbortSignal.any([options.signal, broken.signal]);
   const { system, mode } = subject;
@@ -98,17 +122,18 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
   const measure: Bench['measure'] = async (step, reads) => {
     if (signal.aborted)
       throw new ScriptoriumError('ABORTED', 'told to stop before a load was measured: there is no report');
-    const tell = (rate: number, p99: number, failed: number): void => {
+    const showProgress = (rate: number, p99: number, failed: number): void => {
       const stats = `${formatCount(rate)}/s, p99 ${formatMicros(p99)}, ${failed} failed`;
       progress(`${Math.round((performance.now() - start) / 1000)} s  ${settingOf(step)}: ${stats}`);
     };
     const onProgress: LoadOptions['onProgress'] = ({ lastSecond: last, failed }) =>
-      last && tell(last.acknowledged, last.p99Micros, failed);
+      last && showProgress(last.acknowledged, last.p99Micros, failed);
     const given = { ...step, workload: reads ? 'read' : options.workload, mode, entropy, hardware, signal, onProgress };
     const target = reads ?? subject.target(given);
     const onStart = (): void => reader?.start(performance.now());
     const report = await measureTarget(system, reader?.watch(target, step) ?? target, { ...given, onStart });
-    if (step.seconds < 1) tell(report.result.throughput, report.result.latencyMicros.p99, failedCalls(report.result));
+    if (step.seconds < 1)
+      showProgress(report.result.throughput, report.result.latencyMicros.p99, failedCalls(report.result));
     run.steps.push(reader === null ? report : { ...report, reader: await reader.finish(signal) });
     if (report.result.acknowledged === 0 && faultsOf(report.result).length > 0) broken.abort();
     for (const other of options.others) {
@@ -125,7 +150,7 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
   } finally {
     await reader?.close();
   }
-  // A system that has failed calls may be gone, and its report must not go with it.
+  // If calls have failed, the system may be down, and reading back may fail too. The report is still returned then.
   const hasFaults = run.steps.some(({ result }) => faultsOf(result).length > 0);
   const readBack = () => subject.readBack().catch((error) => (hasFaults ? null : Promise.reject(error)));
   return options.signal.aborted ? run : { ...run, isComplete: !signal.aborted, readBack: await readBack() };

@@ -1,4 +1,7 @@
-/** Says what a run has found, in the same words for the terminal and the page. */
+/**
+ * Summarizes a benchmark run for both the terminal and the HTML page: its verdict, its headline results ("answers"),
+ * and warnings. A tile is one labelled value at the top of a report. A step is one measured load.
+ */
 
 import {
   formatCount,
@@ -21,21 +24,22 @@ import type { Limit } from './limit.ts';
 import { type BenchReport, callersOf, failedCalls, settingOf } from './report.ts';
 import type { BenchRun } from './run.ts';
 
-/** Other programs that use this share of the processors distort a measurement. */
+/** The report warns if other programs used at least this share of the processors. */
 const CROWDED = 0.2;
-/** So does a hypervisor that takes this share: it stops a thread for milliseconds at a time. */
+/** The report warns if the hypervisor took this share of the processors. It stops threads for milliseconds. */
 const STOLEN = 0.05;
-/** Loads with this part of the highest throughput count as equally fast. */
+/** Loads that reach this share of the highest throughput count as equally fast. */
 const AS_FAST = 0.95;
-/** Two runs agree if one has at most so many times the value of the other. */
+/** The report warns of noise if the upper end of a result's range is at least this multiple of the lower end. */
 const AGREEING = 1.2;
-/** A disk stands out if it takes so many times as long as that which a quorum needs. */
+/** The report warns of a disk whose writes take this many times as long as a commit quorum's. */
 const SLOWER = 4;
 
+/** Formats the ratio of `value` to `other`. Returns an empty string if `other` is missing or 0. */
 export const timesAsMuch = (value: number, other: number | undefined): string =>
   other === undefined || other === 0 ? '' : (value / other).toFixed(value < 10 * other ? 2 : 1);
 
-/** Names a step by its callers, and by what else differs between the steps. */
+/** Names a load by its rate or calls in flight. Adds the batch size and value size if they vary among `steps`. */
 export function nameOf({ load }: Pick<BenchReport, 'load'>, steps: readonly BenchReport[]): string {
   if (load.workload === 'read') return `${formatCounted(load.outstanding, 'reader')}, 1 MiB per call`;
   const differs = (field: 'batch' | 'valueBytes'): boolean => steps.some((other) => other.load[field] !== load[field]);
@@ -43,7 +47,10 @@ export function nameOf({ load }: Pick<BenchReport, 'load'>, steps: readonly Benc
   return `${callersOf(load)}${batch}${differs('valueBytes') ? `, ${formatSize(load.valueBytes)}` : ''}`;
 }
 
-/** Of the fastest loads the one with the lowest p99. A load with failed calls counts only if all have some. */
+/**
+ * Returns the best load: among those with nearly the highest throughput, the one with the lowest p99. Loads with failed
+ * calls are considered only if every load has failed calls.
+ */
 export function bestOf(steps: readonly BenchReport[]): BenchReport {
   const clean = steps.filter(({ result }) => failedCalls(result) === 0);
   const candidates = clean.length > 0 ? clean : steps;
@@ -53,13 +60,14 @@ export function bestOf(steps: readonly BenchReport[]): BenchReport {
     .reduce((best, step) => (step.result.latencyMicros.p99 < best.result.latencyMicros.p99 ? step : best));
 }
 
+/** Whether the run measured a given list of loads, as opposed to a search or a sustained load. */
 const isFixed = (run: BenchRun): boolean => run.p99Micros === undefined && run.sustained === undefined;
 
 const isSearched = (run: BenchRun, { unit }: Answer): boolean => run.p99Micros !== undefined && unit === 'writes/s';
 
 const stepOf = ({ steps }: BenchRun, { time }: Answer): BenchReport => steps.find((it) => it.time === time)!;
 
-/** The loads that gave an answer. */
+/** Returns the loads from which the run's answers come. */
 export const answeringSteps = (run: BenchRun): BenchReport[] =>
   isFixed(run) ? run.steps : [...new Set(run.answers.map((answer) => stepOf(run, answer)))];
 
@@ -75,10 +83,13 @@ const foundOf = ({ of, acknowledged, found, inSnapshot }: ReadBack): string => {
   return `${formatCount(found)} of ${formatCount(acknowledged)} ${what}${rest}`;
 };
 
-/** Whether everything that was acknowledged is there. */
+/** Whether every acknowledged write was found, or has been replaced by a snapshot. */
 const isComplete = ({ acknowledged, found, inSnapshot }: ReadBack): boolean => found + inSnapshot === acknowledged;
 
-/** Good if no call has failed and nothing is lost. A search overloads the system on purpose, so it may be refused. */
+/**
+ * Returns the verdict, which is good if the run is complete, no call failed and no write was lost. OVERLOADED errors
+ * are ignored in a search for the highest rate, because a search overloads the system on purpose.
+ */
 export function verdictOf(run: BenchRun): Tile {
   const { steps, readBack } = run;
   const errors: Record<string, number> = {};
@@ -118,7 +129,7 @@ function dropTile({ dropSecond }: NonNullable<BenchRun['sustained']>): Tile {
   );
 }
 
-/** Of several fixed loads, the measurements are those of the best. */
+/** Returns all tiles of a run. If it measured a list of fixed loads, only the best load's values get tiles. */
 export function tilesOf(run: BenchRun): Tile[] {
   const shown = run.answers.filter((answer) => !isFixed(run) || stepOf(run, answer) === bestOf(run.steps));
   const which = (answer: Answer): string =>
@@ -133,7 +144,7 @@ export function tilesOf(run: BenchRun): Tile[] {
   ];
 }
 
-/** Says if calls were made late, which a measurement from the moment of the call would hide. */
+/** Warns if calls were made noticeably later than they were due, because they had to wait for earlier calls. */
 function lateCallsOf({ result, load }: BenchReport): string[] {
   const { latencyMicros, serviceMicros } = result;
   if (load.rate === null || latencyMicros.p99 < 1.1 * serviceMicros.p99) return [];
@@ -142,7 +153,7 @@ function lateCallsOf({ result, load }: BenchReport): string[] {
   return [`calls had to wait for others: p99 is ${due} from when they were due, ${made} from when made`];
 }
 
-/** Says if the reader did not get everything. */
+/** Warns if some writes never reached the program that follows the log. */
 function unseenOf({ reader }: BenchReport): string[] {
   if (reader === undefined || reader.unseen === 0) return [];
   return [
@@ -150,6 +161,7 @@ function unseenOf({ reader }: BenchReport): string[] {
   ];
 }
 
+/** Warns if an answer is too noisy to be reproduced. */
 function noiseOf(answer: Answer): string[] {
   const { value, range } = answer;
   if (value === 0 || (range !== null && range[1] < AGREEING * range[0])) return [];
@@ -157,30 +169,35 @@ function noiseOf(answer: Answer): string[] {
   return [`${labelOf(answer)}: another run cannot be expected to agree within 20 %. The trials ${why}.`];
 }
 
+/** Warns of servers that stopped answering or leading during the run. */
 export function absencesOf({ steps, hardware }: BenchRun): string[] {
   const loads = steps.map(({ utilization }) => utilization);
   return absencesIn(hardware, loads);
 }
 
+/** Warns if other programs used too large a share of the processors. */
 export const crowdingOf = (share: number): string[] =>
   share < CROWDED
     ? []
     : [`Other programs used ${formatShare(share)} of the processors. Measure again when it is quiet.`];
 
-/** Long trials that missed count too: steal time lowers a highest rate through them. */
+/**
+ * Warns if the hypervisor took much processor time. Besides the loads that gave answers, it checks all long trials,
+ * because steal time lowers the highest rate by making such trials miss their goal.
+ */
 function stealTimeOf(run: BenchRun): string[] {
   const long = run.steps.filter(({ result }) => result.seconds >= MIN_RANGE_SECONDS);
   const all = [...answeringSteps(run), ...long].flatMap(({ utilization }) => utilization);
-  const [worst] = all.sort((one, other) => other.processors.stolen - one.processors.stolen);
+  const [worst] = all.sort((left, right) => right.processors.stolen - left.processors.stolen);
   if (worst === undefined || worst.processors.stolen < STOLEN) return [];
   const taken = `up to ${formatShare(worst.processors.stolen)} of the processors of ${worst.host}`;
   return [`The hypervisor took ${taken} (steal time), so another run may differ.`];
 }
 
-/** What a reader must know before trusting the answers. */
+/** Returns all warnings about conditions that may have distorted the run's results. */
 export function warningsOf(run: BenchRun): string[] {
   const { steps, hardware, answers } = run;
-  // Servers that `bench` did not start would count as other programs.
+  // Skip loads on servers that `bench` did not start, because those servers would be counted as other programs.
   const samples = steps.flatMap((step) => (step.cpuSecondsPerMillion === null ? [] : step.samples));
   const others = median(samples.map(({ othersShare }) => othersShare)) ?? 0;
   const needed = quorumDisk(hardware, 'p50Micros') ?? Number.POSITIVE_INFINITY;

@@ -1,14 +1,17 @@
-/** Notes in each second of a load what went on around it, so that a report can say why a second was slow. It must cost next to nothing. */
+/**
+ * Samples processor use and event loop delays in each second of a load, so that a report can explain a slow second.
+ * Sampling runs in the load generator's process, so it must be very cheap.
+ */
 
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { startCpuMeter } from '../load/cpu.ts';
 
 export interface SystemSample {
-  /** CPU time of the load and of the servers on this machine. */
+  /** The CPU time that the load generator and the servers on this machine used. */
   readonly cpuSeconds: number;
-  /** Part of the processors' time that other programs used, from 0 to 1. */
+  /** The share of the processors' time that other programs used, from 0 to 1. */
   readonly othersShare: number;
-  /** The longest time in which the event loop of the load did not turn. */
+  /** The longest time for which the load generator's event loop was blocked. */
   readonly blockedMicros: number;
 }
 
@@ -19,7 +22,7 @@ export function startSampler(pids: readonly number[]): Disposable & { take(): Sy
   delays.enable();
   let readCpu = startCpuMeter(pids);
   return {
-    /** Of the time since the last one. */
+    /** Returns a sample that covers the time since the previous sample. */
     take() {
       const blockedMicros = Math.max(0, Math.round(delays.max / 1000) - RESOLUTION_MILLIS * 1000);
       const sample = { ...readCpu(), blockedMicros };

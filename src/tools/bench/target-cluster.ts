@@ -1,6 +1,6 @@
 /**
- * Provides the cluster for a benchmark: a new one in a temporary directory, or one that is already running. In mode
- * `embedded` the worker runs inside the benchmark process; in mode `client` it runs in its own process.
+ * Provides the cluster for a benchmark: a new one in a temporary directory, or one that is already running. A new
+ * cluster has one worker. In mode `embedded` it runs inside the benchmark process, and in mode `client` in its own.
  */
 
 import { fileURLToPath } from 'node:url';
@@ -26,12 +26,12 @@ type Mode = 'embedded' | 'client';
 
 export interface TargetCluster extends MeasuredSystem {
   readonly service: LogService;
-  /** The processes of an own cluster; null for a cluster that somebody else runs. */
+  /** The server processes, if the benchmark started the cluster. Null for a cluster that was already running. */
   readonly local: LocalCluster | null;
   close(): Promise<void>;
 }
 
-/** The state machine that does next to nothing. */
+/** The module of a state machine that only counts commands, and so costs almost nothing. */
 export const COUNTER = new URL('../load/counter.js', import.meta.url);
 
 export interface OwnClusterOptions {
@@ -51,7 +51,7 @@ export interface OwnClusterOptions {
 
 const HOST = '127.0.0.1';
 
-/** What is the same for a temporary cluster and a running one. */
+/** Builds the parts of a `MeasuredSystem` that are the same for a temporary cluster and a running one. */
 async function systemOf(contacts: Contacts, leader: WorkerStatus, names: HostNames, isEmbedded: boolean) {
   const access = { ...contacts, clusterId: leader.clusterId };
   const addresses = leader.configuration.scribes.map(({ address }) => address);
@@ -74,6 +74,7 @@ async function systemOf(contacts: Contacts, leader: WorkerStatus, names: HostNam
 /** The worker in the benchmark process listens this many ports above the base port. */
 const WORKER_PORT = 20;
 
+/** Starts a temporary cluster on this machine. Closing it stops the servers and removes their data. */
 export async function startOwnCluster(options: OwnClusterOptions): Promise<TargetCluster> {
   const { mode, parentDirectory, scribes, basePort, allowBuffered, transport } = options;
   const { path: directory, remove } = await makeScratchDirectory(parentDirectory);
@@ -130,15 +131,19 @@ const startWorkerHere = (
 
 export interface JoinedCluster extends TargetCluster {
   readonly service: Client;
-  /** True if it takes no snapshots, and the user has accepted that synthetic load stays in its log. */
+  /** True if the cluster takes no snapshots, and the user has accepted that synthetic load stays in its log. */
   readonly keepsSyntheticLoad: boolean;
 }
 
 /**
- * Connects to a running cluster. For `set`, rejects with BAD_OPTION if its workers do not run the key-value store: another
- * state machine would misread the commands, and these would stay in its log. `tls`: the directory with the certificates, if
- * the cluster needs any. They are used until this process ends. Rejects with BAD_OPTION if the load would stay, in
- * an archive or for want of snapshots, unless `allowsGrowth`.
+ * Connects to a running cluster, after checking that the load will do no lasting damage. Rejects with BAD_OPTION:
+ * - if `workload` is `set`, but the workers do not run the key-value store. Another state machine would misread the
+ *   commands, and they would stay in its log.
+ * - if `workload` is a user's state machine that may not be loaded on this cluster (see its `checkRunsOn`).
+ * - if the cluster takes no snapshots, so that the load would stay in its log, unless `allowsGrowth` is true.
+ * - if the cluster has an archive, which would keep the load, and `allowsGrowth` is false.
+ *
+ * `tls` is the directory with the certificates, if the cluster needs any.
  */
 export async function joinCluster(
   contacts: Contacts,

@@ -1,11 +1,18 @@
-/** The program that answers the questions of agent.ts on a host. It runs in the fleet's folder; only `restore` writes. */
+/**
+ * The agent: a short-lived program that the `fleet` commands run on a host over ssh. It takes the name of a request and
+ * its JSON argument from the command line, and prints `answer` followed by the JSON result. agent.ts defines the
+ * requests. The agent runs in the fleet's folder on that host, and only the request `restore` writes to the disk.
+ */
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import type { Questions, Target } from './agent.ts';
 
 const TIMEOUT_MILLIS = 4000;
 
-/** Resolves to null if the listener there says `greeting`, else to why not: many hosts have the same private address. */
+/**
+ * Connects to another host's test listener. Resolves to null if the listener sends `greeting`, and otherwise to the
+ * reason for the failure. The greeting identifies the host, because unrelated machines may share a private address.
+ */
 function whyNotReached({ host, port, greeting }: Target): Promise<string | null> {
   return new Promise((resolve) => {
     const socket = connect({ host, port });
@@ -15,7 +22,7 @@ function whyNotReached({ host, port, greeting }: Target): Promise<string | null>
       resolve(why);
     };
     const timer = setTimeout(end, TIMEOUT_MILLIS, 'no answer');
-    socket.once('data', (said) => end(said.toString() === greeting ? null : 'another machine answers'));
+    socket.once('data', (data) => end(data.toString() === greeting ? null : 'another machine answers'));
     socket.once('end', () => end('another program answers'));
     socket.on('error', (error: NodeJS.ErrnoException) => end(error.code ?? error.message));
   });

@@ -1,12 +1,15 @@
 /**
- * Asks questions on a host, because this machine may not reach the cluster's ports. The program in agent-main.ts answers,
- * and may be of another version: add questions, and change none.
+ * Runs checks and other requests ("questions") on a host of a fleet, because the operator's machine may not be able to
+ * reach the cluster's ports. `ask` starts the program in agent-main.ts on the host over ssh, and parses its answer.
+ *
+ * The host may run another version of that program. So add new questions, but never change an existing one.
  */
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { Restored } from '../../ops/operator/archive/restore.ts';
 import type { ScribeLocation } from '../../ops/operator/offline/new-scribes.ts';
 import { type Host, outputOf, type ProgramOptions } from './host.ts';
 
+/** A test listener on another host, and the greeting that it is expected to send. */
 export interface Target {
   readonly host: string;
   readonly port: number;
@@ -14,19 +17,22 @@ export interface Target {
 }
 
 export interface Questions {
-  /** Listens, prints `listening`, and greets whoever connects until it is stopped. */
+  /** Listens on the ports, prints `listening`, and sends `greeting` on every connection until it gets SIGTERM. */
   listen(question: { readonly ports: readonly number[]; readonly greeting: string }): Promise<null>;
-  /** For each target, why it is not reached, or null. */
+  /** Connects to each target. Returns null for each that was reached, and the reason for each that was not. */
   reach(question: { readonly targets: readonly Target[] }): Promise<readonly (string | null)[]>;
   /** Waits until the scribe at this address answers. Fails after half a minute. */
   answers(question: { readonly address: string }): Promise<null>;
-  /** Waits until a server may be stopped. Returns null then, or what is still wrong after so long. */
+  /**
+   * Waits until the cluster is healthy enough for one server to be stopped, and then returns null. After `waitMillis`,
+   * returns a description of the problem that remains.
+   */
   health(question: { readonly workers: readonly string[]; readonly waitMillis: number }): Promise<string | null>;
-  /** Says what data of a user the cluster holds; null if none. */
+  /** Describes the user data that the cluster holds. Returns null if it holds none. */
   contents(question: { readonly workers: readonly string[] }): Promise<string | null>;
-  /** Why a new cluster must not begin empty beside this archive; null if it may. */
+  /** Returns why a new, empty cluster must not use the archive at `url`, or null if it may. */
   emptyStart(question: { readonly url: string; readonly confirmed: readonly string[] }): Promise<string | null>;
-  /** Makes a first scribe from an archive, and prints lines that begin with `progress`. */
+  /** Creates this host's scribe from an archive. Meanwhile prints lines that begin with `progress`. */
   restore(question: {
     readonly url: string;
     readonly keyFile: string | undefined;

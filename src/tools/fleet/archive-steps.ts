@@ -1,3 +1,7 @@
+/**
+ * The archive operations that `fleet up` runs on a host: checking that an empty cluster may use an archive, and
+ * restoring a scribe from one. They run inside agent-main.ts, and agent.ts documents their arguments.
+ */
 import { whyNotEmptyStart } from '../../ops/bootstrap/earlier-clusters.ts';
 import { withArchive } from '../../ops/operator/archive/open.ts';
 import { restoreFromArchive } from '../../ops/operator/archive/restore.ts';

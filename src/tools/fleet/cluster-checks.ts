@@ -1,4 +1,7 @@
-/** What the agent on a host finds out about the running cluster. The current directory is the fleet's folder there. */
+/**
+ * Checks of a running cluster that the `fleet` commands run on one of its hosts, inside agent-main.ts. The current
+ * directory is the fleet's folder on that host, which holds `cluster.json` and the certificates in `tls`.
+ */
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
@@ -20,12 +23,17 @@ async function contactsWith(workers: readonly string[]): Promise<Contacts> {
   return { clusterId: file.clusterId, security, scribes: contactsOf(file), workers };
 }
 
+/** Waits until the scribe at `address` answers a status request. Rejects after 30 seconds. */
 export async function untilAnswers(address: string): Promise<null> {
   const access = await contactsWith([]);
   await until(`an answer of ${address}`, async () => (await scribeStatus(address, access)) ?? undefined, START_MILLIS);
   return null;
 }
 
+/**
+ * Waits until the cluster has no serious alarm and all workers answer, and then resolves to null. After `waitMillis`,
+ * resolves to a description of the first problem that remains.
+ */
 export async function whyNotHealthy(workers: readonly string[], waitMillis: number): Promise<string | null> {
   const access = await contactsWith(workers);
   const watch = new ClusterWatch();
@@ -40,7 +48,10 @@ export async function whyNotHealthy(workers: readonly string[], waitMillis: numb
   }
 }
 
-/** Only of the key-value store can it be told that it is empty. */
+/**
+ * Describes the user data in the cluster, or returns null if it has none. Only the key-value store can be inspected, so
+ * any other state machine is assumed to hold data.
+ */
 export async function contentsOf(workers: readonly string[]): Promise<string | null> {
   const { address, status } = await findLeader(await contactsWith(workers));
   if (status.machine !== KEY_VALUE_STORE.name) return `the state of ${status.machine}`;

@@ -1,4 +1,9 @@
-/** Removes a fleet. It must never remove a folder without the fleet's marker, or end a process without its mark. */
+/**
+ * Implements `fleet down`, which removes a fleet's servers and files from all hosts.
+ *
+ * It must never touch anything that does not belong to the fleet. So it removes a folder only if the folder has the
+ * fleet's marker file or is empty, and kills a process only if its environment has PROCESS_MARK with the fleet's id.
+ */
 import { rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -11,7 +16,10 @@ import { folderState, markerOf } from './probe.ts';
 import { sh } from './shell.ts';
 import { unitNameOf, unitPathOf } from './supervision.ts';
 
-/** A script that fails keeps the folder, because it is the only record of what is still to be undone. */
+/**
+ * Returns shell code that runs the scripts in the host's `undo` folder, which reverse faults that `stress` injected.
+ * If a script fails, the removal stops, because the script is the only record of the fault that remains.
+ */
 const undoFaults = (host: Host): string => sh`for script in ${host.path('undo')}/*; do
     [ ! -f "$script" ] || sh "$script" ${FOR_REMOVAL} </dev/null || [ ! -f "$script" ] ||
       { echo "$script fails: undo that fault by hand, and delete the script" >&2; exit 1; }
@@ -28,8 +36,10 @@ const removeUnits = (fleet: Fleet, host: Host): readonly string[] =>
   });
 
 /**
- * Nothing is kept, so nothing needs an orderly stop. Name and value are quoted apart: `sudo` puts this text into the
- * environment, and the script would find itself.
+ * Returns shell code that kills all processes of the fleet. No data is kept, so they need no orderly stop.
+ *
+ * The variable's name and value are quoted separately, so that the text `NAME=value` never appears in the script.
+ * `sudo` copies the script into the environment, where the search would otherwise match the script's own process.
  */
 const endProcesses = ({ file }: Fleet): string => sh`unset ${PROCESS_MARK}; tenths=0
   while marked=$(grep -ls ${PROCESS_MARK}=${file.fleetId} /proc/[0-9]*/environ | cut -d / -f 3); [ -n "$marked" ]; do
@@ -38,18 +48,21 @@ const endProcesses = ({ file }: Fleet): string => sh`unset ${PROCESS_MARK}; tent
     sleep 0.1
   done`;
 
-/** The marker goes last, so that this can be repeated. */
+/** Returns shell code that removes the folder. The marker file goes last, so an interrupted removal can be repeated. */
 const removeFolder = (fleet: Fleet, host: Host): string => sh`if [ -d ${host.root} ]; then
     find ${host.root} -mindepth 1 -maxdepth 1 ! -name FLEET -exec rm -rf {} +
     rm -f ${markerOf(fleet, host).path}; rmdir ${host.root}
   fi`;
 
-/** A `fleet.json` that says `preparing` may be an old copy, or another `fleet up` may have got further. */
+/**
+ * Returns shell code that fails if a server has ever run on the host. The phase `preparing` in `fleet.json` does not
+ * rule that out: the file may be an old copy, or another `fleet up` may have gone further.
+ */
 const refuseIfUsed = (host: Host): string => sh`for record in ${host.path('run')}/*.process; do
     [ ! -L "$record" ] || { echo 'servers have run there, so "fleet down" needs --yes' >&2; exit 1; }
   done`;
 
-/** Returns false if the fleet had no folder there. */
+/** Removes the fleet's processes, systemd units and folder from one host. Returns false if it had no folder there. */
 export async function clearHost(fleet: Fleet, host: Host): Promise<boolean> {
   const trySudo = '[ "$(id -u)" = 0 ] || sudo -n echo has sudo 2>/dev/null || true';
   const asRoot = (await host.must('reach it', trySudo)).includes('has sudo');
@@ -66,7 +79,7 @@ export async function clearHost(fleet: Fleet, host: Host): Promise<boolean> {
   return (await host.must('remove the fleet', steps.join('\n'), { asRoot })).includes('folder ours');
 }
 
-/** Removes the fleet from all hosts, and then its files here. Whatever else is in its folder here stays. */
+/** Removes the fleet from all hosts, and then its files on this machine. Other files in `fleet.home` are kept. */
 export async function removeFleet(fleet: Fleet, progress: Progress): Promise<void> {
   await onEach(fleet.hosts, async (host) => {
     progress(host, (await clearHost(fleet, host)) ? `removed ${host.root}` : `has no ${host.root}`);
@@ -79,7 +92,7 @@ export async function removeFleet(fleet: Fleet, progress: Progress): Promise<voi
     await rmdir(folder).catch(() => {});
 }
 
-/** Returns why removing the cluster could destroy somebody's data, or null. */
+/** Returns why removing the cluster could destroy user data, or null if it holds none. */
 async function dataAtStake(fleet: Fleet): Promise<string | null> {
   let failure = '';
   for (const host of fleet.hosts)
@@ -93,6 +106,7 @@ async function dataAtStake(fleet: Fleet): Promise<string | null> {
   return `the cluster does not tell whether it holds data (${failure})`;
 }
 
+/** Removes the fleet. Unless `destroysData` is true, rejects with NOT_EMPTY if the cluster may hold user data. */
 export async function fleetDown(fleet: Fleet, destroysData: boolean, progress: Progress): Promise<void> {
   const atStake = destroysData || fleet.file.phase !== 'formed' ? null : await dataAtStake(fleet);
   if (atStake !== null)

@@ -1,21 +1,29 @@
-/** `fleet.json`: what `fleet up` has made, and where. It is written before any host is changed. */
+/**
+ * Reads and writes `fleet.json`, the file on the operator's machine that records a fleet's hosts and settings.
+ * `fleet up` writes it before it changes any host, so that `fleet down` can always find what must be removed.
+ */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { createFile, replaceFile } from '../../ops/operator/files/directories.ts';
 
 /**
- * `preparing`: no server has ever been started. Only then may a scribe be formatted: later it would have forgotten its
- * votes (R26). `removing`: `fleet down` has begun.
+ * The life cycle of a fleet:
+ * - `preparing`: no server has ever been started. Only in this phase may a scribe be formatted as a voter. Later,
+ *   formatting would make the scribe forget its votes and its log (rule R26).
+ * - `formed`: servers may have been started.
+ * - `removing`: `fleet down` has begun.
  */
 const PHASES = ['preparing', 'formed', 'removing'] as const;
 
 export interface HostEntry {
-  /** What `ssh` is given. */
+  /** The host's name as passed to `ssh`. */
   readonly name: string;
-  /** Where the others reach it, and where it listens: they differ behind NAT. Empty until they are known. */
+  /** The address at which the other hosts reach this host. Empty until `fleet up` has determined it. */
   readonly address: string;
+  /** The address on which the servers listen. It differs from `address` behind NAT. Empty until it is determined. */
   readonly listen: string;
+  /** The user who runs the servers. */
   readonly user: string;
   readonly usesSystemd: boolean;
 }
@@ -27,43 +35,53 @@ export interface FleetFile {
   readonly phase: (typeof PHASES)[number];
   /** The directory on the hosts in which the fleet has its folder. */
   readonly directory: string;
-  /** The port of the scribes. Workers have the next one. */
+  /** The port of the scribes. The workers use `port + 1`. */
   readonly port: number;
+  /** The configuration file for `ssh -F`. Null to use the user's default configuration. */
   readonly sshConfiguration: string | null;
-  /** The archive that its cluster begins with, if any. */
+  /** The URL of the archive from which the cluster is restored. Absent if the cluster starts empty. */
   readonly from?: string;
-  /** Whether that restore holds expiry and timers. */
+  /** Whether the restored cluster starts with its expiry and timers paused (`--hold`). */
   readonly hold?: boolean;
-  /** In the order of the hosts. */
+  /** The zone of each host, in the order of `hosts`. */
   readonly zones?: readonly string[];
-  /** Values by flag, with paths from the fleet's folder on. `--http` has only a port. */
+  /** Extra flags of the workers, with their values. Paths are relative to the fleet's folder. `--http` is a port. */
   readonly workerFlags?: Readonly<Record<string, string>>;
   readonly hosts: readonly HostEntry[];
 }
 
 export const fleetFileIn = (home: string): string => join(home, 'fleet.json');
 
-const isHostEntry = (it: Partial<HostEntry> | null): boolean =>
-  [it?.name, it?.address, it?.listen, it?.user].every((text) => typeof text === 'string') &&
-  typeof it?.usesSystemd === 'boolean';
+const isHostEntry = (entry: Partial<HostEntry> | null): boolean =>
+  [entry?.name, entry?.address, entry?.listen, entry?.user].every((text) => typeof text === 'string') &&
+  typeof entry?.usesSystemd === 'boolean';
 
-const isWhole = ({ fleetId, phase, directory, port, sshConfiguration, from, hosts, ...more }: FleetFile): boolean =>
+const isWellFormed = ({
+  fleetId,
+  phase,
+  directory,
+  port,
+  sshConfiguration,
+  from,
+  hosts,
+  ...rest
+}: FleetFile): boolean =>
   /^[\da-f]{12}$/.test(fleetId) &&
   PHASES.includes(phase) &&
   directory.startsWith('/') &&
   Number.isInteger(port) &&
   (sshConfiguration === null || typeof sshConfiguration === 'string') &&
-  [from ?? '', ...(more.zones ?? []), ...Object.values(more.workerFlags ?? {})].every((it) => typeof it === 'string') &&
+  [from ?? '', ...(rest.zones ?? []), ...Object.values(rest.workerFlags ?? {})].every((it) => typeof it === 'string') &&
   hosts.length > 0 &&
   hosts.every(isHostEntry);
 
-/** Returns null if there is none. Rejects with BAD_OPTION if it is malformed. */
+/** Reads `fleet.json` in the folder `home`. Returns null if it is absent, and rejects with BAD_OPTION if malformed. */
 export async function readFleetFile(home: string): Promise<FleetFile | null> {
   const path = fleetFileIn(home);
   try {
     const file = JSON.parse(await readFile(path, 'utf8')) as FleetFile;
     if (file.schema !== 1) throw new Error(`its schema is ${file.schema}, this build reads 1`);
-    if (!isWhole(file)) throw new Error('a field is missing or malformed');
+    if (!isWellFormed(file)) throw new Error('a field is missing or malformed');
     return file;
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return null;

@@ -1,4 +1,15 @@
-/** A cluster that `fleet up` has made: its hosts, each with one scribe and one worker. */
+/**
+ * A fleet is a cluster that `scriptorium fleet up` installs over ssh, with one scribe and one worker on each host.
+ *
+ * The commands run on the operator's machine. There, a home folder holds `fleet.json` (fleet-file.ts), the cluster file
+ * and the certificates. On each host, the fleet owns one folder (host.ts). That folder holds the servers' data, and one
+ * or more releases: copies of this package with the servers' settings (release.ts).
+ *
+ * - up.ts, upgrade.ts and down.ts implement the commands.
+ * - probe.ts inspects a host, install.ts copies files to it, and supervision.ts starts and stops its servers.
+ * - shell.ts builds shell scripts, and ssh.ts runs them. agent.ts runs the checks that need Node on a host.
+ * - tunnels.ts lets other commands reach the servers through ssh.
+ */
 import { dirname, join } from 'node:path';
 import { addressOf } from '../../net/address.ts';
 import { type FleetFile, readFleetFile, replaceFleetFile } from './fleet-file.ts';
@@ -11,20 +22,29 @@ export interface Server {
   readonly host: Host;
   /** `host:port` */
   readonly address: string;
-  /** On its host. It holds `tls`, and a scribe's journal. A scribe that finds no journal there starts as a non-voter. */
+  /**
+   * The server's directory on its host. It holds the certificates in `tls` and, for a scribe, the journal. A scribe
+   * that finds no journal there starts as a non-voter.
+   */
   readonly directory: string;
 }
 
-/** Text for `sh` on the server's host, as its user or as root. `start` and `stop` do nothing if it is so already. */
+/**
+ * Shell commands that control a server. Run them on its host, as the server's user or as root. `start` does nothing if
+ * the server is running, and `stop` does nothing if it is stopped.
+ */
 export interface ServerCommands {
   readonly start: string;
   /** Returns when the process is gone, also if it was paused. */
   readonly stop: string;
-  /** Prints the id of the process; fails if it does not run. */
+  /** Prints the server's process id. Fails if the server is not running. */
   readonly pid: string;
 }
 
-/** The script that starts and stops a server, the links to its release and to its last process, and its log. */
+/**
+ * Returns the paths of a server's files on its host: its control script, a symbolic link to its release, a symbolic
+ * link that identifies its last process, and its log.
+ */
 export const filesOf = ({ host, id }: Server) => ({
   script: host.path('run', `${id}.sh`),
   release: host.path('run', `${id}.release`),
@@ -33,7 +53,7 @@ export const filesOf = ({ host, id }: Server) => ({
 });
 
 export class Fleet {
-  /** The folder on this machine, with the cluster file and the authority. */
+  /** The folder on the operator's machine with `fleet.json`, the cluster file and the certificate authority. */
   readonly home: string;
   readonly hosts: readonly Host[];
   #file: FleetFile;
@@ -44,7 +64,7 @@ export class Fleet {
     this.hosts = file.hosts.map((entry) => new Host(file, entry));
   }
 
-  /** Returns null if `fleet up` has not made this cluster. Connects to nobody. */
+  /** Loads the `fleet.json` next to a cluster file, without contacting any host. Returns null if there is none. */
   static async beside(clusterFile: string): Promise<Fleet | null> {
     const file = await readFleetFile(dirname(clusterFile));
     return file === null ? null : new Fleet(dirname(clusterFile), file);
@@ -58,12 +78,12 @@ export class Fleet {
     return join(this.home, 'cluster.json');
   }
 
-  /** What `fleet up` has copied for the workers, from `home` on. Other files beside them are the user's. */
+  /** The files that `fleet up` copied for the workers, relative to `home`. Other files in `files/` are the user's. */
   get workerFiles(): readonly string[] {
     return Object.values(this.#file.workerFlags ?? {}).filter((value) => value.startsWith('files/'));
   }
 
-  /** `a`, `b`, …, in the order of the hosts. */
+  /** The scribes, in the order of the hosts. Their ids are `a`, `b`, and so on. */
   get scribes(): readonly Server[] {
     return this.#servers('scribe', this.#file.port, (at) => String.fromCharCode('a'.charCodeAt(0) + at));
   }
@@ -91,7 +111,7 @@ export class Fleet {
     return { start: command('start'), stop: command('stop'), pid: command('pid') };
   }
 
-  /** Writes the phase, and the entries of the hosts as they are now. They are on the disk when this resolves. */
+  /** Durably writes `fleet.json` with this phase and the hosts' current entries. */
   async save(phase: FleetFile['phase']): Promise<void> {
     const file = { ...this.#file, phase, hosts: this.hosts.map(({ entry }) => entry) };
     await replaceFleetFile(this.home, file);

@@ -1,13 +1,19 @@
-/** Tells whether a key-value store holds what somebody would miss. Synthetic entries never reach the store. */
+/**
+ * Checks whether a cluster's key-value store holds user data, before a command does something that could destroy it.
+ * Keys that `scriptorium stress` left behind do not count as user data.
+ */
 
 import { decodeKeyPage, encodeKeysQuery } from '../../apps/kv/format.ts';
 import { Client } from '../../node/client/client.ts';
 
-/** Any run of `stress` writes such keys: a kind of value, and its prefix. Only a valid run removes them. */
+/** Matches the keys that `stress` writes, such as `kind:stress-<run id>:`. A failed run leaves its keys behind. */
 const KEY_OF_STRESS = /^[a-z]+:stress-[0-9a-f]{16}:/;
 const SHOWN_CHARACTERS = 60;
 
-/** Resolves to words for such data, or to null if there is none. `tls`: the directory with the certificates. */
+/**
+ * Resolves to a phrase for error messages that names a key of the user's, or to null if there is no such key.
+ * `tls` is the directory with the certificates.
+ */
 export async function foreignData(workers: readonly string[], tls: string | undefined): Promise<string | null> {
   await using client = await Client.connect({ workers, tls });
   for (let end: number | undefined; end !== 0; ) {

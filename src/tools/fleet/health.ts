@@ -1,4 +1,4 @@
-/** Looks at the servers of a fleet, and waits until the cluster is healthy. */
+/** Checks which servers of a fleet are running, and waits until the cluster is healthy. */
 import { basename } from 'node:path';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { ask } from './agent.ts';
@@ -11,43 +11,47 @@ const TIMEOUT_MILLIS = 180_000;
 
 export interface ServerState {
   readonly server: Server;
-  /** Null if it does not run. */
+  /** Null if the server is not running. */
   readonly pid: number | null;
-  /** The release that it runs, or would run; empty if it has none. */
+  /** The name of the release that the server runs, or would run if started. Empty if none is installed. */
   readonly release: string;
 }
 
 export const workersOf = (fleet: Fleet): readonly string[] => fleet.workers.map(({ address }) => address);
 
+/** Returns the states of the scribe and the worker on a host. */
 export async function statesOn(fleet: Fleet, host: Host): Promise<readonly ServerState[]> {
   const servers = fleet.serversOn(host);
   const lines = servers.map(
     (it) => `echo "state $(${fleet.commands(it).pid} 2>/dev/null):$(${sh`readlink ${filesOf(it).release}`})"`,
   );
-  const said = [...(await host.must('look at its servers', lines.join('\n'))).matchAll(/state (\d*):(.*)/g)];
+  const matches = [...(await host.must('look at its servers', lines.join('\n'))).matchAll(/state (\d*):(.*)/g)];
   return servers.map((server, at) => {
-    const [, pid = '', link = ''] = said[at] ?? [];
+    const [, pid = '', link = ''] = matches[at] ?? [];
     return { server, pid: pid === '' ? null : Number(pid), release: basename(link) };
   });
 }
 
-/** Rejects with the end of the log of each server that does not run. */
+/** Rejects with UNREACHABLE if any server is not running. The error quotes the end of that server's log. */
 export async function assertRunning(fleet: Fleet): Promise<void> {
   await onEach(fleet.hosts, async (host) => {
     const ended = (await statesOn(fleet, host)).find(({ pid }) => pid === null)?.server;
     if (ended === undefined) return;
-    // After a crash, the cause stands above its stack.
+    // Skip the lines of a stack trace. After a crash, the cause is printed above the trace.
     const { stdout } = await host.run(sh`tail -n 50 ${filesOf(ended).log} | grep -Ev '^( |}|Node.js v|$)' | tail -n 1`);
     const why = `${ended.role} ${ended.id} does not run, and its log ends with: ${lastLines(stdout)}`;
     throw new ScriptoriumError('UNREACHABLE', why);
   });
 }
 
-/** Returns null if the next server may be stopped, or if that becomes so within a few seconds. `host` looks. */
+/**
+ * Checks from `host` whether the cluster is healthy enough for one server to be stopped. Returns null if it is, or
+ * becomes so within a few seconds. Otherwise returns a description of the problem.
+ */
 export const whyNotHealthy = (fleet: Fleet, host: Host): Promise<string | null> =>
   ask(host, 'health', { workers: workersOf(fleet), waitMillis: ROUND_MILLIS });
 
-/** Rejects at once if a server has ended, and after three minutes in any case. */
+/** Waits until the cluster is healthy. Rejects as soon as a server is found not to run, or after three minutes. */
 export async function untilHealthy(fleet: Fleet, host: Host, progress: Progress): Promise<void> {
   const end = performance.now() + TIMEOUT_MILLIS;
   for (;;) {

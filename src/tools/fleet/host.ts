@@ -1,4 +1,7 @@
-/** One host of a fleet, and the one folder that the fleet has there. */
+/**
+ * Runs scripts and programs on one host of a fleet, over ssh. A fleet is a cluster that `fleet up` has installed; it
+ * keeps its files on each host in one folder, `root`.
+ */
 import { posix } from 'node:path';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { FleetFile, HostEntry } from './fleet-file.ts';
@@ -6,21 +9,27 @@ import { refuseUnsafePath, UNSAFE_PATH } from './safe-path.ts';
 import { sh } from './shell.ts';
 import { type Finished, type SessionOptions, SSH_FAILED, Ssh } from './ssh.ts';
 
-/** Every program that a fleet starts on a host has this variable, with the fleet's id. `fleet down` finds them by it. */
+/**
+ * Every process that a fleet starts on a host has this environment variable, set to the fleet's id. `fleet down` uses
+ * it to find the processes.
+ */
 export const PROCESS_MARK = 'FLEET_OF_SCRIPTORIUM';
 
-/** `fleet down` gives this argument to the scripts in `undo`: they need not bring servers back, which may be impossible. */
+/**
+ * The scripts in a host's `undo` folder reverse injected faults. `fleet down` passes them this argument, which means
+ * that they need not restart any server. A restart may be impossible, and the servers are about to be removed.
+ */
 export const FOR_REMOVAL = 'for-removal';
 
-/** The command `scriptorium`, in a release. */
+/** The path of the `scriptorium` command within an installed copy of this package. */
 export const PROGRAM = 'dist/src/cli/main.js';
 
 const TIMEOUT_MILLIS = 120_000;
 
 export interface RunOptions extends Pick<SessionOptions, 'input'> {
-  /** Through `sudo -n`, unless the user is root. */
+  /** Runs the script as root, through `sudo -n` if necessary. */
   readonly asRoot?: boolean;
-  /** Without it two minutes; null: no limit. */
+  /** Default: two minutes. Null means no limit. */
   readonly timeoutMillis?: number | null;
 }
 
@@ -31,7 +40,10 @@ export type Progress = (host: Host, text: string) => void;
 
 export class Host {
   readonly name: string;
-  /** Holds `package` (with `node`), `cluster.json`, the operator's `tls`, the servers' directories, `logs` and `undo`. */
+  /**
+   * The fleet's folder on this host. It holds `package` (the installed package, with `node`), `cluster.json`, the
+   * operator's certificates in `tls`, the servers' directories, `logs` and `undo`.
+   */
   readonly root: string;
   entry: HostEntry;
   readonly ssh: Ssh;
@@ -45,7 +57,7 @@ export class Host {
     this.ssh = new Ssh(entry.name, sshConfiguration);
   }
 
-  /** The IP address or name at which the other hosts reach it. */
+  /** The IP address or name at which the other hosts reach this host. */
   get address(): string {
     return this.entry.address;
   }
@@ -54,26 +66,32 @@ export class Host {
     return posix.join(this.root, ...names);
   }
 
-  /** Never rejects: the code is 255 if `ssh` fails or the time is over. A script goes on if the connection breaks. */
+  /**
+   * Runs a shell script on the host. A failure does not reject: the exit code is 255 if `ssh` fails or times out. The
+   * script keeps running on the host if the connection breaks.
+   */
   run(script: string, { input, asRoot = false, timeoutMillis = TIMEOUT_MILLIS }: RunOptions = {}): Promise<Finished> {
     const marked = this.#marked(script);
-    // Not every `sudo` gives root its own PATH.
+    // Some configurations of `sudo` keep the user's PATH, which may lack the sbin directories.
     const raised = sh`script=${`PATH=$PATH:/usr/sbin:/sbin\n${marked}`}
       [ "$(id -u)" = 0 ] || exec sudo -n sh -c "$script"; eval "$script"`;
     return this.ssh.run(asRoot ? raised : marked, { input, timeoutMillis: timeoutMillis ?? undefined });
   }
 
-  /** Runs a script up to the first command that fails, and returns what it has printed. `what` names it in the error. */
+  /**
+   * Runs a script that must succeed, and returns its output. The script stops at the first command that fails. The
+   * error then says "cannot" followed by `what`.
+   */
   async must(what: string, script: string, options?: RunOptions): Promise<string> {
     return outputOf(what, await this.run(`set -e; umask 077\n${script}`, options));
   }
 
-  /** Runs the installed `scriptorium` in `root`. It gets SIGTERM when `signal` is aborted, or when the connection ends. */
+  /** Runs the installed `scriptorium` command with these arguments, in the way that `program` does. */
   scriptorium(args: readonly string[], options: ProgramOptions = {}): Promise<Finished> {
     return this.program([this.path('package', 'node'), this.path('package', PROGRAM), ...args], options);
   }
 
-  /** The same for any program. */
+  /** Runs a program in `root`. The program gets SIGTERM when `signal` is aborted, or when the connection ends. */
   program(words: readonly string[], options: ProgramOptions = {}): Promise<Finished> {
     const script = sh`cd ${this.root} || exit 4
       exec 3<&0
@@ -85,13 +103,16 @@ export class Host {
     return this.ssh.run(this.#marked(script), { ...options, holdsInput: true });
   }
 
-  /** Owners and modes can change at any time, so every script checks them first. */
+  /**
+   * Prefixes a script with PROCESS_MARK, and with a check that no other user can modify `root`. Every script repeats
+   * the check, because owners and permissions can change at any time.
+   */
   #marked(script: string): string {
     return `export ${PROCESS_MARK}=${sh`${this.#fleetId}`}\n${refuseUnsafePath(this.root)}\n${script}`;
   }
 }
 
-/** The last lines that a program has printed, as one line. */
+/** Returns the last three lines of a program's output, joined into one line for an error message. */
 export const lastLines = (text: string): string =>
   text
     .trim()
@@ -101,7 +122,10 @@ export const lastLines = (text: string): string =>
     .replace(/\p{Cc}/gu, '\ufffd')
     .slice(-800);
 
-/** Returns the standard output. Throws UNREACHABLE if `ssh` has failed, FORBIDDEN for an unsafe folder, and else `failure`. */
+/**
+ * Returns the standard output of a script that succeeded. Otherwise throws: UNREACHABLE if `ssh` itself failed,
+ * FORBIDDEN if another user could modify the fleet's folder, and the code `failure` in all other cases.
+ */
 export function outputOf(what: string, { code, stdout, stderr }: Finished, failure: ErrorCode = 'IO_ERROR'): string {
   if (code === 0) return stdout;
   const why = lastLines(stderr) || `exit code ${code}`;
@@ -109,7 +133,7 @@ export function outputOf(what: string, { code, stdout, stderr }: Finished, failu
   throw new ScriptoriumError(code === SSH_FAILED ? 'UNREACHABLE' : failure, `cannot ${what}: ${why}`);
 }
 
-/** Works on all hosts at once, and waits for all. The error names every host that has failed, with its reason. */
+/** Runs `work` for all hosts concurrently, and waits for all. If any fail, the error names each with its reason. */
 export async function onEach<T>(hosts: readonly Host[], work: (host: Host, at: number) => Promise<T>): Promise<T[]> {
   const results = await Promise.allSettled(hosts.map(work));
   const failures = results.flatMap((result, at) => {
@@ -121,7 +145,7 @@ export async function onEach<T>(hosts: readonly Host[], work: (host: Host, at: n
   return results.map((result) => (result as PromiseFulfilledResult<T>).value);
 }
 
-/** Adds to an error what has become of the fleet, and what to do. */
+/** Appends `outcome` to a ScriptoriumError's message. It should say what state the fleet is in, and what to do. */
 export const withOutcome = (error: unknown, outcome: string): unknown =>
   isScriptoriumError(error)
     ? new ScriptoriumError(error.code, `${error.message}. ${outcome}`, { cause: error })

@@ -1,4 +1,7 @@
-/** Puts the fleet's folder, a release and the files of the servers on a host. Each step can be interrupted and repeated. */
+/**
+ * Installs a fleet's files on one host: its folder, a release (a copy of this package with the servers' settings), the
+ * certificates, and the scripts that control the servers. Each step can safely be interrupted and repeated.
+ */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -16,9 +19,10 @@ const LOAD_ADDON = `import("./dist/src/base/addon/addon.js").then((it) => it.add
   process.exitCode = 1;
 })`;
 
-/** What is installed must survive a power cut, as the journal does. */
+/** Returns a shell command that syncs the fleet's folder to disk, so that the installation survives a power cut. */
 export const syncFolder = ({ root }: Host): string => sh`sync -f ${root} 2>/dev/null || sync`;
 
+/** Creates the fleet's folder on the host, with the marker file that allows `fleet down` to remove it. */
 export async function makeFolder(fleet: Fleet, host: Host): Promise<void> {
   const { root } = host;
   const { path, text } = markerOf(fleet, host);
@@ -27,14 +31,17 @@ export async function makeFolder(fleet: Fleet, host: Host): Promise<void> {
     sh`if [ -w ${fleet.file.directory} ]; then mkdir -p ${root}
       else sudo -n install -d -m 700 -o "$(id -u)" -g "$(id -g)" ${root}; fi`,
   );
-  // In a script of its own, which checks the owner again: another user may have made the folder a moment earlier.
+  // Use a second script, because each script first checks the folder's owner. Another user may have created the folder
+  // just before our `mkdir`.
   await host.must(`mark ${root}`, sh`echo ${text} > ${path}`);
 }
 
 const isThere = async (host: Host, path: string): Promise<boolean> =>
   (await host.must(`look for ${path}`, sh`[ ! -e ${path} ] || echo is there`)).includes('is there');
 
-/** Returns the path of a Node on the host: its own, or a copy of this one. */
+/**
+ * Returns the path of Node on the host. If the host has no suitable Node, uploads the binary that runs this process.
+ */
 async function provideNode(host: Host, { node }: HostFacts, progress: Progress): Promise<string> {
   if (node !== null) return node.path;
   const path = host.path(`node-${process.versions.node}`);
@@ -46,10 +53,16 @@ async function provideNode(host: Host, { node }: HostFacts, progress: Progress):
   return path;
 }
 
-/** Brings a release unless it is there, and tries it: Node, the native binary, and the settings. No server uses it yet. */
+/**
+ * Uploads a release unless the host already has it. Then checks that its native addon loads and that its settings are
+ * valid. The servers do not use the release until their links point to it; see `useRelease`.
+ */
 export async function bringRelease(host: Host, facts: HostFacts, release: Release, progress: Progress): Promise<void> {
   if (!hasS3() && (await isThere(host, host.path('package', 'node_modules', S3_SDK))))
-    throw new ScriptoriumError('BAD_OPTION', `its release can use buckets, and this one could not: ${MISSING_SDK}`);
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      `the host's current release can use buckets, and this one could not: ${MISSING_SDK}`,
+    );
   const path = host.path('releases', release.name);
   if (!(await isThere(host, path))) {
     const node = await provideNode(host, facts, progress);
@@ -71,7 +84,7 @@ export async function bringRelease(host: Host, facts: HostFacts, release: Releas
   outputOf('use the settings', await host.run(checkSettings), 'BAD_OPTION');
 }
 
-/** Makes the commands of a host run this release, and its servers too when they start. */
+/** Returns shell code that switches a host to this release: its commands at once, its servers at their next start. */
 export const useRelease = (fleet: Fleet, host: Host, name: string): string =>
   [
     sh`mkdir -p ${['run', 'logs', 'undo'].map((folder) => host.path(folder))}`,
@@ -79,7 +92,10 @@ export const useRelease = (fleet: Fleet, host: Host, name: string): string =>
     ...fleet.serversOn(host).map((server) => putLink(filesOf(server).release, `../releases/${name}`)),
   ].join('\n');
 
-/** Copies the cluster file, certificates and `workerFiles`, and writes the scripts of the servers. Leaves alone what is right. */
+/**
+ * Uploads the cluster file, the certificates and the workers' files, and writes the servers' control scripts. Files
+ * that already have the right content are not rewritten.
+ */
 export async function putFiles(fleet: Fleet, host: Host): Promise<void> {
   const servers = fleet.serversOn(host);
   const copied = ['cluster.json', ...fleet.workerFiles];

@@ -1,4 +1,7 @@
-/** Finds out what a host is, and whether it is fit. It needs only `sh` there, and must never leave anything behind. */
+/**
+ * Inspects a host over ssh, and checks that it can run a fleet's servers. The probe needs only `sh` on the host, and
+ * must leave no file behind.
+ */
 
 import { type ErrorCode, ScriptoriumError } from '../../base/errors.ts';
 import { formatBytes } from '../../base/format.ts';
@@ -7,18 +10,21 @@ import { type Host, outputOf } from './host.ts';
 import { addonFor, ownSystem } from './release.ts';
 import { sh } from './shell.ts';
 
-/** Node, the package, and the first segments of a journal. */
+/** The disk space for Node, this package, and the first segments of a journal. */
 const MIN_FREE_BYTES = 512 * 1024 * 1024;
 const TOOLS = ['tar', 'gzip', 'setsid', 'flock', 'cmp', 'readlink'];
 const ARCHITECTURES: Readonly<Record<string, string>> = { x86_64: 'x64', aarch64: 'arm64' };
 
-/** The file that shows that a folder is the fleet's. */
+/** Returns the path and content of the marker file, which shows that a folder belongs to this fleet and host. */
 export const markerOf = (fleet: Fleet, host: Host) => ({
   path: host.path('FLEET'),
   text: `made by scriptorium fleet ${fleet.file.fleetId} for scribe ${fleet.serversOn(host)[0].id}`,
 });
 
-/** Prints `none`, `ours` or `foreign`. An empty folder with the fleet's id in its name is left of an interruption. */
+/**
+ * Returns shell code that prints the state of the fleet's folder: `none`, `ours` (it has our marker) or `foreign`.
+ * An empty folder counts as `none`, because an interrupted `fleet up` may have left it before writing the marker.
+ */
 export function folderState(fleet: Fleet, host: Host): string {
   const { path, text } = markerOf(fleet, host);
   return sh`if [ -L ${host.root} ]; then echo foreign
@@ -32,23 +38,24 @@ export interface HostFacts {
   /** Such as `linux-x64-glibc`. */
   readonly system: string;
   readonly user: string;
-  /** It is root, or has `sudo` without a password. */
+  /** Whether the user is root, or can use `sudo` without a password. */
   readonly mayBeRoot: boolean;
   readonly hasSystemd: boolean;
-  /** The host's own Node, if it is new enough. */
+  /** The Node that is installed on the host. Null if there is none, or if it is too old. */
   readonly node: { readonly path: string; readonly version: string } | null;
   readonly hasFolder: boolean;
   readonly hasJournal: boolean;
-  /** A server of this fleet has been started there. */
+  /** Whether this fleet's scribe has ever been started on the host. */
   readonly hasRun: boolean;
-  /** The release that its commands run; null until `fleet up` has got that far. */
+  /** The name of the installed release that commands on the host use. Null if none has been installed yet. */
   readonly release: string | null;
-  /** Its IP addresses, first the one at which `ssh` has reached it. */
+  /** The host's IP addresses. The first is the address at which `ssh` reached it. */
   readonly addresses: readonly string[];
   readonly fileSystem: string;
   readonly freeBytes: number;
 }
 
+/** Returns the probe script. It prints each finding as a line `fact name=value`. */
 function scriptOf(fleet: Fleet, host: Host): string {
   const { directory } = fleet.file;
   const [scribe, worker] = fleet.serversOn(host);
@@ -79,71 +86,73 @@ function scriptOf(fleet: Fleet, host: Host): string {
     exit 0`}`;
 }
 
-type Said = Readonly<Record<string, string | undefined>>;
+/** The values that the probe script printed, by name. */
+type RawFacts = Readonly<Record<string, string | undefined>>;
 
-function fittingNode(said: string): HostFacts['node'] {
-  const [, version, major, minor, path] = /^((\d+)\.(\d+)\S*) (\/.*)$/.exec(said) ?? [];
+/** Parses the version and path of the host's Node. Returns null unless the version is at least 20.19. */
+function fittingNode(raw: string): HostFacts['node'] {
+  const [, version, major, minor, path] = /^((\d+)\.(\d+)\S*) (\/.*)$/.exec(raw) ?? [];
   const fits = Number(major) > 20 || (Number(major) === 20 && Number(minor) >= 19);
   return fits ? { path: path!, version: version! } : null;
 }
 
-const factsOf = (said: Said): HostFacts => ({
-  system: `linux-${ARCHITECTURES[said.machine ?? ''] ?? said.machine}-${said.musl === 'yes' ? 'musl' : 'glibc'}`,
-  user: said.user ?? '',
-  mayBeRoot: said.root === 'yes',
-  hasSystemd: said.systemd === 'yes',
-  node: fittingNode(said.node ?? ''),
-  hasFolder: said.folder === 'ours',
-  hasRun: said.run === 'yes',
-  hasJournal: said.journal === 'yes',
-  release: said.release || null,
-  addresses: [...new Set(said.addresses?.split(' '))].filter((address) => /^[\da-f.:]+$/i.test(address)),
-  fileSystem: said.fileSystem ?? '',
-  freeBytes: Number(said.free) * 1024,
+const factsOf = (raw: RawFacts): HostFacts => ({
+  system: `linux-${ARCHITECTURES[raw.machine ?? ''] ?? raw.machine}-${raw.musl === 'yes' ? 'musl' : 'glibc'}`,
+  user: raw.user ?? '',
+  mayBeRoot: raw.root === 'yes',
+  hasSystemd: raw.systemd === 'yes',
+  node: fittingNode(raw.node ?? ''),
+  hasFolder: raw.folder === 'ours',
+  hasRun: raw.run === 'yes',
+  hasJournal: raw.journal === 'yes',
+  release: raw.release || null,
+  addresses: [...new Set(raw.addresses?.split(' '))].filter((address) => /^[\da-f.:]+$/i.test(address)),
+  fileSystem: raw.fileSystem ?? '',
+  freeBytes: Number(raw.free) * 1024,
 });
 
 type Defect = readonly [ErrorCode, string];
 
-function* defectsOfSystem(said: Said, { system, node }: HostFacts): Iterable<Defect> {
-  if (said.kernel !== 'Linux') return yield ['NOT_BUILT', `it runs ${said.kernel ?? 'no sh'}, and not Linux`];
-  if (said.missing) yield ['NOT_BUILT', `it lacks the programs ${said.missing.trim()}: install them`];
+function* defectsOfSystem(raw: RawFacts, { system, node }: HostFacts): Iterable<Defect> {
+  if (raw.kernel !== 'Linux') return yield ['NOT_BUILT', `it runs ${raw.kernel ?? 'no sh'}, and not Linux`];
+  if (raw.missing) yield ['NOT_BUILT', `it lacks the programs ${raw.missing.trim()}: install them`];
   if (addonFor(system) === null)
     yield ['NOT_BUILT', `this package has no journal for ${system}: use one that was packed with all binaries`];
   if (node === null && system !== ownSystem())
     yield ['NOT_BUILT', `it is ${system}, and the Node here is for ${ownSystem()}: install Node 20.19 or later there`];
 }
 
-function* defectsOfDirectory({ file }: Fleet, host: Host, said: Said, facts: HostFacts): Iterable<Defect> {
+function* defectsOfDirectory({ file }: Fleet, host: Host, raw: RawFacts, facts: HostFacts): Iterable<Defect> {
   const { directory, port, phase } = file;
-  if (said.free === undefined) return yield ['BAD_OPTION', `it has no directory ${directory}: mount the disk there`];
-  if (said.folder === 'foreign') yield ['NOT_EMPTY', `${host.root} lacks the marker of this host: move it away`];
+  if (raw.free === undefined) return yield ['BAD_OPTION', `it has no directory ${directory}: mount the disk there`];
+  if (raw.folder === 'foreign') yield ['NOT_EMPTY', `${host.root} lacks the marker of this host: move it away`];
   if (facts.hasRun && phase === 'preparing')
     yield ['WRONG_IDENTITY', 'its scribe has run, which fleet.json does not know: use the newest copy of that file'];
-  if (said.folder !== 'none') return;
-  if (said.writable !== 'yes')
+  if (raw.folder !== 'none') return;
+  if (raw.writable !== 'yes')
     yield ['READ_ONLY', `${facts.user} may not write to ${directory}, and has no sudo without a password`];
   else if (['tmpfs', 'ramfs'].includes(facts.fileSystem))
     yield ['NO_DIRECT_IO', `${directory} is in memory (${facts.fileSystem}): name a disk with --dir`];
-  else if (said.direct !== undefined) yield ['NO_DIRECT_IO', `a direct write to ${directory} fails (${said.direct})`];
+  else if (raw.direct !== undefined) yield ['NO_DIRECT_IO', `a direct write to ${directory} fails (${raw.direct})`];
   if (facts.freeBytes < MIN_FREE_BYTES)
     yield [
       'NO_SPACE',
       `${directory} has ${formatBytes(facts.freeBytes)} free of ${formatBytes(MIN_FREE_BYTES)} needed`,
     ];
-  const taken = (said.ports ?? '').split(' ').map((hex) => Number.parseInt(hex, 16));
+  const taken = (raw.ports ?? '').split(' ').map((hex) => Number.parseInt(hex, 16));
   for (const wanted of phase === 'preparing' ? [port, port + 1, Number(file.workerFlags?.['--http'] ?? 0)] : [])
     if (taken.includes(wanted)) yield ['PORT_IN_USE', `its port ${wanted} is in use: see --port and --http-port`];
 }
 
-/** Rejects with all that makes the host unfit. */
+/** Returns the facts about a host. If the host cannot run the servers, rejects with an error that lists all reasons. */
 export async function probe(fleet: Fleet, host: Host): Promise<HostFacts> {
   const printed = outputOf('look at it', await host.run(scriptOf(fleet, host)));
   // Login scripts may print lines of their own.
-  const said: Said = Object.fromEntries(
+  const raw: RawFacts = Object.fromEntries(
     [...printed.matchAll(/fact (\w+)=(.*)/g)].map(([, key, value]) => [key, value]),
   );
-  const facts = factsOf(said);
-  const defects = [...defectsOfSystem(said, facts), ...defectsOfDirectory(fleet, host, said, facts)];
+  const facts = factsOf(raw);
+  const defects = [...defectsOfSystem(raw, facts), ...defectsOfDirectory(fleet, host, raw, facts)];
   if (defects.length === 0) return facts;
   throw new ScriptoriumError(defects[0]![0], defects.map(([, text]) => text).join(', and '));
 }

@@ -1,6 +1,7 @@
 /**
- * A release is what a host runs: this package with its dependencies, the native binary for the host's system, and the
- * settings of the servers. It is taken from the files here, and must never need a registry or a compiler.
+ * Builds a release: the tar file that the `fleet` commands upload to a host. It holds this package with its
+ * dependencies, the native addon for the host's system, and the servers' settings. It is built only from files on this
+ * machine, so that neither this machine nor the host needs a package registry or a compiler.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
@@ -15,6 +16,7 @@ import { S3_SDK } from '../../ops/archive/store/s3-sdk.ts';
 
 const PACKAGE = fileURLToPath(new URL('../../../..', import.meta.url));
 const BUILT_BINARY = 'build/Release/scriptorium.node';
+/** Source maps and TypeScript files, which a release does not need. */
 const NOT_RUN = /\.(?:map|[cm]?ts)$/;
 
 /** Returns this machine's operating system, processor and C library, such as `linux-x64-glibc`. */
@@ -24,13 +26,13 @@ export function ownSystem(): string {
   return `${process.platform}-${process.arch}-${header.glibcVersionRuntime ? 'glibc' : 'musl'}`;
 }
 
-/** Where a package keeps the prebuilt binary of a system. The layout is that of the library node-gyp-build. */
+/** Returns the path of a system's prebuilt addon within this package. The layout is the one node-gyp-build uses. */
 function prebuiltPathOf(system: string): string {
   const [platform, processor, cLibrary] = system.split('-');
   return `prebuilds/${platform}-${processor}/scriptorium.${cLibrary}.node`;
 }
 
-/** Returns the path of the native binary for a system, or null. */
+/** Returns the path of the native addon for a system, or null if this package has none for it. */
 export const addonFor = (system: string): string | null =>
   [...(system === ownSystem() ? [join(PACKAGE, BUILT_BINARY)] : []), join(PACKAGE, prebuiltPathOf(system))].find(
     (path) => existsSync(path),
@@ -45,7 +47,7 @@ interface ArchivedFile {
 const BLOCK_BYTES = 512;
 const NAME_BYTES = 100;
 const PREFIX_BYTES = 155;
-/** `tar` warns of a time near zero. */
+/** A fixed modification time makes archives reproducible. It is not 0, because `tar` warns about such old files. */
 const MODIFIED_SECONDS = 1_000_000_000;
 
 function headerOf({ path, content, isExecutable }: ArchivedFile): Buffer {
@@ -85,7 +87,7 @@ function filesBelow(source: string, path: string): ArchivedFile[] {
     .flatMap((name) => filesBelow(join(source, name), `${path}/${name}`));
 }
 
-/** Returns the names and directories of the installed packages that the one in `directory` depends on. */
+/** Returns the name and directory of each installed dependency of the package in `directory`. */
 function dependenciesOf(directory: string): readonly (readonly [string, string])[] {
   const manifest = join(directory, 'package.json');
   const { dependencies = {}, optionalDependencies = {} } = JSON.parse(readFileSync(manifest, 'utf8'));
@@ -101,17 +103,20 @@ function dependenciesOf(directory: string): readonly (readonly [string, string])
   });
 }
 
-/** Whether a release gets the client for S3, which it does if that is installed here. */
+/** Whether releases include the S3 client. They do if it is installed on this machine. */
 export const hasS3 = (): boolean => dependenciesOf(PACKAGE).some(([name]) => name === S3_SDK);
 
-/** Returns the directory of each dependency by its path in a release. One lies below its user if versions conflict. */
+/**
+ * Lays out `node_modules` for a release. Returns a map from each dependency's path in the release to its directory on
+ * this machine. Dependencies go to the top level. If versions conflict, one is nested in the package that needs it.
+ */
 function layOutDependencies(): ReadonlyMap<string, string> {
   const laidOut = new Map<string, string>();
-  // `scopes`: the folders in which Node searches on behalf of this package, the nearest first.
+  // `scopes` lists the folders in which Node looks for this package's dependencies, the nearest first.
   const queue = [{ directory: PACKAGE, scopes: ['node_modules'] }];
   for (const { directory, scopes } of queue)
     for (const [name, found] of dependenciesOf(directory)) {
-      const visible = scopes.map((scope) => laidOut.get(`${scope}/${name}`)).find((one) => one !== undefined);
+      const visible = scopes.map((scope) => laidOut.get(`${scope}/${name}`)).find((source) => source !== undefined);
       if (visible === found) continue;
       const outer = visible === undefined ? ['node_modules'] : scopes;
       const path = `${outer[0]}/${name}`;
@@ -121,7 +126,10 @@ function layOutDependencies(): ReadonlyMap<string, string> {
   return laidOut;
 }
 
-/** Compresses at the first call. The fastest level: the higher ones take longer than they save on most links. */
+/**
+ * Returns a function that compresses the bytes at its first call, and caches the result. It uses gzip's fastest level,
+ * because on most links the higher levels cost more time than they save in the upload.
+ */
 function compressedOnce(bytes: () => Uint8Array): () => Promise<Buffer> {
   let compressed: Promise<Buffer> | null = null;
   return () => (compressed ??= promisify(gzip)(bytes(), { level: 1 }));
@@ -136,7 +144,7 @@ export interface Release {
   compressed(): Promise<Buffer>;
 }
 
-/** Returns a function that makes the release for a system, once. `home` may hold `settings.toml`. */
+/** Returns a function that builds and caches the release for a system. It includes `settings.toml` from `home`. */
 export function releasesFor(home: string): (system: string) => Release {
   const made = new Map<string, Release>();
   const settings = join(home, 'settings.toml');
@@ -144,7 +152,7 @@ export function releasesFor(home: string): (system: string) => Release {
     const archive = tarOf([
       ...['package.json', 'dist/src'].flatMap((path) => filesBelow(join(PACKAGE, path), path)),
       ...[...layOutDependencies()].flatMap(([path, directory]) => filesBelow(directory, path)),
-      // The host's system is known here, so its binary goes where the loader takes it without guessing the C library.
+      // Put the addon at the path of a local build. The loader then takes it without having to detect the C library.
       ...filesBelow(addonFor(system)!, BUILT_BINARY),
       { path: 'settings.toml', content: existsSync(settings) ? readFileSync(settings) : new Uint8Array() },
     ]);

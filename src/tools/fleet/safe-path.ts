@@ -1,16 +1,21 @@
-/** Keeps a fleet from running scripts that another user of the host could have replaced. It is the rule of sshd's StrictModes. */
+/**
+ * Keeps a fleet from running scripts that another user of the host could have replaced. The check follows the same rule
+ * as sshd's StrictModes.
+ */
 import { sh } from './shell.ts';
 
-/** The exit code of a script that has refused the folder: EX_NOPERM of sysexits.h. */
+/** The exit code of a script that found its folder unsafe. It is EX_NOPERM of sysexits.h. */
 export const UNSAFE_PATH = 77;
 
-/** As in Linux. */
+/** The maximum number of symbolic links to follow in one path. Linux has the same limit. */
 const MAX_LINKS = 40;
 
 /**
- * Sh text that ends the script unless every directory and symbolic link on the way to `folder` belongs to root or to the user
- * who has logged in, and nobody else may write to these directories. Above `folder` the sticky bit will do, since others then
- * cannot move what is not theirs. What does not exist yet is safe.
+ * Returns shell code that exits with UNSAFE_PATH unless the path to `folder` is safe. Every directory and symbolic link
+ * on the path must belong to root or to the user who logged in, and no directory may be writable by others.
+ *
+ * A parent directory may be writable by others if it has the sticky bit, as /tmp does, because other users then cannot
+ * rename our files. Parts of the path that do not exist yet count as safe.
  */
 export const refuseUnsafePath = (folder: string): string => sh`(
   refuse() { printf "another user there could swap the fleet's scripts: %s\n" "$1" >&2; exit 1; }

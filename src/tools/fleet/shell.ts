@@ -1,13 +1,13 @@
-/** Builds text for `sh`. No value may get into a script except through these functions. */
+/** Builds shell scripts with safe quoting. To prevent injection, every value must enter a script through this file. */
 
-/** Returns one word of `sh` that stands for exactly this text. */
+/** Quotes text so that the shell reads it as one literal word. */
 export const quote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;
 
-/** A template for scripts: each value becomes one word, and an array one word for each item. */
+/** A template tag for scripts. It quotes each value as one word, and an array as one word for each element. */
 export const sh = (parts: TemplateStringsArray, ...values: readonly (string | number | readonly string[])[]): string =>
   parts.reduce((text, part, at) => text + [values[at - 1]!].flat().map(String).map(quote).join(' ') + part);
 
-/** Replaces a file in one step, unless it has this content already. */
+/** Returns shell code that replaces a file atomically, unless the file already has this content. */
 export const putFile = (path: string, content: string): string => {
   const beside = `${path}.new`;
   return sh`printf %s ${content} | cmp -s - ${path} || {
@@ -15,6 +15,6 @@ export const putFile = (path: string, content: string): string => {
   }`;
 };
 
-/** Points a symbolic link at `target`, unless it does so already. */
+/** Returns shell code that points a symbolic link at `target`, unless the link already points there. */
 export const putLink = (path: string, target: string): string =>
   sh`[ "$(readlink ${path})" = ${target} ] || ln -sfn ${target} ${path}`;

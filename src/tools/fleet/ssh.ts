@@ -1,4 +1,7 @@
-/** Runs scripts on one host with the system's `ssh`. It must never override what the user has configured. */
+/**
+ * Runs scripts on one host with the system's `ssh`. It adds options such as timeouts and connection sharing only where
+ * the user's ssh configuration does not set them.
+ */
 
 import { spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
@@ -7,19 +10,23 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 
-/** The exit code with which `ssh` says that it has failed itself. Whether the script has run is then unknown. */
+/** The exit code of `ssh` when `ssh` itself failed. It is then unknown whether the script ran. */
 export const SSH_FAILED = 255;
 
 /**
- * The script is the first line of the input. So the login shell, whichever it is, gets no text to interpret, and `ps` shows
- * no key.
+ * The remote command, which reads the script from the first line of standard input and runs it. Passing the script as
+ * an argument instead would expose it to the quoting rules of an unknown login shell, and show private keys in `ps`.
  */
 const READ_SCRIPT = `sh -c 'IFS= read -r script && eval "$(printf %b "$script")"'`;
 const asLine = (script: string): string => `${script.replaceAll('\\', '\\\\').replaceAll('\n', '\\n')}\n`;
 
 const MAX_OUTPUT_CHARACTERS = 64 * 1024 * 1024;
-/** The path of a socket has at most 103 bytes. Its own names take 25, and `ssh` adds 17 while it makes one. */
+/**
+ * The longest usable path of the temporary directory. The path of a Unix socket may have 103 bytes. Our directory and
+ * socket names take 25 of them, and `ssh` appends 17 more while it creates the socket.
+ */
 const MAX_PARENT_BYTES = 61;
+/** How long a script may take to end after its `signal` was aborted. */
 const STOP_MILLIS = 15_000;
 
 export interface Finished {
@@ -32,7 +39,7 @@ export interface SessionOptions {
   readonly input?: string | Uint8Array | undefined;
   /** Keeps the script's input open until `signal` is aborted, or until this process ends. */
   readonly holdsInput?: boolean;
-  /** Values of `ssh -L`. A session that has any does not keep this process from ending. */
+  /** Port forwardings, as values for `ssh -L`. A session with this option does not keep this process alive. */
   readonly forwards?: readonly string[];
   readonly signal?: AbortSignal | undefined;
   readonly timeoutMillis?: number | undefined;
@@ -40,17 +47,23 @@ export interface SessionOptions {
 }
 
 const sockets: string[] = [];
-/** Forwards outlast their session in a connection that the user shares. The last ones, by its socket. */
-const lent = new Map<string, string[]>();
+/**
+ * The latest forwardings that we added to a shared connection of the user's own, by its control socket. They would
+ * outlive our session, so they are cancelled when this process exits.
+ */
+const sharedForwards = new Map<string, string[]>();
 const control = (socket: string, ...command: string[]) =>
   spawnSync('ssh', ['-F', '/dev/null', '-S', socket, '-O', ...command, 'host'], { timeout: 2000 });
 
-/** Returns a path that only this user reaches. A connection that is shared there is closed when this process ends. */
+/**
+ * Returns a path for a socket, in a new directory that only this user can access. When this process exits, any shared
+ * ssh connection at that path is closed, and the directory is removed.
+ */
 export function newSocket(): string {
   const fits = /^[\w./-]+$/.test(tmpdir()) && tmpdir().length <= MAX_PARENT_BYTES;
   if (sockets.length === 0)
     process.once('exit', () => {
-      for (const [path, forwards] of lent) control(path, 'cancel', ...forwards);
+      for (const [path, forwards] of sharedForwards) control(path, 'cancel', ...forwards);
       for (const path of sockets) {
         if (existsSync(path)) control(path, 'exit');
         rmSync(dirname(path), { recursive: true, force: true });
@@ -71,17 +84,17 @@ function runSsh(args: readonly string[], firstLine: string, options: SessionOpti
     });
     if (onLine !== undefined) createInterface({ input: child[stream] }).on('line', (line) => onLine(line, stream));
   }
-  child.stdin.on('error', () => {}); // the exit code tells why nobody reads
+  child.stdin.on('error', () => {}); // if `ssh` stops reading, its exit code reports the failure
   child.stdin.write(firstLine);
   if (!holdsInput) child.stdin.end(input);
   return new Promise((resolve) => {
     const timers: NodeJS.Timeout[] = [];
-    const finish = (code: number, more = ''): void => {
+    const finish = (code: number, reason = ''): void => {
       for (const timer of timers) clearTimeout(timer);
       signal?.removeEventListener('abort', stop);
-      // A shared connection holds these pipes, so they do not close with the child.
+      // The master process of a shared connection keeps these pipes open, even after the child has exited.
       for (const pipe of [child.stdin, child.stdout, child.stderr]) pipe.destroy();
-      resolve({ code, stdout: printed.stdout, stderr: printed.stderr + more });
+      resolve({ code, stdout: printed.stdout, stderr: printed.stderr + reason });
     };
     const giveUpAfter = (millis: number): void => {
       const giveUp = (): void => {
@@ -108,7 +121,7 @@ export class Ssh {
   #defaults: Promise<readonly string[]> | null = null;
   #usersSocket: string | undefined;
 
-  /** `configurationFile`: read instead of the user's own. */
+  /** If `configurationFile` is not null, `ssh` reads it instead of the user's configuration. */
   constructor(name: string, configurationFile: string | null) {
     this.#name = name;
     this.#configuration = configurationFile === null ? [] : ['-F', configurationFile];
@@ -118,11 +131,11 @@ export class Ssh {
     this.#defaults ??= this.#findDefaults();
     const forwards = (options.forwards ?? []).flatMap((forward) => ['-L', forward]);
     const args = [...this.#configuration, ...(await this.#defaults), ...forwards, '-T', '--', this.#name, READ_SCRIPT];
-    if (this.#usersSocket && forwards.length > 0) lent.set(this.#usersSocket, forwards);
+    if (this.#usersSocket && forwards.length > 0) sharedForwards.set(this.#usersSocket, forwards);
     return await runSsh(args, asLine(script), options);
   }
 
-  /** Returns options for what the user has left open: one connection for all scripts, and an end to waiting. */
+  /** Returns options for connection sharing and timeouts, each only if the user's configuration leaves it unset. */
   async #findDefaults(): Promise<readonly string[]> {
     const { stdout } = await runSsh([...this.#configuration, '-G', '--', this.#name], '', {});
     this.#usersSocket = /^controlpath (.+)/m.exec(stdout)?.[1];

@@ -1,4 +1,7 @@
-/** How servers are started and stopped on their host: by one script each, with or without systemd. */
+/**
+ * Generates the files that start and stop a fleet's servers on their hosts. Each server has a control script. Where
+ * systemd is available, the script delegates to a systemd unit. Otherwise it runs the server as a background process.
+ */
 import { addressOf, splitAddress } from '../../net/address.ts';
 import { type Fleet, filesOf, type Server } from './fleet.ts';
 import { PROCESS_MARK, PROGRAM } from './host.ts';
@@ -11,7 +14,7 @@ export const unitNameOf = (fleet: Fleet, { role, id }: Server): string =>
 
 export const unitPathOf = (fleet: Fleet, server: Server): string => `/etc/systemd/system/${unitNameOf(fleet, server)}`;
 
-/** In a unit, `%` begins a specifier. Within quotes, a backslash begins an escape. */
+/** Quotes text for a systemd unit file, in which `%` begins a specifier and a backslash begins an escape. */
 const unitWord = (text: string): string => `"${text.replace(/["\\]/g, '\\$&').replaceAll('%', '%%')}"`;
 
 export const unitOf = (
@@ -50,19 +53,24 @@ function commandLineOf({ file, hosts }: Fleet, server: Server): readonly string[
   );
   return [
     ...[`${release}/node`, `${release}/${PROGRAM}`, role, '--id', id, '--config', `${release}/settings.toml`],
-    // With --join, a scribe that has lost its journal gets a new identity, and no vote (R26).
+    // With --join, a scribe that has lost its journal starts as a non-voter with a new identity. It must not vote under
+    // its old identity, because it has forgotten its earlier votes (rule R26).
     ...(role === 'scribe' ? ['--dir', directory, '--join', cluster] : ['--cluster', cluster, ...own]),
     ...(zone === undefined ? [] : ['--zone', zone]),
     ...['--listen', addressOf(host.entry.listen, splitAddress(address).port), '--advertise', address],
   ];
 }
 
+/** Returns the control script's `start` and `stop` cases for a host with systemd. */
 const underSystemd = (unit: string): string => sh`
 start|stop)
   [ "$(id -u)" = 0 ] || exec sudo -n systemctl "$1" ${unit}
   exec systemctl "$1" ${unit} ;;`;
 
-/** `$(…)` returns when the server has closed its output, and by then it has recorded its process. */
+/**
+ * Returns the control script's `start` and `stop` cases for a host without systemd. In `start`, the command
+ * substitution waits until the child redirects its output to the log. By then the child has recorded its process id.
+ */
 const inBackground = (user: string): string => sh`
 start)
   [ "$(id -un)" = ${user} ] || exec sudo -n -u ${user} sh "$0" start
@@ -82,8 +90,9 @@ stop)
   done ;;`;
 
 /**
- * A process is known by its id, the time of its start and the boot, because ids are used again. They are kept in a symbolic
- * link, which can be made on a full disk.
+ * Returns a server's control script. Process ids are reused, so the script identifies the server's process by its id,
+ * its start time and the kernel's boot id. It stores these as the target of a symbolic link, because a link can be
+ * created even on a full disk.
  */
 export function scriptOf(fleet: Fleet, server: Server): string {
   const { host } = server;

@@ -1,4 +1,7 @@
-/** Leads the links of this process through ssh, where it does not reach the ports of a fleet. TLS still ends at the servers. */
+/**
+ * Routes this process's connections to a fleet's servers through ssh tunnels, if it cannot reach their ports directly.
+ * TLS still runs end to end, between this process and the servers.
+ */
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -17,11 +20,14 @@ async function reach({ address }: Server): Promise<void> {
   await once(socket, 'connect').finally(() => socket.destroy());
 }
 
-/** A host may reboot, so its tunnels are opened again for as long as this process lives. */
+/**
+ * Opens the tunnels to one host, and reopens them whenever they close, for example after the host reboots. Calls
+ * `tried` with null when the tunnels are open, and with the reason whenever they fail.
+ */
 async function keepOpen(fleet: Fleet, host: Host, tried: (failure: string | null) => void): Promise<void> {
   const socket = newSocket();
   for (let attempt = 0; ; attempt += 1) {
-    // `ssh` does not listen where an earlier one has left its socket.
+    // Each attempt uses new paths, because `ssh` cannot listen on a socket file that an earlier attempt left behind.
     const paths = fleet.serversOn(host).map(({ id, address }) => [address, `${socket}-${id}-${attempt}`] as const);
     const forwards = paths.map(([address, path]) => `${path}:${address}`);
     const onLine = (line: string): void => {
@@ -30,7 +36,7 @@ async function keepOpen(fleet: Fleet, host: Host, tried: (failure: string | null
       for (const [address, path] of open) tunnels.set(address, path);
       tried(open.length > 0 ? null : `no tunnel to ${host.name}: ssh forwards nothing; set ClearAllForwardings no`);
     };
-    // With a session, and not with `ssh -N`: it ends with this process, however that dies.
+    // Run a command that waits for its input to close. Unlike `ssh -N`, it ends even if this process is killed.
     const { stderr } = await host.ssh.run('echo is open; read -r _', { forwards, onLine, holdsInput: true });
     tried(`no tunnel to ${host.name}: ${lastLines(stderr)}`);
     if (attempt === 0 && stderr.includes('Permission denied (')) return; // more logins could get this machine banned
@@ -38,7 +44,10 @@ async function keepOpen(fleet: Fleet, host: Host, tried: (failure: string | null
   }
 }
 
-/** Does nothing if a scribe and a worker are reached without. Resolves to why hosts have no tunnel yet. */
+/**
+ * Opens tunnels to all hosts, if the cluster file belongs to a fleet. Does nothing if at least one scribe and one
+ * worker can be reached directly. Resolves to an error message for each host whose tunnel could not be opened yet.
+ */
 export async function openTunnels(clusterFile: string): Promise<readonly string[]> {
   const fleet = await Fleet.beside(clusterFile);
   if (fleet?.file.phase !== 'formed' || tunnels.size > 0) return [];

@@ -1,4 +1,11 @@
-/** Makes a fleet, or completes one. It must never format a scribe once any server has been started (R26). */
+/**
+ * Implements `fleet up`, which installs and starts a cluster over ssh, with one scribe and one worker on each host.
+ * Running it again completes an interrupted installation, or starts servers that have stopped.
+ *
+ * It must never format a scribe as a voter once any server has been started, because that scribe would have forgotten
+ * its votes (rule R26). So the phase in `fleet.json` changes from `preparing` to `formed` before the first start. After
+ * that, a scribe that has lost its journal can only be replaced, through a membership change.
+ */
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -37,25 +44,26 @@ import { type Release, releasesFor } from './release.ts';
 
 export const DEFAULT_PORT = 7101;
 
-/** For a fleet that exists, what is empty or undefined is as it was. */
+/** The options of `fleet up`. For an existing fleet, an empty or undefined option keeps its recorded value. */
 export interface UpOptions extends Required<Pick<FleetFile, 'zones' | 'workerFlags'>> {
+  /** The folder on this machine for `fleet.json`, the cluster file and the certificates. */
   readonly home: string;
   readonly hosts: readonly string[];
   readonly directory: string | undefined;
   readonly port: number | undefined;
   readonly addresses: readonly string[];
   readonly sshConfiguration: string | undefined;
-  /** The texts of the files that `workerFlags` name, by their paths. */
+  /** The contents of the files to which `workerFlags` refer, by their paths relative to `home`. */
   readonly files: Readonly<Record<string, string>>;
-  /** What the workers' flags or settings say of their archive. The paths are those on the hosts. */
+  /** The archive that the workers' flags or settings configure. Its paths are valid on the hosts. */
   readonly archive: { readonly url: string | undefined; readonly keyFile: string | undefined };
-  /** The archive to restore, as the hosts reach it. */
+  /** The URL of the archive to restore from, as seen from the hosts. */
   readonly from: string | undefined;
-  /** Whether that restore holds expiry and timers. */
+  /** Whether the restored cluster starts with its expiry and timers paused. */
   readonly hold: boolean;
-  /** The clusters in the workers' archive beside which a new one may begin empty. */
+  /** Earlier clusters in the workers' archive that the user has confirmed should not be restored. */
   readonly startEmptyBeside: readonly string[];
-  /** Hosts whose scribes have lost their journals, and shall get new ones. */
+  /** The hosts whose scribes have lost their journals, and must be replaced by new scribes. */
   readonly replace: readonly string[];
   readonly progress: Progress;
 }
@@ -71,6 +79,7 @@ interface Work {
 const badOption = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);
 const unchanged = (error: unknown): Promise<never> => Promise.reject(withOutcome(error, 'Nothing was changed'));
 
+/** Checks the options for a new fleet, and returns its `fleet.json` without writing it. */
 async function plan(options: UpOptions): Promise<FleetFile> {
   const { home, hosts, directory, port, addresses, sshConfiguration, from, hold, zones, workerFlags } = options;
   if (hosts.length === 0 || directory === undefined) throw badOption('a new fleet needs --ssh and --dir');
@@ -96,6 +105,7 @@ async function plan(options: UpOptions): Promise<FleetFile> {
   };
 }
 
+/** Throws BAD_OPTION if an option contradicts the existing `fleet.json`, or if the fleet is being removed. */
 function assertSame(file: FleetFile, options: UpOptions): void {
   if (file.phase === 'removing') throw badOption(`the fleet in ${options.home} is half removed: run \`fleet down\``);
   for (const [flag, given, known] of [
@@ -120,7 +130,7 @@ function describe({ system, node, fileSystem, freeBytes }: HostFacts, { entry }:
 }
 
 async function probeAll(fleet: Fleet, progress: Progress): Promise<ReadonlyMap<Host, HostFacts>> {
-  // One after the other, because `ssh` may ask for a password or about a host key.
+  // First connect to one host at a time, because `ssh` may prompt for a password or about a host key.
   if (process.stdin.isTTY) for (const host of fleet.hosts) await host.run('true');
   const found = await onEach(fleet.hosts, async (host) => {
     const facts = await probe(fleet, host);
@@ -141,8 +151,8 @@ async function install({ fleet, facts, releaseFor, progress }: Work, host: Host)
 }
 
 /**
- * Finds the address at which each host is reached by all others, by trying the ports that the servers will have.
- * `candidates`: for each host, the best first.
+ * Returns for each host an address at which all hosts can reach it. It tests this with temporary listeners on the ports
+ * that the servers will use. `candidates` lists the addresses to try for each host, in order of preference.
  */
 async function findAddresses(fleet: Fleet, candidates: readonly (readonly string[])[]): Promise<string[]> {
   const { hosts, file } = fleet;
@@ -196,10 +206,11 @@ async function makeClusterFile({ fleet, facts, progress }: Work): Promise<void> 
   await writeClusterFile(fleet.clusterFile, createCluster(scribes));
 }
 
-/** Makes the certificates that are missing, and renews those that end soon. */
+/** Creates the certificates that are missing, and renews those that expire soon. */
 async function certifyAll(fleet: Fleet): Promise<void> {
   const { home } = fleet;
-  if (fleet.file.phase === 'formed' && !hasAuthority(join(home, 'ca'))) return; // its owner keeps it elsewhere
+  // The operator may have moved the certificate authority to a safer place.
+  if (fleet.file.phase === 'formed' && !hasAuthority(join(home, 'ca'))) return;
   const cluster = await readClusterFile(fleet.clusterFile);
   await certifyCluster(cluster, home, join(home, 'ca'));
   const authority = await Authority.open(join(home, 'ca'));
@@ -226,7 +237,10 @@ async function formatScribes({ fleet, facts, progress }: Work, options: UpOption
   });
 }
 
-/** The first host decides where the old log ends, and the others learn that from the cluster file. */
+/**
+ * Restores every scribe from the archive. The first host goes alone, and decides up to which entry the log is restored.
+ * That point is recorded in the cluster file, so that the other hosts restore the same log.
+ */
 async function restoreScribes(
   { fleet, facts, progress }: Work,
   url: string,
@@ -256,7 +270,7 @@ async function restoreScribes(
   await onEach(fleet.hosts.slice(1), restoreOn);
 }
 
-/** All that comes before the first start. Nothing of value is on the hosts yet, so a failure removes everything. */
+/** Does all steps before the first server starts. The hosts hold no data yet, so a failure removes the whole fleet. */
 async function prepare(work: Work, options: UpOptions): Promise<void> {
   const { fleet, progress } = work;
   try {
@@ -275,7 +289,10 @@ async function prepare(work: Work, options: UpOptions): Promise<void> {
   await fleet.save('formed');
 }
 
-/** Brings the files of a formed fleet up to date. A host without a journal may only have a disk that is not mounted. */
+/**
+ * Updates the files of a formed fleet, and reinstalls the hosts in `replace` that have no journal. A missing journal on
+ * any other host is an error, because its disk may merely not be mounted.
+ */
 async function refresh(work: Work, replace: readonly string[]): Promise<void> {
   const { fleet, facts, releaseFor, progress } = work;
   await onEach(fleet.hosts, async (host) => {
@@ -307,7 +324,7 @@ async function startServers({ fleet, progress }: Work, host: Host): Promise<void
   }
 }
 
-/** The scribe has started as a non-voter, or is about to. */
+/** Makes the host's new scribe a voter in place of the lost one. The new scribe has been started as a non-voter. */
 async function replaceScribe({ fleet, progress }: Work, host: Host): Promise<void> {
   const [{ id, address }] = fleet.serversOn(host);
   await ask(host, 'answers', { address });
@@ -316,10 +333,11 @@ async function replaceScribe({ fleet, progress }: Work, host: Host): Promise<voi
   outputOf(`replace scribe ${id}`, finished, 'CHANGE_REFUSED');
 }
 
-/** Resolves when the cluster is healthy. */
+/** Creates, completes or repairs a fleet, and resolves when its cluster is healthy. */
 export async function fleetUp(options: UpOptions): Promise<Fleet> {
   const { home, replace, progress } = options;
-  for (const url of [options.archive.url, options.from]) await checkSdkFor(url); // the hosts get it from here
+  // The hosts get the S3 client from this machine, so it must be installed here.
+  for (const url of [options.archive.url, options.from]) await checkSdkFor(url);
   const known = await readFleetFile(home);
   if (known !== null) assertSame(known, options);
   const fleet = new Fleet(home, known ?? (await plan(options)));

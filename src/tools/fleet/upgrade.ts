@@ -1,4 +1,7 @@
-/** Restarts the servers of a fleet with the release that is here. It must never stop one unless the cluster is healthy. */
+/**
+ * Implements `fleet upgrade`, a rolling restart of a fleet's servers with a new release. A release is a copy of the
+ * package and the settings on the operator's machine. A running server is stopped only while the cluster is healthy.
+ */
 import { ScriptoriumError } from '../../base/errors.ts';
 import { type Fleet, filesOf, type Server } from './fleet.ts';
 import { assertRunning, type ServerState, statesOn, untilHealthy, whyNotHealthy } from './health.ts';
@@ -8,19 +11,23 @@ import { probe } from './probe.ts';
 import { releasesFor } from './release.ts';
 import { putLink, sh } from './shell.ts';
 
-/** One script, which goes on if the connection breaks: so the server does not stay stopped, and its link tells the truth. */
+/**
+ * Stops a server, switches its link to `release`, and starts it. These steps form one script, which continues if the
+ * ssh connection breaks. So the server is not left stopped, and its link always names the release that it runs.
+ */
 async function restartWith(fleet: Fleet, server: Server, release: string): Promise<void> {
   const { start, stop } = fleet.commands(server);
   const steps = [stop, putLink(filesOf(server).release, `../releases/${release}`), start, syncFolder(server.host)];
   await onEach([server.host], (host) => host.must(`restart ${server.role} ${server.id}`, steps.join('\n')));
 }
 
-/** False also if its host does not answer. */
+/** Returns true if the server is known not to be running. Returns false if its host does not answer. */
 async function hasEnded(fleet: Fleet, server: Server): Promise<boolean> {
   const states = await statesOn(fleet, server.host).catch(() => []);
   return states.some((it) => it.server.id === server.id && it.pid === null);
 }
 
+/** Restarts one server with `release`. If the server then exits, restarts it with its previous release. */
 async function upgradeOne(fleet: Fleet, before: ServerState, release: string, progress: Progress): Promise<void> {
   const { server } = before;
   const title = `${server.role} ${server.id}`;
@@ -29,16 +36,20 @@ async function upgradeOne(fleet: Fleet, before: ServerState, release: string, pr
     await restartWith(fleet, server, release);
     await untilHealthy(fleet, server.host, progress);
   } catch (error) {
-    // If it runs, another server may be what is wrong, and a second restart could cost the quorum.
+    // Do not roll back a server that is running. The fault may be another server's, and then a second restart could
+    // cost the quorum.
     if (!(await hasEnded(fleet, server)))
       throw withOutcome(error, `The upgrade has stopped at ${title}; \`fleet upgrade\` continues it`);
     await restartWith(fleet, server, before.release);
-    await untilHealthy(fleet, server.host, progress).catch(() => {}); // the first error is the one to tell
+    await untilHealthy(fleet, server.host, progress).catch(() => {}); // report the original error instead
     throw withOutcome(error, `The upgrade has stopped, and ${title} was started with ${before.release} again`);
   }
 }
 
-/** Starts servers that do not run with their new release, which may be what they lack. This stops nothing. */
+/**
+ * Starts the servers that are not running, with the new release, which may fix what stopped them. It stops no running
+ * server, so the cluster need not be healthy beforehand.
+ */
 async function revive(
   fleet: Fleet,
   ended: readonly ServerState[],
@@ -61,7 +72,7 @@ async function revive(
   }
 }
 
-/** Makes the commands of a host run this release, and removes all others, and each Node that they alone needed. */
+/** Returns shell code that switches a host's commands to `release`, and deletes unused releases and Node binaries. */
 const keepOnly = (host: Host, release: string): string =>
   [
     putLink(host.path('package'), `releases/${release}`),
@@ -70,7 +81,7 @@ const keepOnly = (host: Host, release: string): string =>
     done`,
   ].join('\n');
 
-/** Scribes first, then workers. Returns the number of servers that were restarted. */
+/** Upgrades the outdated servers one at a time, the scribes first. Returns the number of restarted servers. */
 export async function fleetUpgrade(fleet: Fleet, progress: Progress): Promise<number> {
   const releaseFor = releasesFor(fleet.home);
   const wanted = new Map<Host, string>();
@@ -83,7 +94,7 @@ export async function fleetUpgrade(fleet: Fleet, progress: Progress): Promise<nu
       wanted.set(host, release.name);
       return (await statesOn(fleet, host)).filter((state) => state.release !== release.name);
     });
-    outdated = states.flat().toSorted((one, other) => one.server.role.localeCompare(other.server.role));
+    outdated = states.flat().toSorted((left, right) => left.server.role.localeCompare(right.server.role));
     const allRun = outdated.every(({ pid }) => pid !== null);
     if (allRun) await assertRunning(fleet);
     const why = outdated.length > 0 && allRun ? await whyNotHealthy(fleet, fleet.hosts[0]!) : null;
@@ -95,13 +106,17 @@ export async function fleetUpgrade(fleet: Fleet, progress: Progress): Promise<nu
   if (ended.length > 0) await revive(fleet, ended, wanted, progress);
   for (const state of outdated)
     if (state.pid !== null) await upgradeOne(fleet, state, wanted.get(state.server.host)!, progress);
-  // A server that was not restarted may still load code from an earlier release: see `upgradeWithoutRestart`.
+  // Delete old releases only if every server was restarted. Any other server may still load code from an old release;
+  // see `upgradeWithoutRestart`.
   const finish = outdated.length === fleet.servers.length ? keepOnly : useRelease.bind(null, fleet);
   await onEach(fleet.hosts, (host) => host.must('finish the upgrade', finish(host, wanted.get(host)!)));
   return outdated.length;
 }
 
-/** Rejects with CHANGE_REFUSED if an upgrade would bring anything, so that a change of one setting brings nothing else. */
+/**
+ * Rejects with CHANGE_REFUSED unless all servers already use the package and settings of this machine. Call it before
+ * changing one setting, so that the new release does not carry other, unintended changes.
+ */
 export async function assertUpgraded(fleet: Fleet): Promise<void> {
   const releaseFor = releasesFor(fleet.home);
   await onEach(fleet.hosts, async (host) => {
@@ -111,7 +126,10 @@ export async function assertUpgraded(fleet: Fleet): Promise<void> {
   });
 }
 
-/** Has all servers use the release that is here from their next start. Only for settings that are in force already. */
+/**
+ * Uploads a new release, which the servers use from their next start. Use it only to make settings permanent that the
+ * running servers have already applied.
+ */
 export async function upgradeWithoutRestart(fleet: Fleet, progress: Progress): Promise<void> {
   const releaseFor = releasesFor(fleet.home);
   await onEach(fleet.hosts, async (host) => {

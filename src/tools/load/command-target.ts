@@ -1,4 +1,7 @@
-/** Measures commands to a cluster, through a client or a worker in this process. */
+/**
+ * Connects the load generator to a cluster. Each call proposes commands through a client, or through a worker in this
+ * process.
+ */
 import type { Applied, AppliedBatch, LogService } from '../../node/client/log-service.ts';
 import type { Target } from './load.ts';
 import type { Workload } from './workload.ts';
@@ -17,7 +20,7 @@ export function commandTarget(options: CommandTargetOptions): Target<Applied | A
   const { service, command, batch, onAcknowledged } = options;
   return {
     caller() {
-      // The memory of the commands is reused for every call of this caller, because the load must not cost much itself.
+      // Each caller reuses its buffers for all its calls, so that the load generator itself stays cheap.
       const commands = Array.from({ length: batch }, () => command(0));
       const [only] = commands;
       return (first) => {

@@ -1,4 +1,4 @@
-/** The state machine of a load that measures appends. It counts commands and has no results, so it costs next to nothing. */
+/** A state machine for benchmarks. It only counts commands and returns no results, so it costs almost nothing. */
 import type { StateMachine } from '../../node/machine/contract.ts';
 
 export default function counter(): StateMachine {

@@ -20,7 +20,10 @@ function cpuSeconds(pid: number): number {
 
 export const totalCpuSeconds = (pids: readonly number[]): number => sum(pids.map(cpuSeconds));
 
-/** Returns a function that tells, from this call on, the CPU time of these processes, and other programs' share of the processors. */
+/**
+ * Starts measuring CPU use. The returned function reports, for the time since this call, the CPU time of the processes
+ * in `pids`, and the share (0 to 1) of the machine's processors that all other programs used.
+ */
 export function startCpuMeter(pids: readonly number[]): () => { cpuSeconds: number; othersShare: number } {
   const before = processorTimes();
   const ownBefore = totalCpuSeconds(pids);

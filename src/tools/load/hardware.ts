@@ -1,39 +1,43 @@
-/** What the hardware allows without a load: the hosts, the disk of each scribe, and the link to it. */
+/**
+ * Describes the hardware under a benchmark: the hosts, each scribe's disk, and the network link to each scribe. These
+ * are measured without a load, and serve as the baseline for the benchmark's results.
+ */
 import type { LinkStats } from '../../net/rpc/probes.ts';
 import { type HostStatus, hostStatus } from '../../net/status/process-status.ts';
 import { deviceOf } from '../../storage/device.ts';
 import { type DiskProbe, probeDisk, QUICK_PROBE } from '../../storage/journal-tools.ts';
 
 export interface Disk {
-  /** One durable write of 4 KiB at a time: what a program gets without group commit. */
+  /** The rate of durable 4 KiB writes, one at a time, as a program without group commit would get it. */
   readonly writesPerSecond: number;
+  /** The median and the p99 latency of those writes. */
   readonly p50Micros: number;
   readonly p99Micros: number;
-  /** Durable writes of 1 MiB, several at a time. */
+  /** The bandwidth of durable 1 MiB writes, several at a time. */
   readonly bytesPerSecond: number;
   readonly fileSystem: string;
-  /** As in `nvme0n1 (Samsung SSD 990, write back, FUA)`; null if the system does not tell. */
+  /** A description such as `nvme0n1 (Samsung SSD 990, write back, FUA)`. Null if the device is unknown. */
   readonly device: string | null;
 }
 
 type Host = Pick<HostStatus, 'name' | 'cpu' | 'cores' | 'memoryBytes' | 'kernel'>;
 
-/** What was not told is null. */
+/** The hardware of one scribe. `disk` and `link` are null if they could not be measured. */
 export interface ScribeHardware {
   readonly id: string;
   readonly host: string;
   readonly disk: Disk | null;
-  /** From the leader. */
+  /** The link from the leader to this scribe. */
   readonly link: LinkStats | null;
 }
 
 export interface Hardware {
   readonly hosts: readonly Host[];
-  /** The voters. A log without a cluster counts as one. */
+  /** The voting scribes. A local log without a cluster is listed as a single scribe. */
   readonly scribes: readonly ScribeHardware[];
   readonly commitQuorum: number;
   readonly leader: { readonly id: string; readonly host: string } | null;
-  /** Where the load is made, and its link to a leader in another process. */
+  /** The load generator's host, and its link to the leader. The link is null unless the leader is another process. */
   readonly load: { readonly host: string; readonly link: LinkStats | null };
 }
 
@@ -45,21 +49,23 @@ export const hostOf = ({ name, cpu, cores, memoryBytes, kernel }: Host): Host =>
   kernel,
 });
 
-/** Null if no write mode works on this file system. */
+/** Summarizes a disk probe. Returns null if no write mode works on that file system. */
 export function diskIn({ rows, fileSystem }: DiskProbe, device: string | null = null): Disk | null {
   const working = rows.filter(({ failure }) => failure === null);
   const single = working.filter(({ inFlight, bytes }) => inFlight === 1 && bytes === working[0]?.bytes);
   const [best] = single.sort((left, right) => left.p50Micros - right.p50Micros);
   if (best === undefined) return null;
-  // The last rows have the largest blocks, and those before them have spent what a throttle lets pass at once.
+  // Take the bandwidth from the last two rows. They have the largest writes, and the earlier rows have already used up
+  // any burst allowance of a throttled disk.
   const bytesPerSecond = Math.round(Math.max(...working.slice(-2).map((row) => row.writesPerSecond * row.bytes)));
   const { writesPerSecond, p50Micros, p99Micros } = best;
   return { writesPerSecond, p50Micros, p99Micros, bytesPerSecond, fileSystem, device };
 }
 
+/** The scribe id under which a local log appears in reports. */
 export const LOCAL_LOG = 'log';
 
-/** For a log in `directory` of this machine; null if its disk is not known. */
+/** Measures this machine for a log in `directory`. If `directory` is null, no disk is measured. */
 export async function localHardware(directory: string | null): Promise<Hardware> {
   const host = hostOf(hostStatus(undefined));
   const disk = directory === null ? null : diskIn(await probeDisk(directory, ...QUICK_PROBE), deviceOf(directory));
@@ -68,8 +74,8 @@ export async function localHardware(directory: string | null): Promise<Hardware>
 }
 
 /**
- * The scribe that a commit waits for by this cost: the last of the cheapest quorum, such as the second of three. Null if
- * too few have a cost.
+ * Returns the scribe that determines how long a commit takes. It sorts the scribes by `costOf`, and takes the last one
+ * that a commit quorum needs: with a quorum of two, the second cheapest. Returns null if too few costs are known.
  */
 export function lastOfQuorum(
   { scribes, commitQuorum }: Hardware,
@@ -81,7 +87,10 @@ export function lastOfQuorum(
 
 type DiskMetric = Exclude<keyof Disk, 'fileSystem' | 'device'>;
 
-/** What the disks of a quorum reach. Each metric is chosen by itself, so they may be those of different disks. */
+/**
+ * Returns one disk metric of the slowest disk in the fastest commit quorum, or undefined if too few disks were
+ * measured. Different metrics may come from different disks.
+ */
 export function quorumDisk(hardware: Hardware, metric: DiskMetric): number | undefined {
   const sign = metric.endsWith('Micros') ? 1 : -1;
   return lastOfQuorum(hardware, ({ disk }) => (disk === null ? undefined : sign * disk[metric]))?.disk?.[metric];

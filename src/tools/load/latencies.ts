@@ -1,6 +1,6 @@
 /**
- * Latency histograms with three significant digits. HdrHistogram's library does the counting and the encoding, so the many
- * tools that read its format can read our reports.
+ * Latency histograms with three significant digits. HdrHistogram's library does the counting and the encoding, so the
+ * many tools that read its format can read our reports.
  */
 import { build, decodeFromCompressedBase64, encodeIntoCompressedBase64, JsHistogram } from 'hdr-histogram-js';
 
@@ -69,8 +69,8 @@ export class LatencyHistogram {
 }
 
 /**
- * Reads the text of `LatencyHistogram.encoded`. Returns each recorded latency in microseconds with the number of calls, in
- * ascending order. Throws if the text is no such histogram.
+ * Reads the text of `LatencyHistogram.encoded`. Returns each recorded latency in microseconds with the number of calls,
+ * in ascending order. Throws if the text is no such histogram.
  */
 export function countsOf(encoded: string): { readonly micros: number; readonly count: number }[] {
   const histogram = decodeFromCompressedBase64(encoded, BITS_PER_COUNT);

@@ -1,41 +1,48 @@
 /**
- * The load generator: makes the load of all measurements. In a closed loop, each caller waits for its answer before the
- * next call. In an open loop, calls are made at a fixed rate. Failed calls are counted but never retried: a retry would
- * hide the failure, and could write an entry twice if the outcome of the first call is unknown.
+ * The load generator that `bench` and `tune` use. A load is a stream of calls, each with one or more entries. In a
+ * closed loop, a fixed number of callers each wait for an answer before making the next call. In an open loop, calls
+ * are due at a fixed rate, however long the answers take.
+ *
+ * Failed calls are counted but never retried. A retry would hide the failure, and could write an entry twice if the
+ * outcome of the first call is unknown.
+ *
+ * In this folder, subject.ts defines the system under test, workload.ts creates the entries, and recorder.ts records
+ * the latencies. readback.ts looks for acknowledged entries on the disks. hardware.ts and utilization.ts describe the
+ * machines, and how much of them a load used.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { mean } from '../../base/statistics.ts';
 import { type Recorded, Recorder } from './recorder.ts';
 
-/** What is measured. */
+/** Makes the calls of a load to the system under test. */
 export interface Target<Answer> {
   /**
-   * Returns a function that makes one call with the entries from the sequence number `first` on. It is called again only
-   * after its promise has settled, so it can reuse memory. A failed call rejects with a ScriptoriumError.
-   * `dueMillis`: when the call was due, in milliseconds of `performance.now()`.
+   * Creates a caller: a function that makes one call, whose entries have sequence numbers starting at `first`.
+   * `dueMillis` is the time of `performance.now()` at which the call was due. A failed call rejects with a
+   * ScriptoriumError. A caller is not used again until its promise has settled, so it can reuse its buffers.
    */
   caller(): (first: number, dueMillis: number) => Promise<Answer>;
-  /** Called with each answer. Throws a ScriptoriumError if the call has failed. */
+  /** Called with each answer. Throws a ScriptoriumError if the answer shows that the call failed. */
   acknowledged(answer: Answer, first: number): void;
 }
 
 export interface LoadOptions {
-  /** Number of callers: the calls in flight at any time, or with `rate` the most of them. */
+  /** The number of calls in flight in a closed loop. In an open loop, the maximum number. */
   readonly outstanding: number;
   /** Entries per second of an open loop; null for a closed loop. */
   readonly rate: number | null;
   /** Number of entries in each call. */
   readonly batch: number;
-  /** How long to measure. The last second may be a part of one. */
+  /** How long to measure. May be a fraction. */
   readonly seconds: number;
-  /** The longest time in seconds for the load before the measurement. It ends when the throughput is steady. */
+  /** The maximum duration of the unmeasured warm-up. The warm-up ends earlier once the throughput is steady. */
   readonly warmupSeconds: number;
-  /** How long to wait, after the measured time, for calls that are still open. Default 15 s: longer than a client waits. */
+  /** How long to wait for unanswered calls after the measurement. The default, 15 s, exceeds a client's timeout. */
   readonly timeoutSeconds?: number;
   /** Called when the warm-up ends and the measurement starts. */
   readonly onStart?: () => void;
-  /** Called when it ends, before open calls are awaited. */
+  /** Called when the measurement ends, before unanswered calls are awaited. */
   readonly onEnd?: () => void;
   /** Called once a second with the results so far. */
   readonly onProgress?: (recorder: Recorder, seconds: number) => void;
@@ -43,7 +50,7 @@ export interface LoadOptions {
   readonly signal?: AbortSignal;
 }
 
-/** For loads that a tool chooses. Leaders refuse synthetic load when twice as much waits. */
+/** The bound for loads that `bench` or `tune` choose themselves. A leader refuses synthetic load at twice this much. */
 export const MAX_BYTES_IN_FLIGHT = 16 * 1024 * 1024;
 
 /** Milliseconds that a caller pauses after a failed call, so that it does not flood an overloaded system. */
@@ -51,24 +58,29 @@ const AFTER_FAILURE_MILLIS = 5;
 
 const TIMEOUT_SECONDS = 15;
 
+/** The warm-up counts acknowledgements in windows of this length, and compares the last STEADY_WINDOWS of them. */
 const STEADY_WINDOW_MILLIS = 500;
 const STEADY_WINDOWS = 4;
-/** The throughput is steady if the last windows differ from their mean by at most this part of it. */
+/** The throughput is steady if each of those windows differs from their mean by at most this share. */
 const STEADY_DIFFERENCE = 0.05;
 
 const NOTHING = Number.NaN;
 
 const TICK_MILLIS = 1;
-/** A timer may fire this late on an idle machine. A call that it delays by less counts as made in time. */
+/** A timer may fire this late even on an idle machine, so a call that is delayed by less counts as on time. */
 const TIMER_SLACK_MILLIS = 2;
 
-/** Makes one call at a time. Its functions are made once: a closure or an `await` for each call would cost as much as the call. */
+/**
+ * Makes one call at a time. Its callbacks are created once, because a new closure or an `await` for every call would
+ * cost about as much as the call itself.
+ */
 interface Caller<Answer> {
   readonly call: ReturnType<Target<Answer>['caller']>;
   readonly answered: (answer: Answer) => void;
   readonly failed: (error: unknown) => void;
+  /** The sequence number of the current call's first entry. */
   first: number;
-  /** NOTHING while it has no open call. */
+  /** When the current call was due. NOTHING while no call is in flight. */
   dueMillis: number;
   sentMillis: number;
 }
@@ -78,9 +90,9 @@ class Load<Answer> {
   readonly #options: LoadOptions;
   readonly #callers: Caller<Answer>[] = [];
   readonly #idle: Caller<Answer>[] = [];
-  /** Between two calls of an open loop; 0 in a closed one. */
+  /** The time between two calls of an open loop. 0 in a closed loop. */
   readonly #intervalMillis: number;
-  /** Aborted with null when the last call has ended, or with an exception: that is a bug, not a failed call. */
+  /** Aborted with null when the last call has ended. Aborted with the error if a call fails in an unexpected way. */
   readonly #over = new AbortController();
   #recorder = new Recorder(performance.now());
   #dueMillis = performance.now();
@@ -94,8 +106,8 @@ class Load<Answer> {
   }
 
   /**
-   * Resolves when the time is over and every open call has ended. After an abort, open calls are not awaited: their
-   * waiting time so far is recorded. A call that hangs for longer than anybody's patience counts as failed.
+   * Runs the load, and resolves when the time is over and all calls have ended. A call that is still unanswered after
+   * `timeoutSeconds` counts as failed. After an abort, unanswered calls are recorded with their waiting time so far.
    */
   async run(): Promise<Recorded> {
     const { rate, onEnd, timeoutSeconds = TIMEOUT_SECONDS } = this.#options;
@@ -115,8 +127,9 @@ class Load<Answer> {
       this.#recorder.wait(dueMillis, sentMillis, now);
       if (isTimedOut) this.#recorder.fail('DEADLINE_EXCEEDED');
     }
-    const calls = Math.ceil(TICK_MILLIS / this.#intervalMillis); // one by one, billions would take minutes
-    // What was due in the last moment would have been made by the next tick.
+    // Record the calls of an open loop that were due but never made. They are recorded in groups, one for each tick,
+    // because there may be billions. Calls that became due just before the end are not late, and are left out.
+    const calls = Math.ceil(TICK_MILLIS / this.#intervalMillis);
     for (
       let due = this.#dueMillis;
       rate !== null && due < end - TIMER_SLACK_MILLIS;
@@ -132,11 +145,11 @@ class Load<Answer> {
     this.#options.onStart?.();
     const start = performance.now();
     this.#recorder = new Recorder(start);
-    this.#dueMillis = Math.max(this.#dueMillis, start); // what the warm-up has not got to is not measured
+    this.#dueMillis = Math.max(this.#dueMillis, start); // discard any backlog of the warm-up
     for (let second = 0; second < seconds; ) {
       second = Math.min(second + 1, seconds);
       const end = start + second * 1000;
-      // A timer can fire a little early. Then the second would not be over yet, and the last one would be missing.
+      // A timer can fire slightly early. Wait again in that case, or the recorder would not complete this second.
       while (performance.now() < end) if (!(await this.#pause(end - performance.now()))) return;
       this.#recorder.passed(performance.now());
       onProgress?.(this.#recorder, second);
@@ -154,7 +167,7 @@ class Load<Answer> {
     }
   }
 
-  /** Waits `millis` milliseconds. Returns false if the load was aborted or is over before the end. */
+  /** Waits `millis` milliseconds and returns true. Returns false at once if the load is aborted or ends. */
   async #pause(millis: number): Promise<boolean> {
     const over = this.#over.signal;
     const signal = AbortSignal.any([over, this.#options.signal ?? over]);
@@ -163,7 +176,7 @@ class Load<Answer> {
     return hasWaited;
   }
 
-  /** Makes the calls that are due, as far as there are callers. The clock is read once for all of them. */
+  /** Makes all calls that are due at `now`, up to the limit on calls in flight. */
   #makeCalls(now: number): void {
     const { outstanding, batch } = this.#options;
     while (this.#dueMillis <= now && (this.#idle.length > 0 || this.#callers.length < outstanding)) {

@@ -13,7 +13,7 @@ import type { ClusterFile } from '../../ops/operator/files/cluster-file.ts';
 import { batchSection } from '../../wire/batch/batch.ts';
 import { iterateEntries } from '../../wire/batch/entries.ts';
 
-/** What was found of the writes that a load was told are safe. */
+/** The result of looking for the writes that the system acknowledged. */
 export interface ReadBack {
   /** What was looked for: `entries`, or `keys` with their last acknowledged values. */
   readonly of: 'entries' | 'keys';
@@ -27,7 +27,9 @@ const CHUNK_ENTRIES = 1 << 16;
 const ATTEMPTS = 20;
 const PAUSE_MILLIS = 500;
 
-/** A part of the log. A map of single entries would grow in steps that stop the load for a moment. */
+/**
+ * Tracks CHUNK_ENTRIES consecutive log indexes. One Map with all entries would pause the load each time it was resized.
+ */
 interface Chunk {
   /** The sequence number of each acknowledged command; NaN for other entries. */
   readonly sequences: Float64Array;
@@ -35,6 +37,7 @@ interface Chunk {
   readonly heldBy: Uint16Array;
 }
 
+/** Remembers which command was acknowledged at each log index. A command is identified by its sequence number. */
 export class Acknowledgements {
   readonly #chunks = new Map<number, Chunk>();
   #count = 0;
@@ -47,7 +50,7 @@ export class Acknowledgements {
     this.#count += count;
   }
 
-  /** Number of acknowledged entries. Two entries acknowledged at one index both count, because one must be lost. */
+  /** The number of acknowledged entries. Two acknowledgements for one index both count, so that the loss is noticed. */
   get count(): number {
     return this.#count;
   }
@@ -104,7 +107,10 @@ export class Acknowledgements {
     }
   }
 
-  /** Returns false if it is worth trying again: the log was just shortened, or a damaged part may be repaired soon. */
+  /**
+   * Reads a scribe's log once, and sets `bit` for each matching entry. Returns false if the read should be retried,
+   * because the log was just compacted, or because a damaged part may soon be repaired.
+   */
   async #read(scribe: LogReaderOptions, command: (sequence: number) => Uint8Array, bit: number): Promise<boolean> {
     try {
       for await (const batch of readScribeLog(scribe)) {

@@ -1,7 +1,7 @@
 /**
  * Records the results of a load: latencies, results per second, errors by code, and the longest time without an
- * acknowledgement. Latency counts from the moment at which a call was due. If the load could not make the call in time,
- * because it waited for others, that wait is part of the latency (it would otherwise be omitted when it matters most).
+ * acknowledgement. Latency counts from the time at which a call was due, even if the call was made later because
+ * earlier calls were slow. Otherwise the results would hide the worst delays, an error known as coordinated omission.
  */
 import { sum } from '../../base/statistics.ts';
 import { type Latencies, LatencyHistogram } from './latencies.ts';
@@ -13,7 +13,7 @@ export interface Second {
   readonly p50Micros: number;
   readonly p99Micros: number;
   readonly maxMicros: number;
-  /** All latencies of calls that ended in this second, in the same format as those of the whole time. */
+  /** The latencies of the calls that ended in this second, in the same format as `Recorded.histogram`. */
   readonly histogram: string;
 }
 
@@ -21,6 +21,7 @@ export interface Recorded {
   readonly seconds: number;
   /** Number of acknowledged entries. One call can contain several entries. */
   readonly acknowledged: number;
+  /** Acknowledged entries per second. */
   readonly throughput: number;
   /** From the moment at which a call was due until its answer. */
   readonly latencyMicros: Latencies;
@@ -36,7 +37,7 @@ export interface Recorded {
   readonly perSecond: readonly Second[];
 }
 
-/** The codes of failed calls, but for the refusals that any load gets if it is heavy enough. */
+/** Returns the error codes of failed calls, except for OVERLOADED, which any sufficiently heavy load gets. */
 export const faultsOf = ({ errors }: Recorded): string[] => Object.keys(errors).filter((code) => code !== 'OVERLOADED');
 
 export class Recorder {
@@ -67,7 +68,7 @@ export class Recorder {
     return this.#acknowledged;
   }
 
-  /** The last second that is over; null before that. */
+  /** The results of the last completed second. Null during the first second. */
   get lastSecond(): Second | null {
     return this.#perSecond.at(-1) ?? null;
   }
@@ -148,6 +149,7 @@ export class Recorder {
     };
   }
 
+  /** Moves the current second's latencies into the histogram of the whole load. */
   #keepThisSecond(): void {
     if (this.#thisSecond.count === 0) return;
     this.#latencies.add(this.#thisSecond);

@@ -1,4 +1,7 @@
-/** What a benchmark measures: a system, the calls that load it, and the check that it kept what it acknowledged. */
+/**
+ * Defines a subject: the system that a benchmark measures, such as a cluster, a local log or etcd. A subject provides
+ * the calls of a load, observations of the system, and a check that acknowledged writes were kept.
+ */
 
 import { hostname } from 'node:os';
 import { processTimes } from '../../net/status/threads.ts';
@@ -8,7 +11,7 @@ import type { Target } from './load.ts';
 import type { ReadBack } from './readback.ts';
 import type { Reading } from './utilization.ts';
 
-/** What a measurement asks of a system, besides the answers to its calls. */
+/** What a benchmark can observe of a system, apart from the answers to its calls. */
 export interface MeasuredSystem {
   /** Ids of the processes whose CPU time is measured, including the benchmark process. */
   readonly pids: readonly number[];
@@ -17,18 +20,19 @@ export interface MeasuredSystem {
   readonly scribes: number | null;
   readonly directIo: boolean | null;
   readonly writeMode: string | null;
-  /** Directory where the system stores its data; null if somebody else runs it. */
+  /** The directory in which the system stores its data. Null if the benchmark did not start the system. */
   readonly directory: string | null;
   /** Measures disks and links, which takes some seconds. No load may run meanwhile. */
   hardware(): Promise<Hardware>;
-  /** What the load, the leader and the scribes have used so far. Never rejects. */
+  /** Reads the resource counters of the load generator, the leader and the scribes. Never rejects. */
   readings(): Promise<readonly Reading[]>;
-  /** What a scan has not reached is kept until it ends. Absent if the log cannot be read. */
+  /** Reads the stored log. Entries that an open scan has not reached are not dropped. Absent if unsupported. */
   readonly scan?: Scan;
-  /** What the scribes remember: elections, snapshots and faults. Absent without scribes. */
+  /** Returns the events that the scribes recorded: elections, snapshots and faults. Absent without scribes. */
   events?(): Promise<readonly TimelineEvent[]>;
 }
 
+/** Reads the resource counters of this process, which runs the load generator. */
 export const ownReading = (): Reading => ({
   id: 'load',
   host: hostname(),
@@ -36,7 +40,10 @@ export const ownReading = (): Reading => ({
   usage: { ...processTimes(), stages: {} },
 });
 
-/** Yields the size of each part of the stored log that it has read. Each `reader` of several reads all of it. */
+/**
+ * Reads the whole stored log, and yields the size in bytes of each piece. `reader` numbers concurrent scans, so that a
+ * cluster can spread them over its scribes.
+ */
 export type Scan = (reader: number) => AsyncGenerator<number, void>;
 
 /** Yields each entry of a log, and waits for new ones until `signal` is aborted. */
@@ -57,10 +64,10 @@ export interface Subject {
   readonly system: MeasuredSystem;
   /** Returns the target of the next load. */
   target(calls: Calls): Target<unknown>;
-  /** Reads the log while it is written. Absent if the log is not the benchmark's own. */
+  /** Reads entries as they are appended. Absent if the benchmark did not create the log. */
   readonly follow?: Follow;
   /** Looks for everything that was acknowledged in all loads. Null if that is not possible or was not asked for. */
   readBack(): Promise<ReadBack | null>;
-  /** Removes what the loads have written, and what was started for them. */
+  /** Removes the data that the loads wrote, and stops any servers that were started for the benchmark. */
   close(): Promise<void>;
 }

@@ -1,13 +1,14 @@
-/** How much of the processors and disks a load has used, from two readings of each process. */
+/** Computes how much processor time and disk bandwidth a load used, from counters read before and after the load. */
 
 import type { Usage } from '../../net/rpc/probes.ts';
 import { stagesBetween } from '../../node/worker/health/stages.ts';
 import type { Hardware } from './hardware.ts';
 
+/** The cumulative resource counters of one process at one moment. */
 export interface Reading {
   readonly id: string;
   readonly host: string;
-  /** Several if the load runs in the process of the leader or of the log. */
+  /** A process has several roles if the load generator runs in the same process as the leader or a local log. */
   readonly roles: readonly ('load' | 'leader' | 'scribe')[];
   readonly usage: Usage;
 }
@@ -20,20 +21,26 @@ export interface ThreadUse {
 }
 
 export interface Utilization extends Omit<Reading, 'usage'> {
-  /** Shares of the processors that this process may use: busy with any program, and of that, taken by the hypervisor. */
+  /**
+   * Shares (0 to 1) of the time of the processors that this process may use. `busy` counts all programs, and includes
+   * `stolen`, the time that the hypervisor took.
+   */
   readonly processors: { readonly busy: number; readonly stolen: number };
-  /** The busiest first, and without those that only slept. */
+  /** The threads of the process, the busiest first. Threads that slept the whole time are left out. */
   readonly threads: readonly ThreadUse[];
   readonly stages: ReturnType<typeof stagesBetween>;
   /** Share of the time in which a leader held writes back for a snapshot. */
   readonly throttled: number;
-  /** To the disk, in each second. */
+  /** The bytes written to the disk, and the number of syncs, per second. */
   readonly written: { readonly bytes: number; readonly syncs: number };
 }
 
 const share = (part: number, whole: number): number => Math.round(100 * Math.min(1, part / (whole || 1))) / 100;
 
-/** Leaves out a process that has not answered twice or was restarted, and a worker that has not led all the time. */
+/**
+ * Returns the utilization of each process between two readings. A process is left out if either reading is missing, if
+ * it was restarted in between, or if it is a leader that did not lead the whole time.
+ */
 export const utilizationBetween = (before: readonly Reading[], after: readonly Reading[]): Utilization[] =>
   after.flatMap(({ usage: now, ...who }) => {
     const old = before.find(({ id, roles }) => id === who.id && roles[0] === who.roles[0])?.usage;
@@ -42,7 +49,7 @@ export const utilizationBetween = (before: readonly Reading[], after: readonly R
     const millis = now.nowMillis - old.nowMillis;
     const threads = now.threads.map(({ id, name, runMillis, waitMillis }) => {
       const { runMillis: ran = 0, waitMillis: waited = 0 } = old.threads.find((thread) => thread.id === id) ?? {};
-      // A wait is counted when it ends, so it may have begun before.
+      // The kernel counts a wait only when it ends, so it may have begun before the first reading. Cap it.
       const waiting = Math.max(0, Math.min(waitMillis - waited, millis - (runMillis - ran)));
       return { name, running: share(runMillis - ran, millis), waiting: share(waiting, millis) };
     });
@@ -60,7 +67,10 @@ export const utilizationBetween = (before: readonly Reading[], after: readonly R
     };
   });
 
-/** A server that has failed during one of these loads would pass for a slower cluster, or for a disk whose credit is spent. */
+/**
+ * Returns a warning for each server that was missing from any of the loads. Without the warning, a failed server could
+ * be mistaken for a slow cluster, or for a throttled disk.
+ */
 export function absencesIn({ leader, scribes }: Hardware, loads: readonly (readonly Utilization[])[]): string[] {
   const isAway = (role: string, id: string): boolean =>
     loads.some((load) => !load.some((it) => it.id === id && it.roles[0] === role));

@@ -1,4 +1,7 @@
-/** Creates the commands of a load, all different: plain values, or SET commands of such values over 10,000 keys. */
+/**
+ * Creates the commands of a benchmark load: plain values, or SET commands that spread such values over 10,000 keys.
+ * Each command is derived from its sequence number, so it can be recreated later and compared with the stored entry.
+ */
 import { createCipheriv } from 'node:crypto';
 import { encodeCommand } from '../../apps/kv/format.ts';
 
@@ -10,7 +13,7 @@ const HALF_RANGE = 10 ** HALF_DIGITS;
 const digits = (value: number, count: number): string => String(value).padStart(count, '0');
 export const keyOf = (prefix: string, sequence: number): string => `${prefix}${digits(sequence % KEYS, 4)}`;
 
-/** Writes a decimal number below 2^31 with `count` digits. A string, or floating point, would cost several times as much. */
+/** Writes a number below 2^31 as `count` decimal digits. Using strings or floating point is several times slower. */
 function writeDigits(bytes: Buffer, value: number, offset: number, count: number): void {
   let rest = value | 0;
   for (let at = offset + count - 1; at >= offset; at -= 1) {
@@ -25,7 +28,7 @@ function writeDigits(bytes: Buffer, value: number, offset: number, count: number
  */
 export type Workload = (sequence: number, reused?: Buffer) => Buffer;
 
-/** Creates the words of the command that deletes every key of a load. */
+/** Returns the words of a DEL command that deletes every key of a load. */
 export const removalWords = (prefix: string): Buffer[] => [
   Buffer.from('DEL'),
   ...Array.from({ length: KEYS }, (_, key) => Buffer.from(keyOf(prefix, key))),
@@ -34,16 +37,16 @@ export const removalWords = (prefix: string): Buffer[] => [
 /** Creates the log entry that deletes every key of a load. */
 export const removalOf = (prefix: string): Buffer => encodeCommand(removalWords(prefix));
 
-/** Values take their random bytes from this many prepared parts in turn, which begin all over a mebibyte. */
+/** Random bytes are prepared once. Values cycle through this many slices, which start at offsets within one MiB. */
 const RANDOM_PARTS = 4096;
 const RANDOM_OFFSETS = 1 << 20;
 
-/** Returns bytes that no disk can compress, always the same: a command must be repeatable, to be looked for later. */
+/** Returns incompressible bytes. They are the same at every call, so that commands can be recreated for checking. */
 const randomBytes = (length: number): Buffer =>
   createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16)).update(Buffer.alloc(length));
 
 export interface WorkloadOptions {
-  /** Share of random bytes in each value, from 0 to 1. File systems and disks that compress are fast if it is low. */
+  /** The share of random bytes in each value, from 0 to 1. A low share makes storage that compresses look faster. */
   readonly entropy?: number;
   /** Encodes the words of a command. Default: as an entry of the key-value store's log. */
   readonly encode?: (words: readonly Buffer[]) => Buffer;
@@ -59,7 +62,10 @@ function randomParts(length: number): Buffer[] {
 
 const blankValue = (valueBytes: number): Buffer => Buffer.from(digits(0, SEQUENCE_DIGITS).padEnd(valueBytes, '.'));
 
-/** Makes copies of `pattern` in which the value at `offset` has the sequence number, and random bytes after that. */
+/**
+ * Returns a workload that copies `pattern`, an encoded command whose value starts at `offset`. In each copy, the value
+ * begins with the sequence number, followed by the share `entropy` of random bytes.
+ */
 function valuesIn(pattern: Buffer, offset: number, valueBytes: number, entropy: number): Workload {
   const randomLength = Math.round(Math.max(0, valueBytes - SEQUENCE_DIGITS) * entropy);
   const parts = randomLength === 0 ? null : randomParts(randomLength);
@@ -74,8 +80,8 @@ function valuesIn(pattern: Buffer, offset: number, valueBytes: number, entropy: 
 }
 
 /**
- * Returns a function that makes the value for a sequence number, always with the same bytes. Each value has `valueBytes`
- * bytes (at least 16) and starts with the sequence number, so no two are equal.
+ * Returns a function that makes the value for a sequence number, always with the same bytes. Each value has
+ * `valueBytes` bytes (at least 16) and starts with the sequence number, so no two are equal.
  */
 export const appendWorkload = (valueBytes: number, entropy = 0): Workload =>
   valuesIn(blankValue(valueBytes), 0, valueBytes, entropy);
@@ -98,7 +104,7 @@ export function keyValueWorkload(
   };
 }
 
-/** Returns the sequence number of a command for the log. Its value stands at its end. */
+/** Reads the sequence number from a log entry. The value must be the last `valueBytes` bytes of the entry. */
 export function sequenceOf(command: Uint8Array, valueBytes: number): number {
   const start = command.length - valueBytes;
   let sequence = 0;

@@ -1,4 +1,7 @@
-/** Loads the module of `--calls`; see docs/guides/benchmarking.md. */
+/**
+ * Loads the module that a user names with `--calls`. It may export `commands`, which supply inputs for the commands of
+ * the user's state machine, and `invariants`, which check its state. See docs/guides/benchmarking.md.
+ */
 import { createRequire } from 'node:module';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { HOST_REQUIRE } from '../../node/machine/code.ts';
@@ -13,7 +16,10 @@ export function refuse(why: string): never {
   throw new ScriptoriumError('BAD_OPTION', why);
 }
 
-/** `text`: of a bundle, so that TypeScript loads on every version of Node.js. */
+/**
+ * Imports the module and validates its exports. `text` is the module bundled as JavaScript, so that a module written in
+ * TypeScript loads on every version of Node.js.
+ */
 export async function importCalls(text: string): Promise<CallsModule> {
   if (!(HOST_REQUIRE in globalThis)) Reflect.set(globalThis, HOST_REQUIRE, createRequire(import.meta.url));
   const url = `data:text/javascript,${encodeURIComponent(`${text}\n//# sourceURL=calls`)}`;

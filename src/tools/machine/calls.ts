@@ -1,4 +1,11 @@
-/** A user's state machine, and the calls that load it. They must never reach a running cluster unless the user allows it. */
+/**
+ * Prepares a user's own state machine for tools such as `bench` and `tune` (`--machine`). It bundles the module, finds
+ * its commands, and generates inputs for them. Generated commands change the state for good, so they are sent to a
+ * running cluster only if the user allows it.
+ *
+ * In this folder, target.ts sends the commands to a cluster, thread.ts applies them to a private copy of the state
+ * machine, and costs.ts times them on that copy. calls-module.ts loads inputs that the user provides.
+ */
 import { pathToFileURL } from 'node:url';
 import { CheckerThread, loadSequences } from '../../apps/testing/check/checker-thread.ts';
 import { releaseOf } from '../../apps/typed/release/release.ts';
@@ -9,19 +16,24 @@ import { importCalls, refuse } from './calls-module.ts';
 import type { Run } from './thread.ts';
 
 export interface MachineSettings {
+  /** The path of the state machine's module. */
   readonly machine: string;
   readonly settings?: object | undefined;
+  /** The path of the module given with `--calls`. */
   readonly calls?: string | undefined;
+  /** Whether generated commands may be sent to a running cluster. */
   readonly allowRandomCommands?: boolean;
   readonly seed?: number | undefined;
 }
 
 export type UserMachine = Awaited<ReturnType<typeof loadMachine>>;
 
-/** Inputs of each command. They are drawn before the load, since drawing one costs more than a call. */
+/**
+ * The number of inputs to generate for each command. They are generated in advance, since that is slower than a call.
+ */
 const DRAWN_INPUTS = 4096;
 
-/** Rejects with BAD_OPTION, or with STATE_MACHINE_FAILED if a module cannot be loaded. */
+/** Loads the state machine. Rejects with BAD_OPTION, or with STATE_MACHINE_FAILED if a module cannot be loaded. */
 export async function loadMachine({ machine, settings, calls, allowRandomCommands, seed = 1 }: MachineSettings) {
   const { commandInputs } = await loadSequences('--machine');
   const { module, bundle } = await releaseOf(pathToFileURL(machine), settings);
@@ -46,7 +58,7 @@ export async function loadMachine({ machine, settings, calls, allowRandomCommand
     canSnapshot,
     commands,
     invariants: Object.keys(given.invariants ?? {}),
-    /** Gives the calls for one state: in each round, one of each command. */
+    /** Returns a generator of calls that cycles through the commands. Use one generator for each copy of the state. */
     mix() {
       let made = 0;
       return () => {
@@ -54,6 +66,7 @@ export async function loadMachine({ machine, settings, calls, allowRandomCommand
         return { command, input: command.inputOf(Math.floor(made++ / commands.length)) };
       };
     },
+    /** Throws BAD_OPTION unless the user allows generated commands, and the leader runs exactly this code. */
     checkRunsOn(leader: WorkerStatus): void {
       const remedy = 'if nobody needs that state, give --allow-random-commands';
       if (!allowRandomCommands)

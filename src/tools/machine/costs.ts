@@ -1,6 +1,8 @@
 /**
- * Times each command within the mix, on a copy of the state machine. Alone, many a command would only be refused, and one
- * that was measured later would meet a larger state.
+ * Measures how long each command of a user's state machine takes to apply, on a private copy of the state machine.
+ *
+ * The commands are interleaved, instead of being measured one after the other. Many commands would be refused without
+ * the state that the others create, and a command that was measured later would run on a larger state.
  */
 import { formatShare } from '../../base/format.ts';
 import { median } from '../../base/statistics.ts';
@@ -8,21 +10,23 @@ import type { Table } from '../../ops/web/report-page.ts';
 import type { UserMachine } from './calls.ts';
 
 export interface MachineCosts {
-  /** Of the answers under load, from 0 to 1. */
+  /** The share of calls that the state machine refused during the benchmark's loads, from 0 to 1. */
   readonly refusedShare: number;
-  /** The empty one is first. `applyMicros`: the median of the calls that took effect; null if none did. `why`: the last refusal. */
+  /** One element for each command. The first is an empty command, which shows the fixed cost of a call. */
   readonly commands: readonly {
     name: string;
     calls: number;
     refused: number;
+    /** The median time of the calls that took effect. Null if all were refused. */
     applyMicros: number | null;
+    /** The reason for the last refusal. */
     why: string;
   }[];
 }
 
 const MEASURE_MILLIS = 2000;
 const ROUNDS_AT_ONCE = 16;
-/** Of commands, all of which the copy may keep. */
+/** The measurement stops after this many bytes of commands, because the copy may keep them all in memory. */
 const MAX_BYTES = 8 * 2 ** 20;
 
 export async function measureCommands(machine: UserMachine): Promise<MachineCosts['commands']> {
@@ -46,7 +50,8 @@ export async function measureCommands(machine: UserMachine): Promise<MachineCost
       return { index: ++index, term: 1, timestampMillis: Date.now(), command };
     });
     const { applied } = await copy.run({ entries });
-    // Nobody flushes the events of the copy to data blobs, so it reaches a bound that a worker would not.
+    // On a worker, a typed machine's events are flushed to data blobs. In this copy they pile up until the machine
+    // reports an overload, so stop there.
     if (calls > 0 && applied.some((it) => it.isOverloaded)) break;
     calls += ROUNDS_AT_ONCE;
     for (const [at, { ending, micros, text }] of applied.entries())
@@ -69,6 +74,7 @@ export const costTable = ({ commands, refusedShare }: MachineCosts): Table => ({
   }),
 });
 
+/** Returns a warning if most calls were refused, because the benchmark then says little about real use. */
 export function refusalsOf({ commands, refusedShare }: MachineCosts): string[] {
   const futile = commands.filter(({ calls, refused }) => refused > calls / 2);
   const names = futile.map(({ name, why }) => `${name} (it ${why})`);

@@ -1,4 +1,7 @@
-/** Loads a user's state machine as its clients do: a typed one through `machineClient`, any other through `propose`. */
+/**
+ * A benchmark subject that sends a user's own commands to a cluster, in the way that real clients do. Commands of a
+ * typed machine go through `machineClient`, and those of a byte-level state machine through `propose`.
+ */
 import { isScriptoriumError } from '../../base/errors.ts';
 import { isRefusal, machineClient } from '../../machine.ts';
 import type { LogService } from '../../node/client/log-service.ts';
@@ -7,7 +10,10 @@ import type { UserMachine } from './calls.ts';
 
 type Cluster = MeasuredSystem & { readonly service: LogService; close(): Promise<void> };
 
-/** For all loads on one cluster, each with `batch: 1`. A refusal is an answer, so it counts as acknowledged. */
+/**
+ * Returns the subject, which serves all loads on one cluster. Each call carries one command. A command that the state
+ * machine refuses was still committed and answered, so it counts as acknowledged.
+ */
 export function machineSubject(machine: UserMachine, system: Cluster, mode: string) {
   const { service } = system;
   const { commands } = machineClient(service);

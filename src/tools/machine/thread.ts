@@ -1,4 +1,8 @@
-/** Applies commands to a copy of a user's state machine. Loading one replaces globals, so it has a thread of its own. */
+/**
+ * A worker thread that holds a private copy of a user's state machine, outside any cluster. Tools send it log entries,
+ * and get back each entry's outcome and duration, and whether the user's invariants hold. The copy needs its own thread
+ * because loading a state machine replaces globals such as the clock. calls.ts starts the thread.
+ */
 import { hash } from 'node:crypto';
 import { parentPort, workerData } from 'node:worker_threads';
 import { describe } from '../../apps/testing/check/describe.ts';
@@ -21,18 +25,19 @@ const load = exactLoader(workerData);
 let module = await load();
 const isTyped = 'definition' in module;
 
+/** Checks the user's invariants. Describes the first that is violated, or returns null if all hold. */
 function brokenIn(state: unknown): string | null {
   for (const [name, holds] of Object.entries(invariants))
     try {
-      const said = holds(state);
-      if (said !== true && said !== undefined) return `"${name}" returns ${String(said)}`;
+      const result = holds(state);
+      if (result !== true && result !== undefined) return `"${name}" returns ${String(result)}`;
     } catch (error) {
       return `"${name}" throws ${textOf(error)}`;
     }
   return null;
 }
 
-/** The copy of a typed machine has a command of this name that does nothing, and a query that checks the invariants. */
+/** Two calls with this name are added to a typed machine: an empty command, and a query that checks the invariants. */
 const OWN = '(scriptorium)';
 const ownCall = (kind: number) => encodeCalls(kind, [{ name: OWN, key: '', input: encodeValue(undefined) }]);
 
@@ -46,7 +51,10 @@ function create(): StateMachine {
 
 let machine = create();
 
-/** A `command` of null is the empty one. */
+/**
+ * Applies one entry, and returns its outcome, its duration, and hashes of the result and the state. If `command` is
+ * null, applies the empty command.
+ */
 function apply(entry: Pick<Entry, 'index' | 'term' | 'timestampMillis'> & { command: Uint8Array | null }) {
   const command = entry.command ?? ownCall(TYPED_COMMAND.calls);
   const context = new Entry(entry.index, entry.term, entry.timestampMillis);
@@ -58,6 +66,7 @@ function apply(entry: Pick<Entry, 'index' | 'term' | 'timestampMillis'> & { comm
     if (result === undefined) return;
     if (!isResult(result)) throw new Error(`the state machine returned ${describeWrong(result)}`);
     seen.isOverloaded = isTyped && result[0] === OUTCOME.overloaded;
+    // True if the result quotes a built-in error message, which versions of Node.js may word differently.
     seen.isWorded = Buffer.compare(machine.comparable?.(result, command) ?? result, result) !== 0;
     return result;
   });
@@ -65,7 +74,13 @@ function apply(entry: Pick<Entry, 'index' | 'term' | 'timestampMillis'> & { comm
   return { ...outcome, ...seen, answer: hash('sha1', answer), digest };
 }
 
-/** With `pieces` it first starts again as a worker does: from that snapshot or its own, with a new instance of its module. */
+/**
+ * Handles one message from the parent thread, in three optional steps:
+ * - `pieces`: restarts as a worker would, by reloading the module and restoring this snapshot. `'own'` stands for a
+ *   snapshot of the current state.
+ * - `entries`: applies these entries.
+ * - `checks`: checks the invariants. The result's `millis` is the duration of this check.
+ */
 async function run(task: { pieces?: Uint8Array[] | 'own'; entries?: Parameters<typeof apply>[0][]; checks?: boolean }) {
   if (task.pieces !== undefined) {
     const pieces = task.pieces === 'own' ? Array.from(machine.snapshot!(), (it) => new Uint8Array(it)) : task.pieces;
@@ -74,7 +89,7 @@ async function run(task: { pieces?: Uint8Array[] | 'own'; entries?: Parameters<t
     machine.restore?.(pieces.values());
   }
   const applied = task.entries?.map(apply) ?? [];
-  machine.report?.(); // or it would collect its changes for ever
+  machine.report?.(); // drains the changes that the state machine has collected, which would otherwise pile up
   const check = () => (isTyped ? answerOf(OWN, machine.read(ownCall(TYPED_QUERY.query))) : brokenIn(machine));
   const start = performance.now();
   return { applied, broken: task.checks ? check() : null, millis: performance.now() - start };

@@ -1,4 +1,4 @@
-/** Says in sentences what was found, and what to do with it. */
+/** Turns the report of `scriptorium tune` into sentences for the user, and into code and settings to paste. */
 
 import { formatCount, formatCounted, formatMicros, formatShare } from '../../base/format.ts';
 import { crowdingOf } from '../bench/summary.ts';
@@ -7,14 +7,14 @@ import { chooseLoad, type Load, type Point, WORTH } from './load-choice.ts';
 import { ownerOf, type Setting } from './settings.ts';
 import { isMachine, type TuneReport } from './tune.ts';
 
-/** Above this difference from round to round, the choice of a load is a guess. */
+/** The report warns of noise if the throughput varies by more than this share from round to round. */
 const NOISY_SPREAD = 0.1;
 
 const WITHOUT_MACHINE = 'No state machine worked on this load. Yours adds its own time: --machine measures with it.';
 
 const calls = (number: number): string => `${formatCounted(number, 'call')} in flight`;
 
-/** `command` or `entry`, or its plural. */
+/** Returns the word for what a call carries, `command` or `entry`, in the plural unless `number` is 1. */
 export const unitOf = ({ workload }: TuneReport, number = 2): string =>
   (workload === 'journal' ? ['entry', 'entries'] : ['command', 'commands'])[number === 1 ? 0 : 1]!;
 
@@ -57,7 +57,10 @@ function whyThisManyPerCall(report: TuneReport): string {
   return `${perCall}: ${without}.`;
 }
 
-/** All that is said about settings comes from here, so that no two places disagree. `advised`: what the user should set. */
+/**
+ * Returns the conclusion about the servers' settings. The terminal and the page both take it from here, so they cannot
+ * disagree. `advised` is the setting that the user should configure, or null if there is none.
+ */
 export function verdictOf({ abRun, applied, isRunning, goal }: TuneReport) {
   const kind = applied?.kind ?? abRun?.verdict.kind ?? 'unmeasured';
   const setting = abRun?.setting ?? null;
@@ -117,7 +120,7 @@ const { commands } = machineClient(client); // next() gives your next { name, in
 const refused = (error) => (isRefusal(error) ? console.warn(error.code) : Promise.reject(error));
 `;
 
-/** What to paste into a program. */
+/** Returns sample code that makes calls with the chosen batch size and number of calls in flight. */
 export function codeOf(report: TuneReport): string {
   const { outstanding, batch } = report.choice.point;
   const { workload } = report;
@@ -139,7 +142,7 @@ export function codeOf(report: TuneReport): string {
 await Promise.all(Array.from({ length: ${outstanding} }, caller)); // ${calls(outstanding)}`;
 }
 
-/** What to put into the settings file of the servers; null if nothing. */
+/** Returns the lines to add to the servers' settings file, or null if nothing should be added. */
 export function settingsFileOf(report: TuneReport): string | null {
   const { advised } = verdictOf(report);
   if (advised === null || report.workload === 'journal') return null;

@@ -1,4 +1,4 @@
-/** What a load is tuned for: the most throughput, or the most that keeps a latency. */
+/** The goal of `scriptorium tune`: the highest throughput, optionally subject to a latency limit. */
 import type { Latencies } from '../load/latencies.ts';
 
 interface LatencyGoal {
@@ -9,7 +9,7 @@ interface LatencyGoal {
   readonly text: string;
 }
 
-/** Null: the most throughput. */
+/** Null means the highest throughput at any latency. */
 export type Goal = LatencyGoal | null;
 
 export const MAX_THROUGHPUT = 'max-throughput';
@@ -26,5 +26,6 @@ export function parseGoal(text: string): Goal | undefined {
   return percentile === undefined || belowMicros === 0 ? undefined : { percentile, belowMicros, text };
 }
 
+/** Returns whether these latencies meet the goal. */
 export const keeps = (goal: Goal, latencies: Latencies): boolean =>
   goal === null || latencies[goal.percentile] < goal.belowMicros;

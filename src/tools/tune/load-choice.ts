@@ -1,4 +1,7 @@
-/** Chooses how many calls to have in flight, and how many commands to put into each. */
+/**
+ * Chooses the best load from the measurements of `scriptorium tune`. A load is a number of calls in flight and a number
+ * of commands per call. To "keep" the goal means to meet the user's latency limit.
+ */
 import type { Latencies } from '../load/latencies.ts';
 import { type Goal, keeps } from './goal.ts';
 
@@ -18,14 +21,15 @@ export interface Point extends Load {
 }
 
 export interface LoadChoice {
+  /** The recommended load. */
   readonly point: Point;
-  /** The point with the most throughput of those that keep the goal. */
+  /** The load with the highest throughput among those that meet the goal. */
   readonly best: Point;
-  /** False if no load keeps the goal. The choice is then the load with the lowest latency. */
+  /** False if no load meets the goal. Both points are then the load with the lowest latency. */
   readonly isKept: boolean;
 }
 
-/** More calls in flight must raise the throughput by more than this part, or they only wait longer. */
+/** A gain in throughput must exceed this share to justify more calls in flight, or another setting. */
 export const WORTH = 0.05;
 
 const inFlight = ({ outstanding, batch }: Point): number => outstanding * batch;
@@ -34,8 +38,8 @@ const minBy = (points: readonly Point[], metric: (point: Point) => number): Poin
   points.toSorted((left, right) => metric(left) - metric(right) || left.batch - right.batch)[0];
 
 /**
- * Returns the load with the fewest commands in flight that reaches 95 % of the best throughput; null without any point.
- * Fewer commands in flight mean less waiting, because latency is the number in flight divided by the throughput.
+ * Among the loads that meet the goal, chooses the one with the fewest commands in flight that reaches 95 % of the best
+ * throughput. By Little's law, that load has about the lowest latency. Returns null if `points` is empty.
  */
 export function chooseLoad(points: readonly Point[], goal: Goal): LoadChoice | null {
   const kept = points.filter(({ latencyMicros }) => keeps(goal, latencyMicros));
@@ -51,10 +55,10 @@ export function chooseLoad(points: readonly Point[], goal: Goal): LoadChoice | n
   return point === undefined ? null : { point, best: point, isKept: false };
 }
 
-/** The first measurements of a load may be wrong by this part. */
+/** The first, short measurements of a load may be off by this share. */
 const FIRST_TOLERANCE = 0.25;
 
-/** The loads that may turn out to be the best when they are measured again. */
+/** Returns the loads that are close enough to the best that they might win when measured again. */
 export function contendersOf(points: readonly Point[], goal: Goal): readonly Point[] {
   const choice = chooseLoad(points, goal);
   if (choice === null) return [];
@@ -69,8 +73,8 @@ export const isSameLoad = (left: Load, right: Load): boolean =>
   left.outstanding === right.outstanding && left.batch === right.batch;
 
 /**
- * Whether a load has more than four times the calls in flight that already give the best throughput with its calls. It only waits
- * longer, and is slow to measure.
+ * Returns whether a load has over four times as many calls in flight as its batch size needs for the best throughput.
+ * Such a load is not worth measuring: its calls only queue, and it takes long to finish.
  */
 export function isFarBeyond({ outstanding, batch }: Load, points: readonly Point[]): boolean {
   const enough = chooseLoad(
@@ -80,7 +84,7 @@ export function isFarBeyond({ outstanding, batch }: Load, points: readonly Point
   return enough !== null && outstanding > 4 * enough.point.outstanding;
 }
 
-/** The points that no other point beats in both throughput and latency, by rising throughput. */
+/** Returns the points that no other point beats in both throughput and latency, in order of rising throughput. */
 export function frontierOf(points: readonly Point[], percentile: keyof Latencies): readonly Point[] {
   const frontier: Point[] = [];
   for (const point of points.toSorted((left, right) => right.throughput - left.throughput)) {

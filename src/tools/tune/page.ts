@@ -1,4 +1,7 @@
-/** Draws the results of tuning: the answers, latency against throughput, and a heat map of all loads. */
+/**
+ * Renders the report of `scriptorium tune` as an HTML page: the recommendation, a chart of latency against throughput,
+ * and a heat map of all measured loads.
+ */
 import { formatCount, formatMicros } from '../../base/format.ts';
 import type { Chart } from '../../ops/web/browser/data.ts';
 import { pageOf, type Table, type Tile } from '../../ops/web/report-page.ts';

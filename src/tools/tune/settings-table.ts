@@ -1,11 +1,13 @@
 /**
- * Compares each setting with the defaults. The table has only ratios: the settings were measured later than the loads, so
- * their own measurements would be a second answer to what the chosen load gives.
+ * Builds the table of `scriptorium tune` that compares each setting with the defaults. It shows only relative changes.
+ * The settings were measured at another time than the loads, so absolute values would seem to contradict the throughput
+ * that the report gives for the chosen load.
  */
 import type { Table } from '../../ops/web/report-page.ts';
 import { settingInWords } from './describe.ts';
 import type { TuneReport } from './tune.ts';
 
+/** Formats a ratio as a percentage change, such as `+12 %`. */
 function change(ratio: number): string {
   const percent = Math.round(100 * (ratio - 1));
   return Number.isFinite(percent) ? `${percent < 0 ? '−' : percent > 0 ? '+' : ''}${Math.abs(percent)} %` : '';
@@ -16,7 +18,7 @@ export function settingsTableOf({ settings, abRun }: Pick<TuneReport, 'settings'
   const rows = settings.flatMap(({ setting, point }) => {
     if (setting === null || defaults === undefined) return [];
     const name = settingInWords(setting);
-    // The best of many rough measurements was also lucky, so its second measurement replaces the first.
+    // The best of many rough measurements is biased upwards. That setting was measured again, so show the new result.
     const again = abRun !== null && settingInWords(abRun.setting) === name ? abRun.verdict.ratio : null;
     const isSure = again !== null && Number.isFinite(again.max);
     return [

@@ -1,4 +1,7 @@
-/** The settings that are tried, and how servers get them. One that is only tried must never outlast its lease. */
+/**
+ * Lists the settings that `scriptorium tune` tries, and applies them to the servers of a cluster. A setting on test has
+ * a lease: each server reverts it after LEASE_MILLIS. So a `tune` that crashes never leaves a test setting behind.
+ */
 import { allEnded } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { membersOf } from '../../core/quorum.ts';
@@ -23,7 +26,7 @@ export const SETTINGS = [
   ...valuesOf('blocksInFlight', [1, 2, 8, 16]),
 ];
 
-/** The servers of a cluster that have this option. */
+/** Returns which kind of server has this setting's option. */
 export const ownerOf = ({ option }: Setting): 'worker' | 'scribe' =>
   option.startsWith('maxBatch') ? 'worker' : 'scribe';
 
@@ -32,24 +35,30 @@ export const asOptions = (setting: Setting | null): Settings =>
 
 export const LEASE_MILLIS = 10_000;
 
-/** The scribes, and all workers, since another may come to lead. `mustKeep`: rejects unless each can keep a setting. */
+/**
+ * Finds the cluster's servers, and returns functions that change their settings. All workers are included, because any
+ * of them may become the leader. If `mustKeep` is true, rejects with CHANGE_REFUSED unless every server supports
+ * `keep`.
+ */
 export async function serversOf(contacts: Contacts, mustKeep: boolean) {
   const { address: leader, status } = await findLeader(contacts);
   const others = [...status.workers, ...membersOf(status.configuration)].map(({ address }) => address);
   const asked = await askEach([...new Set([leader, ...others])], contacts);
-  const unfit = asked.find((one) => one.status?.kept === undefined);
-  if (mustKeep && unfit !== undefined) {
-    const why = unfit.status === null ? 'does not answer: start it' : 'is too old to keep a setting: upgrade it';
-    throw new ScriptoriumError('CHANGE_REFUSED', `nothing was changed, because ${unfit.address} ${why}`);
+  const unsupported = asked.find((server) => server.status?.kept === undefined);
+  if (mustKeep && unsupported !== undefined) {
+    const why = unsupported.status === null ? 'does not answer: start it' : 'is too old to keep a setting: upgrade it';
+    throw new ScriptoriumError('CHANGE_REFUSED', `nothing was changed, because ${unsupported.address} ${why}`);
   }
-  const all = asked.flatMap((one) => (one.status ? { ...one, role: scribeIn(one) ? 'scribe' : 'worker' } : []));
+  const all = asked.flatMap((server) =>
+    server.status ? { ...server, role: scribeIn(server) ? 'scribe' : 'worker' } : [],
+  );
   return {
-    /** Each server takes it back by itself when the lease ends, so nothing depends on how this process ends. */
+    /** Applies a setting until its lease ends, in place of any earlier test setting. Null applies none. */
     async use(setting: Setting | null): Promise<void> {
       const own = (role: string) => asOptions(setting !== null && ownerOf(setting) === role ? setting : null);
       await allEnded(all.map(({ address, role }) => overrideSettings(address, contacts, own(role), LEASE_MILLIS)));
     },
-    /** Null: drops all that was kept. */
+    /** Applies a setting without a lease, so that it lasts until a restart. Null removes all settings applied so. */
     async keep(setting: Setting | null): Promise<void> {
       const owners = all.filter(({ role }) => setting === null || role === ownerOf(setting));
       await allEnded(owners.map(({ address }) => keepSettings(address, contacts, asOptions(setting))));

@@ -1,7 +1,7 @@
-/** Medians, and how far they can be trusted. */
+/** Statistics for `scriptorium tune`: the spread of measurements, and a confidence interval for their median. */
 import { median } from '../../base/statistics.ts';
 
-/** Half of the values differ from their median by more than this part of it. 0 without any. */
+/** Returns the median absolute deviation of the values, divided by their median. Returns 0 for an empty list. */
 export function spread(values: readonly number[]): number {
   const middle = median(values);
   return middle === null ? 0 : median(values.map((value) => Math.abs(value - middle)))! / middle;
@@ -13,12 +13,13 @@ export interface Range {
   readonly max: number;
 }
 
-/** Highest probability that the true median is outside a range. */
+/** The highest acceptable probability that the true median lies outside the interval. */
 const TOLERANCE = 0.05;
 
 /**
- * Returns the range that holds the true median with a probability of at least 95 %, however the values are distributed:
- * each of them is above or below it like the toss of a coin. Below six values, the range is unbounded.
+ * Returns an interval that contains the true median with a probability of at least 95 %, for any distribution. It uses
+ * the sign test: each value lies above or below the true median with equal probability, like a coin toss. With fewer
+ * than six values, the interval is unbounded.
  */
 export function rangeOfMedian(values: readonly number[]): Range {
   const sorted = values.toSorted((left, right) => left - right);

@@ -1,7 +1,14 @@
 /**
- * Finds the load and the options that suit a machine and its disk. First sweeps over calls in flight and commands per call.
- * Then compares the defaults with other values of each option, at the load that was chosen. All candidates take turns in
- * short windows, so that a disturbance meets all of them alike.
+ * The core of `scriptorium tune`, which finds the load and the server settings that suit some hardware. A load is a
+ * number of calls in flight and a number of commands per call. The steps are:
+ *
+ * 1. Measure a grid of loads, measure the best of them again, and choose one (load-choice.ts).
+ * 2. Near that load, measure each setting of settings.ts.
+ * 3. Compare the best setting with the defaults in alternating pairs, and test the difference (statistics.ts).
+ * 4. If the user asked for it, apply a setting that is clearly better.
+ *
+ * Each candidate is measured in many short windows. In each round, all candidates get one window in turn, so that a
+ * disturbance affects them all alike. describe.ts and page.ts present the report.
  */
 import { ScriptoriumError } from '../../base/errors.ts';
 import { median } from '../../base/statistics.ts';
@@ -34,26 +41,29 @@ const TUNE_SCHEMA = 2;
 export interface Tunable extends Subject {
   /** `typed` and `bytes`: the commands of a user's state machine, one in each call. */
   readonly workload: 'journal' | 'append' | 'synthetic' | 'typed' | 'bytes';
-  /** Whether it is a cluster that somebody else runs. Its defaults are the settings that it has. */
+  /** Whether this is a cluster that was already running. Its current settings then count as the defaults. */
   readonly isRunning: boolean;
-  /** Sets this for the next window, and all else to its default. */
+  /** Applies this setting for the next window, and resets all other options to their defaults. */
   use(setting: Setting | null): Promise<void>;
 }
 
 export interface TuneOptions {
   readonly subject: Tunable;
-  /** Makes a setting last. With it, one that is clearly better is measured again, and kept unless it is then worse. */
+  /**
+   * Applies a setting so that it outlasts the tuning. If given, a clearly better setting is measured once more, and
+   * then passed to this function unless it turned out worse.
+   */
   readonly keep?: ((setting: Setting) => Promise<void>) | undefined;
   readonly goal: Goal;
   readonly valueBytes: number;
-  /** How long everything may take, about. */
+  /** The approximate duration of the whole tuning. */
   readonly seconds: number;
   /** Aborting ends the measurement and keeps the results so far. Before the first result, it rejects with ABORTED. */
   readonly signal: AbortSignal;
   onProgress(text: string): void;
   /**
-   * Called if the subject fails, for example because its disk is full. That ends the measurement and keeps the results so far.
-   * Before the first result, `tune` rejects with the error.
+   * Called if the subject fails, for example because its disk is full. The measurement then ends with the results so
+   * far. If there are none, `Tuning.run` rejects with the error.
    */
   onFailure(error: unknown): void;
 }
@@ -66,17 +76,18 @@ interface SettingResult {
 
 interface Verdict {
   /**
-   * `behind`: the defaults are clearly worse, by more than 5 %. `level`: they are not more than 5 % behind, as far as can be
-   * told, and surely not more than 10 %. `unsure`: the measurements differ too much from round to round.
+   * - `behind`: the defaults are clearly worse than the setting, which gains more than 5 %.
+   * - `level`: the setting probably gains at most 5 %, and with 95 % confidence at most 10 %.
+   * - `unsure`: the measurements vary too much to decide.
    */
   readonly kind: 'behind' | 'level' | 'unsure';
-  /** Throughput with the fixed limits divided by that with the defaults. */
+  /** The throughput with the setting, divided by the throughput with the defaults. */
   readonly ratio: Range;
 }
 
 /**
- * Decides whether fixed limits of a worker's batches are better than its defaults. `ratios`: for each pair of
- * measurements, one right after the other, the throughput with fixed limits by the default.
+ * Decides whether a setting is better than the defaults. Each of `ratios` comes from two adjacent windows, and is the
+ * throughput with the setting divided by the throughput with the defaults.
  */
 export function verdictOf(ratios: readonly number[]): Verdict {
   const ratio = rangeOfMedian(ratios);
@@ -86,66 +97,77 @@ export function verdictOf(ratios: readonly number[]): Verdict {
 }
 
 interface Applied {
-  /** `kept`: until a restart. `stored`: beyond it. `unknown`: not every server has answered that it keeps it. */
+  /**
+   * - `kept`: the servers use the setting until they restart.
+   * - `stored`: the setting is also in their settings file, so it survives a restart.
+   * - `worse`: the setting did worse in the final measurement, and was not applied.
+   * - `unconfirmed`: the final measurement ended early, so the setting was not applied.
+   * - `unknown`: not every server confirmed that it applied the setting.
+   */
   readonly kind: 'kept' | 'stored' | 'worse' | 'unconfirmed' | 'unknown';
-  /** As that of a verdict, from this last measurement. */
+  /**
+   * The throughput with the setting divided by that with the defaults, in the final measurement. Null if unmeasured.
+   */
   readonly ratio: number | null;
 }
 
 export interface TuneReport extends Pick<Tunable, 'workload' | 'isRunning'> {
   readonly schema: number;
-  /** Null: the most throughput. */
+  /** Null means the highest throughput at any latency. */
   readonly goal: Goal;
   readonly valueBytes: number;
   readonly points: readonly Point[];
   readonly choice: LoadChoice;
-  /** What each setting gave at the chosen load, the defaults first. */
+  /** The result of each setting at or near the chosen load. The defaults come first. */
   readonly settings: readonly SettingResult[];
-  /** The best of these against the defaults, in pairs; null if the measurement ended before. */
+  /** The paired comparison of the best setting with the defaults. Null if the tuning ended before that step. */
   readonly abRun: { readonly setting: Setting; readonly verdict: Verdict } | null;
-  /** What became of that setting; null unless it was to be kept. */
+  /** The outcome of applying the best setting. Null if that was not attempted. */
   readonly applied: Applied | null;
-  /** What the chosen load waits for most; null if nothing tells. */
+  /** The bottleneck of the chosen load. Null if it is unknown. */
   readonly limit: Limit | null;
   readonly hardware: Hardware;
-  /** A sentence for each server that has failed or lost the lead meanwhile. */
+  /** A warning for each server that failed or stopped leading during the tuning. */
   readonly absences: readonly string[];
   /** Part of the processors' time that other programs used meanwhile, from 0 to 1. */
   readonly othersShare: number;
-  /** How far the throughput at the chosen load differed from round to round, as a part of it. */
+  /** How much the throughput of the chosen load varied from round to round, as a share of its median. */
   readonly spread: number;
   /** False if the time was over before everything was measured once, or if the user ended the measurement. */
   readonly isComplete: boolean;
   readonly environment: Environment;
 }
 
-/** When each step ends, as a part of the time. */
+/** When each step ends, as a share of the total duration. */
 const WARMUP_UNTIL = 0.08;
 const SWEEP_UNTIL = 0.35;
 const CONTENDERS_UNTIL = 0.5;
 const SETTINGS_UNTIL = 0.68;
-/** The measurement before a setting is kept adds this part. */
+/** The final measurement before a setting is applied extends the total duration by this share. */
 const APPLY_PART = 0.2;
-/** Fewer pairs have no range, so these are measured even if the time is over. */
+/** A confidence interval needs this many pairs, so they are measured even if the time is over. */
 const MIN_PAIRS = 6;
 
-/** Length of a window. It is shortened so that there are at least three rounds. */
+/** The bounds of a window's length. Within them, windows are shortened so that at least MIN_ROUNDS rounds fit. */
 const LONGEST_WINDOW_SECONDS = 0.6;
 const SHORTEST_WINDOW_SECONDS = 0.02;
 const MIN_ROUNDS = 3;
-/** Between hosts, a call can outlast the shortest window, which would then have no answer. So it lasts this many calls. */
+/**
+ * A window lasts at least as long as this many consecutive calls. On a slow network it would otherwise see no answer.
+ */
 const CALLS_IN_WINDOW = 4;
-/** Length of the load before each window, which does not count, as a part of the window. */
+/** The length of the unmeasured warm-up before each window, as a share of the window. */
 const SETTLING_PART = 0.4;
-/** Length of the load that shows what limits the choice, as a part of the time. */
+/** The length of the load that finds the bottleneck, as a share of the total duration. */
 const LIMIT_PART = 0.01;
 
 const BATCHES = [1, 8, 64, 512];
 const MAX_OUTSTANDING = 4096;
 const MAX_BYTES_PER_CALL = 1024 * 1024;
-/** About what a command and its place in a batch need besides the value. */
+/** The approximate overhead of one command in a batch, in addition to its value. */
 const BYTES_AROUND_VALUE = 48;
 
+/** Whether the load consists of commands of the user's own state machine. */
 export const isMachine = ({ workload }: Pick<Tunable, 'workload'>): boolean => ['typed', 'bytes'].includes(workload);
 
 /** Lists the loads to try. */
@@ -166,7 +188,7 @@ interface Window {
   readonly othersShare: number;
 }
 
-/** Measures one load again and again in short windows, and keeps the medians. */
+/** Collects the windows in which one load was measured with one setting, and computes their medians. */
 class Series {
   readonly load: Load;
   /** Null: the defaults. */
@@ -182,12 +204,12 @@ class Series {
     this.#windows.push({ recorded, othersShare });
   }
 
-  /** Of all windows, in their order. One with a failed call counts as 0. */
+  /** The throughput of each window, in order. A window with a failed call counts as 0. */
   get throughputs(): readonly number[] {
     return this.#windows.map(({ recorded }) => (failedCalls(recorded) === 0 ? recorded.throughput : 0));
   }
 
-  /** Null without a window in which calls were answered and none failed: a load with errors is no result. */
+  /** The medians of the least disturbed windows. Null unless some window had answers and no failed call. */
   get point(): Point | null {
     const counting = this.#counting;
     if (counting.length === 0) return null;
@@ -207,7 +229,7 @@ class Series {
     };
   }
 
-  /** The half of the good windows in which other programs disturbed least. */
+  /** Of the windows without failures, the half in which other programs used the least processor time. */
   get #counting(): readonly Recorded[] {
     const good = this.#windows.filter(({ recorded }) => recorded.acknowledged > 0 && failedCalls(recorded) === 0);
     return good
@@ -221,12 +243,12 @@ export class Tuning {
   readonly #options: TuneOptions;
   readonly #failed = new AbortController();
   readonly #signal: AbortSignal;
-  /** By the commands per call. Each holds a mebibyte of prepared values. */
+  /** The targets, indexed by batch size. They are cached because each prepares a mebibyte of values. */
   readonly #targets: Target<unknown>[] = [];
-  /** From before each round, since a scribe may be away for only a part of the time. */
+  /** The servers' counters before each round. They reveal a server that was down for only part of the tuning. */
   readonly #readings: (readonly Reading[])[] = [];
   #start = performance.now();
-  #toldAt = -1;
+  #lastProgressSecond = -1;
   #shortestWindow = SHORTEST_WINDOW_SECONDS;
   /** False if a step did not get through its first round. */
   #isComplete = true;
@@ -244,7 +266,7 @@ export class Tuning {
     this.#fitWindowTo((quorum?.cost ?? 0) + (hardware.load.link?.roundTripMicros ?? 0));
     this.#start = performance.now();
     const readCpu = startCpuMeter(subject.system.pids);
-    this.#tell('warming up');
+    this.#reportProgress('warming up');
     await this.#measure(new Series({ outstanding: 64, batch: 1 }), seconds * WARMUP_UNTIL, SHORTEST_WINDOW_SECONDS);
     const loads = loadsFor(valueBytes, isMachine(subject) ? [1] : BATCHES);
     const sweep = loads.map((load) => new Series(load));
@@ -253,8 +275,8 @@ export class Tuning {
       const isNew = load.batch === 1 && point === null; // show the whole curve for single commands
       return isNew || !isFarBeyond(load, swept());
     });
-    // The best of many was also lucky, so measure all that come near it again: only the new measurements count. If they are
-    // lower, more loads come near.
+    // The best of many measurements is biased upwards. So measure all loads near the best again, and use only the new
+    // results. If those are lower, further loads may now be near the best, and are measured too.
     const again = loads.map((load) => new Series(load));
     const isContender = ({ load }: Series): boolean =>
       contendersOf(latestPoints(swept(), again), goal).some((point) => isSameLoad(point, load));
@@ -269,7 +291,8 @@ export class Tuning {
     if (choice === null && this.#failed.signal.aborted) throw this.#failed.signal.reason;
     if (choice === null)
       throw new ScriptoriumError('ABORTED', 'ended before anything was measured: there is no report');
-    // The choice has just enough calls for the defaults, so a setting that allows more could not show it there.
+    // The chosen load has just enough calls in flight to saturate the defaults, so a better setting could not show its
+    // gain there. Compare the settings with twice as many calls, if that load still meets the goal.
     const twice = points.find((it) => isSameLoad(it, { ...choice.point, outstanding: 2 * choice.point.outstanding }));
     const tried = twice !== undefined && keeps(goal, twice.latencyMicros) ? twice : choice.point;
     this.#fitWindowTo(tried.latencyMicros.p50);
@@ -300,7 +323,10 @@ export class Tuning {
     };
   }
 
-  /** Until the last step the setting is only leased, so the servers go back by themselves if this process dies. */
+  /**
+   * Measures a setting against the defaults once more, and applies it unless it is worse. Returns null if the option
+   * `keep` is absent. Until the last step the setting is only leased, so the servers revert it if this process dies.
+   */
   async apply(load: Load, setting: Setting): Promise<Applied | null> {
     const { keep, onProgress } = this.#options;
     if (keep === undefined) return null;
@@ -312,7 +338,7 @@ export class Tuning {
     return { kind: (await this.#attempt(() => keep(setting))) === null ? 'unknown' : 'kept', ratio };
   }
 
-  /** A window must end well within the lease of its setting. */
+  /** Makes the shortest window long enough for several calls, but at most half as long as the lease of a setting. */
   #fitWindowTo(callMicros: number): void {
     const seconds = Math.min((CALLS_IN_WINDOW * callMicros) / 1e6, LEASE_MILLIS / 2000);
     this.#shortestWindow = Math.max(SHORTEST_WINDOW_SECONDS, seconds);
@@ -335,7 +361,7 @@ export class Tuning {
     });
   }
 
-  /** Returns null if the measurement is over, or if `step` fails. A failure ends the measurement. */
+  /** Runs `step`. Returns null if the tuning has been aborted, or if `step` fails. A failure aborts the tuning. */
   async #attempt<T>(step: () => Promise<T>): Promise<T | null> {
     if (this.#signal.aborted) return null;
     try {
@@ -359,17 +385,18 @@ export class Tuning {
     if (this.#signal.aborted) return { settings, abRun: null };
     const { ratios, isUsable } = await this.#pairs(load, setting, 1);
     const verdict = verdictOf(ratios);
-    // Throughput that costs the goal is no gain.
+    // A gain in throughput does not count if the setting misses the latency goal.
     const kind = verdict.kind === 'behind' && !isUsable ? 'level' : verdict.kind;
     return { settings, abRun: { setting, verdict: { ...verdict, kind } } };
   }
 
-  /** False if it has no result, or misses a goal that the defaults keep. */
+  /** Returns false if the series has no result, or if it misses a goal that the defaults meet. */
   #isUsable({ point }: Series, defaults: Series): boolean {
     const isKept = (it: Point | null): boolean => it !== null && keeps(this.#options.goal, it.latencyMicros);
     return point !== null && (isKept(point) || !isKept(defaults.point));
   }
 
+  /** Alternates between the defaults and a setting, and returns the throughput ratio of each pair of windows. */
   async #pairs(load: Load, setting: Setting, untilPart: number) {
     const defaults = new Series(load);
     const fixed = new Series(load, setting);
@@ -380,8 +407,8 @@ export class Tuning {
   }
 
   /**
-   * Measures all series in turn, until this part of the time is over. Each round goes the other way through them. Leaves out
-   * those that are not `worthwhile` when their turn comes.
+   * Measures the series in rounds, until the share `untilPart` of the total duration has passed and `minRounds` rounds
+   * are done. The order is reversed in every other round. A series is skipped while `worthwhile` returns false for it.
    */
   async #takeTurns(
     all: readonly Series[],
@@ -403,8 +430,8 @@ export class Tuning {
         if (!worthwhile(series)) continue;
         const { load, setting } = series;
         const suffix = setting === null ? '' : `, ${setting.option} ${setting.value}`;
-        this.#tell(`round ${round}: ${load.outstanding} in flight, ${load.batch} per call${suffix}`);
-        // Also the defaults are set anew, so that each window of a comparison begins alike.
+        this.#reportProgress(`round ${round}: ${load.outstanding} in flight, ${load.batch} per call${suffix}`);
+        // Apply the defaults explicitly too, so that every window of a comparison starts in the same way.
         if (all.some((it) => it.setting !== null)) await this.#attempt(() => this.#options.subject.use(setting));
         await this.#measure(series, window * SETTLING_PART, window);
       }
@@ -426,18 +453,18 @@ export class Tuning {
     if (recorded !== null && !signal.aborted) series.add(recorded, readCpu().othersShare);
   }
 
-  /** Reports the progress once a second. */
-  #tell(what: string): void {
+  /** Reports progress, at most once a second. */
+  #reportProgress(what: string): void {
     const second = Math.floor((performance.now() - this.#start) / 1000);
-    if (second === this.#toldAt) return;
-    this.#toldAt = second;
+    if (second === this.#lastProgressSecond) return;
+    this.#lastProgressSecond = second;
     this.#options.onProgress(`${second}/${Math.max(second, this.#options.seconds)} s  ${what}`);
   }
 }
 
 const pointsOf = (all: readonly Series[]): readonly Point[] => all.flatMap(({ point }) => point ?? []);
 
-/** The measurements of `again`, and those of `first` for the loads that have no others. */
+/** Returns the newest result of each load: from `again` if the load was measured again, and otherwise from `first`. */
 function latestPoints(first: readonly Point[], again: readonly Series[]): readonly Point[] {
   const latest = pointsOf(again);
   return [...latest, ...first.filter((point) => !latest.some((other) => isSameLoad(point, other)))];

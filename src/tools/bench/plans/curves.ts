@@ -1,4 +1,9 @@
-/** What `bench` does without flags: one write at a time, the highest rates of small records, and the most bytes of large ones. */
+/**
+ * The default plan of `scriptorium bench`. It measures the latency of a single write, then the highest rate of small
+ * records that meets a p99 goal, and then the bandwidth of writing and reading large records.
+ *
+ * All durations are multiples of `trial`, a base duration in seconds that is derived from the total time.
+ */
 import { pause } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { formatMicros, formatSize } from '../../../base/format.ts';
@@ -13,37 +18,43 @@ import { highestRate } from './highest-rate.ts';
 type Calls = Pick<Step, 'batch' | 'valueBytes'>;
 
 export interface CurveOptions {
+  /** The p99 latency that a rate must meet. */
   readonly p99Micros: number;
-  /** About how long all of it takes with two kinds of calls. */
+  /** The approximate duration of the whole plan, assuming two entries in `calls`. */
   readonly seconds: number;
-  /** Each gets a curve. */
+  /** The combinations of batch size and value size to measure. Each gets its own latency curve. */
   readonly calls: readonly Calls[];
 }
 
+/** The load with which large records are measured. */
 export const LARGE = { batch: 1, valueBytes: 64 * 1024, outstanding: 64, rate: null };
 
-/** A state that keeps its values would grow by gigabytes. */
+/** Whether a workload is measured with large records. The others store values, so their state would grow too large. */
 export const takesLarge = (workload: WorkloadName): boolean => ['append', 'synthetic', 'journal'].includes(workload);
 
 const MEBIBYTE = 1024 * 1024;
 const MAX_CALLS_IN_FLIGHT = 16_384;
+/** The total time divided by this number gives the base duration of a trial. */
 const TRIALS_IN_RUN = 120;
-/** A shorter trial would mostly measure its beginning. */
+/** A trial lasts at least as long as this many consecutive calls. A shorter one would mostly measure its ramp-up. */
 const CALLS_IN_TRIAL = 8;
+/** The fixed rates at which large records are written, as shares of their peak throughput. */
 const SHARES_OF_PEAK = [0.1, 0.2, 0.35, 0.5, 0.65, 0.8, 1, 1.2];
+/** The calls in flight are limited to about as many as the system serves in this time. */
 const QUEUE_SECONDS = 3;
 const LOWEST_CALLS_PER_SECOND = 20;
-/** Waiting for snapshots may lengthen a run by this share. */
+/** The run may spend up to `share` of its duration, in addition, on waiting for snapshots to finish. */
 const SNAPSHOT_WAIT = { share: 0.25, pollMillis: 200 };
 
+/** Returns the wanted number of calls in flight, reduced to the limits on calls and bytes in flight. */
 export const boundedCalls = ({ batch, valueBytes }: Calls, wanted: number): number =>
   Math.ceil(Math.min(wanted, MAX_CALLS_IN_FLIGHT, MAX_BYTES_IN_FLIGHT / (batch * valueBytes)));
 
-/** A snapshot may drop the start of the log just when a scan begins. */
+/** Treats RANGE_GONE as the end of a scan. A snapshot may drop the start of the log just as the scan begins. */
 const endIfDropped = (error: ScriptoriumError) =>
   error.code === 'RANGE_GONE' ? { done: true, value: 0 } : Promise.reject(error);
 
-/** Each call reads a mebibyte, and at the end of the log begins anew. */
+/** Measures reads of the log. Each call reads one mebibyte. A reader that reaches the end of the log starts over. */
 async function measureReads(
   { measure }: Bench,
   scan: Scan,
@@ -59,7 +70,7 @@ async function measureReads(
         const { done, value } = await scans[reader]!.next().catch(endIfDropped);
         bytes += value ?? 0;
         if (done && ++ends > 3) throw new ScriptoriumError('RANGE_GONE', 'too little of the log is left to be read');
-        if (done) scans[reader] = scan(reader + ends - 1); // a scribe that lags may have no log
+        if (done) scans[reader] = scan(reader + ends - 1); // try other scribes, since a lagging one may have no entries
       }
       bytes -= MEBIBYTE;
     };
@@ -68,6 +79,7 @@ async function measureReads(
   return await measure(step, { caller, acknowledged() {} }).finally(() => Promise.all(scans.map((it) => it.return())));
 }
 
+/** Measures the bandwidth of writing large records, their latency at several rates, and the bandwidth of reading. */
 async function measureLarge(bench: Bench, trial: number): Promise<void> {
   const { run, system, measure, note } = bench;
   const name = `records of ${formatSize(LARGE.valueBytes)}`;
@@ -83,13 +95,14 @@ async function measureLarge(bench: Bench, trial: number): Promise<void> {
   const { scan } = system;
   if (scan === undefined) return;
   note('bench: reading them');
-  // Scans that have begun and go no further keep snapshots from dropping what is written next.
+  // Start a scan on each scribe and leave it open. This keeps snapshots from dropping the records that we will read.
   const holds = Array.from({ length: system.scribes ?? 1 }, (_, reader) => scan(reader));
   try {
     await Promise.allSettled(holds.map((it) => it.next()));
     await measure(lasting(1));
     const reads: BenchReport[] = [];
-    const seconds = Math.max(3 * trial, (2 * outstanding) / (peak || 1)); // a scribe sends mebibytes at once
+    // A scribe sends several mebibytes at once, so a slow system needs a longer measurement.
+    const seconds = Math.max(3 * trial, (2 * outstanding) / (peak || 1));
     for (const readers of [holds.length, 2 * holds.length])
       reads.push(await measureReads(bench, scan, readers, seconds));
     run.answers.push(answerOf(`Read: ${name}`, 'bytes/s', bestOf(reads)));
@@ -98,7 +111,10 @@ async function measureLarge(bench: Bench, trial: number): Promise<void> {
   }
 }
 
-/** A snapshot that one load has begun is done in seconds without a load, but would fail many trials in a row. */
+/**
+ * Returns a `Bench` that waits for a running snapshot to finish before each load. On an idle system the snapshot takes
+ * only seconds. Under load it would take much longer, and make many trials in a row miss their goal.
+ */
 function betweenSnapshots(bench: Bench, seconds: number): Bench {
   const isRebuilding = async () => (await bench.system.readings()).some(({ usage }) => usage.isRebuilding);
   let polls = (1000 * seconds * SNAPSHOT_WAIT.share) / SNAPSHOT_WAIT.pollMillis;
@@ -128,7 +144,8 @@ export const curves =
       const { batch, valueBytes } = kind;
       const name = `Highest rate, ${batch} per call: ${formatSize(valueBytes)}, p99 within ${formatMicros(p99Micros)}`;
       note(`bench: h${name.slice(1)}`);
-      // Has the code compiled, and tells where to begin. Even served one by one, these calls end before their deadline.
+      // A closed-loop load comes first. It warms up the JIT compiler, and shows the search where to start. Its callers
+      // are limited so that all calls end before their deadline, even if they are served one at a time.
       const callers = boundedCalls(kind, Math.min(1024, (QUEUE_SECONDS * lone.result.throughput) / batch));
       const found = await highestRate({
         p99Micros,
@@ -136,7 +153,7 @@ export const curves =
         closed: await closed(kind, callers, 2),
         lowestRate: LOWEST_CALLS_PER_SECOND * batch,
         measure(rate, length) {
-          // Whoever needs more calls in flight has long missed the p99.
+          // A system that needs more calls in flight than this is already far beyond the p99 goal.
           const outstanding = boundedCalls(kind, 8 + ((rate / batch) * 2 * p99Micros) / 1e6);
           return measure({ ...kind, outstanding, rate, seconds: length * trial, warmupSeconds: trial * 0.4 });
         },

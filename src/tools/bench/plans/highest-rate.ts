@@ -1,7 +1,11 @@
 /**
- * Finds the highest rate of an open load that keeps a p99. A snapshot or a neighbour can fail trials at any rate, for seconds
- * in a row, but none passes above the capacity. So short trials only tell where to begin, a miss is tried again, and the answer
- * is the highest of several long ones that has held.
+ * Searches for the highest fixed rate of writes at which the p99 latency meets a goal. A trial runs one rate, and
+ * either passes or misses the goal.
+ *
+ * A binary search would not work, because the noise is one-sided. A snapshot or a noisy neighbour can make trials miss
+ * at any rate, for several seconds in a row. But no trial passes above the system's capacity. So the search has two
+ * phases. Short trials find a starting point, and each miss is tried a second time. Then longer trials, called
+ * confirmations, step up after a pass and down after a miss. The result is the highest confirmation that passed.
  */
 
 import type { Hardware } from '../../load/hardware.ts';
@@ -12,36 +16,50 @@ import { type BenchReport, isKeptUp } from '../report.ts';
 export interface Search {
   readonly p99Micros: number;
   readonly hardware: Hardware;
-  /** A heavy closed load of the same calls. */
+  /** The result of a heavy closed-loop load of the same calls. Its throughput estimates the capacity. */
   readonly closed: BenchReport;
   /** No lower rate is tried. */
   readonly lowestRate: number;
-  /** Measures a rate for so many times the length of a trial. */
+  /** Runs one trial at `rate` writes per second. `length` is its duration, as a multiple of the base duration. */
   measure(rate: number, length: number): Promise<BenchReport>;
 }
 
-/** Rates are 6 % apart, and the same in every run. Twelve levels double the rate. */
+/** The search tries only rates on a fixed scale of levels, 6 % apart, so that all runs try the same rates. */
 const LEVELS_PER_DECADE = 40;
+/** The number of levels that doubles the rate. */
 const DOUBLE = 12;
 const rateAt = (level: number): number => Number((10 ** (level / LEVELS_PER_DECADE)).toPrecision(3));
 const levelOf = (rate: number): number => Math.round(LEVELS_PER_DECADE * Math.log10(rate));
 
+/** The first step between confirmations, in levels. */
 const STRIDE = 4;
-/** Beyond the maximum, the search goes on only while it has no rate, or no miss above it. */
+/** The usual number of confirmations. The search exceeds `max` only until it has a pass, and a miss at or above it. */
 const CONFIRMATIONS = { min: 6, max: 12 };
+/** The duration of a confirmation, as a multiple of the base duration. */
 const CONFIRMATION_LENGTH = 4;
-/** Only misses up to so many times the highest rate tell its limit and its range. Far above, something else may give way. */
+/**
+ * Only trials up to this multiple of the highest passing rate are used to find the bottleneck and the result's range.
+ * At far higher rates, a different resource may be the bottleneck.
+ */
 const NEAR = 2.1;
 
+/** `isKept` is true if the trial passed. */
 type Trial = { readonly level: number; readonly isKept: boolean; readonly step: BenchReport };
 
-/** With a long p99 to keep, a short trial ends before its queue has grown so far. So the throughput must keep up too. */
+/**
+ * Returns whether a trial met the latency goal and also sustained its rate. The latency alone is not enough: a short,
+ * overloaded trial can end before its queue has grown long enough to miss a generous goal.
+ */
 const keeps = (step: BenchReport, micros: number, percentile: 'p50' | 'p99' = 'p99'): boolean =>
   step.result.latencyMicros[percentile] <= micros && isKeptUp(step);
 
 /**
- * Where another search may end. One pause decides a p99, so a narrow pass or a miss in the tail may go the other way next time.
- * What repeats is a pass with half of the headroom left, and an overload, in which even the median misses.
+ * Returns the range of rates in which a repeated search would probably end. `floor` is the lowest level at which a
+ * confirmation missed, or the level of the result if that is lower.
+ *
+ * A single pause can decide a p99, so narrow passes and misses are not repeatable. The lower bound therefore needs a
+ * clear pass, with a p99 at most halfway from the best p99 to the goal. The upper bound lies just above the last rate
+ * at which the median met the goal, since beyond that rate the system is overloaded.
  */
 function rangeOfTrials(trials: readonly Trial[], floor: number, p99Micros: number): [low: number, high: number] {
   const levels = (where: (trial: Trial) => boolean): number[] => trials.filter(where).map(({ level }) => level);
@@ -51,7 +69,7 @@ function rangeOfTrials(trials: readonly Trial[], floor: number, p99Micros: numbe
   return [rateAt(Math.min(safe, floor - 1)), rateAt(Math.min(carried + STRIDE, ...levels((it) => it.level > carried)))];
 }
 
-/** The limit that most of these loads have. */
+/** Returns the bottleneck on which most of these analyses agree, or an `unknown` limit if there is no majority. */
 export function commonLimit(limits: readonly Limit[]): Limit {
   const alike = ({ kind }: Limit): number => limits.filter((other) => other.kind === kind).length;
   const named = limits.filter(({ kind }) => kind !== 'unknown');
@@ -59,7 +77,7 @@ export function commonLimit(limits: readonly Limit[]): Limit {
   return common ?? limits.find(({ kind }) => kind === 'unknown') ?? limit('unknown', 'the loads do not agree on one');
 }
 
-/** The value is 0 if no rate keeps the p99. */
+/** Runs the search. The result's `value` is 0 if no rate meets the goal. */
 export async function highestRate(search: Search): Promise<Omit<Answer, 'name'>> {
   const { p99Micros, hardware, closed } = search;
   const { throughput: closedRate, latencyMicros } = closed.result;
@@ -70,8 +88,10 @@ export async function highestRate(search: Search): Promise<Omit<Answer, 'name'>>
     trials.push({ level, isKept: keeps(step, p99Micros), step });
     return trials.at(-1)!.isKept;
   };
-  const highestOf = (some: Trial[]) => some.filter((it) => it.isKept).sort((one, other) => other.level - one.level)[0];
+  const highestOf = (some: Trial[]) =>
+    some.filter((it) => it.isKept).sort((left, right) => right.level - left.level)[0];
   const holds = async (level: number) => (await isKeptAt(level, 0.5)) || (await isKeptAt(level, 0.5));
+  // Phase 1: double the rate until trials miss. If none has passed, halve the rate until one does.
   const first = Math.max(lowest, levelOf(closedRate / 16));
   for (let at = first; (await holds(at)) || rateAt(at) < closedRate / 3; ) at += DOUBLE;
   for (let at = first - DOUBLE; at >= lowest && highestOf(trials) === undefined; at -= DOUBLE) await holds(at);
@@ -79,6 +99,7 @@ export async function highestRate(search: Search): Promise<Omit<Answer, 'name'>>
     highestOf(trials)?.level ?? lowest,
     latencyMicros.p99 <= p99Micros ? levelOf(closedRate) - STRIDE : lowest,
   );
+  // Phase 2: confirm with long trials, until the best pass has a miss close above it.
   const confirmations: Trial[] = [];
   const isBracketed = (): boolean => {
     const best = highestOf(confirmations);
@@ -106,7 +127,8 @@ export async function highestRate(search: Search): Promise<Omit<Answer, 'name'>>
   return {
     unit: 'writes/s',
     value: isKept ? rateAt(found) : 0,
-    // Shorter trials agree with each other while the servers' code is still being compiled, and not with the next run.
+    // Very short trials get no range. They agree with each other while the JIT compiler is still warming up, but
+    // another run would not reproduce them.
     range: step.result.seconds < MIN_RANGE_SECONDS ? null : [isKept ? low : 0, high],
     time: step.time,
     limit: commonLimit(misses.map((it) => whyMissed(it.step, closed, hardware, p99Micros))),

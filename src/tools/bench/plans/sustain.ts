@@ -1,4 +1,7 @@
-/** Keeps one heavy load up, to show what a disk does when its burst credit or its cache is spent. */
+/**
+ * The plan of `bench --sustain`. It runs one heavy load for a long time, to show whether the throughput drops when a
+ * disk's burst credit or write cache is exhausted. It reports the results before and after the drop separately.
+ */
 
 import { mean, median } from '../../../base/statistics.ts';
 import type { Hardware } from '../../load/hardware.ts';
@@ -8,14 +11,17 @@ import { isKeptUp, settingOf } from '../report.ts';
 import type { Plan, Step } from '../run.ts';
 import { commonLimit } from './highest-rate.ts';
 
-/** The load is evaluated in so many parts. */
+/** The load is measured in this many consecutive parts. Each part gets its own bottleneck analysis. */
 const PARTS = 30;
-/** Less of a drop is the usual drift of a shared host. */
+/** The throughput must fall below this share of its earlier level. A smaller change is normal on a shared host. */
 const DROP = 0.7;
-/** A slow end that is shorter may be a snapshot or a stall. */
+/** A drop must last this many seconds, and this share of the run. A shorter one may be just a snapshot or a stall. */
 const SHORTEST = { seconds: 3, share: 0.05 };
 
-/** The position from which on the values stay clearly lower, by the best fit of two levels; null if there is none. */
+/**
+ * Returns the index from which the values stay clearly lower than before, or null if there is no such drop. The index
+ * is found by fitting a step function with two levels to the values.
+ */
 export function dropIn(values: readonly number[]): number | null {
   const { length } = values;
   const overall = mean(values);
@@ -28,7 +34,8 @@ export function dropIn(values: readonly number[]): number | null {
   }
   const bound = DROP * (median(values.slice(0, best.at)) ?? 0);
   const after = values.slice(best.at);
-  // A throttle may let bursts pass, so means count. The last one tells a drop from a dip.
+  // Compare means, because a throttled disk may still let bursts through. Check the last quarter separately, to tell a
+  // lasting drop from a temporary dip.
   return [after, after.slice(-Math.ceil(after.length / 4))].every((part) => mean(part) < bound) ? best.at : null;
 }
 
@@ -42,13 +49,13 @@ export const sustain =
     if (!signal.aborted) note('bench: disks and links alone, again');
     const seconds = run.steps.flatMap((part) => part.result.perSecond.map((second) => ({ ...second, part })));
     const dropSecond = dropIn(seconds.map(({ acknowledged }) => acknowledged));
-    // A disk that is now too full to be measured must not cost the report.
+    // Measuring the hardware again may fail, for example on a full disk. The report must survive that.
     run.sustained = { dropSecond, hardware: signal.aborted ? null : await system.hardware().catch(() => null) };
     const answers = (when: string, during: typeof seconds, hardware: Hardware | null): Answer[] => {
       const parts = [...new Set(during.map(({ part }) => part))].filter((part) => !isKeptUp(part));
       const limits = hardware === null ? [] : parts.map((it) => limitOf(it, hardware));
       const limit = limits.length > 0 ? commonLimit(limits) : null;
-      // The report shows the threads of one part, which must be the one that the limit quotes.
+      // The report shows the threads of only one part. Choose the part whose measurements the limit's text quotes.
       const { time } = parts.find((_, at) => limits[at] === limit) ?? during[during.length >> 1]?.part ?? run.steps[0]!;
       const answer = (what: string, unit: Answer['unit'], value: number, all: readonly number[]) => {
         const name = `${what} ${when}: ${settingOf(step)}`;
@@ -64,7 +71,8 @@ export const sustain =
     const middle = dropSecond ?? seconds.length >> 1;
     run.answers.push(
       ...answers('at first', seconds.slice(0, middle), run.hardware),
-      // Without a step, the load has not met the slower disk that a probe may find right after it.
+      // Use the second hardware measurement only after a drop. Without a drop the load never met a slower disk, even
+      // if the disk was slower right afterwards.
       ...answers('in the end', seconds.slice(middle), dropSecond === null ? run.hardware : run.sustained.hardware),
     );
   };

@@ -1,4 +1,4 @@
-/** Commands to a cluster, through a client or a worker in this process. */
+/** A benchmark subject that proposes commands to a cluster, through a client or through a worker in this process. */
 
 import { committedCommands } from '../../../ops/operator/control/committed-commands.ts';
 import { readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
@@ -10,13 +10,14 @@ import { Written } from './written.ts';
 
 export interface AppendOptions {
   readonly cluster: TargetCluster;
+  /** The subject's name in the report, such as `embedded` or `client`. */
   readonly mode: string;
   /**
-   * Beginning of every key. In a cluster of somebody else, no other key may begin like that. Null: the commands are plain
-   * values, for a state machine that only counts them.
+   * The prefix of every key that the load writes. In a cluster that was already running, no other key may have this
+   * prefix. If null, the commands are plain values, for a state machine that only counts them.
    */
   readonly prefix: string | null;
-  /** Whether to remember every acknowledged entry. Only for an own cluster. */
+  /** Whether to look for every acknowledged entry afterwards. Works only for a cluster that the benchmark started. */
   readonly verify: boolean;
 }
 

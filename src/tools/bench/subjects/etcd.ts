@@ -1,6 +1,8 @@
 /**
- * A cluster of three etcd members on one disk, which takes the load as puts at its leader. The calls are gRPC, as those of
- * etcd's own clients: its JSON gateway would make it look slower than it is. Two small messages are all that is needed of it.
+ * A benchmark subject for comparison: three etcd members on one disk. The load is sent to the leader as puts.
+ *
+ * The calls use gRPC, as etcd's own clients do, because the JSON gateway would make etcd look slower than it is. Only
+ * two small message types are needed, so they are encoded by hand.
  */
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
@@ -13,10 +15,10 @@ import { type ForeignServer, startServer, whenStarted } from './foreign-server.t
 import { UNOBSERVED } from './kv.ts';
 
 const MEMBERS = ['a', 'b', 'c'];
-/** Room for the largest calls of `bench`, and for a long load: etcd keeps every old value. */
+/** Raises etcd's limits, to fit the largest calls of `bench` and a long load. etcd keeps every old value. */
 const LIMITS = ['--max-txn-ops=10000', `--max-request-bytes=${8 * 2 ** 20}`, `--quota-backend-bytes=${8 * 2 ** 30}`];
 
-/** A field of Protocol Buffers that holds bytes or a message. */
+/** Encodes a length-delimited field of Protocol Buffers, which holds bytes or a nested message. */
 function field(number: number, bytes: Buffer): Buffer {
   const head = [(number << 3) | 2];
   let rest = bytes.length;
@@ -24,10 +26,10 @@ function field(number: number, bytes: Buffer): Buffer {
   return Buffer.concat([Buffer.from([...head, rest]), bytes]);
 }
 
-/** A PutRequest of etcd's rpc.proto, for the words of a SET. */
+/** Encodes the arguments of `SET key value` as a PutRequest of etcd's rpc.proto. */
 const encodePut = ([, key, value]: readonly Buffer[]): Buffer => Buffer.concat([field(1, key!), field(2, value!)]);
 
-/** A TxnRequest without conditions: `success` holds a RequestOp for each put. */
+/** Encodes a TxnRequest without conditions. Its field `success` holds one RequestOp for each put. */
 const encodeTransaction = (puts: readonly Buffer[]): Buffer =>
   Buffer.concat(puts.map((put) => field(2, field(2, put))));
 
@@ -45,7 +47,7 @@ function call(session: ClientHttp2Session, method: 'Put' | 'Txn', message: Buffe
     };
     session
       .request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers' })
-      .on('response', keep) // a refusal has no trailers
+      .on('response', keep) // an immediate error has its status in the headers, and no trailers
       .on('trailers', keep)
       .on('error', fail)
       .on('close', () => (ending['grpc-status'] === '0' ? resolve() : fail(ending['grpc-message'] ?? 'no answer')))
@@ -54,7 +56,7 @@ function call(session: ClientHttp2Session, method: 'Put' | 'Txn', message: Buffe
   });
 }
 
-/** Rejects unless the member at this URL leads. */
+/** Resolves to `url` if the member at that URL is the leader, and rejects otherwise. */
 async function leading(url: string): Promise<string> {
   const response = await fetch(`${url}/v3/maintenance/status`, { method: 'POST', body: '{}' });
   const { header, leader } = (await response.json()) as { header?: { member_id: string }; leader?: string };
@@ -62,7 +64,7 @@ async function leading(url: string): Promise<string> {
   return url;
 }
 
-/** `url` is that of the leader. */
+/** Starts the members, with their data in `directory`. The result's `url` is the leader's client URL. */
 export async function startEtcd(directory: string): Promise<Subject & { url: string }> {
   const urls = (await freePorts(2 * MEMBERS.length)).map((port) => `http://127.0.0.1:${port}`);
   const members = MEMBERS.map((name, at) => ({ name, client: urls[2 * at]!, peer: urls[2 * at + 1]! }));
@@ -83,7 +85,7 @@ export async function startEtcd(directory: string): Promise<Subject & { url: str
         ]),
       );
     const url = await whenStarted(() => Promise.any(members.map(({ client }) => leading(client))));
-    const session = connect(url).on('error', () => {}); // each call fails by itself
+    const session = connect(url).on('error', () => {}); // each call reports its own error
     await once(session, 'connect');
     return {
       url,

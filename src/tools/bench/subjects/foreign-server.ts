@@ -1,4 +1,4 @@
-/** A server of another store, as a process that must never outlive this one. */
+/** Runs the server of another store, such as etcd or Redis, as a child process that is killed when this one exits. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { until } from '../../cluster/until.ts';
@@ -11,15 +11,15 @@ export interface ForeignServer {
   stop(): Promise<void>;
 }
 
-/** Throws Unavailable if `program` is not installed. */
+/** Starts the server process. Throws Unavailable if `program` is not installed. */
 export async function startServer(program: string, args: readonly string[]): Promise<ForeignServer> {
-  // In a process group of its own, it does not get the Ctrl-C that ends the load, and stays until it is told to go.
+  // The server gets its own process group, so that a Ctrl-C ends the load without also ending the server.
   const server = spawn(program, args, { stdio: 'ignore', detached: true });
   await once(server, 'spawn').catch(() => {
     throw new Unavailable(`${program} is not installed`);
   });
   const kill = (): boolean => server.kill('SIGKILL'); // its data is removed anyway
-  process.once('exit', kill); // also when this process is told to stop a second time
+  process.once('exit', kill); // covers exits without cleanup, such as after a second Ctrl-C
   const ended = once(server, 'close').then(() => process.off('exit', kill));
   return {
     pid: server.pid!,
@@ -30,7 +30,7 @@ export async function startServer(program: string, args: readonly string[]): Pro
   };
 }
 
-/** Tries `connect` until a server that is starting answers. Throws Unavailable if it never does. */
+/** Retries `connect` until a starting server answers. Throws Unavailable if it has not answered after 30 seconds. */
 export async function whenStarted<T>(connect: () => Promise<T>): Promise<T> {
   const failures: Error[] = [];
   const attempt = () => connect().catch((error) => void failures.push(error));

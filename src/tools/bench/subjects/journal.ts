@@ -1,4 +1,4 @@
-/** `DurableLog` alone on one disk, in this process: no network and no state machine. */
+/** A benchmark subject that appends to a `DurableLog` in this process, without a network or a state machine. */
 
 import { join } from 'node:path';
 import { DurableLog } from '../../../journal.ts';
@@ -20,7 +20,10 @@ export interface JournalOptions {
   readonly verify: boolean;
 }
 
-/** `reopen`: between two loads. The log keeps its files, so that all limits meet the same ones. */
+/**
+ * `reopen` opens the log again with other settings, and must be called between loads. The log keeps its files, so that
+ * all settings are measured on the same files.
+ */
 type JournalSubject = Subject & { reopen(limits: Settings): Promise<void> };
 
 export const journalSubject = (options: JournalOptions): Promise<JournalSubject> =>
@@ -29,12 +32,12 @@ export const journalSubject = (options: JournalOptions): Promise<JournalSubject>
 async function openIn(directory: string, { allowBuffered, verify }: JournalOptions): Promise<JournalSubject> {
   const options = { directory: join(directory, 'log'), create: true, allowBuffered };
   let log = await DurableLog.open(options);
-  /** The last entry that the reader has, if there is one. */
+  /** The index of the last entry that `follow` has read. Infinite if nothing follows the log. */
   let readIndex = Number.POSITIVE_INFINITY;
   let scans = 0;
   let trimming = Promise.resolve();
   let isOpen = true;
-  // So a long load does not fill the disk, and the log reuses its files as in production.
+  // Drop old entries regularly, so that a long load does not fill the disk, and the log reuses files as in production.
   const timer = setInterval(() => {
     if (isOpen && !verify && scans === 0) trimming = log.truncatePrefix(Math.min(log.lastIndex, readIndex));
   }, TRIM_MILLIS);

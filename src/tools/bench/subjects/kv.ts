@@ -1,4 +1,4 @@
-/** SET commands through the Redis protocol, to a worker or to any Redis. */
+/** A benchmark subject that sends SET commands over the Redis protocol, to a worker or to any Redis server. */
 
 import { command as encode } from '../../../apps/resp/encode.ts';
 import type { Reply } from '../../../apps/resp/reply-parser.ts';
@@ -8,16 +8,17 @@ import { type Calls, type MeasuredSystem, ownReading, type Subject } from '../..
 import { KEYS, keyOf, keyValueWorkload, removalWords } from '../../load/workload.ts';
 import { RedisConnection } from '../redis-connection.ts';
 
-/** More callers than this share the connections, as in programs whose Redis client pipelines by itself. */
+/** Callers share this many connections, as they do in programs whose Redis client pipelines automatically. */
 const CONNECTIONS = 16;
 const SEQUENCE_DIGITS = 16;
-/** Values of 1 MiB would fill the memory if all keys were read at once. */
+/** Keys are read back in groups of this size. With values of 1 MiB, reading all at once would exhaust the memory. */
 const KEYS_AT_ONCE = 50;
 
+/** Whether a value was written with this sequence number or a later one. Each value begins with its number. */
 const isAsNew = (value: Reply, sequence: number): boolean =>
   typeof value === 'string' && Number(value.slice(0, SEQUENCE_DIGITS)) >= sequence;
 
-/** A system that shows nothing but its answers, such as a Redis that somebody else runs. */
+/** Describes a system whose internals cannot be observed, such as a Redis server that the benchmark did not start. */
 export const UNOBSERVED: MeasuredSystem = {
   pids: [process.pid],
   transport: 'redis protocol',
@@ -35,11 +36,11 @@ export interface KeyValueOptions {
   readonly host: string;
   readonly port: number;
   readonly system: MeasuredSystem;
-  /** Beginning of every key. No key of somebody else may begin like that. */
+  /** The prefix of every key that the load writes. No other key in the store may have this prefix. */
   readonly prefix: string;
-  /** Whether to read every key at the end. */
+  /** Whether to read every key back at the end, and check its value. */
   readonly verify: boolean;
-  /** Called after all keys are removed. */
+  /** Called at the end of `close`, after the load's keys were removed. */
   readonly onClose?: () => Promise<void>;
 }
 
@@ -63,10 +64,13 @@ export async function keyValueSubject(options: KeyValueOptions): Promise<Subject
     throw error;
   }
   const control = connections[0]!;
-  /** The highest acknowledged sequence number of each key. The last load counts, as it overwrites the others. */
+  /** The highest acknowledged sequence number of each key, or -1. Reset for each load, which overwrites the keys. */
   let newest = new Float64Array(KEYS).fill(-1);
   let hasWritten = false;
-  /** Writes in flight at a time. With more than there are keys, two can be on their way to one key, in any order. */
+  /**
+   * The maximum number of writes in flight. If it exceeds the number of keys, two writes to one key may race. The key's
+   * final value is then unknown, so nothing is read back.
+   */
   let inFlight = 0;
   return {
     mode,
@@ -95,7 +99,10 @@ export async function keyValueSubject(options: KeyValueOptions): Promise<Subject
         },
       };
     },
-    /** A key may hold a newer value than the last acknowledged one, if an answer was lost. It is missing if older. */
+    /**
+     * Counts the keys that hold their last acknowledged value. A newer value counts too, since a write may have
+     * succeeded without an answer. An older value means that a write was lost.
+     */
     async readBack() {
       if (!verify || inFlight > KEYS) return null;
       const keys = [...newest.keys()].filter((key) => newest[key]! >= 0);
@@ -110,7 +117,8 @@ export async function keyValueSubject(options: KeyValueOptions): Promise<Subject
     },
     async close() {
       try {
-        // Writes without an answer would come after the removal. The server answers each connection in order.
+        // Wait for unanswered writes, which could otherwise recreate keys after the removal. The server answers each
+        // connection in order, so the answer to a PING shows that all earlier writes are done.
         const ping = encode('PING');
         await Promise.allSettled(connections.map((connection) => connection.send(ping)));
         if (hasWritten) await control.send(encode(...removalWords(prefix)));
@@ -122,7 +130,7 @@ export async function keyValueSubject(options: KeyValueOptions): Promise<Subject
   };
 }
 
-/** Names the server, and says what its acknowledgements are worth. */
+/** Returns the server's name for the report. For Redis, the name includes whether it fsyncs before it answers. */
 async function describeServer(control: RedisConnection): Promise<string> {
   const [information] = await control.send(encode('INFO'));
   const field = (name: string): string | undefined =>

@@ -1,4 +1,7 @@
-/** Other stores that take the same load on the same disk, with their most durable settings. All but etcd have one copy of the data. */
+/**
+ * Opens the other stores with which `bench --against` compares Scriptorium. Each gets the same load on the same disk,
+ * with its most durable settings. etcd keeps three copies of the data, and each of the others keeps one.
+ */
 
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -91,8 +94,8 @@ interface SqliteDatabase {
 const run = promisify(execFile);
 
 /**
- * Builds better-sqlite3 when it is first measured: `npm run setup` runs no install scripts, so it has no binary. Builds
- * better-sqlite3 from the sources in its npm package, unless it is already built.
+ * Builds better-sqlite3 from the sources in its npm package, unless it is already built. `npm run setup` runs no
+ * install scripts, so the package has no binary until it is first measured.
  */
 async function buildSqlite(): Promise<void> {
   let folder: string;
@@ -140,7 +143,10 @@ const STORES = { lmdb, sqlite, level: classicLevel } as const satisfies Record<s
 export const OTHERS = ['etcd', 'redis', 'lmdb', 'sqlite', 'level'] as const;
 export type Other = (typeof OTHERS)[number];
 
-/** Opens a store in a new directory below `parent`, which closing it removes. Throws Unavailable with the reason. */
+/**
+ * Opens a store in a new directory below `parent`. Closing the store removes that directory. Throws Unavailable if the
+ * store cannot be run on this machine.
+ */
 export function openOther(name: Other, parent: string): Promise<Subject> {
   return openInScratchDirectory<Subject>(parent, (directory) => {
     if (name === 'etcd') return startEtcd(directory);
@@ -150,8 +156,8 @@ export function openOther(name: Other, parent: string): Promise<Subject> {
 
 async function openStore(kind: StoreKind, directory: string): Promise<Subject> {
   const store = await kind.open(join(directory, 'store'));
-  // SQLite commits synchronously: without a turn of the event loop after each commit, no timer would ever fire. All callers
-  // share this turn, so that their next entries share a commit.
+  // SQLite commits synchronously, so callers must yield to the event loop after each commit, or no timer would fire.
+  // All callers wait for the same turn of the loop, so that their next entries share one commit.
   let turn: Promise<void> | null = null;
   return {
     mode: kind.name,

@@ -1,4 +1,6 @@
-/** The interface of the embedded stores of `bench --against`: append bytes, and learn when they are on disk. */
+/** Shared code for the embedded databases, such as SQLite, with which `bench --against` compares Scriptorium. */
+
+/** An embedded database that is used as an append-only log. */
 interface Store {
   /** Resolves when all entries are durable. */
   append(entries: readonly Uint8Array[]): Promise<unknown>;
@@ -17,8 +19,8 @@ export class Unavailable extends Error {}
 type Commit = (entries: readonly Uint8Array[]) => Promise<void> | void;
 
 /**
- * Adds group commit to a store that has none: entries that arrive during one commit form the next commit. Careful users
- * of such a store write the same code, so the journal has to beat this combination.
+ * Adds group commit to a store that has none: entries that arrive during one commit form the next commit. A careful
+ * user of such a store would do the same, so a comparison without group commit would be unfair to the store.
  */
 export class GroupCommitStore implements Store {
   readonly #commit: Commit;

@@ -1,4 +1,7 @@
-/** Synthetic entries to a running cluster. They are replicated and synced like all others, and no state machine sees them. */
+/**
+ * A benchmark subject that sends synthetic entries to a running cluster. The entries are replicated and fsynced like
+ * any others, but no state machine sees them, so they do not change the cluster's state.
+ */
 import { commandTarget } from '../../load/command-target.ts';
 import type { Target } from '../../load/load.ts';
 import type { Calls, Subject } from '../../load/subject.ts';

@@ -1,8 +1,8 @@
-/** Remembers what several loads have written, so that all of it can be looked for afterwards. */
+/** Remembers the acknowledged writes of all loads of a run, so that they can be looked for on the disks afterwards. */
 import { Acknowledgements } from '../../load/readback.ts';
 import type { Workload } from '../../load/workload.ts';
 
-/** Every load counts its commands from 0. This number is added for each load, to tell their commands apart. */
+/** Every load numbers its commands from 0. Adding this much for each earlier load makes the numbers unique. */
 const LOAD_SEQUENCES = 1e12;
 
 export class Written {
@@ -21,7 +21,7 @@ export class Written {
     return (index, sequence, count) => this.acknowledgements.add(index, base + sequence, count);
   }
 
-  /** Makes again what was written under a sequence number of `acknowledgements`. */
+  /** Recreates the bytes of a command from its unique sequence number, as stored in `acknowledgements`. */
   readonly command = (sequence: number): Buffer =>
     this.#loads[Math.floor(sequence / LOAD_SEQUENCES)]!(sequence % LOAD_SEQUENCES);
 }
