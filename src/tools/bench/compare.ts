@@ -122,6 +122,7 @@ function winnerTile(
   return { label, value: level.length === all.length ? 'No clear winner' : level.join(' or '), note, isWide: true };
 }
 
+/** Makes the headline tiles for one answer: the fastest run and, if prices are known, the cheapest run. */
 function tilesOf(answers: readonly Answer[], all: readonly Contender[], label: string): Tile[] {
   const { unit } = answers[0]!;
   const fastest = winnerTile(label, answers, all, (at) => formatIn(unit, answers[at]!.value));

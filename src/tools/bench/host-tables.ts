@@ -63,6 +63,7 @@ export function aloneTable(hardware: Hardware, when = 'before'): Table {
 /** A thread that ran for less than this share of the time is omitted, unless it is the busiest of its process. */
 const NOTABLE = 0.03;
 
+/** Makes the table of each thread's processor use. `load` names the load in the title. */
 export function threadsTable(utilization: readonly Utilization[], load: string): Table {
   const threads = utilization.flatMap((use) =>
     use.threads.flatMap((thread, at) => (at > 0 && thread.running < NOTABLE ? [] : { ...use, ...thread })),

@@ -38,7 +38,7 @@ export interface Limit {
   readonly kind: keyof typeof KINDS;
   /** The name of the limit, a colon, and the evidence. */
   readonly what: string;
-  /** Empty if the limit is unknown. */
+  /** Advice on how to remove the bottleneck. Empty if the limit is unknown. */
   readonly remedy: string;
 }
 
@@ -147,6 +147,7 @@ function fullProcessors(step: Measured, process: Utilization): Limit[] {
 /** Returns a limit for each disk or link that carried about as many bytes per second as it can. */
 function fullBandwidths(step: Measured, hardware: Hardware): Limit[] {
   const written = (scribe: ScribeHardware): number => useOf(step, scribe)?.written.bytes ?? 0;
+  // Scribes that share a drive also share its bandwidth, so their writes are added up.
   const onDrive = ({ host, disk }: ScribeHardware): number =>
     sum(
       hardware.scribes
@@ -278,7 +279,8 @@ export function whyMissed(
   if (starved !== undefined) return starved;
   const stalled = lastOfQuorum(hardware, (scribe) => useOf(step, scribe)?.stages.fsync.maxMicros);
   const times = `half of the calls took ${formatMicros(p50)}, and the p99 was ${formatMicros(p99)}`;
-  // A disk whose bandwidth is capped stalls whenever a burst exceeds the cap.
+  // A long disk stall explains the miss. If the disk's bandwidth limited the closed loop, report that as the cause,
+  // because a disk with capped bandwidth stalls whenever a burst exceeds the cap.
   if (stalled !== null && stalled.cost > STALL * p99)
     return closed.limit.kind === 'disk-bandwidth'
       ? closed.limit

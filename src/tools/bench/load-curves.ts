@@ -22,7 +22,7 @@ export interface CurvePoint {
  * order in which they first occur in `all`.
  */
 export function loadCurves(all: readonly CurvePoint[], percentile: string, unit: string): Chart {
-  // A logarithmic scale has no place for 0.
+  // Leave out zeros, which a logarithmic scale cannot show.
   const drawn = all.filter(({ throughput, micros }) => throughput > 0 && micros > 0);
   const points = drawn.toSorted((left, right) => left.throughput - right.throughput);
   const lines = [...new Set(drawn.map(({ line }) => line))];

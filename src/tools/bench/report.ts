@@ -54,7 +54,7 @@ export interface MeasureOptions extends LoadOptions {
   readonly mode: string;
   readonly valueBytes: number;
   readonly entropy?: number;
-  /** From `system.hardware()`. */
+  /** The result of `system.hardware()`, measured before the load. */
   readonly hardware: Hardware;
 }
 
@@ -76,7 +76,7 @@ export async function measureTarget<Answer>(
       readings.push(system.readings());
       cpu -= totalCpuSeconds(system.pids);
       startMillis = performance.now();
-      sampler.take(); // discards the warm-up
+      sampler.take(); // discards the sample that covers the warm-up
       options.onStart?.();
     },
     onEnd: () => {

@@ -14,13 +14,14 @@ import { bestOf, nameOf, tilesOf, warningsOf } from './summary.ts';
 
 const PERCENTILES = ['p50', 'p90', 'p99', 'p999', 'p9999'] as const;
 
-/** More lines than this cannot be told apart in one chart. */
+/** The maximum number of loads in one chart. More lines would be hard to distinguish. */
 const MAX_LINES = 4;
 
 /** Selects the loads to plot: all of them if there are few, and otherwise the first, the best and the last. */
 const featuredOf = (steps: readonly BenchReport[]): readonly BenchReport[] =>
   steps.length <= MAX_LINES ? steps : [...new Set([steps[0]!, bestOf(steps), steps.at(-1)!])];
 
+/** Makes the charts of p50 and p99 latency against throughput. Returns none unless there are at least two loads. */
 function curvesOf(steps: readonly BenchReport[]): Chart[] {
   const answered = steps.filter(({ result }) => result.acknowledged > 0);
   if (answered.length < 2) return [];
@@ -95,7 +96,7 @@ function overTime(steps: readonly BenchReport[], metric: 'acknowledged' | 'p99Mi
     events: featured.flatMap((step) => eventsOf(step, steps.length === 1 ? '' : `${nameOf(step, steps)}: `)),
     series: featured.map((step) => ({
       name: nameOf(step, steps),
-      // A logarithmic scale has no place for 0.
+      // Zeros become gaps, because a logarithmic scale cannot show them.
       values: Array.from({ length: seconds }, (_, at) => step.result.perSecond[at]?.[metric] || null),
     })),
   };
@@ -128,6 +129,7 @@ function chartsOf(run: BenchRun): Chart[] {
   return [p99, openCurves(openPoints(run, 'p50'), 'p50'), percentiles].filter(({ series }) => series.length > 0);
 }
 
+/** Makes the table that compares this load's throughput with that of other stores, such as etcd. */
 function othersTable(step: BenchReport, run: BenchRun): Table {
   const { steps } = run;
   const beside = besideOf(step, run);

@@ -111,7 +111,7 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
   const broken = new AbortController();
   const signal = AbortSignal.any([options.signal, broken.signal]);
   const { system, mode } = subject;
-  const environment = describeEnvironment(system); // before the load raises the load average
+  const environment = describeEnvironment(system); // before our own work raises the load average
   options.note('bench: disks and links alone');
   const hardware = await system.hardware();
   const lists = { answers: [], steps: [], others: [] };

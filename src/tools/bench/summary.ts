@@ -102,13 +102,14 @@ export function verdictOf(run: BenchRun): Tile {
   if (Object.keys(errors).length > 0) return warning('Calls failed', `${formatFailures(errors)}; ${note}`);
   if (!run.isComplete) return warning('Stopped early', 'not everything was measured');
   if (answeringSteps(run).some(({ result }) => result.acknowledged === 0))
-    return warning('No answers', 'a load had none');
+    return warning('No answers', 'no call of a load was answered');
   return { label, value: readBack === null ? '✓ No errors' : '✓ Verified', note, health: 'good' };
 }
 
 export const limitTile = ({ what, remedy }: Limit, label = 'The limit'): Tile =>
   phraseTile(label, what, remedy === '' ? '' : `What would help: ${remedy}.`);
 
+/** Returns the short label of an answer: the part of its name before the colon. */
 export const labelOf = ({ name }: Answer): string => name.replace(/:.*/, '');
 
 function answerTile(run: BenchRun, answer: Answer): Tile {

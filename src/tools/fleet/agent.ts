@@ -41,6 +41,7 @@ export interface Questions {
   }): Promise<Restored>;
 }
 
+/** Runs one question on the host, and resolves to the agent's answer. */
 export async function ask<Name extends keyof Questions>(
   host: Host,
   name: Name,

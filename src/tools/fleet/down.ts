@@ -65,7 +65,7 @@ const refuseIfUsed = (host: Host): string => sh`for record in ${host.path('run')
 /** Removes the fleet's processes, systemd units and folder from one host. Returns false if it had no folder there. */
 export async function clearHost(fleet: Fleet, host: Host): Promise<boolean> {
   const trySudo = '[ "$(id -u)" = 0 ] || sudo -n echo has sudo 2>/dev/null || true';
-  const asRoot = (await host.must('reach it', trySudo)).includes('has sudo');
+  const asRoot = (await host.must('reach the host', trySudo)).includes('has sudo');
   const refusal = sh`{ echo ${`${host.root} lacks the marker of this host, and was left alone`} >&2; exit 1; }`;
   const steps = [
     `folder=$(${folderState(fleet, host)}); echo "folder $folder"`,

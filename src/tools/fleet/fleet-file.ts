@@ -30,7 +30,7 @@ export interface HostEntry {
 
 export interface FleetFile {
   readonly schema: 1;
-  /** Part of the name of every folder and unit that this fleet makes. */
+  /** A random id. It is part of the name of every folder and systemd unit that this fleet creates. */
   readonly fleetId: string;
   readonly phase: (typeof PHASES)[number];
   /** The directory on the hosts in which the fleet has its folder. */
@@ -41,7 +41,10 @@ export interface FleetFile {
   readonly sshConfiguration: string | null;
   /** The URL of the archive from which the cluster is restored. Absent if the cluster starts empty. */
   readonly from?: string;
-  /** Whether the restored cluster starts with its expiry and timers paused (`--hold`). */
+  /**
+   * Whether the restored cluster starts with the expiry of named logs and the timers of a typed machine paused
+   * (`--hold`).
+   */
   readonly hold?: boolean;
   /** The zone of each host, in the order of `hosts`. */
   readonly zones?: readonly string[];

@@ -20,7 +20,7 @@ export interface Server {
   readonly id: string;
   readonly role: 'scribe' | 'worker';
   readonly host: Host;
-  /** `host:port` */
+  /** The address at which other servers reach this one, as `host:port`. */
   readonly address: string;
   /**
    * The server's directory on its host. It holds the certificates in `tls` and, for a scribe, the journal. A scribe
@@ -35,7 +35,7 @@ export interface Server {
  */
 export interface ServerCommands {
   readonly start: string;
-  /** Returns when the process is gone, also if it was paused. */
+  /** Stops the server, even if its process is suspended, and waits until the process has exited. */
   readonly stop: string;
   /** Prints the server's process id. Fails if the server is not running. */
   readonly pid: string;

@@ -93,6 +93,7 @@ export class Host {
 
   /** Runs a program in `root`. The program gets SIGTERM when `signal` is aborted, or when the connection ends. */
   program(words: readonly string[], options: ProgramOptions = {}): Promise<Finished> {
+    // A background watcher reads the session's input. When that input closes, the watcher kills the program.
     const script = sh`cd ${this.root} || exit 4
       exec 3<&0
       ${words} </dev/null 3<&- & program=$!

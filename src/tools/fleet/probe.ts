@@ -35,7 +35,7 @@ export function folderState(fleet: Fleet, host: Host): string {
 }
 
 export interface HostFacts {
-  /** Such as `linux-x64-glibc`. */
+  /** The operating system, processor and C library, such as `linux-x64-glibc`. */
   readonly system: string;
   readonly user: string;
   /** Whether the user is root, or can use `sudo` without a password. */
@@ -55,7 +55,7 @@ export interface HostFacts {
   readonly freeBytes: number;
 }
 
-/** Returns the probe script. It prints each finding as a line `fact name=value`. */
+/** Returns the probe script. It prints each result as a line `fact name=value`. */
 function scriptOf(fleet: Fleet, host: Host): string {
   const { directory } = fleet.file;
   const [scribe, worker] = fleet.serversOn(host);
@@ -127,7 +127,10 @@ function* defectsOfDirectory({ file }: Fleet, host: Host, raw: RawFacts, facts: 
   if (raw.free === undefined) return yield ['BAD_OPTION', `it has no directory ${directory}: mount the disk there`];
   if (raw.folder === 'foreign') yield ['NOT_EMPTY', `${host.root} lacks the marker of this host: move it away`];
   if (facts.hasRun && phase === 'preparing')
-    yield ['WRONG_IDENTITY', 'its scribe has run, which fleet.json does not know: use the newest copy of that file'];
+    yield [
+      'WRONG_IDENTITY',
+      'its scribe has run, but fleet.json says that no server has: use the newest copy of that file',
+    ];
   if (raw.folder !== 'none') return;
   if (raw.writable !== 'yes')
     yield ['READ_ONLY', `${facts.user} may not write to ${directory}, and has no sudo without a password`];
@@ -146,8 +149,8 @@ function* defectsOfDirectory({ file }: Fleet, host: Host, raw: RawFacts, facts: 
 
 /** Returns the facts about a host. If the host cannot run the servers, rejects with an error that lists all reasons. */
 export async function probe(fleet: Fleet, host: Host): Promise<HostFacts> {
-  const printed = outputOf('look at it', await host.run(scriptOf(fleet, host)));
-  // Login scripts may print lines of their own.
+  const printed = outputOf('inspect the host', await host.run(scriptOf(fleet, host)));
+  // Take only the `fact` lines, because login scripts may print other output.
   const raw: RawFacts = Object.fromEntries(
     [...printed.matchAll(/fact (\w+)=(.*)/g)].map(([, key, value]) => [key, value]),
   );

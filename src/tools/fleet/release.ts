@@ -50,6 +50,7 @@ const PREFIX_BYTES = 155;
 /** A fixed modification time makes archives reproducible. It is not 0, because `tar` warns about such old files. */
 const MODIFIED_SECONDS = 1_000_000_000;
 
+/** Builds the 512-byte ustar header of a file. A long path is split at a slash into a prefix and a name. */
 function headerOf({ path, content, isExecutable }: ArchivedFile): Buffer {
   const whole = Buffer.from(path);
   const split = whole.length <= NAME_BYTES ? -1 : whole.indexOf('/', whole.length - NAME_BYTES - 1);
@@ -71,7 +72,7 @@ function headerOf({ path, content, isExecutable }: ArchivedFile): Buffer {
   return header;
 }
 
-/** Writes archives in the ustar format of POSIX. The same files always give the same bytes. */
+/** Builds a tar file in the ustar format of POSIX. The same files always give the same bytes. */
 export const tarOf = (files: readonly ArchivedFile[]): Buffer =>
   Buffer.concat([
     ...files.flatMap((file) => [headerOf(file), file.content, Buffer.alloc(-file.content.length & (BLOCK_BYTES - 1))]),
@@ -138,7 +139,7 @@ function compressedOnce(bytes: () => Uint8Array): () => Promise<Buffer> {
 export const compressedNode = compressedOnce(() => readFileSync(process.execPath));
 
 export interface Release {
-  /** The version, and a hash of all files. */
+  /** The package's version, followed by a hash of all files in the release. */
   readonly name: string;
   /** The release as a `.tar.gz` file. */
   compressed(): Promise<Buffer>;

@@ -39,7 +39,8 @@ async function keepOpen(fleet: Fleet, host: Host, tried: (failure: string | null
     // Run a command that waits for its input to close. Unlike `ssh -N`, it ends even if this process is killed.
     const { stderr } = await host.ssh.run('echo is open; read -r _', { forwards, onLine, holdsInput: true });
     tried(`no tunnel to ${host.name}: ${lastLines(stderr)}`);
-    if (attempt === 0 && stderr.includes('Permission denied (')) return; // more logins could get this machine banned
+    // Do not retry a rejected login. Repeated failures could get this machine banned by the host.
+    if (attempt === 0 && stderr.includes('Permission denied (')) return;
     await pause(REOPEN_MILLIS, null, { ref: false });
   }
 }
@@ -52,7 +53,7 @@ export async function openTunnels(clusterFile: string): Promise<readonly string[
   const fleet = await Fleet.beside(clusterFile);
   if (fleet?.file.phase !== 'formed' || tunnels.size > 0) return [];
   const open = (host: Host) => new Promise<string | null>((tried) => void keepOpen(fleet, host, tried));
-  const alive = setInterval(() => {}, DIRECT_MILLIS); // nothing else here keeps the process from ending
+  const alive = setInterval(() => {}, DIRECT_MILLIS); // keeps the event loop alive while we wait
   const failures = await Promise.all([fleet.scribes, fleet.workers].map((some) => Promise.any(some.map(reach))))
     .catch(() => Promise.all(fleet.hosts.map(open)))
     .finally(() => clearInterval(alive));

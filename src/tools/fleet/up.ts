@@ -59,16 +59,19 @@ export interface UpOptions extends Required<Pick<FleetFile, 'zones' | 'workerFla
   readonly archive: { readonly url: string | undefined; readonly keyFile: string | undefined };
   /** The URL of the archive to restore from, as seen from the hosts. */
   readonly from: string | undefined;
-  /** Whether the restored cluster starts with its expiry and timers paused. */
+  /** Whether the restored cluster starts with the expiry of named logs and the timers of a typed machine paused. */
   readonly hold: boolean;
-  /** Earlier clusters in the workers' archive that the user has confirmed should not be restored. */
+  /**
+   * The ids of earlier clusters in the workers' archive. By listing them, the user confirms an empty start instead of a
+   * restore.
+   */
   readonly startEmptyBeside: readonly string[];
   /** The hosts whose scribes have lost their journals, and must be replaced by new scribes. */
   readonly replace: readonly string[];
   readonly progress: Progress;
 }
 
-/** What the steps of one run share. */
+/** The context that all steps of one `fleet up` share. */
 interface Work {
   readonly fleet: Fleet;
   readonly facts: ReadonlyMap<Host, HostFacts>;
@@ -182,7 +185,7 @@ async function findAddresses(fleet: Fleet, candidates: readonly (readonly string
       const failureOf = (address: string) => failures.find((it) => it.at === at && it.host === address)?.text;
       const best = candidates[at]!.find((address) => failureOf(address) === undefined);
       if (best !== undefined) return best;
-      const why = candidates[at]!.map(failureOf).join(', ') || 'it tells no address';
+      const why = candidates[at]!.map(failureOf).join(', ') || 'the host reports no address';
       const remedy = `open the ports ${ports.join(' and ')} between the hosts, or give --addresses`;
       throw new ScriptoriumError('UNREACHABLE', `${why}: ${remedy}`);
     });
@@ -192,6 +195,7 @@ async function findAddresses(fleet: Fleet, candidates: readonly (readonly string
   }
 }
 
+/** Determines the hosts' addresses, records them in `fleet.json`, and writes the cluster file. */
 async function makeClusterFile({ fleet, facts, progress }: Work): Promise<void> {
   const ownAddresses = (host: Host): readonly string[] => facts.get(host)!.addresses;
   const candidates = fleet.hosts.map((host) => (host.address === '' ? ownAddresses(host) : [host.address]));
@@ -221,6 +225,7 @@ async function certifyAll(fleet: Fleet): Promise<void> {
   for (const known of await certificatesBelow(home, authority)) if (await isDue(known)) await renew(authority, known);
 }
 
+/** Formats the scribes of a new, empty cluster, after checking that its archive holds no earlier cluster to restore. */
 async function formatScribes({ fleet, facts, progress }: Work, options: UpOptions): Promise<void> {
   const { url } = options.archive;
   await onEach(fleet.hosts.slice(0, 1), async (host) => {
@@ -301,14 +306,14 @@ async function refresh(work: Work, replace: readonly string[]): Promise<void> {
     const remedy = `mount its disk, or if that is lost, run \`fleet up --replace ${host.name}\``;
     throw new ScriptoriumError('NOT_FORMATTED', `scribe ${id} has no journal in ${directory}: ${remedy}`);
   }).catch(unchanged);
-  if (replace.length > 0) await fleet.save('formed'); // a new machine may have another user, or no systemd
+  if (replace.length > 0) await fleet.save('formed'); // a replaced host's user or use of systemd may have changed
   await certifyAll(fleet);
   await onEach(fleet.hosts, async (host) => {
     const { hasJournal, hasFolder, release, system } = facts.get(host)!;
     if (!hasJournal) {
       if (hasFolder && release !== null)
         for (const server of fleet.serversOn(host)) await host.run(fleet.commands(server).stop);
-      else await clearHost(fleet, host); // servers may still run on the disk that is gone
+      else await clearHost(fleet, host); // kills servers that may still be running from the lost disk
       await install(work, host);
     } else if (release !== releaseFor(system).name)
       progress(host, `runs ${release}; \`fleet upgrade\` brings the package and settings that are here`);

@@ -1,4 +1,4 @@
-/** Reads the CPU time of processes from /proc, to show when a system gets low latency by burning CPU. */
+/** Reads the CPU time of processes from /proc, so that benchmarks can report what a load costs in processor time. */
 import { readFileSync } from 'node:fs';
 import { sum } from '../../base/statistics.ts';
 import { processorTimes } from '../../net/status/threads.ts';

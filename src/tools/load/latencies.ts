@@ -14,10 +14,10 @@ export interface Latencies {
   readonly max: number;
 }
 
-/** Longer waits count as ten minutes. */
+/** The highest latency that a histogram can hold: ten minutes. Longer latencies are recorded as this value. */
 const HIGHEST_MICROS = 600_000_000;
 const SIGNIFICANT_DIGITS = 3;
-/** A long run can put more than 2^32 calls into one bucket. */
+/** Counts have 64 bits, because a long run can put more than 2^32 calls into one bucket. */
 const BITS_PER_COUNT = 64;
 
 export class LatencyHistogram {
@@ -33,7 +33,7 @@ export class LatencyHistogram {
     this.#micros.recordValueWithCount(micros, count);
   }
 
-  /** Adds all latencies of another histogram. This is exact, whereas percentiles must never be averaged. */
+  /** Adds all latencies of another histogram. Merging histograms is exact, unlike averaging their percentiles. */
   add(other: LatencyHistogram): void {
     this.#micros.add(other.#micros);
   }
@@ -62,7 +62,7 @@ export class LatencyHistogram {
     };
   }
 
-  /** All counts as text, in HdrHistogram's compressed format V2. */
+  /** Returns the histogram as base64 text, in HdrHistogram's compressed format V2. */
   encoded(): string {
     return encodeIntoCompressedBase64(this.#micros);
   }

@@ -33,7 +33,7 @@ const PAUSE_MILLIS = 500;
 interface Chunk {
   /** The sequence number of each acknowledged command; NaN for other entries. */
   readonly sequences: Float64Array;
-  /** One bit for each scribe that holds the entry. */
+  /** For each entry, a bit mask of the scribes on which it was found. */
   readonly heldBy: Uint16Array;
 }
 
@@ -92,7 +92,10 @@ export class Acknowledgements {
     return chunk;
   }
 
-  /** Reads the log of one scribe and marks each acknowledged entry in it. Returns the last index before that log. */
+  /**
+   * Reads the log of one scribe and marks each acknowledged entry in it. Returns the index just before the scribe's
+   * first entry, or 0 if the scribe does not answer.
+   */
   async #visit(
     scribe: { readonly clusterId: string; readonly address: string },
     command: (sequence: number) => Uint8Array,

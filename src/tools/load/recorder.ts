@@ -23,9 +23,11 @@ export interface Recorded {
   readonly acknowledged: number;
   /** Acknowledged entries per second. */
   readonly throughput: number;
-  /** From the moment at which a call was due until its answer. */
+  /** The time from when a call was due until its answer. */
   readonly latencyMicros: Latencies;
-  /** From the moment at which a call was made. Differs from `latencyMicros` if calls were made late. */
+  /**
+   * The time from when a call was actually made until its answer. Differs from `latencyMicros` if calls were made late.
+   */
   readonly serviceMicros: Latencies;
   /** All latencies, in HdrHistogram's compressed format V2, in microseconds. */
   readonly histogram: string;
@@ -104,7 +106,7 @@ export class Recorder {
     this.#latencies.record(nowMillis - dueMillis, calls);
   }
 
-  /** Completes the seconds that are over by `nowMillis`. */
+  /** Appends a result to `perSecond` for each second that has ended by `nowMillis`. */
   passed(nowMillis: number): void {
     while (nowMillis >= this.#nextSecondMillis) {
       this.#perSecond.push({

@@ -29,7 +29,7 @@ export interface Utilization extends Omit<Reading, 'usage'> {
   /** The threads of the process, the busiest first. Threads that slept the whole time are left out. */
   readonly threads: readonly ThreadUse[];
   readonly stages: ReturnType<typeof stagesBetween>;
-  /** Share of the time in which a leader held writes back for a snapshot. */
+  /** Share of the time in which a leader delayed writes so that a snapshot could keep up. */
   readonly throttled: number;
   /** The bytes written to the disk, and the number of syncs, per second. */
   readonly written: { readonly bytes: number; readonly syncs: number };

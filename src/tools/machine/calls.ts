@@ -40,6 +40,7 @@ export async function loadMachine({ machine, settings, calls, allowRandomCommand
   const callsText = calls === undefined ? '' : (await bundleModule(pathToFileURL(calls))).text;
   const given = await importCalls(callsText);
   const setup = { bundle, commonJs: null, home: module.href, callsText };
+  // Starts a thread with a fresh copy of the state machine.
   const copy = () =>
     new CheckerThread<Parameters<Run>[0], Awaited<ReturnType<Run>>>(setup, new URL('./thread.js', import.meta.url));
   await using first = copy();

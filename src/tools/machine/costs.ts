@@ -29,6 +29,7 @@ const ROUNDS_AT_ONCE = 16;
 /** The measurement stops after this many bytes of commands, because the copy may keep them all in memory. */
 const MAX_BYTES = 8 * 2 ** 20;
 
+/** Applies commands to a fresh copy of the state machine for about two seconds, and returns their costs. */
 export async function measureCommands(machine: UserMachine): Promise<MachineCosts['commands']> {
   await using copy = machine.copy();
   await copy.description;
@@ -59,6 +60,7 @@ export async function measureCommands(machine: UserMachine): Promise<MachineCost
       else rows[at % rows.length]!.why = text;
   }
   return rows.map(({ name, micros, why }) => {
+    // Ignore the first half of the calls, during which the JIT compiler warms up.
     const warm = micros.slice(micros.length / 2);
     return { name, why, calls, refused: calls - micros.length, applyMicros: median(warm) ?? null };
   });

@@ -21,6 +21,7 @@ export const unitOf = ({ workload }: TuneReport, number = 2): string =>
 export const settingInWords = (setting: Setting | null): string =>
   setting === null ? 'defaults' : `${setting.option} ${setting.value}`;
 
+/** Explains the chosen number of calls in flight, by comparing it with half and twice as many. */
 function whyThisManyCalls({ choice: { point }, goal, points }: TuneReport): string {
   const withCalls = (outstanding: number): Point | undefined =>
     points.find((other) => other.batch === point.batch && other.outstanding === outstanding);
@@ -37,6 +38,7 @@ function whyThisManyCalls({ choice: { point }, goal, points }: TuneReport): stri
   return `${calls(point.outstanding)}: ${less}${more}.`;
 }
 
+/** Explains the chosen batch size, by comparing it with calls of a single command. */
 function whyThisManyPerCall(report: TuneReport): string {
   const { goal, points } = report;
   const { batch } = report.choice.point;
@@ -88,7 +90,7 @@ export function warningsOf({ othersShare, spread, isComplete, choice, goal, isRu
   const found = [...absences];
   if (!isComplete) found.push('The measurement ended before everything was tried. Give it more time.');
   if (!choice.isKept) found.push(`No load keeps ${goal?.text}. The chosen one has the lowest latency.`);
-  // The servers of a running cluster count as other programs.
+  // Skip this warning for a cluster that was already running, because its servers would be counted as other programs.
   if (!isRunning) found.push(...crowdingOf(othersShare));
   if (spread > NOISY_SPREAD)
     found.push(

@@ -38,8 +38,12 @@ import { type Range, rangeOfMedian, spread } from './statistics.ts';
 
 const TUNE_SCHEMA = 2;
 
+/** A system under test whose settings can be changed between measurements. */
 export interface Tunable extends Subject {
-  /** `typed` and `bytes`: the commands of a user's state machine, one in each call. */
+  /**
+   * The kind of calls. With `typed` and `bytes`, each call is one command of a user's typed or byte-level state
+   * machine.
+   */
   readonly workload: 'journal' | 'append' | 'synthetic' | 'typed' | 'bytes';
   /** Whether this is a cluster that was already running. Its current settings then count as the defaults. */
   readonly isRunning: boolean;
@@ -69,7 +73,7 @@ export interface TuneOptions {
 }
 
 interface SettingResult {
-  /** Null: the defaults. */
+  /** Null stands for the default settings. */
   readonly setting: Setting | null;
   readonly point: Point;
 }
@@ -129,7 +133,7 @@ export interface TuneReport extends Pick<Tunable, 'workload' | 'isRunning'> {
   readonly hardware: Hardware;
   /** A warning for each server that failed or stopped leading during the tuning. */
   readonly absences: readonly string[];
-  /** Part of the processors' time that other programs used meanwhile, from 0 to 1. */
+  /** The share of the processors' time that other programs used during the tuning, from 0 to 1. */
   readonly othersShare: number;
   /** How much the throughput of the chosen load varied from round to round, as a share of its median. */
   readonly spread: number;
@@ -170,7 +174,7 @@ const BYTES_AROUND_VALUE = 48;
 /** Whether the load consists of commands of the user's own state machine. */
 export const isMachine = ({ workload }: Pick<Tunable, 'workload'>): boolean => ['typed', 'bytes'].includes(workload);
 
-/** Lists the loads to try. */
+/** Returns the grid of loads to try: each batch size with 1, 2, 4, … calls in flight, up to the limits on bytes. */
 export function loadsFor(valueBytes: number, batches = BATCHES): readonly Load[] {
   const loads: Load[] = [];
   for (const batch of batches)
@@ -184,14 +188,14 @@ export function loadsFor(valueBytes: number, batches = BATCHES): readonly Load[]
 
 interface Window {
   readonly recorded: Recorded;
-  /** Part of the processors' time that other programs used meanwhile. */
+  /** The share of the processors' time that other programs used during this window. */
   readonly othersShare: number;
 }
 
 /** Collects the windows in which one load was measured with one setting, and computes their medians. */
 class Series {
   readonly load: Load;
-  /** Null: the defaults. */
+  /** Null stands for the default settings. */
   readonly setting: Setting | null;
   readonly #windows: Window[] = [];
 
@@ -239,6 +243,7 @@ class Series {
   }
 }
 
+/** One execution of `scriptorium tune`. Call `run` once. */
 export class Tuning {
   readonly #options: TuneOptions;
   readonly #failed = new AbortController();
@@ -250,7 +255,7 @@ export class Tuning {
   #start = performance.now();
   #lastProgressSecond = -1;
   #shortestWindow = SHORTEST_WINDOW_SECONDS;
-  /** False if a step did not get through its first round. */
+  /** False if a step ended before it had measured each of its candidates once. */
   #isComplete = true;
 
   constructor(options: TuneOptions) {
@@ -260,7 +265,7 @@ export class Tuning {
 
   async run(): Promise<TuneReport> {
     const { subject, goal, valueBytes, seconds } = this.#options;
-    const environment = describeEnvironment(subject.system); // before the load raises the load average
+    const environment = describeEnvironment(subject.system); // before our own work raises the load average
     const hardware = await subject.system.hardware();
     const quorum = lastOfQuorum(hardware, ({ disk, link }) => (disk?.p50Micros ?? 0) + (link?.roundTripMicros ?? 0));
     this.#fitWindowTo((quorum?.cost ?? 0) + (hardware.load.link?.roundTripMicros ?? 0));
@@ -350,6 +355,7 @@ export class Tuning {
     return this.#targets[batch];
   }
 
+  /** Runs the load once more to find its bottleneck. Resolves to null if the bottleneck is unknown. */
   #limitOf(load: Load, hardware: Hardware): Promise<Limit | null> {
     const { subject, seconds, valueBytes } = this.#options;
     const workload = isMachine(subject) ? 'machine' : 'append';
@@ -374,6 +380,7 @@ export class Tuning {
     }
   }
 
+  /** Measures every setting briefly, and then compares the best one with the defaults in pairs of windows. */
   async #compareSettings(load: Load): Promise<Pick<TuneReport, 'settings' | 'abRun'>> {
     const defaults = new Series(load);
     const own = SETTINGS.filter((it) => this.#options.subject.workload !== 'journal' || ownerOf(it) === 'scribe');

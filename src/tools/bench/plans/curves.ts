@@ -126,6 +126,7 @@ function betweenSnapshots(bench: Bench, seconds: number): Bench {
   return { ...bench, measure };
 }
 
+/** Returns the default plan: a function that measures its loads, and adds their results to the run. */
 export const curves =
   ({ p99Micros, seconds, calls }: CurveOptions): Plan =>
   async (given) => {

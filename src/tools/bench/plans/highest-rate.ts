@@ -18,7 +18,7 @@ export interface Search {
   readonly hardware: Hardware;
   /** The result of a heavy closed-loop load of the same calls. Its throughput estimates the capacity. */
   readonly closed: BenchReport;
-  /** No lower rate is tried. */
+  /** The lowest rate to try, in writes per second. */
   readonly lowestRate: number;
   /** Runs one trial at `rate` writes per second. `length` is its duration, as a multiple of the base duration. */
   measure(rate: number, length: number): Promise<BenchReport>;
@@ -74,7 +74,9 @@ export function commonLimit(limits: readonly Limit[]): Limit {
   const alike = ({ kind }: Limit): number => limits.filter((other) => other.kind === kind).length;
   const named = limits.filter(({ kind }) => kind !== 'unknown');
   const common = named.find((it) => alike(it) > named.length / 2 && alike(it) >= limits.length / 3);
-  return common ?? limits.find(({ kind }) => kind === 'unknown') ?? limit('unknown', 'the loads do not agree on one');
+  return (
+    common ?? limits.find(({ kind }) => kind === 'unknown') ?? limit('unknown', 'the loads point at different limits')
+  );
 }
 
 /** Runs the search. The result's `value` is 0 if no rate meets the goal. */

@@ -33,6 +33,7 @@ const encodePut = ([, key, value]: readonly Buffer[]): Buffer => Buffer.concat([
 const encodeTransaction = (puts: readonly Buffer[]): Buffer =>
   Buffer.concat(puts.map((put) => field(2, field(2, put))));
 
+/** Makes one unary gRPC call. A gRPC frame is one flag byte, four bytes of length, and the message. */
 function call(session: ClientHttp2Session, method: 'Put' | 'Txn', message: Buffer): Promise<void> {
   const frame = Buffer.concat([Buffer.alloc(5), message]);
   frame.writeUInt32BE(message.length, 1);

@@ -18,7 +18,7 @@ export async function startServer(program: string, args: readonly string[]): Pro
   await once(server, 'spawn').catch(() => {
     throw new Unavailable(`${program} is not installed`);
   });
-  const kill = (): boolean => server.kill('SIGKILL'); // its data is removed anyway
+  const kill = (): boolean => server.kill('SIGKILL'); // no orderly stop is needed: the data is deleted
   process.once('exit', kill); // covers exits without cleanup, such as after a second Ctrl-C
   const ended = once(server, 'close').then(() => process.off('exit', kill));
   return {
@@ -35,6 +35,6 @@ export async function whenStarted<T>(connect: () => Promise<T>): Promise<T> {
   const failures: Error[] = [];
   const attempt = () => connect().catch((error) => void failures.push(error));
   return await until('an answer', attempt, START_MILLIS).catch(() => {
-    throw new Unavailable(`it did not start: ${failures.at(-1)?.message}`);
+    throw new Unavailable(`its server did not start: ${failures.at(-1)?.message}`);
   });
 }

@@ -19,11 +19,9 @@ import { startServer, whenStarted } from './foreign-server.ts';
 import { keyValueSubject, UNOBSERVED } from './kv.ts';
 import { GroupCommitStore, type StoreKind, Unavailable } from './store.ts';
 
-// Embedded databases used as logs, each with its most durable setting and a suitable group commit. Each is loaded only
-// when measured. A database that is not installed or not built throws Unavailable with the reason.
-
 const require = createRequire(import.meta.url);
 
+/** Loads a database's package when it is first measured. Throws Unavailable if it is not installed or not built. */
 function load<T>(name: string): T {
   try {
     return require(name) as T;

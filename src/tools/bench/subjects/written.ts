@@ -14,7 +14,10 @@ export class Written {
     return this.#loads.length;
   }
 
-  /** Begins a load. Returns the function to call for every acknowledged call of this load. */
+  /**
+   * Registers a new load, whose commands `command` creates. Returns the function to call for every acknowledged call of
+   * this load.
+   */
   begin(command: Workload): (firstIndex: number, firstSequence: number, count: number) => void {
     const base = this.#loads.length * LOAD_SEQUENCES;
     this.#loads.push(command);
