@@ -1,4 +1,14 @@
-/** A port for the admin pages. With TLS, only the probes need no certificate. */
+/**
+ * The admin server: an HTTP port from which operators, Prometheus and Kubernetes read the health of a scribe, a worker
+ * or a node. It runs in the process of that server, and is opened by `--admin` or `serveAdmin`. This file listens and
+ * decides who may read a page. With TLS, every page but `/livez` and `/readyz` needs a certificate of the cluster.
+ *
+ * The other files of this folder:
+ * - nodes.ts adapts a scribe, a worker or a node to the interface `Answers`, which supplies the data of the pages.
+ * - pages.ts turns a path and those data into a response, whose type is in page.ts.
+ * - metrics.ts lists the Prometheus metrics, and exposition.ts converts them for the library prom-client.
+ * - serve-admin.ts is the public function that starts this server in a user's program.
+ */
 import { createServer, type IncomingMessage } from 'node:http';
 import { isIP, type Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -20,7 +30,7 @@ interface AdminOptions extends Answers {
 
 /** A running admin server. */
 export interface AdminServer {
-  /** `host:port` at which it listens. */
+  /** The `host:port` at which the server listens. */
   readonly address: string;
   /**
    * Stops listening. The port is free when this resolves.
@@ -32,6 +42,7 @@ export interface AdminServer {
 const MAX_CONNECTIONS = 64;
 const MAX_HEADER_BYTES = 8192;
 
+/** Returns the page for a request, or a refusal. `isUnauthenticated`: the client uses TLS without a certificate. */
 async function answer(request: IncomingMessage, options: AdminOptions, isUnauthenticated: boolean): Promise<Page> {
   const [path = ''] = (request.url ?? '').split('?');
   if (!PROBES.includes(path)) {
@@ -43,8 +54,9 @@ async function answer(request: IncomingMessage, options: AdminOptions, isUnauthe
 }
 
 /**
- * Whether a plain request names this server by address, or by a name that it was given. A web page could otherwise read the
- * answers, by a name of its own that leads to this machine.
+ * Returns whether the request's `Host` header is an IP address or one of this server's own names. This prevents DNS
+ * rebinding: a foreign web page could otherwise point its own domain at this machine and read the admin pages. Requests
+ * over TLS always pass.
  */
 function isOwnName({ socket, headers: { host = '' } }: IncomingMessage, options: AdminOptions): boolean {
   const name = host.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
@@ -65,12 +77,16 @@ function responseOf({ code, body, headers }: Page, method: string): Response {
     headers: {
       ...headers,
       'content-length': String(Buffer.byteLength(body)),
-      connection: 'close', // one answer a connection: whoever sends the next request slowly would keep a place
+      // Serve one request per connection. Otherwise a slow client could occupy one of the few connections for long.
+      connection: 'close',
     },
   });
 }
 
-/** Start the admin server. Rejects with PORT_IN_USE, or with BAD_OPTION if it would let everybody in. */
+/**
+ * Starts the admin server. Rejects with PORT_IN_USE, or with BAD_OPTION if `host` is reachable from other machines and
+ * `security` has neither TLS nor `insecure`.
+ */
 export async function startAdminServer(options: AdminOptions): Promise<AdminServer> {
   const { host } = options;
   const security = isLoopback(host) ? LOOPBACK_ONLY : (options.security ?? LOOPBACK_ONLY);
@@ -82,7 +98,7 @@ export async function startAdminServer(options: AdminOptions): Promise<AdminServ
     port.admit(socket);
     request.resume();
     const page = await answer(request, options, unauthenticated.has(socket));
-    port.dismiss(socket); // a caller that never reads its answer would keep its place
+    port.dismiss(socket); // otherwise a client that never reads the response would occupy a connection for ever
     return responseOf(page, method);
   });
   const server = createServer({ maxHeaderSize: MAX_HEADER_BYTES }, listener);

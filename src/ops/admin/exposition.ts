@@ -1,19 +1,20 @@
 /**
- * Hands measurements to prom-client. The servers keep their own counts, so its counters and histograms are not used: a registry
- * gets finished values when it is scraped.
+ * Converts our metrics into the form that prom-client, the Prometheus library, renders. The servers keep their own
+ * counts, so the library's counter and histogram classes are not used. Its registry only gets finished values, at the
+ * time of a scrape.
  */
 import type { Durations } from '../../base/durations.ts';
 import type { MetricSample } from '../../net/status/services.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
-/** Plain data, so that it can pass between threads. */
+/** A metric with its current values. It is plain data, so that it can be sent between threads. */
 export interface Metric {
   readonly name: string;
   readonly type: 'gauge' | 'counter' | 'histogram';
-  /** What it measures, in a sentence. docs/reference/metrics.md has the same. */
+  /** What the metric measures, in a sentence. A test checks that docs/reference/metrics.md has the same text. */
   readonly help: string;
-  /** `metricName`: that of the series, if it is a part of a histogram. */
+  /** Only the samples of a histogram have a `metricName`: `name` with the suffix `_bucket`, `_sum` or `_count`. */
   readonly samples: readonly (MetricSample & { readonly metricName?: string })[];
 }
 
@@ -21,6 +22,7 @@ export interface Metric {
 const BUCKET_MICROS = Array.from({ length: 19 }, (_, power) => 64 * 2 ** power);
 const MICROS = 1_000_000;
 
+/** Builds a Prometheus histogram, in seconds, from recorded durations. */
 export function histogram(
   name: string,
   help: string,
@@ -42,6 +44,7 @@ export function histogram(
   return { name, type: 'histogram', help, samples };
 }
 
+/** Returns `metrics` with `labels` added to every sample. */
 export const withLabels = (labels: Labels, metrics: readonly Metric[]): readonly Metric[] =>
   metrics.map((metric) => ({
     ...metric,
@@ -49,8 +52,11 @@ export const withLabels = (labels: Labels, metrics: readonly Metric[]): readonly
   }));
 
 /**
- * One metric for each name, with the samples of all `sources`, which their labels must tell apart. Within a source only the first of
- * a name counts: Prometheus drops a whole scrape for a repeated one, and the metrics of services come from users' code.
+ * Merges lists of metrics into one metric per name, with the samples of all lists. The caller must give the samples of
+ * different lists different labels.
+ *
+ * If one list has a name twice, only the first metric is kept. Users' services can define such duplicates, and
+ * Prometheus would reject the whole scrape because of them.
  */
 export function merged(...sources: readonly (readonly Metric[])[]): readonly Metric[] {
   const byName = new Map<string, Metric>();
@@ -63,14 +69,17 @@ export function merged(...sources: readonly (readonly Metric[])[]): readonly Met
   return [...byName.values()];
 }
 
-/** What a registry of prom-client needs of a metric. It checks no class, so this fits every copy of the library. */
+/**
+ * Wraps a metric in an object that a prom-client registry accepts. A registry does not check the class of a metric, so
+ * this object also works with an application's own copy of the library.
+ */
 export function collectorOf({ name, type, help }: Metric, samples: () => Promise<Metric['samples']>) {
   return {
     name,
     type,
     help,
     async get() {
-      // For OpenMetrics, the registry changes the name of a counter.
+      // Use `this.name`, because a registry in the OpenMetrics format renames counters by assigning to that field.
       return { name: this.name, type, help, aggregator: 'sum', values: await samples() };
     },
     reset(): void {},

@@ -1,4 +1,7 @@
-/** What `/metrics` tells of a scribe and of a worker. All of it is counted anyway, and rendered only when it is asked for. */
+/**
+ * The Prometheus metrics that `/metrics` serves for a process, a scribe and a worker. The servers keep these counts
+ * whether or not anybody scrapes them; this file only reads them at each scrape.
+ */
 
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
@@ -35,8 +38,9 @@ export function processMetrics(): readonly Metric[] {
   ];
 }
 
-/** The certificate of a server, if it has one. */
+/** The part of a server's TLS certificate that the metrics report. */
 export interface Certificate {
+  /** When the certificate expires, in milliseconds since 1970. */
   readonly endsMillis: number;
 }
 
@@ -47,10 +51,11 @@ interface Shared {
   readonly tailIndex: number;
 }
 
+/** Returns the readiness gauge. `whyNot` is the reason why the server is not ready, or null if it is ready. */
 export const readiness = (whyNot: string | null): Metric =>
   gauge('scriptorium_ready', '1 if the server can do its work, else 0.', whyNot === null ? 1 : 0);
 
-/** A node has these twice, so they name the role. */
+/** Returns the metrics that scribes and workers both have. A node runs both, so a label `role` keeps them apart. */
 function sharedMetrics(
   status: ScribeStatus | WorkerStatus,
   { role, id, certificate, tailIndex }: Shared,
@@ -67,7 +72,7 @@ function sharedMetrics(
     ),
     gauge('scriptorium_term', 'The highest election term that the server knows.', status.term),
     gauge('scriptorium_tail_index', 'Index of the last log entry that the server has.', tailIndex),
-    gauge('scriptorium_commit_index', 'Index of the last log entry that it knows to be committed.', status.commitIndex),
+    gauge('scriptorium_commit_index', 'Index of the last log entry known to be committed.', status.commitIndex),
     gauge('scriptorium_links', 'Open links to scribes and workers.', status.links?.peers.length ?? 0),
     gauge(
       'scriptorium_unreachable_addresses',
@@ -153,13 +158,18 @@ export function scribeMetrics(
   ];
 }
 
-/** The alarms of the whole cluster, and the kinds that this worker and its services look for. */
+/** The input of the gauge `scriptorium_alarms`. */
 interface ClusterAlarms {
+  /** The alarms that are raised now, anywhere in the cluster. */
   readonly raised: readonly Alarm[];
+  /** The kinds of alarms that this worker and its services can raise. */
   readonly kinds: readonly AlarmKind[];
 }
 
-/** A kind that is not raised counts 0, so that its series exists before the first alert. */
+/**
+ * Counts the raised alarms by code and severity. Every other known kind gets the count 0, so that its time series
+ * exists before the alarm is first raised.
+ */
 function countsOf({ raised, kinds }: ClusterAlarms): readonly MetricSample[] {
   const builtIn = Object.entries(DERIVED_ALARMS).map(([code, { severity }]) => ({ code, severity }));
   const counts = new Map<string, MetricSample>();
@@ -172,6 +182,7 @@ function countsOf({ raised, kinds }: ClusterAlarms): readonly MetricSample[] {
   return [...counts.values()];
 }
 
+/** Returns the metrics of a worker. `certificate` is null without TLS, and `alarms` is null unless the worker leads. */
 export function workerMetrics(
   status: WorkerStatus,
   metrics: WorkerMetrics,
@@ -193,7 +204,7 @@ export function workerMetrics(
       'scriptorium_worker_scribe_lag_entries',
       'Committed log entries that a scribe does not have on its disk, as the leader knows.',
       status.scribes.flatMap(({ scribeId, durableIndex }) =>
-        // 0: this leader has not heard from the scribe yet.
+        // A durable index of 0 means that the scribe has not answered this leader yet, so its lag is unknown.
         durableIndex === 0 ? [] : { labels: { scribe: scribeId }, value: Math.max(0, commitIndex - durableIndex) },
       ),
     ),

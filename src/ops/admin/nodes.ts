@@ -1,4 +1,7 @@
-/** What the admin pages tell of a worker, of a scribe, and of a node that has both. */
+/**
+ * Supplies the data of the admin pages (the interface `Answers` of pages.ts) for a worker, for a scribe, and for a node
+ * that runs both.
+ */
 
 import { systemClock } from '../../base/clock.ts';
 import { membersOf } from '../../core/quorum.ts';
@@ -20,13 +23,16 @@ const addressesOf = (servers: readonly { readonly address: string }[]): readonly
 const dashboardOf = (overview: () => Promise<Overview>) => async (): Promise<DashboardData> =>
   describeOverview(await overview());
 
-/** A port that the process serves beside its worker. It is no service, since it stays open while the worker rebuilds its state. */
+/**
+ * A further server in the worker's process, such as an HTTP port for clients, that adds to the status and the metrics.
+ * It cannot report as one of the worker's services, because it stays open while the worker rebuilds its state.
+ */
 interface ReportingPort {
   status(): object;
   metrics(): readonly ServiceMetric[];
 }
 
-/** `/status` has the status of each of `ports` under its name. */
+/** Returns the admin data of a worker. `/status` also shows the status of each of `ports`, under its key. */
 export function adminOfWorker(
   node: WorkerNode,
   security: Security,
@@ -48,7 +54,8 @@ export function adminOfWorker(
       ...Object.fromEntries(Object.entries(ports).map(([name, port]) => [name, port.status()])),
     }),
     metrics: async () => {
-      // Only the leader asks the others, so that a scrape of all servers costs one poll, and each alert fires once.
+      // Only the leader polls the cluster for alarms. A scrape of all servers thus costs one poll, and Prometheus sees
+      // each alarm only once.
       const leads = node.status().role === 'leader';
       const alarms = leads ? { raised: (await overview()).alarms, kinds: node.alarms.kinds } : null;
       const ofServices = [...Object.values(ports).flatMap((port) => port.metrics()), ...node.serviceMetrics()];
@@ -72,7 +79,10 @@ export const adminOfScribe = (node: ScribeNode, security: Security): Answers => 
   ),
 });
 
-/** Its servers are null until they run, or if it lacks their role. */
+/**
+ * What the admin pages need of a node. `scribe` and `worker` are null until they have started, and stay null if the
+ * node does not have that role.
+ */
 export interface AdminNode {
   readonly address: string;
   readonly scribe: ScribeNode | null;
@@ -80,7 +90,10 @@ export interface AdminNode {
   whyNotReady(): string | null;
 }
 
-/** Answers also while the node waits for its peers. `ports`: as for a worker. */
+/**
+ * Returns the admin data of a node. The pages already work while the node waits for its peers. `ports` is passed on to
+ * `adminOfWorker`.
+ */
 export function adminOfNode(node: AdminNode, ports: Readonly<Record<string, ReportingPort>> = {}): Answers {
   const ofScribe = perServer((scribe: ScribeNode) => adminOfScribe(scribe, scribe.security));
   const ofWorker = perServer((worker: WorkerNode) => adminOfWorker(worker, worker.security, ports));
@@ -102,7 +115,7 @@ export function adminOfNode(node: AdminNode, ports: Readonly<Record<string, Repo
   };
 }
 
-/** Makes the answers once for each server, because they remember their polls. */
+/** Memoizes `make` for each server. The result must be reused, because it holds the cached poll of the cluster. */
 function perServer<Server extends object>(make: (server: Server) => Answers) {
   const made = new WeakMap<Server, Answers>();
   return (server: Server | null): Answers | undefined => {
@@ -112,11 +125,15 @@ function perServer<Server extends object>(make: (server: Server) => Answers) {
   };
 }
 
-/** A server that hangs is shown as silent after this time. */
+/** A server that has not answered a poll within this time is shown as unreachable. */
 const ANSWER_MILLIS = 800;
+/** The result of a poll is reused for this long. */
 const FRESH_MILLIS = 900;
 
-/** Polls the whole cluster at most once a second, however many browsers ask. `contacts` returns the servers that are known now. */
+/**
+ * Returns a function that gets an overview of the whole cluster. It polls the servers about once a second at most,
+ * however many browsers call it. `contacts` returns the addresses that are known at the time of a poll.
+ */
 function cachedOverview(contacts: () => ClusterContacts): () => Promise<Overview> {
   const watch = new ClusterWatch(ANSWER_MILLIS);
   let newest: Promise<Overview> | null = null;

@@ -1,9 +1,13 @@
-/** The paths of the admin pages and the form of an answer, for whoever serves them. */
+/**
+ * The paths of the admin pages, and the type of an HTTP response with such a page. Both the admin server and the
+ * handler that serves these pages in an application's own HTTP server use them.
+ */
 
-/** Everybody may ask for these. */
+/** The liveness and readiness probes, as Kubernetes uses them. They are served without authentication. */
 export const PROBES: readonly string[] = ['/livez', '/readyz'];
 export const PAGES: readonly string[] = [...PROBES, '/status', '/metrics', '/cluster', '/'];
 
+/** An HTTP response. `code` is its status code. */
 export interface Page {
   readonly code: number;
   readonly headers: Readonly<Record<string, string>>;

@@ -1,7 +1,12 @@
 /**
- * The admin pages: `/livez` (the process answers), `/readyz` (200 if the server can do its work, else 503), `/status` (JSON, as in
- * net/status/status.ts), `/metrics` (for Prometheus), and the dashboard at `/`, which gets its data from `/cluster`. All of them
- * are read-only. Who may see them is up to the admin port, or to the handler in an application's server.
+ * Renders the admin pages, all of which are read-only:
+ * - `/livez` answers 200 as long as the process responds.
+ * - `/readyz` answers 200 if the server can do its work, and 503 otherwise.
+ * - `/status` is the server's status as JSON (see net/status/status.ts).
+ * - `/metrics` is for Prometheus.
+ * - `/` is the dashboard, which fetches its data from `/cluster`.
+ *
+ * This file does not check access. Its callers do: admin-server.ts, and the handler in an application's HTTP server.
  */
 import { prometheusContentType, Registry } from 'prom-client';
 import { type Dashboard, makeDashboard } from '../web/dashboard.ts';
@@ -9,22 +14,26 @@ import { collectorOf, type Metric, merged } from './exposition.ts';
 import { processMetrics } from './metrics.ts';
 import { type Page, pageOf, plain } from './page.ts';
 
+/** Supplies the data that the pages show. nodes.ts implements it for scribes, workers and nodes. */
 export interface Answers {
-  /** `host:port` at which others reach the server. Without TLS, requests to its admin port may use this host name too. */
+  /**
+   * The `host:port` at which other servers reach this server. Without TLS, the admin server only accepts known names in
+   * the `Host` header, and this host is one of them.
+   */
   readonly advertised?: string;
   /** Returns the reason why the server cannot do its work, as text; null if it can. */
   whyNotReady(): string | null;
   status(): object;
-  /** Without those of the process. */
+  /** Returns the server's metrics. The metrics of the process, such as its memory, are added by this file. */
   metrics(): readonly Metric[] | Promise<readonly Metric[]>;
-  /** Returns the state of the whole cluster, for the dashboard. Null: the server knows no cluster yet. */
+  /** Returns the state of the whole cluster for the dashboard, or null if the server has no cluster yet. */
   cluster(): Promise<object> | null;
 }
 
 const json = (value: object): Page => pageOf(200, 'application/json', `${JSON.stringify(value)}\n`);
 const notReady = (why: string | null): Page => plain(503, `not ready: ${why}`);
 
-/** The text that Prometheus reads. */
+/** Renders metrics in the text format of Prometheus. */
 export async function expositionOf(metrics: readonly Metric[]): Promise<string> {
   const registry = new Registry();
   for (const metric of merged(metrics)) {
@@ -37,7 +46,7 @@ export async function expositionOf(metrics: readonly Metric[]): Promise<string> 
 
 let dashboard: Dashboard | null = null;
 
-/** Never rejects. */
+/** Returns the response to an HTTP request. It never rejects: an error becomes a response with the status 500. */
 export async function pageAt(method: string, path: string, answers: Answers): Promise<Page> {
   if (method !== 'GET' && method !== 'HEAD') return plain(405, 'only GET');
   return await render(path, answers).catch((error: unknown) => plain(500, `${error}`));

@@ -1,11 +1,11 @@
-/** The admin server for a worker in the user's own program. */
+/** The public function `serveAdmin`, which starts the admin server for a worker that runs in a user's own program. */
 import { checkArgument, integer, optionsCheck, required, rule, TEXT } from '../../base/options.ts';
 import type { WorkerNode } from '../../node/worker/node.ts';
 import type { AdminServer } from './admin-server.ts';
 
 /** Where `serveAdmin` listens. */
 export interface ServeAdminOptions {
-  /** Address to listen on. Any but a loopback address needs a server with `tls` or `insecure`. */
+  /** Address to listen on. An address other than loopback needs a worker that was started with `tls` or `insecure`. */
   readonly host: string;
   /** Port to listen on; 0 picks a free one. */
   readonly port: number;
@@ -22,15 +22,17 @@ const SERVER = rule(
 );
 
 /**
- * Serves over HTTP what `--admin` does: `/metrics`, `/livez`, `/readyz`, `/status` and the dashboard.
- * Beyond loopback it uses the server's TLS, and only the two probes need no certificate. Close it before the server stops.
+ * Serves a worker's admin pages over HTTP, as the flag `--admin` does: `/metrics`, `/livez`, `/readyz`, `/status` and
+ * the dashboard. On an address other than loopback it uses the worker's TLS settings, and every page but `/livez` and
+ * `/readyz` needs a client certificate. Close the admin server before you stop the worker.
  * @example const admin = await serveAdmin(worker, { host: '127.0.0.1', port: 9100 });
  * @throws BAD_OPTION, PORT_IN_USE.
  */
 export async function serveAdmin(server: WorkerNode, options: ServeAdminOptions): Promise<AdminServer> {
   checkArgument('server', server, SERVER);
   checkOptions(options);
-  // Clients import this file too, through the package's root. The dashboard finds its files by a path, which their bundles lack.
+  // Load the server lazily. Client programs import this file through the package's root and may be bundled, but the
+  // dashboard's code finds its files by a path that does not exist in a bundle.
   const [{ startAdminServer }, { adminOfWorker }] = await Promise.all([
     import('./admin-server.ts'),
     import('./nodes.ts'),

@@ -1,4 +1,8 @@
-/** How a worker finds the cluster that the peers have formed, and notices when they have another. */
+/**
+ * The part of the bootstrap that concerns workers: a worker that was given only the addresses of its peers finds out
+ * which cluster they have formed (see forming.ts). This file also has the periodic checks that the list of peers still
+ * agrees with the cluster's members.
+ */
 
 import { ABSENT_PEER, UNLISTED_MEMBER } from '../../base/alarms/kinds.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -10,8 +14,10 @@ import type { WorkerNode } from '../../node/worker/node.ts';
 import { type Answer, clusterAmong, describe, type Peer, whyNotFirstLeader } from './forming.ts';
 import type { Peering } from './peering.ts';
 
+/** Returns whether the cluster has ever had a leader. Entry 1 is written by formatting, all later ones by leaders. */
 const wasLed = ({ tail }: ScribeStatus): boolean => tail.index > 1;
 
+/** Returns the peers that match no member of the configuration, neither by id nor by address. */
 const outside = (configuration: Configuration, peers: readonly Peer[]): Peer[] =>
   peers.filter((peer) =>
     membersOf(configuration).every(({ scribeId, address }) => scribeId !== peer.scribeId && address !== peer.address),
@@ -23,8 +29,11 @@ function answerOf(scribe: ScribeNode): Answer {
 }
 
 /**
- * Resolves when there is a cluster that a worker may lead. `beside`: the scribe of the same node. `whyNotBegin` is asked only while
- * the cluster has never had a leader. `localHost`: the address by which other scribes see this machine, if one was asked.
+ * Waits until the peers have formed a cluster that this worker may lead, and returns the id of that cluster.
+ *
+ * `beside` is the scribe in the same node, or null if the worker runs alone. `whyNotBegin` can hold back a new cluster
+ * by returning a reason; it is called only while the cluster has never had a leader. The result's `localHost` is this
+ * machine's IP address on the connection to a peer, if a peer was queried.
  */
 export async function findCluster(
   peering: Peering,
@@ -33,6 +42,7 @@ export async function findCluster(
 ): Promise<{ readonly clusterId: string; readonly localHost?: string | undefined }> {
   const own = beside === null ? [] : [beside];
   for (;;) {
+    // On an ordinary restart no peer needs to be queried: the cluster has had a leader, and all peers are members.
     if (
       beside !== null &&
       wasLed(beside.status()) &&
@@ -56,8 +66,9 @@ export async function findCluster(
 }
 
 /**
- * Reports the peers that keep no copy for the cluster of `worker`, and returns an error if most of all `count` peers belong to one
- * other cluster. While all is well it asks nobody.
+ * Checks that the peers still belong to the cluster of `worker`. It raises an alarm for peers that do not. It returns
+ * an error if a majority of all `count` peers belongs to one other cluster, as after all scribes were wiped and formed
+ * a new one; otherwise it returns null. While the worker is ready and all peers are members, it sends no query.
  */
 export async function whyLeftBehind(peering: Peering, worker: WorkerNode, count: number): Promise<Error | null> {
   const { clusterId, configuration, links } = worker.status();
@@ -71,13 +82,16 @@ export async function whyLeftBehind(peering: Peering, worker: WorkerNode, count:
   if (isReady && absent.length > 0)
     worker.alarms.raise(ABSENT_PEER, `not all of its peers are members: ${absent.map(describe).join('; ')}`);
   else worker.alarms.clear(ABSENT_PEER);
-  const theirs = clusters.find((one) => 2 * clusters.filter((other) => other === one).length > count) ?? clusterId;
-  if (theirs === clusterId) return null;
-  const why = `this worker belongs to the cluster ${clusterId}, and most of its peers to ${theirs}`;
+  const majorityId = clusters.find((id) => 2 * clusters.filter((other) => other === id).length > count) ?? clusterId;
+  if (majorityId === clusterId) return null;
+  const why = `this worker belongs to the cluster ${clusterId}, and most of its peers to ${majorityId}`;
   return new ScriptoriumError('WRONG_CLUSTER', `${why}; start this worker again`);
 }
 
-/** Blank scribes form a cluster with those that they list, so a list is a guard only while it has all members. */
+/**
+ * Raises an alarm if the cluster has more voters than this scribe has in its list of peers. An incomplete list is
+ * dangerous: if all listed scribes lose their disks, they form a second cluster, because they never query the rest.
+ */
 export function reportUnlisted({ others, names }: Peering, { summary, metrics: { alarms } }: ScribeNode): void {
   const voters = summary.configuration.scribes.map(({ address }) => address);
   if (voters.length <= others.length + 1) alarms.clear(UNLISTED_MEMBER);

@@ -1,13 +1,18 @@
 /**
- * When all disks are lost at once, only the archive still tells that there was a cluster. One that forms itself must then not
- * begin empty unasked: it would answer as if nothing had ever been written, and its own writes would stand against a restore.
+ * Keeps a cluster that has lost all its disks from silently starting again empty. After such a loss, the blank scribes
+ * form a new cluster by themselves, and only the archive shows that there was an earlier one. An empty cluster would
+ * answer as if nothing had ever been written, and a later restore would have to discard its new writes.
  */
 import { isScriptoriumError } from '../../base/errors.ts';
 import { clustersAt } from '../operator/archive/open.ts';
 
 /**
- * Why a new cluster that is to archive to `url` must not begin; null if it may. `confirmed`: the ids of the clusters that the
- * operator knows to be there. They are named, so that a confirmation which stays in a file does not cover the next loss.
+ * Returns the reason why a new, empty cluster must not start, or null if it may. It must not start if its archive at
+ * `url` cannot be read, or holds the history of a cluster that is not in `confirmed`.
+ *
+ * The operator confirms earlier clusters by their ids rather than by a yes, so that a confirmation left in a
+ * configuration file does not also cover the next loss. `restoring` and `confirming` are the command and the option
+ * that the message recommends.
  */
 export async function whyNotEmptyStart(
   url: string,

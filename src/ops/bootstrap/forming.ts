@@ -1,9 +1,23 @@
 /**
- * Decides how scribes with blank directories become one cluster. It does no I/O (decision 0068).
+ * The bootstrap: how scribes with blank directories become one cluster, given only a list of peers and a shared secret.
+ * The danger is that scribes which have lost their disks form a second cluster beside one that still exists. So a
+ * cluster is formed only if all peers are blank at the same time.
  *
- * A blank scribe first picks its storage uuid. When all peers say that they are blank, it promises to join the cluster of
- * exactly these uuids, and when all peers have made that promise, it formats. One round would not do, because answers come at
- * different times. After two, there was a time at which all directories were blank at once.
+ * A blank scribe first picks its storage uuid, and then queries all peers repeatedly:
+ * 1. When all peers report that they are blank, the scribe promises to join the cluster of exactly these uuids.
+ * 2. When all peers report that same promise, the scribe formats its directory as a first member of that cluster.
+ *
+ * One round would not be enough, because the answers are given at different times. Two rounds show that there was a
+ * moment at which all directories were blank. If some peer is already formatted, the scribe joins that peer's cluster.
+ * See docs/decisions/0068-forming-by-peers-and-a-secret.md.
+ *
+ * This file only decides the next step, and does no I/O. src/embed/by-peers.ts drives the other files of the folder:
+ * - volume.ts carries out the steps on a scribe's directory.
+ * - peers.ts, peering.ts, peer-query.ts and peer-waiter.ts name the peers, query them and wait for them.
+ * - ownership.ts checks that a formatted directory is not a copy of another scribe's.
+ * - joining.ts gets a vote for a scribe that was blank in an existing cluster.
+ * - discovery.ts and reach-cluster.ts let workers and operators find the cluster.
+ * - earlier-clusters.ts and no-secret.ts handle an archive of an earlier cluster, and a single node without a secret.
  */
 import { createHash } from 'node:crypto';
 import type { ScribeMember } from '../../core/types.ts';
@@ -11,9 +25,10 @@ import type { ClusterFile } from '../operator/files/cluster-file.ts';
 
 export type Peer = Pick<ScribeMember, 'scribeId' | 'address'>;
 
-/** What a blank directory holds. It is durable before any of it is said. */
+/** The state of a scribe whose directory is not formatted yet. It is made durable before any peer is shown it. */
 export interface Blank {
   readonly storageUuid: string;
+  /** When the scribe picked its uuid, in milliseconds since 1970. */
   readonly sinceMillis: number;
   /**
    * The clusters that this scribe has promised to join, the newest last. Older promises are kept, because another scribe
@@ -22,10 +37,11 @@ export interface Blank {
   readonly bootstrapPromises: readonly ClusterFile[];
 }
 
+/** The result of querying a peer: it gave no usable answer, its directory is blank, or it belongs to a cluster. */
 export type Answer = Peer &
   (
     | { readonly kind: 'silent'; readonly why: string }
-    /** `bootstrapPromise`: the id of the cluster in the peer's newest promise. */
+    /** `bootstrapPromise` is the id of the cluster that the peer has last promised to join; null before any promise. */
     | {
         readonly kind: 'blank';
         readonly storageUuid: string;
@@ -37,12 +53,17 @@ export type Answer = Peer &
 
 export type Wait = { readonly kind: 'wait'; readonly why: string };
 
+/** What a blank scribe does next. */
 export type Step =
   | Wait
+  /** Durably promise to join this cluster. */
   | { readonly kind: 'promise'; readonly cluster: ClusterFile }
-  /** Format as one of the first scribes, under the uuid that was picked. */
+  /** Format the directory as a first member of this cluster, under the uuid that the scribe has picked. */
   | { readonly kind: 'found'; readonly cluster: ClusterFile }
-  /** Format without a vote, under a new uuid (R26). */
+  /**
+   * Format the directory as a non-voter of an existing cluster. It gets a new uuid, because a blank disk must never
+   * vote in the name of an earlier disk (R26).
+   */
   | { readonly kind: 'join'; readonly clusterId: string };
 
 const wait = (why: string): Wait => ({ kind: 'wait', why });
@@ -55,7 +76,10 @@ export const answerOf = (peer: Peer, { storageUuid, sinceMillis, bootstrapPromis
   bootstrapPromise: bootstrapPromises.at(-1)?.clusterId ?? null,
 });
 
-/** `answers`: one of each peer, this scribe included, all asked for after its last step. */
+/**
+ * Decides the next step of a blank scribe. `answers` has one answer per peer, including this scribe itself. All of them
+ * must come from queries that were sent after the scribe's previous step.
+ */
 export function nextStep({ bootstrapPromises }: Blank, answers: readonly Answer[]): Step {
   if (answers.some(({ kind }) => kind === 'formatted')) {
     const clusterId = clusterAmong(answers);
@@ -76,7 +100,7 @@ export function nextStep({ bootstrapPromises }: Blank, answers: readonly Answer[
   );
 }
 
-/** The id of the one cluster that the formatted peers belong to. */
+/** Returns the id of the cluster that the formatted peers belong to, or a `Wait` if there are none or they differ. */
 export function clusterAmong(answers: readonly Answer[]): string | Wait {
   const formatted = answers.filter((answer) => answer.kind === 'formatted');
   const [first] = formatted;
@@ -89,8 +113,9 @@ export function clusterAmong(answers: readonly Answer[]): string | Wait {
 }
 
 /**
- * Why a worker must not yet be the first to lead a new cluster; null if it may. Otherwise a majority could take writes and
- * be wiped while the rest is still blank, and nobody would be left to tell that there was a cluster.
+ * Returns the reason why a new cluster must not get its first leader yet, or null once all scribes are formatted.
+ * Without this wait, a majority could accept writes and then be wiped while the other scribes are still blank. No disk
+ * would show that the cluster had existed, and the scribes would silently form an empty one.
  */
 export function whyNotFirstLeader(answers: readonly Answer[]): string | null {
   const late = answers.filter(({ kind }) => kind !== 'formatted');
@@ -107,7 +132,10 @@ export const describe = (answer: Answer): string =>
 const whyUnformed = (answers: readonly Answer[]): string =>
   `no cluster was found, and a new one is formed only when all peers are blank: ${answers.map(describe).join('; ')}`;
 
-/** The id follows from the members, so that all scribes come to the same one, and no later cluster does. */
+/**
+ * Returns the cluster that these blank scribes would form. Its id is a hash over the members and their random uuids, so
+ * all scribes compute the same id, and no later cluster gets it again.
+ */
 function clusterOf(blanks: readonly Extract<Answer, { kind: 'blank' }>[]): ClusterFile {
   const scribes = blanks
     .map(({ scribeId, storageUuid, address }) => ({ scribeId, storageUuid, address }))

@@ -1,4 +1,8 @@
-/** A scribe that began with a blank directory asks the leader for the place of its former self (R26). */
+/**
+ * Gets a vote for a scribe that has started with a blank directory in an existing cluster. A scribe is identified by
+ * its disk, so a blank disk has no vote until the configuration names it (R26). The scribe therefore asks the leader
+ * for a membership change: to replace the member whose disk was lost, or to be added as a new member.
+ */
 
 import { isScriptoriumError } from '../../base/errors.ts';
 import type { MembershipChange } from '../../core/membership.ts';
@@ -10,19 +14,25 @@ import { Client } from '../../node/client/client.ts';
 import { type Contacts, findLeader, newestAmong } from '../operator/control/members.ts';
 import type { PeerWaiter } from './peer-waiter.ts';
 
-/** The leader goes on with a change that takes longer. */
+/** How long one request waits for the membership change. After that the leader still continues the change. */
 const DEADLINE_MILLIS = 3000;
 
-/** What makes `own` a member; null if it is on its way. `isEmpty`: false if it has a log, as after its removal. */
+/**
+ * Returns the next membership change that is needed to make the scribe `own` a member. It returns null if the scribe is
+ * already a member or being added, and also if the scribe was removed on purpose. `isEmpty` says whether the scribe's
+ * log is empty; a removed scribe still has its log.
+ */
 export function changeFor(own: ScribeMember, isEmpty: boolean, configuration: Configuration): MembershipChange | null {
   if (isMember(configuration, own.storageUuid)) return null;
-  // A scribe that has moved has kept the id of its first address.
+  // Look for this scribe's predecessor among the current voters (`former`) and in the goal of a running change
+  // (`joining`). Match by address too, because a scribe that has moved keeps the id derived from its first address.
   const [former, joining] = [configuration, configuration.target].map(
     (set) =>
       set?.scribes.find(({ scribeId }) => scribeId === own.scribeId) ??
       set?.scribes.find(({ address }) => address === own.address),
   );
-  // The directory before this one was lost while it caught up. That change would never end, so it is called off.
+  // An earlier disk of this scribe was being added, and was lost while it caught up. That change can never complete, so
+  // cancel it first.
   if (joining !== undefined && joining.storageUuid !== former?.storageUuid)
     return { kind: 'remove', scribeId: joining.scribeId };
   if (former !== undefined) return { kind: 'replace', scribeId: former.scribeId, member: own };
@@ -31,18 +41,19 @@ export function changeFor(own: ScribeMember, isEmpty: boolean, configuration: Co
 
 export const wantsToJoin = ({ state }: ScribeStatus): boolean => state === 'not-member' || state === 'joining';
 
-/** Resolves when the scribe votes. `contacts` must have an operator's certificate. */
+/** Requests membership changes until the scribe votes. `contacts` must have an operator's certificate. */
 export async function join(status: () => ScribeStatus, contacts: Contacts, waiter: PeerWaiter): Promise<void> {
   while (wantsToJoin(status())) {
     const why = await askToJoin(status(), contacts, waiter.signal).catch(async (error: unknown) => {
       waiter.signal.throwIfAborted();
       const isLeaderless = isScriptoriumError(error) && error.code === 'NO_LEADER';
-      return (isLeaderless ? await whyLost(contacts) : null) ?? `it is no member yet: ${(error as Error).message}`;
+      return (isLeaderless ? await whyLost(contacts) : null) ?? `the scribe is no member yet: ${(error as Error).message}`;
     });
     if (wantsToJoin(status())) await waiter.pause(why);
   }
 }
 
+/** Sends the leader one request for a membership change, if one is needed. Returns why the scribe still waits. */
 async function askToJoin(
   { scribeId, storageUuid, address, tail }: ScribeStatus,
   contacts: Contacts,
@@ -50,26 +61,31 @@ async function askToJoin(
 ): Promise<string> {
   const leader = await findLeader(contacts, 0);
   const { configuration } = leader.status;
-  // Ids come from first addresses. A newcomer at the address that a peer has left must not push that peer out.
-  const moved = configuration.scribes.find((one) => one.scribeId === scribeId && one.address !== address);
+  // A scribe's id is derived from its first address. So a new scribe at an address from which a peer has moved away
+  // gets that peer's id. It must not replace that peer.
+  const moved = configuration.scribes.find((member) => member.scribeId === scribeId && member.address !== address);
   if (moved !== undefined && moved.storageUuid !== storageUuid && contacts.scribes.includes(moved.address))
-    return `its id ${scribeId} belongs to the peer at ${moved.address}; give it another address and an empty directory`;
+    return `this scribe's id ${scribeId} belongs to the peer at ${moved.address}; give this scribe another address and an empty directory`;
   const change = changeFor({ scribeId, storageUuid, address }, tail.index === 0, configuration);
   if (change === null)
     return isMember(configuration, storageUuid)
-      ? 'it copies the log'
-      : 'it was removed; on a blank volume it joins again';
+      ? 'the scribe copies the log'
+      : 'the scribe was removed; on a blank volume it joins again';
   const { clusterId, security } = contacts;
   await using client = await Client.connect({ workers: [leader.address], clusterId, tls: security });
   await client.changeMembers(change, { deadlineMillis: DEADLINE_MILLIS, signal });
   return 'the leader changes the members';
 }
 
-/** Null unless so many volumes are gone that waiting will not help. */
+/**
+ * Returns a message for the operator if so many voters have lost their disks that the rest is no quorum, so that
+ * waiting will not help. Otherwise returns null.
+ */
 async function whyLost(contacts: Contacts): Promise<string | null> {
   const met = scribesAmong(await askEach(contacts.scribes, contacts));
   const configuration = newestAmong(met);
   if (configuration === null || configuration.index === 0) return null;
+  // A voter's disk counts as lost if no scribe answers with its uuid, and another disk answers in its place.
   const lost = votersOf(configuration).filter(
     ({ scribeId, storageUuid, address }) =>
       met.every(({ status }) => status.storageUuid !== storageUuid) &&

@@ -1,4 +1,11 @@
-/** A cluster of one that runs without a secret, and the start that brings its first. */
+/**
+ * Lets a single node run without a secret, and later start with one. Without a secret there is no TLS, and the code of
+ * the state machine is stored unsigned. With a secret, workers run only signed code. So the first start with a secret
+ * must sign the stored code.
+ *
+ * Two empty marker files in the scribe's directory record its past: `no-secret` says that the stored code may still
+ * need signing, and `has-secret` says that the node has been started with a secret.
+ */
 import { existsSync } from 'node:fs';
 import { rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,18 +24,25 @@ const markIn = (directory: string): string => join(directory, 'no-secret');
 const secretMarkIn = (directory: string): string => join(directory, 'has-secret');
 const clusterFileIn = (directory: string): string => join(directory, 'cluster.json');
 
-/** A scribe must start on a full disk, since only then can it drop log. */
+/**
+ * Rethrows every error but NO_SPACE. A scribe must be able to start on a full disk, because only a running scribe can
+ * free space by dropping old log entries.
+ */
 function unlessFull(error: unknown): void {
   if (!isScriptoriumError(error) || error.code !== 'NO_SPACE') throw error;
 }
 
-/** Leaves a mark for `takeFirstSecret`, and a cluster file, by which commands find a port that may be another at each start. */
+/**
+ * Prepares a start without a secret. It writes the marker `no-secret` for `takeFirstSecret`. It also writes a cluster
+ * file, from which the command line learns the node's port, since that port may differ at each start.
+ */
 export async function runWithoutSecret(
   { names }: Peering,
   { directory, own }: LocalVolume,
   { clusterId, scribeId, storageUuid }: Formatted,
 ): Promise<void> {
-  // An unset variable must not open the node to all users of the machine, whose code the next start would sign.
+  // Refuse if the secret is missing by accident, such as through an unset environment variable. Every user of this
+  // machine could otherwise store code in the node, and the next start with the secret would sign that code.
   if (existsSync(secretMarkIn(directory)))
     throw new ScriptoriumError(
       'BAD_OPTION',
@@ -46,12 +60,14 @@ export async function runWithoutSecret(
   } catch (error) {
     unlessFull(error);
   }
-  await rmdir(join(directory, 'tls')).catch(() => {}); // commands would look for certificates in what forming has left
+  // Remove the empty folder `tls` that the bootstrap has left, or the command line would look for certificates in it.
+  await rmdir(join(directory, 'tls')).catch(() => {});
 }
 
 /**
- * With TLS a worker runs only signed code, and one without a secret signs none. So this signs what such a node has stored, or new
- * code could not take over from it. A directory without the mark, such as one from an archive, stays as it is.
+ * Prepares a start with a secret. If the node has run without a secret before, this signs the bundles that it has
+ * stored. Otherwise the worker could not run that code, and so could not upgrade from it to new code. The bundles in a
+ * directory without the marker `no-secret`, such as one restored from an archive, are not signed.
  */
 export async function takeFirstSecret(
   peering: Peering,
@@ -61,7 +77,8 @@ export async function takeFirstSecret(
   const mark = markIn(directory);
   if (!existsSync(secretMarkIn(directory))) await replaceFile(secretMarkIn(directory), '').catch(unlessFull);
   if (!existsSync(mark)) return;
-  // What it has copied from others is not signed, and neither once it is alone again.
+  // With other members, the bundles may have come from other scribes, and must not be signed. Remove the marker, so
+  // that they are not signed later either, if this node becomes the only member again.
   if (formatted.members.length !== 1) return await removeFile(mark);
   const { credentials } = await peering.securityOf({
     clusterId: formatted.clusterId,

@@ -1,6 +1,7 @@
 /**
- * Whether a formatted directory may run at the address that it is started with. A scribe may move. But a copy would vote beside
- * its original, and in a cluster of one, each of them would be a quorum.
+ * Checks at startup whether a formatted directory may run as a scribe at the given address. A scribe may move to a new
+ * address, but a copy of its directory must not run: the copy and the original would both vote under one identity. In a
+ * cluster of one scribe, each of the two would even be a quorum by itself.
  */
 import { ScriptoriumError } from '../../base/errors.ts';
 import { splitAddress } from '../../net/address.ts';
@@ -28,13 +29,18 @@ export async function checkOwnership(peering: Peering, localVolume: LocalVolume,
     if (secret !== null) await ruleOutCopies(peering, localVolume, formatted, listed);
   }
   if (!isAlone) return;
-  // Nothing is committed without the only voter, so the cluster has grown since this directory was copied.
+  // This directory says that it is the only member, so nothing can be committed without it. If a peer has committed
+  // more, this directory is an old copy, taken before the cluster got further members.
   const scribes = await peering.statusesOf(await peering.ask(), clusterId);
   if (scribes.some(({ commitIndex }) => commitIndex > lastIndex))
     throw notOwn(peering, localVolume, 'is a copy from before the cluster has grown');
 }
 
-/** Each copy shows its certificate before it asks, so of two, at least one sees the other. */
+/**
+ * For a scribe with a new address: waits until every peer has shown that it is not the same scribe, and rejects with
+ * WRONG_IDENTITY if one is. The scribe starts answering queries before it queries the peers. So if two copies start at
+ * once, at least one of them detects the other. `former` is the scribe with its old address.
+ */
 async function ruleOutCopies(
   peering: Peering,
   localVolume: LocalVolume,
@@ -42,7 +48,8 @@ async function ruleOutCopies(
   former?: Peer,
 ) {
   const { own, listen } = localVolume;
-  // The former address may be another name of this very port, so it is asked while that does not answer.
+  // Query the old address before this scribe starts answering. The old address may be another name for the new one, and
+  // the scribe would then mistake itself for a copy.
   await check(former === undefined ? [] : [former]);
   const security = await peering.securityOf({ clusterId, role: 'scribe', id: scribeId }, [
     splitAddress(own.address).host,
@@ -57,11 +64,14 @@ async function ruleOutCopies(
     await port.close();
   }
 
-  /** Returns who is silent, in words. */
+  /**
+   * Queries `peers`, and throws if one of them is this same scribe. Returns a text that lists the peers that did not
+   * answer, which is empty if all did.
+   */
   async function check(peers: readonly Peer[]): Promise<string> {
     const answers = await peering.ask(peers);
     const duplicate = answers.find(
-      (one) => one.kind === 'formatted' && one.clusterId === clusterId && one.scribeId === scribeId,
+      (answer) => answer.kind === 'formatted' && answer.clusterId === clusterId && answer.scribeId === scribeId,
     );
     if (duplicate !== undefined)
       throw notOwn(peering, localVolume, `holds scribe ${scribeId}, which also runs at ${duplicate.address}`);

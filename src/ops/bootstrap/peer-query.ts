@@ -1,7 +1,9 @@
 /**
- * Peer discovery: how a peer tells what it is, to somebody who knows the secret but no cluster id. A formatted scribe does
- * nothing for it: its certificate names its cluster. A blank one has a certificate for no cluster, and sends one line of
- * JSON.
+ * The query by which a server finds out whether a peer is blank or belongs to a cluster. The caller needs only the
+ * shared secret, from which all certificates are derived, and no cluster id.
+ *
+ * A query is a TLS connection. A formatted scribe needs no code to answer it, because its certificate names its
+ * cluster. A blank scribe presents a certificate for `NO_CLUSTER`, and then sends its state as one line of JSON.
  */
 import { connect, type TLSSocket } from 'node:tls';
 import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
@@ -16,7 +18,10 @@ import { HEX_128 } from '../../wire/fields.ts';
 import { ANY_CLUSTER } from '../../wire/handshake.ts';
 import type { Answer, Peer } from './forming.ts';
 
-/** The cluster id in the certificates of those who have no cluster yet. No server of a cluster lets them in. */
+/**
+ * The cluster id in the certificate of a caller or scribe that has no cluster yet. The servers of a cluster refuse
+ * connections with such a certificate.
+ */
 export const NO_CLUSTER = ANY_CLUSTER;
 
 const SCHEMA = 1;
@@ -24,9 +29,10 @@ const ANSWER_MILLIS = 2000;
 const MAX_ANSWER_BYTES = 4096;
 const MAX_CONNECTIONS = 128;
 
-/** `localHost`: the address of this machine on the way to a peer that has answered. */
+/** A peer's answer. `localHost` is this machine's IP address on the connection, and is absent for a silent peer. */
 export type ReceivedAnswer = Answer & { readonly localHost?: string | undefined };
 
+/** Opens a port that answers each query with the current result of `answer`. It is used until the scribe starts. */
 export const answerPeers = (
   at: Pick<PortOptions, 'host' | 'port' | 'security' | 'log' | 'refused'> & { readonly share?: PortShare | undefined },
   answer: () => Answer,
@@ -39,7 +45,11 @@ export const answerPeers = (
     connected: (socket) => void socket.resume().end(`${encodeAnswer(answer())}\n`),
   });
 
-/** Never rejects: a peer that does not authenticate itself counts as silent. A formatted scribe answers under its own id, since it may have moved. */
+/**
+ * Queries one peer. It never rejects: a peer that fails to answer or to authenticate itself is reported as `silent`.
+ * For a formatted scribe, the answer has the id from its certificate. That id differs from `peer.scribeId` if the
+ * scribe has moved to this address.
+ */
 export function ask(peer: Peer, { credentials }: Security, signal?: AbortSignal): Promise<ReceivedAnswer> {
   if (credentials === null || signal?.aborted)
     return Promise.resolve({ ...peer, kind: 'silent', why: 'it was not asked' });
@@ -48,7 +58,7 @@ export function ask(peer: Peer, { credentials }: Security, signal?: AbortSignal)
       ...splitAddress(peer.address),
       lookup,
       secureContext: credentials.context,
-      checkServerIdentity: () => undefined, // the name that counts is checked below
+      checkServerIdentity: () => undefined, // the host name is irrelevant; the role and id are checked below
     });
     const settle = (answer: Answer): void => {
       cancel();
@@ -69,15 +79,15 @@ export function ask(peer: Peer, { credentials }: Security, signal?: AbortSignal)
         return settle({ ...peer, scribeId: name.id, kind: 'formatted', clusterId: name.clusterId });
       if (name?.role !== 'scribe' || name.id !== peer.scribeId) return silent(`${name?.role} ${name?.id} is there`);
       let text = '';
-      socket.setEncoding('latin1').on('data', (more: string) => {
-        text += more;
+      socket.setEncoding('latin1').on('data', (chunk: string) => {
+        text += chunk;
         if (text.endsWith('\n') || text.length > MAX_ANSWER_BYTES) settle(parseAnswer(peer, text));
       });
     });
   });
 }
 
-/** Between peers, the key of `bootstrapPromise` is `pledge`. That spelling is part of the wire format. */
+/** Encodes an answer as JSON. On the wire, the field `bootstrapPromise` is spelled `pledge`; this must not change. */
 function encodeAnswer(answer: Answer): string {
   if (answer.kind !== 'blank') return JSON.stringify({ schema: SCHEMA, ...answer });
   const { bootstrapPromise, ...rest } = answer;

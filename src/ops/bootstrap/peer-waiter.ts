@@ -1,15 +1,19 @@
-/** Waits for peers, which cannot call this process before they know of it, and says what it waits for. */
+/**
+ * Paces the polling loops of the bootstrap, and logs what they are waiting for. A starting server has to poll, because
+ * its peers do not know of it yet and so cannot notify it.
+ */
 import { systemClock } from '../../base/clock.ts';
 import type { Logger } from '../../base/log.ts';
 
 const PAUSE_MILLIS = { min: 100, max: 1000, growth: 1.2 };
+/** While the reason for waiting stays the same, it is logged again at this interval, as a warning. */
 const REPEAT_MILLIS = 60_000;
 
 export class PeerWaiter {
   readonly signal: AbortSignal;
-  /** Says that from now on, progress depends on others. */
+  /** Call this when the startup begins to depend on other servers. It resolves `begun`. */
   begin: () => void = () => {};
-  /** Resolves with the first `begin` or `pause`. */
+  /** Resolves at the first call of `begin` or `pause`. The caller that starts the node then stops waiting for it. */
   readonly begun = new Promise<void>((resolve) => {
     this.begin = resolve;
   });
@@ -28,11 +32,15 @@ export class PeerWaiter {
     return this.#why;
   }
 
+  /** Records that the wait is over. */
   end(): void {
     this.#why = null;
   }
 
-  /** Pauses longer while the reason stays the same. Rejects with the signal's reason as soon as that is aborted. */
+  /**
+   * Sleeps before the next poll. `why` says what the caller is waiting for; the sleeps grow longer while it stays the
+   * same. Rejects with the reason of `signal` as soon as the signal is aborted.
+   */
   async pause(why: string): Promise<void> {
     this.signal.throwIfAborted();
     this.begin();

@@ -1,4 +1,7 @@
-/** What a server has before it has a cluster: its peers, and the secret by which they know each other. */
+/**
+ * The context that all steps of the bootstrap share. Before a server belongs to a cluster, it has only the addresses of
+ * its peers and a shared secret. `Peering` derives certificates from that secret, and queries the peers with them.
+ */
 import { type Logger, silentLogger } from '../../base/log.ts';
 import { askEach, scribesAmong } from '../../net/rpc/status-queries.ts';
 import { LOOPBACK_ONLY, type Security } from '../../net/security.ts';
@@ -11,9 +14,9 @@ import { PeerWaiter } from './peer-waiter.ts';
 import type { OptionNames } from './peers.ts';
 
 interface PeeringOptions {
-  /** The scribes, without that of this server. */
+  /** The scribes in the list of peers, except this server's own scribe. */
   readonly others: readonly Peer[];
-  /** Null only without others: then there is no TLS. */
+  /** Null means that TLS is off, which is allowed only if `others` is empty. */
   readonly secret: Secret | null;
   readonly names: OptionNames;
   readonly log: Logger;
@@ -36,31 +39,36 @@ export class Peering {
     this.waiter = new PeerWaiter(log, signal);
   }
 
+  /** Returns TLS settings with a certificate for `name`. Without a secret, they allow only loopback, without TLS. */
   async securityOf(name: CertifiedName, hosts: readonly string[] = [], log = silentLogger): Promise<Security> {
     return (await this.secret?.securityOf(name, hosts, log)) ?? LOOPBACK_ONLY;
   }
 
-  /** For questions to the servers of a cluster. */
+  /** Returns the TLS settings with which this server queries the servers of a cluster. They are cached. */
   callerIn(clusterId: string): Promise<Security> {
     const caller = this.#callers.get(clusterId) ?? this.securityOf({ clusterId, role: 'client', id: 'peer' });
     this.#callers.set(clusterId, caller);
     return caller;
   }
 
-  /** A scribe that has moved answers under its old id. One with the id of another peer was reached by mistake. */
+  /**
+   * Queries `peers` in parallel. An answer with an unexpected scribe id is accepted, because a scribe that has moved
+   * keeps its old id. But if that id belongs to another listed peer, the address has led to the wrong server, and the
+   * queried peer counts as silent.
+   */
   ask(peers = this.others): Promise<ReceivedAnswer[]> {
     return Promise.all(
       peers.map(async (peer) => {
         this.waiter.begin();
-        const heard = await ask(peer, await this.callerIn(NO_CLUSTER), this.waiter.signal);
-        const { scribeId } = heard;
+        const answer = await ask(peer, await this.callerIn(NO_CLUSTER), this.waiter.signal);
+        const { scribeId } = answer;
         const isAnother = scribeId !== peer.scribeId && this.others.some((other) => other.scribeId === scribeId);
-        return isAnother ? { ...peer, kind: 'silent', why: `scribe ${scribeId} is there` } : heard;
+        return isAnother ? { ...peer, kind: 'silent', why: `scribe ${scribeId} is there` } : answer;
       }),
     );
   }
 
-  /** Of those who have answered that they are in this cluster. */
+  /** Fetches the full status of each peer that belongs to the cluster `clusterId` according to `answers`. */
   async statusesOf(answers: readonly ReceivedAnswer[], clusterId: string): Promise<ScribeStatus[]> {
     const inside = answers.filter((answer) => answer.kind === 'formatted' && answer.clusterId === clusterId);
     if (inside.length === 0) return [];

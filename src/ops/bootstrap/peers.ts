@@ -1,4 +1,7 @@
-/** Gives each address among the peers the id of its scribe, and finds this scribe among them. */
+/**
+ * Checks the list of peer addresses that a server is started with, and derives a scribe id from each address. It also
+ * finds the server's own entry in that list.
+ */
 import { isIP } from 'node:net';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { MAX_SCRIBES } from '../../core/limits.ts';
@@ -6,7 +9,7 @@ import { isAnyHost, splitAddress } from '../../net/address.ts';
 import { ID_PATTERN } from '../../wire/fields.ts';
 import type { Peer } from './forming.ts';
 
-/** The options as the caller knows them, for messages. */
+/** How the user spells each option, for error messages: for example `--peers` on the command line, `peers` in code. */
 export type OptionNames = Readonly<
   Record<'directory' | 'address' | 'listen' | 'peers' | 'secret' | 'startEmptyBeside', string>
 >;
@@ -24,8 +27,9 @@ function shortId(address: string): string {
 }
 
 /**
- * `s-0.s:7101` is scribe `s-0`, and `10.0.0.1:7101` is scribe `10.0.0.1-7101`. Names that begin alike get the long form too.
- * Throws BAD_OPTION for `option`.
+ * Returns a peer with a scribe id for each address. A host name gives its first label: `s-0.s:7101` is scribe `s-0`. An
+ * IP address gives the host and the port: `10.0.0.1:7101` is scribe `10.0.0.1-7101`. Host names with the same first
+ * label also use the host and the port. If the list is invalid, throws BAD_OPTION with a message that names `option`.
  */
 export function peersAt(addresses: readonly string[], option = 'peers'): readonly Peer[] {
   const bad = (why: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', `${option}: ${why}`);
@@ -42,6 +46,7 @@ export function peersAt(addresses: readonly string[], option = 'peers'): readonl
   });
 }
 
+/** Throws BAD_OPTION if other servers could not connect to `address`, as with the host `0.0.0.0` or the port 0. */
 export function checkReachable(address: string, option: string): void {
   const { host, port } = splitAddress(address);
   if (!isAnyHost(host) && port >= 1 && port <= 65_535 && address.endsWith(`:${port}`)) return;
@@ -49,6 +54,6 @@ export function checkReachable(address: string, option: string): void {
   throw new ScriptoriumError('BAD_OPTION', `${option}: ${why}`);
 }
 
-/** The peer at the `given` address, or else the one that is called like this host. */
+/** Finds this server among the peers: by its `given` address, or else by the first label of its host name. */
 export const ownPeer = (peers: readonly Peer[], given: string | undefined, hostname: string): Peer | undefined =>
   peers.find(({ address }) => address === given) ?? peers.find(({ scribeId }) => scribeId === firstLabel(hostname));

@@ -1,4 +1,4 @@
-/** How an operator who has the secret and the address of a scribe reaches a cluster. */
+/** Lets the command line reach a cluster without a cluster file, from only the secret and some scribes' addresses. */
 
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -11,7 +11,11 @@ import { clusterAmong, describe } from './forming.ts';
 import { ask, NO_CLUSTER } from './peer-query.ts';
 import { peersAt } from './peers.ts';
 
-/** Asks the peers once. `access` is that of an admin. Rejects with UNREACHABLE, and says why, unless they have one cluster. */
+/**
+ * Queries the peers once. Returns the secret, a cluster file built from the peers' answers, and an `access` with an
+ * admin's certificate. Rejects with UNREACHABLE if no peer answers as a member of a cluster, or if the peers belong to
+ * different clusters.
+ */
 export async function askForCluster(peers: readonly string[], secretFile: string) {
   const secret = await Secret.read(secretFile);
   const securityIn = (clusterId: string) =>

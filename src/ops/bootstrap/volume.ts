@@ -1,4 +1,8 @@
-/** Brings the directory of a scribe from blank to formatted, by the steps that forming.ts decides. */
+/**
+ * Reads a scribe's directory at startup and, if it is blank, formats it. forming.ts decides each step of that
+ * bootstrap; this file queries the peers and does the writes. Until the directory is formatted, the scribe's uuid and
+ * promises are kept in the file `tls/forming.json`, so that they survive a restart.
+ */
 
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -26,38 +30,49 @@ import { answerPeers } from './peer-query.ts';
 import type { Peering } from './peering.ts';
 
 const SCHEMA = 1;
-/** Servers call a member that they miss at least once a second. */
+/**
+ * How long a blank scribe listens for calls from an existing cluster. The servers of a cluster try to reconnect to a
+ * missing member at least once a second.
+ */
 const QUIET_MILLIS = 1500;
 
 export interface Volume {
   readonly directory: string;
+  /** Whether to accept a file system without direct I/O. */
   readonly allowBuffered: boolean;
 }
 
-/** A directory, and where its scribe is to run. */
+/** A scribe's directory, with the id and address under which the scribe is to run and the port at which it listens. */
 export interface LocalVolume extends Volume {
   readonly own: Peer;
   readonly listen: { readonly host: string; readonly port: number; readonly share: PortShare };
 }
 
+/** What a formatted directory holds. */
 export interface Formatted extends JournalIdentity {
-  /** Of its newest configuration; none if it has no readable one. */
+  /** The members in the newest configuration on this disk; empty if no configuration can be read. */
   readonly members: readonly ScribeMember[];
   readonly lastIndex: Index;
 }
 
+/** Returns the error for a directory that belongs to another scribe. `why` continues a sentence about the directory. */
 export const notOwn = ({ names }: Peering, { directory }: LocalVolume, why: string): ScriptoriumError =>
   new ScriptoriumError(
     'WRONG_IDENTITY',
     `${names.directory}: ${directory} ${why}; give this node its own directory, or an empty one, which the others fill`,
   );
 
-/** `tls` is the one folder that a journal tolerates in a blank directory. */
+/**
+ * Returns the path of the bootstrap's state. It is in `tls`, because a journal is only formatted in an empty directory,
+ * and that folder is allowed as an exception.
+ */
 const recordIn = (directory: string): string => join(directory, 'tls', 'forming.json');
 
 /**
- * Whose journal the directory holds; null if it is blank. The record of forming goes before the scribe says anything: if only
- * the journal were lost later, the record would bring back the old uuid without its votes (R26).
+ * Returns the identity and members of the journal in the directory, or null if the directory is blank.
+ *
+ * If there is a journal, this deletes `forming.json` before the scribe starts. If that file stayed and only the journal
+ * were lost later, the scribe would format again under its old uuid, having forgotten its votes (R26).
  */
 export async function readVolume({ directory, allowBuffered }: Volume): Promise<Formatted | null> {
   await makeDurably(directory);
@@ -79,8 +94,12 @@ export async function readVolume({ directory, allowBuffered }: Volume): Promise<
 }
 
 /**
- * Resolves when the directory is formatted, for a new cluster or for the one that a peer belongs to. `security` has a certificate
- * for no cluster. `mayBeMissed`: no peers were given, perhaps by mistake, so it first listens for a cluster that calls its address.
+ * Runs the bootstrap until the directory is formatted, either for a new cluster or for the cluster of a peer.
+ * `security` must have a certificate for `NO_CLUSTER`.
+ *
+ * `mayBeMissed` is true if no peers were given. That may be a mistake, and this scribe may be a wiped member of an
+ * existing cluster. So the scribe first listens for a while, and forms no cluster as long as servers of another cluster
+ * connect to its address.
  */
 export async function form(
   peering: Peering,
@@ -91,7 +110,7 @@ export async function form(
   const { waiter, log, names } = peering;
   const { directory, allowBuffered, own } = localVolume;
   let blank = await store(localVolume, await recall(peering, localVolume));
-  let call = { at: systemClock.now(), why: 'it has no peers, and listens whether a cluster misses it' };
+  let call = { at: systemClock.now(), why: 'the scribe has no peers, and listens whether a cluster misses it' };
   const refused = (_remote: string, error: Error): void => {
     const caller = foreignClusterIn(error);
     const why = `servers of the cluster ${caller} call this address, so no new one is formed: give ${names.peers}, or stop them`;
@@ -119,7 +138,11 @@ export async function form(
   }
 }
 
-/** The promises in another scribe's record would let this one format under the uuid of its former self. */
+/**
+ * Returns the bootstrap state that an earlier start has stored, or a new state with a new uuid. A state that was stored
+ * under another address is never used: the promises in it could make this scribe format under the uuid of the disk that
+ * it has lost.
+ */
 async function recall(peering: Peering, localVolume: LocalVolume): Promise<Blank> {
   const path = recordIn(localVolume.directory);
   const record = existsSync(path) ? await readRecord(path) : null;
@@ -143,6 +166,7 @@ async function readRecord(path: string): Promise<Blank & { readonly address: unk
   }
 }
 
+/** Durably writes the bootstrap state to `forming.json`, and returns it. */
 async function store({ directory, own }: LocalVolume, blank: Blank): Promise<Blank> {
   const path = recordIn(directory);
   await makeDurably(dirname(path));
@@ -155,6 +179,7 @@ async function store({ directory, own }: LocalVolume, blank: Blank): Promise<Bla
   return blank;
 }
 
+/** Creates a directory and its missing parents, and syncs each parent so that a crash cannot undo the creation. */
 async function makeDurably(path: string): Promise<void> {
   if (existsSync(path)) return;
   await makeDurably(dirname(path));

@@ -1,6 +1,10 @@
 /**
- * The dashboard: one page that loads nothing but the state of the cluster, from the server that sent it. It can change
- * nothing, and its policy lets the browser run no other script than its own.
+ * Builds the dashboard that the admin server serves: one HTML page with its script and style inlined. The page fetches
+ * only the state of the cluster, from the server that sent it, and can change nothing. Its content security policy
+ * forbids every other script.
+ *
+ * In this folder, report-page.ts builds the static pages of benchmark and test reports, and html.ts has the helpers for
+ * both kinds of page. The code in browser/ runs in the browser.
  */
 import { createHash } from 'node:crypto';
 import { inlineScript, inlineStyle } from './html.ts';

@@ -1,4 +1,6 @@
-/** What pages need that load nothing and work offline: escaped text, and their style and script to put into them. */
+/**
+ * Helpers for HTML pages that are self-contained and work offline: they inline the style and scripts, and escape text.
+ */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 
@@ -8,8 +10,9 @@ const read = (file: string): string => readFileSync(require.resolve(file), 'utf8
 export const inlineStyle = (): string => read('uplot/dist/uPlot.min.css') + read('./browser/style.css');
 
 /**
- * Returns uPlot and a module of browser/ as the text of one `<script type="module">`. The modules that it imports take
- * the place of its imports and share its scope. So they must import nothing but types, and no import may be renamed.
+ * Returns the text for a page's `<script type="module">`: the chart library uPlot, followed by the named module of
+ * browser/. This is a minimal bundler, which replaces each `import` line with the text of the imported file. All code
+ * thus shares one scope. So the imported files may themselves import only types, and no import may use `as`.
  */
 export function inlineScript(name: 'dashboard' | 'report'): string {
   const imports = /^import .* from ['"]\.\/(.+)['"];$/gm;

@@ -1,19 +1,22 @@
-/** Renders a report as one HTML page that contains its data and the uPlot library, so it loads nothing and works offline. */
+/**
+ * Renders a report, such as the result of a benchmark, as one HTML page. The page contains its data and the chart
+ * library uPlot, so it loads nothing and works offline.
+ */
 import { type Chart, isNumberColumn, unbroken } from './browser/data.ts';
 import { escaped, inlineScript, inlineStyle } from './html.ts';
 
-/** One answer at the top of a page. */
+/** A box at the top of the page that shows one main result. */
 export interface Tile {
   readonly label: string;
   readonly value: string;
   readonly note: string;
-  /** Colours the tile. Only for a verdict. */
+  /** Colours the tile. Set it only if the tile says whether a result is good or bad. */
   readonly health?: 'good' | 'warning' | 'bad';
-  /** For words rather than a number. Wide tiles make up the second row. */
+  /** Set this if the value is a phrase instead of a number. Wide tiles are shown in a second row. */
   readonly isWide?: boolean;
 }
 
-/** Columns of numbers are aligned to the right. A column without any text is left out, and so is a table without rows. */
+/** A table of a report. Numeric columns are aligned to the right. Empty columns and empty tables are left out. */
 export interface Table {
   readonly title: string;
   readonly note?: string;
@@ -21,11 +24,14 @@ export interface Table {
   readonly rows: readonly (readonly string[])[];
   /** How strongly to colour each cell, from 0 to 1, to make the table a heat map. */
   readonly shades?: readonly (readonly number[])[];
-  /** A value for each row, drawn as a bar at its end. The full width stands for the largest value, or for 1 if all are below it. */
+  /**
+   * A value for each row, drawn as a bar at the end of the row. A full bar stands for the largest value, or for 1 if
+   * all values are below 1.
+   */
   readonly bars?: readonly number[];
-  /** For each row: whether it is the answer, or only there for comparison. */
+  /** How to show each row: `chosen` highlights the row with the result, `faint` dims a row that is for comparison. */
   readonly emphasis?: readonly ('chosen' | 'faint' | 'plain')[];
-  /** May share its row with another. */
+  /** Set this if the table may be placed beside another table or chart, instead of taking the full width. */
   readonly isHalf?: boolean;
 }
 
@@ -37,30 +43,33 @@ export interface Page {
   /** What a reader must know before trusting the tiles. */
   readonly warnings: readonly string[];
   readonly charts: readonly Chart[];
-  /** Code to paste. */
+  /** Snippets of code for the reader to copy. */
   readonly code?: readonly { readonly title: string; readonly text: string }[];
   readonly tables: readonly Table[];
-  /** What was found, in sentences. They stand last. */
+  /** The results in sentences, which are shown at the end of the page. */
   readonly summary: readonly string[];
   /** The whole report. It is embedded as JSON, so that programs can read the page too. */
   readonly report: unknown;
 }
 
-/** A wide tile from a phrase such as `the disk: a call waits for it`. What precedes its first colon or comma is the value. */
+/**
+ * Makes a wide tile from a phrase such as `the disk: a call waits for snippet`. The text before the first colon or comma
+ * becomes the tile's value. The rest, followed by `more`, becomes its note.
+ */
 export function phraseTile(label: string, phrase: string, more = ''): Tile {
   const [, value = phrase, rest = ''] = /^(.*?)[:,] (.*)$/s.exec(phrase) ?? [];
   const note = rest === '' ? more : `${rest}. ${more}`.trim();
   return { label, value: value.charAt(0).toUpperCase() + value.slice(1), note, isWide: true };
 }
 
-/** The axis for measurements of each second, which stand in the middle of it. `from`: the first second. */
+/** Returns an x axis for one value per second, starting at the second `from`. Each value is drawn mid-second. */
 export const timeAxis = (seconds: number, from = 0): Chart['x'] => ({
   label: 'minutes and seconds since the beginning',
   scale: 'time',
   values: Array.from({ length: seconds }, (_, second) => from + second + 0.5),
 });
 
-/** Only a tag could end the script element early. */
+/** Returns a script element that holds `value` as JSON. `<` is escaped, so that no `</script>` can end it early. */
 const embedded = (id: string, value: unknown): string =>
   `<script type="application/json" id="${id}">${JSON.stringify(value).replaceAll('<', '\\u003c')}</script>`;
 
@@ -102,10 +111,14 @@ function tableOf({ title, note, head, rows, shades, bars, emphasis, isHalf }: Ta
 ${body.join('\n')}</table></div>${note === undefined ? '' : `<p class="note">${textOf(note)}</p>`}</section>`;
 }
 
-/** The axis names the unit of a time. */
+/**
+ * Returns the element into which the browser draws a chart. The title names the unit, except for times, whose unit is
+ * on the axis.
+ */
 const chartOf = ({ title, unit, note, isWide }: Chart): string =>
   `<figure${isWide === true ? ' class="wide"' : ''}><h2>${escaped(unit === 'µs' ? title : `${title}, ${unit}`)}</h2><div class="plot"></div><figcaption class="note">${textOf(note)}</figcaption></figure>`;
 
+/** Returns the complete HTML of a report page. */
 export function pageOf(page: Page): string {
   const { title, subtitle, tiles, warnings, charts, code = [], tables, summary, report } = page;
   const isBad = tiles.some(({ health }) => health === 'bad');
@@ -122,7 +135,7 @@ export function pageOf(page: Page): string {
 ${tileRow(tiles.filter(({ isWide }) => isWide !== true))}
 ${isBad ? caution + words : words + caution}
 <div class="cards">${charts.map(chartOf).join('\n')}
-${code.map((it) => `<section class="wide"><h2>${escaped(it.title)}</h2><pre>${escaped(it.text)}</pre></section>`).join('\n')}
+${code.map((snippet) => `<section class="wide"><h2>${escaped(snippet.title)}</h2><pre>${escaped(snippet.text)}</pre></section>`).join('\n')}
 ${tables.map(tableOf).join('\n')}
 ${summary.length === 0 ? '' : `<section class="wide"><h2>In words</h2><ul class="summary">${sentences}</ul></section>`}</div>
 ${embedded('report', report)}${embedded('charts', charts)}

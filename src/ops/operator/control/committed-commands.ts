@@ -1,6 +1,11 @@
 /**
- * Reads the commands that a cluster has applied, for programs that copy them elsewhere. A call that a client sent twice
- * is in the log twice. The table of sessions tells which of them took effect, as it does for state machines.
+ * The change feed: `committedCommands` yields the commands that a cluster has applied, for programs that copy them
+ * elsewhere. It runs in the caller's process, and reads from the scribes and the archive.
+ *
+ * Reading the log is not enough. A call that a client has retried can be in the log twice, and only one of the two
+ * entries takes effect. Workers detect such repeats with their table of client sessions. So the feed runs the same
+ * session code as a worker (`CommandReader`). To start in the middle of the log, it must first load that table from a
+ * snapshot. `Feed` chooses the starting point, and starts again if the scribes drop entries that it still needs.
  */
 
 import { pause } from '../../../base/clock.ts';
@@ -23,7 +28,7 @@ import type { Archive } from '../../archive/archive.ts';
 
 /** A command that took effect, and its place in the log. */
 export interface CommittedCommand {
-  /** Its position in the log. Pass the next index as `from` to go on after it. */
+  /** The command's position in the log. To continue after this command, pass `index + 1` as `from`. */
   readonly index: number;
   /** The term of the leader that appended it. */
   readonly term: number;
@@ -31,11 +36,14 @@ export interface CommittedCommand {
   readonly timestampMillis: number;
   /** The bytes that were proposed. */
   readonly command: Uint8Array;
-  /** Where its out-of-line value lies, if it has one. Only the cluster's own service can give out those bytes. */
+  /**
+   * Where the command's out-of-line value is stored, if it has one. The feed does not give the value's bytes; only the
+   * service that stored them can read them.
+   */
   readonly outOfLineValue?: DataBlobRange | undefined;
 }
 
-/** The state after the entry `index`. It stands for all commands up to there. */
+/** The state after the entry `index`. It replaces all commands up to that entry. */
 export interface CommittedSnapshot {
   /** The last entry that the state includes. */
   readonly index: number;
@@ -43,7 +51,10 @@ export interface CommittedSnapshot {
   readonly term: number;
   /** The timestamp of the entry `index`. */
   readonly timestampMillis: number;
-  /** What the state machine's `snapshot` has yielded, and its `restore` takes. It can be iterated once. */
+  /**
+   * The pieces that the state machine's `snapshot` has yielded, as its `restore` takes them. They can be iterated only
+   * once.
+   */
   readonly pieces: Iterable<Uint8Array>;
 }
 
@@ -56,11 +67,14 @@ export interface CommittedOptions {
    * @defaultValue none: no TLS
    */
   readonly tls?: string | undefined;
-  /** Scribes, as `host:port`. The other members are found through them, also later ones. */
+  /**
+   * Addresses of some scribes, as `host:port`. The feed finds the other members through them, including members that
+   * are added later.
+   */
   readonly scribes: readonly string[];
   /**
    * Index of the first entry that is wanted.
-   * @defaultValue the first that the scribes still have; with `onSnapshot`, the first of all
+   * @defaultValue the first entry that the scribes still have; with `onSnapshot`, the first entry of the log
    */
   readonly from?: number;
   /**
@@ -69,19 +83,21 @@ export interface CommittedOptions {
    */
   readonly since?: number | Date;
   /**
-   * Wait for new commands, and for scribes that do not answer, instead of ending at what is committed now.
+   * Keep waiting for new commands, and for scribes that do not answer. Otherwise the feed ends after the commands that
+   * are committed when it starts.
    * @defaultValue false
    */
   readonly live?: boolean;
   /**
-   * Called, and awaited, if commands that are wanted have been dropped and no archive gives them: at the start, or after
-   * the reader has fallen far behind.
-   * Replace your copy by this state; the commands after it follow. The whole snapshot is in memory meanwhile.
+   * Called, and awaited, if wanted commands have been dropped from the log and cannot be read from an archive. That can
+   * happen at the start, or when the reader has fallen far behind. Replace your copy of the data with this state; the
+   * feed then continues with the commands after it. The whole snapshot is in memory during the call.
    * @defaultValue none: RANGE_GONE is thrown
    */
   readonly onSnapshot?: (snapshot: CommittedSnapshot) => void | Promise<void>;
   /**
-   * File with the key of the cluster's archive, from which commands are read that the scribes have dropped.
+   * File with the encryption key of the cluster's archive. The feed reads the archive for commands that the scribes
+   * have dropped.
    * @defaultValue none: the archive is not encrypted
    */
   readonly archiveKeyFile?: string | undefined;
@@ -102,18 +118,22 @@ const checkOptions = optionsCheck<CommittedOptions>({
 });
 
 const RETRY_MILLIS = 200;
-/** A snapshot may be dropped between being listed and being read, and a connection may break. */
+/**
+ * How often to try to start reading. An attempt can fail because a connection breaks, or because a snapshot is dropped
+ * after it was listed.
+ */
 const ATTEMPTS = 3;
 
 /**
- * Yields each command that took effect, once and in order, also one that an operator had skipped. It reads from the
- * scribes, and from the cluster's archive what they have dropped, so it costs the workers nothing.
- * To go on later, remember the last index and ask from the next one.
+ * Yields each command that took effect, once and in order. Commands that an operator has told the workers to skip are
+ * yielded too. The feed reads from the scribes, and from the cluster's archive for entries that the scribes have
+ * dropped, so it puts no load on the workers. To continue later, remember the last index, and pass the next one as
+ * `from`.
  * @example
  *   const where = { clusterId: cluster.clusterId, scribes: ['127.0.0.1:7101'] };
  *   for await (const { index, command } of committedCommands({ ...where, from: 100 })) console.log(index, command);
- * @throws RANGE_GONE if commands that are wanted have been dropped, or a restore has lost the entry before `from`; UNREACHABLE,
- * CORRUPT, FORBIDDEN, WRONG_CLUSTER, BAD_OPTION, BAD_CERTIFICATE; and what `onSnapshot` throws.
+ * @throws RANGE_GONE if wanted commands have been dropped, or if a restore has lost the entry before `from`;
+ * UNREACHABLE, CORRUPT, FORBIDDEN, WRONG_CLUSTER, BAD_OPTION, BAD_CERTIFICATE; and whatever `onSnapshot` throws.
  */
 export async function* committedCommands(options: CommittedOptions): AsyncGenerator<CommittedCommand, void, undefined> {
   checkOptions(options);
@@ -130,11 +150,13 @@ export async function* committedCommands(options: CommittedOptions): AsyncGenera
   }
 }
 
-/** Where reading begins. `replacement` is the snapshot for the caller, if wanted commands are gone. */
+/** The point at which the feed starts reading. */
 interface Beginning {
+  /** Knows the sessions as of the entry `reader.last`. Reading starts after that entry. */
   readonly reader: CommandReader;
+  /** The snapshot to pass to `onSnapshot` if wanted commands were dropped; otherwise null. */
   readonly replacement: CommittedSnapshot | null;
-  /** What comes before the scribes' log. */
+  /** Batches from the archive, which are read before the scribes' log. */
   readonly archived?: AsyncIterable<Batch>;
 }
 
@@ -143,13 +165,14 @@ class Feed {
   readonly #options: CommittedOptions;
   readonly #peers: Peers;
   readonly #scribes: StatusWatch;
-  /** The first entry that is still wanted; undefined: the first that is there. */
+  /** The first entry that the caller still wants. Undefined means the first entry that the scribes have. */
   #from: Index | undefined;
-  /** The last entry that the caller has from elsewhere, perhaps from the cluster before a restore. */
+  /** The last entry that the caller had read before this feed started. It may come from before a restore. */
   #knownIndex: Index;
+  /** The last entry to read: the commit index at the start, or infinity for a live feed. Undefined until known. */
   #end: Index | undefined;
   #archive: Archive | null = null;
-  /** Why the archive does not give the next command. */
+  /** The error with which the archive has failed. While it is set, the archive is not tried again. */
   #archiveFault: string | null = null;
 
   constructor(access: Access, options: CommittedOptions) {
@@ -167,18 +190,20 @@ class Feed {
     this.#archive?.close();
   }
 
-  get #isOver(): boolean {
+  get #isAborted(): boolean {
     return this.#options.signal?.aborted === true;
   }
 
+  /** Yields the commands. If entries are dropped before they were read, it finds a new starting point. */
   async *commands(): AsyncGenerator<CommittedCommand, void> {
     const { onSnapshot } = this.#options;
-    for (let fruitless = 1; ; fruitless++) {
+    for (let attemptsWithoutProgress = 1; ; attemptsWithoutProgress++) {
       const beginning = await this.#beginWithRetries();
       if (beginning === null) return;
       this.#peers.keepOnly([]);
       const { reader, replacement } = beginning;
-      // A replaced copy needs all that follows, also if the scribes that answer have only an older snapshot.
+      // After `onSnapshot`, the caller needs every command after the snapshot, even ones that it has been given before.
+      // That happens if the reachable scribes have only an older snapshot.
       this.#from = Math.max(replacement === null ? (this.#from ?? 0) : 0, reader.last.index + 1);
       if (replacement !== null) {
         this.#knownIndex = 0;
@@ -190,29 +215,30 @@ class Feed {
           lost = whyLost(this.#knownIndex, batch);
           if (lost !== null) throw lost;
           if (batch.configuration !== undefined) this.#scribes.learn(batch.firstIndex, batch.configuration);
-          for (const command of reader.apply(batch, this.#from)) if (!this.#isOver) yield command;
+          for (const command of reader.apply(batch, this.#from)) if (!this.#isAborted) yield command;
           if (lastIndex(batch) >= this.#from) {
             this.#from = lastIndex(batch) + 1;
             this.#archiveFault = null;
-            fruitless = 0;
+            attemptsWithoutProgress = 0;
           }
         }
         return;
       } catch (error) {
-        const mayBeginAgain = lost === null && (onSnapshot !== undefined || fruitless < ATTEMPTS);
+        const mayBeginAgain = lost === null && (onSnapshot !== undefined || attemptsWithoutProgress < ATTEMPTS);
         if (!isScriptoriumError(error) || error.code !== 'RANGE_GONE' || !mayBeginAgain) throw error;
       }
     }
   }
 
+  /** Yields the batches from the archive, if any, and then those from the scribes. */
   async *#batches({ reader, archived }: Beginning): AsyncGenerator<Batch, void> {
     try {
       for await (const batch of archived ?? []) {
-        if (this.#isOver) return;
+        if (this.#isAborted) return;
         yield batch;
       }
     } catch (error) {
-      if (this.#isOver) return;
+      if (this.#isAborted) return;
       if (!isScriptoriumError(error)) throw error;
       this.#archiveFault = error.message;
       throw new ScriptoriumError('RANGE_GONE', `the archive fails after entry ${reader.last.index}: ${error.message}`);
@@ -221,24 +247,27 @@ class Feed {
     yield* readClusterLog(this.#access, this.#scribes.addresses, reader.last, end);
   }
 
-  /** State hashes follow the last command. Null unless the snapshot shows that it covers no command from the entry `from` on. */
+  /**
+   * Tries to start from a snapshot that is not older than the entry `from`. That loses nothing if the entries from
+   * `from` up to the snapshot are not commands, for example state hashes. Returns null if one of them may be a command.
+   */
   async #beginAfter(snapshot: Snapshot, scribes: readonly string[], from: Index): Promise<Beginning | null> {
     const { since, signal } = this.#options;
     const reader = new CommandReader(Number(since ?? 0));
     try {
       await reader.restore(snapshot, readSnapshot(this.#access, scribes, snapshot, signal), false);
     } catch (error) {
-      if (isScriptoriumError(error)) return null; // the archive or a newer snapshot may do
+      if (isScriptoriumError(error)) return null; // the caller can still try the archive or a newer snapshot
       throw error;
     }
     return reader.lastCommandIndex < from ? { reader, replacement: null } : null;
   }
 
-  /** Null if the archive does not have the entry `from`, or cannot be read. */
+  /** Tries to start from the archive. Returns null if it does not have the entry `from`, or cannot be read. */
   async #beginInArchive(url: string, from: Index): Promise<Beginning | null> {
     const { since, signal, archiveKeyFile: keyFile, clusterId } = this.#options;
     const sinceMillis = Number(since ?? 0);
-    // The package's main entry point has this file, and a program without an archive must not pay for loading one.
+    // Load the archive code lazily: the package's entry point imports this file, and most programs use no archive.
     const { openArchive } = await import('../archive/open.ts');
     const { historyFrom } = await import('../archive/history.ts');
     try {
@@ -254,14 +283,14 @@ class Feed {
     }
   }
 
-  /** Null if the feed was aborted. A live feed waits for scribes however long it takes. */
+  /** Calls `#begin` with retries. Returns null if the feed was aborted. A live feed waits for scribes without limit. */
   async #beginWithRetries(): Promise<Beginning | null> {
-    for (let attempt = 1; !this.#isOver; attempt++) {
+    for (let attempt = 1; !this.#isAborted; attempt++) {
       try {
         const beginning = await this.#begin();
-        return this.#isOver ? null : beginning;
+        return this.#isAborted ? null : beginning;
       } catch (error) {
-        if (this.#isOver) break;
+        if (this.#isAborted) break;
         if (!isScriptoriumError(error) || this.#scribes.refusal !== null) throw error;
         const isFinal = ['RANGE_GONE', 'BAD_SNAPSHOT', 'FORBIDDEN'].includes(error.code);
         if (attempt >= ATTEMPTS && (isFinal || this.#options.live !== true)) throw error;
@@ -272,6 +301,11 @@ class Feed {
     return null;
   }
 
+  /**
+   * Chooses the starting point. In order of preference, it is: a snapshot before the first wanted entry, or the start
+   * of the log; a later snapshot that skips no command; the archive; the newest snapshot, which is then passed to
+   * `onSnapshot`. Throws RANGE_GONE if none of these is possible.
+   */
   async #begin(): Promise<Beginning> {
     const { since, signal, onSnapshot } = this.#options;
     await this.#scribes.poll();
@@ -285,7 +319,8 @@ class Feed {
     if (logStart.index === 0) return { reader, replacement: null };
     const scribes = answers.map(({ address }) => address);
     const snapshots = (await listSnapshots(this.#access, scribes, signal)).map(({ snapshot }) => snapshot);
-    // The sessions in a snapshot tell which of the following calls are repeats. A scribe that lags is of no use alone.
+    // Find the newest snapshot before the wanted commands after which the log can still be read. A scribe that lags
+    // behind the start of the furthest scribe's log does not count, because there would be a gap after its entries.
     const current = answers.filter(({ status }) => status.commitIndex >= logStart.index);
     const earliest = Math.min(...current.map(({ status }) => status.logStart.index));
     const before = snapshots.find(
@@ -298,7 +333,8 @@ class Feed {
       if (caughtUp !== null) return caughtUp;
     }
     const url = furthest.status.configuration.archive?.url;
-    // Who names no place wants a copy of the state, and a snapshot is the short way to that.
+    // A caller that gives neither `from` nor `since` only wants a copy of the state. A snapshot gives that faster than
+    // the archive.
     const wantsCommands = from > 1 || this.#options.from !== undefined || since !== undefined;
     if (before === undefined && url !== undefined && wantsCommands && this.#archiveFault === null) {
       const archived = await this.#beginInArchive(url, from);
@@ -320,7 +356,11 @@ class Feed {
   }
 }
 
-/** An index that a restore has jumped over was given out in another history, whose commands the caller's copy has. */
+/**
+ * Returns an error if `batch` marks a restore that has lost the entry `index`; otherwise null. A restored cluster skips
+ * the indexes that the old cluster may have used. A caller that has read such an index therefore holds commands that
+ * are not part of the restored history.
+ */
 function whyLost(index: Index, { restored, firstIndex }: Batch): ScriptoriumError | null {
   if (restored === undefined || index <= restored.lastIndex || index >= firstIndex) return null;
   return new ScriptoriumError(
@@ -329,24 +369,29 @@ function whyLost(index: Index, { restored, firstIndex }: Batch): ScriptoriumErro
   );
 }
 
-/** Scribes hear of a commit a heartbeat later, so the leader is asked too: what it has acknowledged must be read. */
+/**
+ * Returns an index that covers every write acknowledged so far. Scribes learn of a commit up to a heartbeat later than
+ * the leader, so the leader is queried too.
+ */
 async function acknowledgedIndex(access: Access, answers: readonly FoundScribe[]): Promise<Index> {
   const statuses = answers.map(({ status }) => status).sort((one, other) => other.term - one.term);
   const leader = statuses.find((status) => status.leader !== null)?.leader;
   const [asked] = await askEach(leader ? [leader.address] : [], access);
-  // Where another cluster answers, the leader is gone. One that turns this reader away may have acknowledged more.
+  // A leader that refuses this reader may have acknowledged more than the scribes know, so that is an error. But if a
+  // server of another cluster answers at that address, the leader is gone.
   if (isRefusal(asked?.refusal) && asked.refusal.code !== 'WRONG_CLUSTER') throw asked.refusal;
   const led = asked && workerIn(asked);
   return Math.max(led?.commitIndex ?? 0, ...statuses.map(({ commitIndex }) => commitIndex));
 }
 
-/** Lets go of each block when it has been read. */
+/** Yields the blocks and removes each from the array, so that its memory can be freed once it has been read. */
 function* consumed(blocks: Uint8Array[]): Generator<Uint8Array, void> {
   for (let block = blocks.shift(); block !== undefined; block = blocks.shift()) yield block;
 }
 
 /**
- * Runs the code that workers run around a state machine. Its state machine only collects the commands that are wanted.
+ * Filters repeated calls out of the log. It uses `Runner`, the code with which a worker tracks sessions and calls its
+ * state machine. The state machine here only collects the commands that it is called with.
  */
 class CommandReader {
   #from: Index = 0;
@@ -368,7 +413,10 @@ class CommandReader {
     return this.#runner.lastCommandIndex;
   }
 
-  /** Reads as many blocks of the snapshot as it takes to know all sessions, or all of them. Resolves with these. */
+  /**
+   * Loads the table of sessions from the start of a snapshot, and returns the blocks that were read. With `isWhole` it
+   * reads all blocks. Otherwise it tries to decode the table after 1, 2, 4, 8 … blocks, and stops when that succeeds.
+   */
   async restore(snapshot: Snapshot, source: AsyncIterable<Uint8Array>, isWhole: boolean): Promise<Uint8Array[]> {
     const blocks: Uint8Array[] = [];
     for await (const block of source) {
@@ -408,13 +456,14 @@ class CommandReader {
     return new Runner({ apply, read: () => new Uint8Array(0) }, new CrashLocation());
   }
 
+  /** Tries to load the table of sessions from `blocks` into a new runner, and returns whether that succeeded. */
   #knowsSessions(index: number, blocks: readonly Uint8Array[]): boolean {
     this.#runner = this.#newRunner();
     try {
       this.#runner.restoreSessions(index, blocks);
       return true;
     } catch {
-      return false; // these blocks end within the sessions
+      return false; // the table of sessions continues in later blocks
     }
   }
 }

@@ -11,12 +11,15 @@ import { askEach, scribeIn } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
 
-/** Scribes may drop entries while these are compared. Then the comparison starts again, at most so many times in all. */
+/** Scribes may drop entries during a comparison, which then starts again. This is the limit on all attempts. */
 const ATTEMPTS = 5;
 
 interface ComparedScribe {
   readonly address: string;
-  /** `behind`: the log lacks recent entries, which may be normal. `differs`: it contradicts most logs, a fault. */
+  /**
+   * `behind`: the log lacks recent entries, which may be normal. `differs`: the log contradicts most other logs, which
+   * is a fault. `refuses`: the scribe has refused the request.
+   */
   readonly state: 'equal' | 'behind' | 'differs' | 'unreachable' | 'refuses';
   /** Up to this index, the log of this scribe equals the logs of most scribes. 0 if nothing was compared. */
   readonly through: number;
@@ -31,6 +34,7 @@ export interface ComparedLogs {
   readonly sound: boolean;
 }
 
+/** The progress of reading one scribe's log. `next` is the batch to compare next, or null once reading has ended. */
 interface Reading {
   readonly address: string;
   readonly batches: AsyncGenerator<Batch, void, undefined>;
@@ -39,6 +43,7 @@ interface Reading {
   next: Batch | null;
 }
 
+/** Reads the scribe's next batch into `reading.next`. If there is none, it sets the scribe's final state. */
 async function advance(reading: Reading, commitIndex: number): Promise<void> {
   try {
     const { value } = await reading.batches.next();
@@ -47,35 +52,38 @@ async function advance(reading: Reading, commitIndex: number): Promise<void> {
   } catch (error) {
     if (!isScriptoriumError(error) || (error.code !== 'UNREACHABLE' && error.code !== 'BEYOND_TAIL')) throw error;
     reading.next = null;
-    // The log is long enough. So BEYOND_TAIL means that it has another entry where the comparison begins.
+    // `stateAt` has checked that this log reaches the start of the comparison. So BEYOND_TAIL can only mean that the
+    // log has a different entry there.
     reading.state = error.code === 'UNREACHABLE' ? 'unreachable' : 'differs';
   }
 }
 
 const sameBytes = (left: Batch, right: Batch): boolean => Buffer.compare(left.bytes, right.bytes) === 0;
 
+/** Returns the version of the next batch that the most scribes have. */
 function prevailing(readings: readonly Reading[]): Batch {
   const batches = readings.flatMap(({ next }) => next ?? []);
   const votes = (batch: Batch): number => batches.filter((other) => sameBytes(batch, other)).length;
   return batches.reduce((best, batch) => (votes(batch) > votes(best) ? batch : best));
 }
 
+/** Reads all logs in lockstep, one batch at a time. A log drops out when it ends or differs from most others. */
 async function compareAll(readings: readonly Reading[], commitIndex: number): Promise<void> {
   await Promise.all(readings.map((reading) => advance(reading, commitIndex)));
-  for (let reading = readings.filter(({ next }) => next !== null); reading.length > 0; ) {
-    const expected = prevailing(reading);
-    for (const one of reading.filter(({ next }) => next !== null && !sameBytes(next, expected))) {
-      one.next = null;
-      one.state = 'differs';
+  for (let active = readings.filter(({ next }) => next !== null); active.length > 0; ) {
+    const expected = prevailing(active);
+    for (const reading of active.filter(({ next }) => next !== null && !sameBytes(next, expected))) {
+      reading.next = null;
+      reading.state = 'differs';
     }
-    reading = reading.filter(({ next }) => next !== null);
-    for (const one of reading) one.through = lastIndex(expected);
-    await Promise.all(reading.map((one) => advance(one, commitIndex)));
-    reading = reading.filter(({ next }) => next !== null);
+    active = active.filter(({ next }) => next !== null);
+    for (const reading of active) reading.through = lastIndex(expected);
+    await Promise.all(active.map((reading) => advance(reading, commitIndex)));
+    active = active.filter(({ next }) => next !== null);
   }
 }
 
-/** Rejects with RANGE_GONE if scribes drop entries so often that the comparison never ends. */
+/** Compares the logs of all voters. Rejects with RANGE_GONE if scribes drop entries during every attempt. */
 export async function compareLogs(access: Access, voters: Voters): Promise<ComparedLogs> {
   for (let attempt = 1; ; attempt += 1) {
     try {
@@ -113,7 +121,7 @@ async function compareOnce(access: Access, voters: Voters): Promise<ComparedLogs
   return { droppedIndex: start.index, commitIndex, scribes, sound };
 }
 
-/** What is known of a log before its entries after `start` are read. */
+/** Returns a scribe's state as far as its status shows it. `equal` is provisional: the log is still to be compared. */
 function stateAt(start: EntryId, status: ScribeStatus | null): ComparedScribe['state'] {
   if (status === null) return 'unreachable';
   if (status.durableIndex < start.index) return 'behind';

@@ -1,4 +1,4 @@
-/** Finds out in which zones the scribes are, and what a change of the members would do to that layout. */
+/** Finds out in which zones the scribes are, and whether a membership change would make a zone's loss more harmful. */
 import type { MembershipChange } from '../../../core/membership.ts';
 import { membersOf } from '../../../core/quorum.ts';
 import { whyWorse, type ZoneOf } from '../../../core/zones.ts';
@@ -7,16 +7,19 @@ import type { Access } from '../../../net/security.ts';
 import type { ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
 import { zoneOf } from '../../../net/status/zones.ts';
 
-/** A scribe's own word counts. Of one that does not answer, workers may remember it. */
+/**
+ * Returns a function that gives the zone of a scribe. It uses the scribe's own status. For a scribe that has not
+ * answered, it uses the zone that a worker remembers.
+ */
 export const zonesAmong =
   (scribes: readonly ScribeStatus[], workers: readonly WorkerStatus[]): ZoneOf =>
   (storageUuid) => {
-    const own = scribes.find((it) => it.storageUuid === storageUuid);
+    const own = scribes.find((scribe) => scribe.storageUuid === storageUuid);
     if (own !== undefined) return zoneOf(own);
     return workers.map(({ scribeZones }) => scribeZones?.[storageUuid]).find((zone) => zone !== undefined);
   };
 
-/** Says how the change makes the loss of a zone worse; null if it does not. */
+/** Returns a text that explains how `change` would make the loss of a zone more harmful, or null if it would not. */
 export async function whyWorseLayout(
   access: Access,
   leader: WorkerStatus,

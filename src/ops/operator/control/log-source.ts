@@ -1,4 +1,7 @@
-/** Reads what has happened in a cluster: its log, and the snapshot that stands for the start of the log if that was dropped. */
+/**
+ * Opens the history of a cluster (see history.ts), either from a stopped scribe's directory or from the running
+ * cluster. If the start of the log was dropped, the history begins with a snapshot.
+ */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { type Batch, lastIndex, ORIGIN } from '../../../core/types.ts';
@@ -47,13 +50,14 @@ async function* readEntries(scribe: StoppedScribe, after: number): AsyncGenerato
 export interface ArchiveReading {
   readonly keyFile?: string | undefined;
   readonly progress?: (step: string, share: number) => void;
-  /** Told why the history begins with what the scribes have, although there is an archive. */
+  /** Called with the reason if the archive cannot be used. The history then has only what the scribes still keep. */
   readonly unused?: (why: string) => void;
 }
 
 /**
- * Passes the committed history of a running cluster to `use`. What the scribes have dropped comes from the archive. If they drop
- * what was not read yet, reading fails with RANGE_GONE. Rejects with UNREACHABLE if no scribe answers at `addresses`.
+ * Passes the committed history of a running cluster to `use`. Entries that the scribes have dropped come from the
+ * archive, if there is one. If the scribes drop entries before they were read, reading fails with RANGE_GONE. Rejects
+ * with UNREACHABLE if no scribe answers at `addresses`.
  */
 export async function withClusterHistory<T>(
   access: Access,
@@ -70,7 +74,8 @@ export async function withClusterHistory<T>(
     archive = await openArchive({ url, keyFile, clusterId: access.clusterId });
     const found = await historyOfOneCode(archive, undefined, progress);
     if (found.lastIndex >= status.logStart.index) return continued(found, access, addresses);
-    throw new ScriptoriumError('RANGE_GONE', `it ends at entry ${found.lastIndex}, before the scribes' log begins`);
+    const message = `the archive ends at entry ${found.lastIndex}, before the scribes' log begins`;
+    throw new ScriptoriumError('RANGE_GONE', message);
   };
   try {
     const history = await archived().catch((error: unknown) => {
@@ -84,6 +89,7 @@ export async function withClusterHistory<T>(
   }
 }
 
+/** Returns the archived history, followed by the newer entries from the scribes. */
 const continued = ({ start, batches }: ArchivedHistory, access: Access, addresses: readonly string[]): History => ({
   start,
   async *batches() {
@@ -96,6 +102,7 @@ const continued = ({ start, batches }: ArchivedHistory, access: Access, addresse
   },
 });
 
+/** Returns the history that the scribes still keep: their oldest snapshot that the log continues, and that log. */
 async function keptHistory(
   access: Access,
   addresses: readonly string[],

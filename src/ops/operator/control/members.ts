@@ -1,4 +1,13 @@
-/** Finds the leader of a running cluster and changes its scribes, even if the leader changes meanwhile. */
+/**
+ * Finds the leader of a running cluster, and changes the cluster's members, even if the leader changes meanwhile.
+ *
+ * This folder has the operations that an operator performs on a cluster. They run outside the servers, mostly in the
+ * command line, and most of them start with `findLeader`. The other files:
+ * - snapshots.ts, upgrade-code.ts, reload.ts and skip.ts make the cluster take a snapshot, change code or skip an
+ *   entry.
+ * - layout.ts checks a membership change against the scribes' zones.
+ * - history.ts, log-source.ts, replay.ts, compare-logs.ts and committed-commands.ts read the log.
+ */
 
 import { pause, systemClock } from '../../../base/clock.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -23,6 +32,9 @@ import { LOOPBACK_ONLY } from '../../../net/security.ts';
 import type { IndexedConfiguration, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
 import { Client } from '../../../node/client/client.ts';
 
+/**
+ * The id and TLS settings of a cluster, and the `host:port` of some of its servers, through which the rest is found.
+ */
 export interface Contacts extends Access {
   readonly scribes: readonly string[];
   readonly workers: readonly string[];
@@ -38,29 +50,32 @@ const TIMEOUT_MILLIS = 5_000;
 const POLL_MILLIS = 50;
 
 /** Errors that leave the outcome of a membership change unknown. The next leader knows the outcome. */
-const LOST_SIGHT: ReadonlySet<ErrorCode> = new Set(['LEADERSHIP_LOST', 'CONNECTION_LOST', 'UNREACHABLE']);
+const OUTCOME_UNKNOWN: ReadonlySet<ErrorCode> = new Set(['LEADERSHIP_LOST', 'CONNECTION_LOST', 'UNREACHABLE']);
 
 /**
- * Finds the leader. If there is none for so long, rejects with NO_LEADER, or with UNREACHABLE if no server answers. If the
- * servers or the leader turn the caller away, rejects with their refusal.
+ * Finds the leader, retrying for up to `timeoutMillis`. Then it rejects with NO_LEADER, or with UNREACHABLE if no
+ * server answers. If the servers or the leader refuse the caller, it rejects with their error.
  */
 export async function findLeader(contacts: Contacts, timeoutMillis = TIMEOUT_MILLIS): Promise<Leader> {
   const { scribes, workers } = contacts;
   const end = systemClock.now() + timeoutMillis;
   for (;;) {
-    const told = await askEach([...scribes, ...workers.map(workerAt)], contacts);
-    checkAdmitted(told);
+    // First ask the known servers who leads. Then ask those workers themselves, since the answers may be out of date.
+    const answers = await askEach([...scribes, ...workers.map(workerAt)], contacts);
+    checkAdmitted(answers);
     const addresses = new Set(
-      [...told.flatMap(({ status }) => status?.leader?.address ?? []), ...workers].map(workerAt),
+      [...answers.flatMap(({ status }) => status?.leader?.address ?? []), ...workers].map(workerAt),
     );
     const asked = await askEach([...addresses], contacts);
     const leader = leaderAmong(asked.flatMap((one) => workerIn(one) ?? []));
     const at = asked.find(({ status }) => status === leader);
     if (leader !== null && at !== undefined) {
+      // In a node, the scribe and the worker share a port, and the worker's address needs the mark that `workerAt`
+      // adds.
       const sharesPort = namesWorker(leader.leader?.address ?? '');
       return { address: sharesPort ? at.address : hostAndPort(at.address), status: leader };
     }
-    if (systemClock.now() >= end) throw refusalAmong(asked) ?? nobodyLeads(told);
+    if (systemClock.now() >= end) throw refusalAmong(asked) ?? nobodyLeads(answers);
     await pause(POLL_MILLIS);
   }
 }
@@ -79,21 +94,22 @@ function nobodyLeads(asked: readonly Asked[]): ScriptoriumError {
 }
 
 /**
- * Returns the newest configuration that these scribes know, or null if none is there. Rejects if they refuse. Only a leader
- * knows which configuration is in force.
+ * Returns the newest configuration that the scribes at `addresses` know, or null if none of them answers. Rejects if
+ * they refuse the caller. The result may be out of date or not committed: only a leader knows which configuration is in
+ * force.
  */
 export async function newestConfiguration(
   addresses: readonly string[],
   access: Access,
 ): Promise<IndexedConfiguration | null> {
-  const told = await askEach(addresses, access);
-  const newest = newestAmong(scribesAmong(told));
-  const refusal = refusalAmong(told);
+  const answers = await askEach(addresses, access);
+  const newest = newestAmong(scribesAmong(answers));
+  const refusal = refusalAmong(answers);
   if (newest === null && refusal !== null) throw refusal;
   return newest;
 }
 
-/** Returns the newest configuration that one of these scribes has, with the addresses at which they have answered. */
+/** Returns the newest configuration that any of these scribes has, updated to the addresses at which they answered. */
 export function newestAmong(met: readonly MetScribe[]): IndexedConfiguration | null {
   const newest = met
     .map(({ status }) => status.configuration)
@@ -101,6 +117,7 @@ export function newestAmong(met: readonly MetScribe[]): IndexedConfiguration | n
   return newest === null ? null : whereMet(newest, met);
 }
 
+/** A scribe that has answered, and the address at which it did. */
 export interface MetScribe {
   readonly address: string;
   readonly status: ScribeStatus;
@@ -113,7 +130,10 @@ function whereMet(configuration: IndexedConfiguration, met: readonly MetScribe[]
   }, configuration);
 }
 
-/** Returns the scribe with its disk. Rejects unless it answers at this address, and is a member by its own log. */
+/**
+ * Checks that a scribe has moved to `address`, and returns it as a member with that address. Rejects unless the scribe
+ * answers there, and the configuration in its own log names its disk.
+ */
 export async function movedScribe(
   { scribeId, address }: Pick<ScribeMember, 'scribeId' | 'address'>,
   access: Access,
@@ -138,10 +158,11 @@ export interface Member extends ScribeMember {
   readonly part: Part;
   /** Status of the scribe at this member's address, which may be a different scribe by now; null without an answer. */
   readonly status: ScribeStatus | null;
-  /** Why a server that is there gives no status. */
+  /** The error message if a server at this address has refused to give its status; otherwise null. */
   readonly refusal: string | null;
 }
 
+/** Queries every member of the configuration, and returns its role and its status. */
 export async function describeMembers(access: Access, configuration: IndexedConfiguration): Promise<Member[]> {
   const goal = (configuration.target ?? configuration).scribes;
   const members = membersOf(configuration);
@@ -150,10 +171,10 @@ export async function describeMembers(access: Access, configuration: IndexedConf
     access,
   );
   return members.map((member, position) => {
-    const told = asked[position] as Asked;
+    const answer = asked[position] as Asked;
     const stays = goal.some(({ storageUuid }) => storageUuid === member.storageUuid);
     const part = !stays ? 'leaving' : isVoter(configuration, member.storageUuid) ? 'voter' : 'joining';
-    return { ...member, part, status: scribeIn(told), refusal: told.refusal?.message ?? null };
+    return { ...member, part, status: scribeIn(answer), refusal: answer.refusal?.message ?? null };
   });
 }
 
@@ -179,7 +200,11 @@ export async function nonVoterAt(
   return { scribeId, storageUuid, address };
 }
 
-function isOver(
+/**
+ * Returns whether `configuration` shows that `change` is complete. `leavingUuid` is the disk that the change removes or
+ * replaces, if there is one.
+ */
+function isComplete(
   change: MembershipChange,
   leavingUuid: string | undefined,
   configuration: IndexedConfiguration,
@@ -198,9 +223,9 @@ function isOver(
 }
 
 /**
- * Requests a membership change and waits until it is complete. If the leader is lost, asks the next one again. This is
- * safe, because a completed change has no further effect. Rejects with CHANGE_REFUSED, FORBIDDEN or BAD_OPTION if nothing
- * was changed; after an outcome `unknown`, the change may still complete.
+ * Requests a membership change and waits until it is complete. If the leader is lost, it repeats the request to the
+ * next leader. This is safe, because repeating a completed change has no effect. Rejects with CHANGE_REFUSED, FORBIDDEN
+ * or BAD_OPTION if nothing was changed. After an error with the outcome `unknown`, the change may still complete.
  */
 export async function completeMembershipChange(
   contacts: Contacts,
@@ -210,7 +235,7 @@ export async function completeMembershipChange(
   const leaving = 'scribeId' in change ? change.scribeId : undefined;
   const leavingUuid = leader.status.configuration.scribes.find(({ scribeId }) => scribeId === leaving)?.storageUuid;
   for (let asked = leader; ; asked = await findLeader(contacts)) {
-    if (asked !== leader && isOver(change, leavingUuid, asked.status.configuration)) return asked;
+    if (asked !== leader && isComplete(change, leavingUuid, asked.status.configuration)) return asked;
     await using client = await Client.connect({
       workers: [asked.address],
       clusterId: contacts.clusterId,
@@ -220,7 +245,7 @@ export async function completeMembershipChange(
       await client.changeMembers(change, { deadlineMillis: Math.max(1, end - systemClock.now()) });
       return await findLeader(contacts);
     } catch (error) {
-      if (!isScriptoriumError(error) || !LOST_SIGHT.has(error.code) || systemClock.now() >= end) throw error;
+      if (!isScriptoriumError(error) || !OUTCOME_UNKNOWN.has(error.code) || systemClock.now() >= end) throw error;
     }
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Hot reloading. Keeps a cluster on the code that is on the disk: upgrades the code whenever the module, or a file that it
- * imports, is saved.
+ * Hot reloading for `scriptorium dev`. It upgrades the cluster's code whenever the state machine's module, or a file
+ * that the module imports, is saved.
  */
 
 import { type FSWatcher, watch } from 'node:fs';
@@ -11,34 +11,42 @@ import { CodeLibrary } from '../../../node/machine/programs/library.ts';
 import { type Contacts, findLeader } from './members.ts';
 import { upgradeCode } from './upgrade-code.ts';
 
-/** One save is several events, and a formatter may write again right after the editor. */
+/**
+ * How long to wait after a file event before reloading. One save causes several events, and a formatter may write the
+ * file again right after the editor.
+ */
 const SETTLE_MILLIS = 50;
 
 /** Where the settings of the module come from. */
 export interface SettingsSource {
-  /** If they are in a file, that is watched too. */
+  /** The file with the settings, which is watched too; undefined if they do not come from a file. */
   readonly file: string | undefined;
   read(): object | undefined;
 }
 
 export interface ReloadListener {
-  /** All workers run the saved code now. */
+  /** Called when all workers run the saved code. */
   taken(): void;
   failed(error: unknown): void;
 }
 
-/** An import of `./rules` or `./rules.js` may mean `rules.ts`. */
+/**
+ * Removes a file name's extension. Names are compared without it, because `./rules` or `./rules.js` may import
+ * `rules.ts`.
+ */
 const stemOf = (name: string): string => name.replace(/\.(?:[cm]?[jt]sx?|json)$/, '');
 
-/** A directory with one of these is missing, or is an ancestor that may only be passed through. */
+/** Errors of `watch` that are ignored: the directory does not exist yet, or is an ancestor that may not be read. */
 const UNWATCHABLE = ['ENOENT', 'ENOTDIR', 'EACCES'];
 
 /**
- * Tells when a source file is written, replaced, made or removed. It watches directories, not files: many editors save by
- * renaming a new file over the old one, and an imported file or its directory may not exist yet.
+ * Calls back when a source file is written, replaced, created or removed. It watches directories instead of files,
+ * because many editors save by renaming a new file over the old one, and because an imported file or its directory may
+ * not exist yet.
  */
 class PathWatcher {
   readonly #changed: () => void;
+  /** For each watched directory, the names in it that matter, without their extensions. */
   readonly #stems = new Map<string, Set<string>>();
   readonly #watchers: FSWatcher[] = [];
 
@@ -73,19 +81,21 @@ class PathWatcher {
   }
 }
 
+/** Watches a module from its construction until `stop`, and upgrades the cluster's code after each change. */
 export class Reloader {
   readonly #contacts: Contacts;
   readonly #path: string;
   readonly #listener: ReloadListener;
   readonly #settings: SettingsSource | undefined;
   #watcher: PathWatcher | null = null;
+  /** True if a file was saved since the last reload started. */
   #isSaved = false;
   #isBusy = false;
   #isStopped = false;
-  /** Code was upgraded or has failed since the last `taken`. */
+  /** True if the code was upgraded, or a reload has failed, since the last call of the listener's `taken`. */
   #owesReport = false;
 
-  /** Compares at once: the files may have changed while the cluster was down, even back to code that a code upgrade has replaced. */
+  /** Starts with a reload, because the files may have changed while the cluster was down. */
   constructor(contacts: Contacts, path: string, listener: ReloadListener, settings?: SettingsSource) {
     this.#settings = settings;
     this.#contacts = contacts;
@@ -99,7 +109,7 @@ export class Reloader {
     this.#watcher?.close();
   }
 
-  /** One code upgrade at a time. All saves during it make one more. */
+  /** Handles a save. Reloads run one at a time, and all saves during a reload together cause one further reload. */
   async #saved(): Promise<void> {
     this.#isSaved = true;
     if (this.#isBusy) return;
@@ -109,7 +119,7 @@ export class Reloader {
       if (this.#isStopped) return;
       this.#isSaved = false;
       await this.#reload().catch((error: unknown) => {
-        // After another save, the failure is about files that are gone, or that were half written.
+        // If there was another save meanwhile, ignore the failure: the files were outdated or only half written.
         if (this.#isSaved || this.#isStopped) return;
         this.#owesReport = true;
         this.#listener.failed(error);
@@ -130,7 +140,7 @@ export class Reloader {
     const isNew = (await findLeader(this.#contacts)).status.code !== offered.hash;
     if (isNew) await upgradeCode(this.#contacts, offered);
     this.#owesReport ||= isNew;
-    // After another save, what serves may not be what is saved.
+    // If there was another save meanwhile, the running code may already be outdated. The next reload reports instead.
     if (this.#isSaved || !this.#owesReport) return;
     this.#owesReport = false;
     this.#listener.taken();

@@ -1,6 +1,7 @@
 /**
- * Applies a log to a state machine outside the cluster, in its own thread as a worker does. This shows before a
- * deployment whether new code accepts old commands, and whether it answers them as the old code does.
+ * Applies a cluster's log to a state machine outside the cluster. The state machine runs in its own thread, as on a
+ * worker. Before a deploy, this shows whether new code accepts the old commands, and whether it gives the same results
+ * as the old code.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -12,20 +13,22 @@ import { codeOfThrown, decodeThrown } from '../../../wire/thrown-error.ts';
 import type { History } from './history.ts';
 
 export interface Replay {
-  /** The state machines were restored from a snapshot of the state after this entry. 0: they began with the first entry. */
+  /** The index of the snapshot from which the state machines were restored; 0 if they began with the first entry. */
   readonly restoredIndex: number;
   readonly entries: number;
   readonly commands: number;
-  /** Failed results: the state machine threw, or the session of the call was forgotten. And the first of them. */
+  /** How many commands failed, because the state machine threw or the call's session had been forgotten. */
   readonly thrown: number;
   readonly firstThrown: { readonly index: number; readonly error: string } | null;
-  /** The first command that the two state machines answer differently. Null without `against`. */
+  /** The first command for which the two state machines give different results; null if none, or without `against`. */
   readonly firstDifference: { readonly index: number; readonly before: string; readonly now: string } | null;
 }
 
 /**
- * Rejects with STATE_MACHINE_FAILED if a state machine dies or cannot read the snapshot; the message says where. Rejects with
- * SNAPSHOT_REFUSED if there is a snapshot, and a state machine has no `restore`.
+ * Replays `history` on `machine`. If `against` is given, usually the old code, it is replayed too and the results are
+ * compared. Rejects with STATE_MACHINE_FAILED if a state machine dies or cannot read the snapshot; the message says
+ * where. Rejects with SNAPSHOT_REFUSED if the history starts with a snapshot and a state machine has no `restore`, or
+ * if the history contains a code upgrade.
  */
 export async function replay(
   history: History,
@@ -43,10 +46,10 @@ export async function replay(
     await Promise.all(hosts.map((host) => restore(host, history)));
     const skipped = await skippedIn(history);
     for await (const batch of history.batches()) {
-      const left = skipped.filter((index) => batch.firstIndex <= index && index <= lastIndex(batch));
-      if (batch.codeUpgrade !== undefined && !isNamingCommand(batch.codeUpgrade) && left.length === 0)
-        throw writtenByTwo(batch.firstIndex);
-      const task = machineBatch(batch, true, left.length > 0 ? left : undefined);
+      const toSkip = skipped.filter((index) => batch.firstIndex <= index && index <= lastIndex(batch));
+      if (batch.codeUpgrade !== undefined && !isNamingCommand(batch.codeUpgrade) && toSkip.length === 0)
+        throw codeChangedAt(batch.firstIndex);
+      const task = machineBatch(batch, true, toSkip.length > 0 ? toSkip : undefined);
       const answers = await Promise.all(hosts.map((host) => host.apply([task])));
       found.entries += batch.count;
       if (batch.kind !== 'command') continue;
@@ -71,7 +74,10 @@ export async function replay(
   return found;
 }
 
-/** The entries that an operator has had skipped. The order to skip an entry is in the log after it. */
+/**
+ * Returns the indexes of the entries that an operator has ordered to be skipped. This needs a pass of its own over the
+ * log, because the order comes after the entry that it names.
+ */
 async function skippedIn(history: History): Promise<readonly Index[]> {
   const skipped: Index[] = [];
   for await (const batch of history.batches()) if (batch.skipped !== undefined) skipped.push(batch.skipped);
@@ -86,7 +92,7 @@ async function restore(host: MachineHost, { start }: History): Promise<void> {
   throw new ScriptoriumError('SNAPSHOT_REFUSED', message);
 }
 
-const writtenByTwo = (index: Index): ScriptoriumError =>
+const codeChangedAt = (index: Index): ScriptoriumError =>
   new ScriptoriumError(
     'SNAPSHOT_REFUSED',
     `entry ${index} replaced the state machine; run \`snapshot take --compact\`, after which the log begins later`,

@@ -1,4 +1,7 @@
-/** Has all workers skip a committed log entry that ends their state machines (R33). */
+/**
+ * Makes all workers skip a poison entry: a committed log entry that crashes every state machine that applies it. The
+ * leader writes the order to skip into the log, so that all workers skip the same entry (R33).
+ */
 import { pause, systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
 import type { Index } from '../../../core/types.ts';
@@ -10,8 +13,9 @@ const TIMEOUT_MILLIS = 15_000;
 const PAUSE_MILLIS = 100;
 
 /**
- * Resolves when the order is committed. Asks the next leader if one is lost, which is safe, because the same order twice has
- * no further effect. Rejects with CHANGE_REFUSED if the leader has not stopped before this entry.
+ * Orders the entry `index` to be skipped, and resolves when the order is committed. If the leader is lost, the request
+ * is repeated to the next leader, which is safe because a second order has no effect. Rejects with CHANGE_REFUSED
+ * unless the leader's state machine is stuck just before this entry.
  */
 export async function skipEntry(contacts: Contacts, index: Index): Promise<void> {
   const end = systemClock.now() + TIMEOUT_MILLIS;

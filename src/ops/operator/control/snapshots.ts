@@ -1,4 +1,4 @@
-/** Has a running cluster take a snapshot, and finds the snapshots that its scribes have. */
+/** Makes a running cluster take a snapshot, and finds the snapshots and data blobs on its scribes, as for a backup. */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { PeriodicTask } from '../../../base/periodic-task.ts';
@@ -13,14 +13,18 @@ import type { Snapshot } from '../../../wire/snapshot.ts';
 import { type Contacts, findLeader, newestConfiguration } from './members.ts';
 
 /**
- * Resolves when a quorum has a verified snapshot with every write that was acknowledged before. The leader chooses the
- * worker that takes it. Rejects with SNAPSHOT_REFUSED, a scribe's error, NO_LEADER, UNREACHABLE or a server's refusal.
+ * Takes a snapshot that includes every write acknowledged before this call, and resolves when it is verified and stored
+ * on a quorum. The leader chooses the worker that takes it. Rejects with SNAPSHOT_REFUSED, NO_LEADER or UNREACHABLE,
+ * with a scribe's error, or with the error of a server that refuses the caller.
  */
 export async function takeSnapshot(contacts: Contacts): Promise<Snapshot> {
   return await withConnection((await findLeader(contacts)).address, contacts, requestSnapshot);
 }
 
-/** If no scribe answers, rejects with a refusal or UNREACHABLE. */
+/**
+ * Returns the newest configuration that the scribes know. Rejects with UNREACHABLE if none answers, or with their error
+ * if they refuse the caller.
+ */
 export async function configurationOf(contacts: Contacts): Promise<Configuration> {
   const configuration = await newestConfiguration(contacts.scribes, contacts);
   if (configuration === null)
@@ -28,7 +32,7 @@ export async function configurationOf(contacts: Contacts): Promise<Configuration
   return configuration;
 }
 
-/** Asks every scribe. If none answers, rejects with a refusal or UNREACHABLE. */
+/** Returns the status of every member, which includes its snapshot. Rejects as `configurationOf` does. */
 export async function findSnapshots(contacts: Contacts): Promise<readonly Asked[]> {
   return await askEach(
     membersOf(await configurationOf(contacts)).map(({ address }) => address),
@@ -36,28 +40,29 @@ export async function findSnapshots(contacts: Contacts): Promise<readonly Asked[
   );
 }
 
-/** A hold lasts a minute. */
+/** How often to renew the request that scribes delete no data blobs. A scribe honours one request for a minute. */
 const RENEW_MILLIS = 5000;
 
-/** In the order of their ids. Null: no scribe that answers has that data blob. */
+/** Where to read each data blob, by ascending id. The value is null if no scribe that has answered has the blob. */
 export type NeededDataBlobs = ReadonlyMap<number, FoundDataBlob | null>;
 
 /**
- * Finds the data blobs that a snapshot of the entries up to `index` may name; null if some may have been deleted since. Rejects if
- * too few scribes answer.
+ * Finds the data blobs that a snapshot at the entry `index` may refer to. Resolves to null if some of them may have
+ * been deleted since that entry. Rejects if too few scribes answer.
  */
 export type DataBlobsAt = (index: number) => Promise<NeededDataBlobs | null>;
 
 /**
- * The data blobs for a backup. The scribes are asked to delete none while it is made, and it is checked that they have not.
- * `voters` is where data blobs are stored, as by `storageOf`. The data blobs can be read until `use` has ended.
+ * Calls `use` while the scribes hold back the deletion of data blobs, so that a backup can read them. `use` gets a
+ * function that finds the data blobs of a snapshot. `voters` says which scribes store data blobs and on how many of
+ * them each blob is stored; `storageOf` in net/rpc/objects.ts computes it.
  */
 export function withHeldDataBlobs<T>(
   access: Access,
   voters: { readonly scribes: readonly string[]; readonly quorum: number },
   use: (dataBlobsAt: DataBlobsAt) => Promise<T>,
 ): Promise<T> {
-  // So many scribes include one of each quorum.
+  // Any `enough` scribes overlap with every quorum, so together they have every data blob.
   const enough = voters.scribes.length - voters.quorum + 1;
   return withPeers(access, voters.scribes, undefined, async (links) => {
     const hold = async (): Promise<void> =>
@@ -68,18 +73,24 @@ export function withHeldDataBlobs<T>(
   });
 }
 
+/**
+ * Implements `DataBlobsAt`. Each scribe reports its data blobs and its catalog. A catalog lists the data blobs that the
+ * state needed after the entry `catalog.index`, and allows the scribe to delete the others.
+ */
 async function dataBlobsAt(links: readonly Peer[], enough: number, index: number): ReturnType<DataBlobsAt> {
   const { answers, failed } = await listDataBlobs(links, enough);
-  // A cluster without data blobs can be backed up from its last scribe.
+  // If the cluster has never used data blobs, one scribe's answer is enough, so the last surviving scribe can still
+  // give a backup.
   if (answers.length > 0 && answers.every(({ catalog, dataBlobs }) => catalog.index === 0 && dataBlobs.length === 0))
     return new Map();
   if (answers.length < enough)
     throw failure(`it takes ${enough} of ${links.length} scribes to find all data blobs`, failed, 'not-executed');
+  // A scribe whose catalog is newer than the snapshot may have deleted data blobs that the snapshot needs.
   const complete = answers.filter(({ catalog }) => catalog.index <= index);
   if (complete.length < enough) return null;
   const { found, lost } = findDataBlobs(answers, newestCatalog(complete));
   if (lost.length > 0 && complete.length < answers.length) return null;
   const all = [...found.map((dataBlob) => [dataBlob.id, dataBlob] as const), ...lost.map((id) => [id, null] as const)];
-  // A data blob's id is the index of the entry that opened it.
+  // A data blob's id is the index of the entry that opened it, so blobs with higher ids are newer than the snapshot.
   return new Map(all.filter(([id]) => id <= index).sort(([one], [other]) => one - other));
 }

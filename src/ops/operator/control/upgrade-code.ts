@@ -1,4 +1,8 @@
-/** Replaces the state machine of a running cluster by that of another module. */
+/**
+ * The operator's side of a code upgrade, which replaces the state machine of a running cluster. It has three steps:
+ * each worker does a dry run of the new code; the leader is asked to append the code upgrade to the log; and a snapshot
+ * is taken with the new code.
+ */
 import { pathToFileURL } from 'node:url';
 import { pause, systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -16,11 +20,12 @@ const RESTART_MILLIS = 30_000;
 const POLL_MILLIS = 200;
 
 /**
- * Has each worker try the new module on a copy of the state, one after another. Then orders all of them to replace the
- * state machine at one place in the log, and stores a snapshot of the new one. The module must lie beside the old one on
- * the leader's host: no client can bring code to a worker. Rejects with SNAPSHOT_REFUSED, NO_LEADER, UNREACHABLE or a
- * server's refusal, with CODE_MISSING, and with CHANGE_REFUSED if the new state machine does not accept the state. If the
- * outcome is `unknown`, the `code` in the status of the workers tells it.
+ * Upgrades the cluster to the module at `path`; see `upgradeCode`. The module must also lie beside the old one on the
+ * leader's host, because a client is never allowed to send code to a worker.
+ *
+ * Rejects with CHANGE_REFUSED if the new state machine does not accept the state. It also rejects with CODE_MISSING,
+ * SNAPSHOT_REFUSED, NO_LEADER, UNREACHABLE, or the error of a server that refuses the caller. After an error with the
+ * outcome `unknown`, the field `code` in the workers' status shows which code runs.
  */
 export async function upgradeMachine(
   contacts: Contacts,
@@ -32,7 +37,10 @@ export async function upgradeMachine(
   return await upgradeCode(contacts, offered, replays);
 }
 
-/** Has the leader try the module on a copy of the state, and changes nothing. Rejects with NO_LEADER, UNREACHABLE or CODE_MISSING. */
+/**
+ * Does a dry run of the module at `path` on the leader, and changes nothing. The old and the new code both answer
+ * `query`. Rejects with NO_LEADER, UNREACHABLE or CODE_MISSING.
+ */
 export async function dryRunMachine(
   contacts: Contacts,
   path: string,
@@ -43,6 +51,7 @@ export async function dryRunMachine(
   return await dryRunAt((await findLeader(contacts)).address, contacts, offered, query);
 }
 
+/** Does a dry run of `code` on the worker at `address`, and returns its result. */
 export async function dryRunAt(
   address: string,
   access: Access,
@@ -56,12 +65,16 @@ export async function dryRunAt(
   });
 }
 
-/** Has each worker try bundled code, orders all of them to run it, and stores a snapshot of the new state machine. */
+/**
+ * Does a dry run of `code` on each worker in turn, then orders the code upgrade, and returns a snapshot taken with the
+ * new code. With `replays`, the workers do not carry their state over: they restart, and rebuild the state by applying
+ * the log with the new code.
+ */
 export async function upgradeCode(contacts: Contacts, code: OfferedCode, replays = false): Promise<Snapshot> {
   const leader = await findLeader(contacts);
   if (replays) await replay(leader.address, contacts, code);
   else {
-    // The leader comes first, and stores the bundle for the others.
+    // The leader goes first, because it stores the bundle from which the other workers load the code.
     for (const { address } of [leader, ...leader.status.workers]) await ask(address, contacts, code, 'try');
     await ask((await findLeader(contacts)).address, contacts, code, 'order');
   }
@@ -69,8 +82,9 @@ export async function upgradeCode(contacts: Contacts, code: OfferedCode, replays
 }
 
 /**
- * Like `upgradeCode`, for code that the usual dry run would refuse: it is ordered if it answers the query `condition` on the last state
- * without throwing. Each other worker must first load it, since one that cannot would stop at the order.
+ * Like `upgradeCode`, but for a rollback, whose code the usual dry run would refuse. The leader orders the upgrade if
+ * the code answers the query `condition` on the latest state without throwing. The other workers first do a dry run, to
+ * check that they can load the code: a worker that cannot would stop at the code upgrade.
  */
 export async function upgradeCodeIf(contacts: Contacts, code: OfferedCode, condition: Uint8Array): Promise<Snapshot> {
   const leader = await findLeader(contacts);
@@ -79,7 +93,10 @@ export async function upgradeCodeIf(contacts: Contacts, code: OfferedCode, condi
   return await snapshotOf(code, contacts, leader.status.heartbeatMillis);
 }
 
-/** The order restarts all workers, so the leader cannot answer. They need about as long as its dry run did. */
+/**
+ * Orders a code upgrade that replays the log, and waits until the new code runs. The order restarts every worker, so
+ * the leader's reply is usually lost. The restart takes about as long as the leader's dry run did.
+ */
 async function replay(address: string, contacts: Contacts, code: OfferedCode): Promise<void> {
   const start = systemClock.now();
   await ask(address, contacts, code, 'replay').catch(async (error: unknown) => {
@@ -92,9 +109,9 @@ async function replay(address: string, contacts: Contacts, code: OfferedCode): P
   });
 }
 
-/** Workers that start from this snapshot need only the new module. */
+/** Takes snapshots until one was made by the new code. A worker that starts from it no longer needs the old code. */
 async function snapshotOf(code: OfferedCode, contacts: Contacts, heartbeatMillis: number): Promise<Snapshot> {
-  let reason = 'the snapshots were begun before';
+  let reason = 'the snapshots were begun before the code upgrade';
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
     try {
       const snapshot = await takeSnapshot(contacts);
@@ -102,12 +119,13 @@ async function snapshotOf(code: OfferedCode, contacts: Contacts, heartbeatMillis
     } catch (error) {
       reason = error instanceof Error ? error.message : String(error);
     }
-    await pause(heartbeatMillis); // scribes hear of the last commit with the next heartbeat
+    await pause(heartbeatMillis); // scribes learn of the last commit from the next heartbeat
   }
   const message = `the code is ${code.file} now, but no snapshot of its state was stored: ${reason}; run \`snapshot take\``;
   throw new ScriptoriumError('SNAPSHOT_REFUSED', message, { outcome: 'executed' });
 }
 
+/** Sends one step of a code upgrade to the worker at `address`. Returns the result of its dry run, if it sent one. */
 async function ask(
   address: string,
   access: Access,

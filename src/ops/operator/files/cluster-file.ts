@@ -1,6 +1,7 @@
 /**
- * The cluster file holds the cluster id and the initial scribes. `init` writes it once, so that every scribe starts
- * with the same first log entry. Later, only the log defines the members. The file then serves to find the scribes.
+ * Creates, reads and validates the cluster file, `cluster.json`, and formats the directories of scribes from it. The
+ * file holds the cluster id and the initial scribes. `init` writes it once, so that every scribe starts with the same
+ * first log entry. After that only the log defines the members, and the file serves to find the scribes.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -32,7 +33,7 @@ export interface ClusterFile {
   readonly schema: 1;
   /** 32 hex digits. Servers refuse the peers of any other cluster. */
   readonly clusterId: string;
-  /** When the cluster was created, in milliseconds since 1970, by the clock of the machine that did it. */
+  /** When the cluster was created, in milliseconds since 1970, by the clock of the machine that created it. */
   readonly createdMillis: number;
   /** The first members. Later changes are in the log. */
   readonly scribes: readonly ScribeMember[];
@@ -40,7 +41,7 @@ export interface ClusterFile {
   readonly quorums?: Quorums;
   /** Set if an unsafe recovery made this cluster. Acknowledged entries of the old cluster may be missing. */
   readonly recovered?: RecoveredFrom;
-  /** Set if the cluster began with the archive of another one. Each initial scribe needs the same. */
+  /** Set if the cluster was restored from another cluster's archive. All initial scribes need the same value. */
   readonly restored?: RestoredFrom;
   /** Latest known scribe addresses, recorded by membership commands. `scribes` keeps the original addresses. */
   readonly contacts?: readonly string[];
@@ -62,17 +63,17 @@ export interface RestoredFrom {
   readonly clusterId: string;
   /** The last entry that was taken over. */
   readonly id: EntryId;
-  /** Entries up to `id` that the old cluster ordered to be skipped only after `id`. */
+  /** Indexes of entries up to `id` that must be skipped, but whose order to skip came after `id` in the old log. */
   readonly skipped?: readonly number[];
-  /** True if the cluster began with expiry and timers held. It may have been released since. */
+  /** True if the cluster began with expiry and timers suspended. An operator may have resumed them since. */
   readonly holds?: boolean;
   /** The new cluster's own archive, if it began with one. */
   readonly archive?: ArchiveSetting;
-  /** The data blobs up to this id went to that archive, and not to the scribes. */
+  /** The data blobs up to this id were restored into `archive` only, and not onto the scribes. */
   readonly coldThrough?: number;
-  /** By the hash of each version of the code in that history: its signature under this cluster's authority. */
+  /** Signatures by this cluster's certificate authority for each version of the restored code, by the code's hash. */
   readonly signatures?: Readonly<Record<string, string>>;
-  /** Index of the first entry of this cluster. It is above all that the old one can have reached. */
+  /** Index of the first entry of this cluster. It is higher than any index that the old cluster can have reached. */
   readonly firstIndex: number;
 }
 
@@ -152,6 +153,7 @@ export async function writeClusterFile(path: string, file: ClusterFile): Promise
 
 const print = (file: ClusterFile): string => `${JSON.stringify(file, null, 2)}\n`;
 
+/** Returns all addresses at which scribes may be found: the latest known ones first, then the original ones. */
 export const contactsOf = ({ contacts = [], scribes }: ClusterFile): readonly string[] => [
   ...new Set([...contacts, ...scribes.map(({ address }) => address)]),
 ];
@@ -159,6 +161,7 @@ export const contactsOf = ({ contacts = [], scribes }: ClusterFile): readonly st
 export const replaceClusterFile = (path: string, file: ClusterFile): Promise<void> =>
   replaceFile(path, print(parseCluster(file, 'file')));
 
+/** Records the latest known addresses of the scribes in the cluster file. */
 export async function writeContacts(path: string, contacts: readonly string[]): Promise<void> {
   await replaceFile(path, print({ ...(await readClusterFile(path)), contacts }));
 }
@@ -175,9 +178,10 @@ export async function formatNonVoter(
 }
 
 /**
- * Formats `directory` for one of the first scribes of a cluster. The caller must know that this scribe has never run, or
- * a blank disk would vote in its name (R26). So this is no part of the public API.
- * @throws NOT_EMPTY, because nothing is ever formatted over; BAD_OPTION, NO_DIRECT_IO, READ_ONLY, NO_SPACE, IO_ERROR.
+ * Formats `directory` for one of the first scribes of a cluster. The caller must be sure that this scribe has never
+ * run. Otherwise a blank disk would vote under the identity of a disk whose log and votes are lost (R26). Because of
+ * that risk, this function is not part of the public API.
+ * @throws NOT_EMPTY if the directory already holds data; BAD_OPTION, NO_DIRECT_IO, READ_ONLY, NO_SPACE, IO_ERROR.
  */
 export async function formatScribe(
   file: ClusterFile,
@@ -218,8 +222,8 @@ export function memberOf({ scribes }: ClusterFile, scribeId: ScribeId): ScribeMe
 }
 
 /**
- * The entry at which the log ends before the cluster has started. After a restore, it lies far beyond those of the old
- * cluster: state machines may rely on indexes that never come again.
+ * Returns the entry at which a new cluster's log ends before its first leader is elected. After a restore, its index is
+ * far beyond all indexes of the old cluster, because state machines may rely on an index never being used twice.
  */
 export const firstEntry = ({ restored }: ClusterFile): EntryId =>
   restored === undefined ? { index: 1, term: FIRST_TERM } : { index: restored.firstIndex, term: restored.id.term + 1 };
@@ -227,10 +231,14 @@ export const firstEntry = ({ restored }: ClusterFile): EntryId =>
 export const firstMembers = ({ scribes, quorums }: ClusterFile): Configuration =>
   quorums === undefined ? { scribes } : { scribes, quorums };
 
-/** It has no time: this machine's clock may be ahead, and the log's time never goes back. */
+/**
+ * Returns the first log entry, which holds the initial configuration. Its timestamp is 0, because timestamps in the log
+ * never decrease, and this machine's clock may be ahead.
+ */
 const genesis = (file: ClusterFile): Batch =>
   encodeConfigurationBatch({ term: FIRST_TERM, firstIndex: 1, timestampMillis: 0 }, firstMembers(file));
 
+/** Validates parsed JSON as a cluster file. Throws BAD_OPTION with a message that begins with `source`. */
 function parseCluster(value: unknown, source: string): ClusterFile {
   const bad = (rule: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', `${source}: ${rule}`);
   if (typeof value !== 'object' || value === null) throw bad('must be a JSON object');
@@ -265,7 +273,7 @@ function parseCluster(value: unknown, source: string): ClusterFile {
   return { ...file, contacts };
 }
 
-const isHex = (it: unknown): it is string => typeof it === 'string' && HEX_128.test(it);
+const isHex = (value: unknown): value is string => typeof value === 'string' && HEX_128.test(value);
 
 function parseEntryId(value: unknown): EntryId | null {
   const { index, term } = (value ?? {}) as Partial<Record<keyof EntryId, unknown>>;
@@ -314,7 +322,7 @@ function parseOwnArchive(
 ): Pick<RestoredFrom, 'archive' | 'coldThrough'> {
   if (archive === undefined && coldThrough === undefined) return {};
   const { url, keyId, retentionDays, tiering } = (archive ?? {}) as Partial<ArchiveSetting>;
-  const isCount = (it: unknown): boolean => it === undefined || (Number.isSafeInteger(it) && (it as number) > 0);
+  const isCount = (value: unknown): boolean => value === undefined || (Number.isSafeInteger(value) && (value as number) > 0);
   if (typeof url !== 'string' || typeof (keyId ?? '') !== 'string' || !isCount(retentionDays) || !isCount(coldThrough))
     throw bad('restored.archive must have a url; its retentionDays and restored.coldThrough must be positive integers');
   return {

@@ -1,4 +1,7 @@
-/** Creates directories and files. A crash never leaves a partly written file under the final name. */
+/**
+ * Creates, replaces and removes files and directories in a crash-safe way. New content is written and synced under a
+ * temporary name, and then renamed, so a crash never leaves a partly written file under the final name.
+ */
 
 import { existsSync, mkdirSync } from 'node:fs';
 import { chmod, chown, link, mkdir, open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
@@ -10,6 +13,7 @@ import { cannotMake, codeOf, isUnsupported } from '../../../storage/file-errors.
 
 type Content = string | AsyncIterable<Uint8Array>;
 
+/** Creates a directory unless it exists. Its parent must exist. */
 export function makeDirectory(path: string): void {
   try {
     mkdirSync(path);
@@ -19,7 +23,10 @@ export function makeDirectory(path: string): void {
   }
 }
 
-/** Removes the files of a journal, and its data blobs. What may be in a blank directory stays, and so does the directory, a possible mount point. */
+/**
+ * Makes a scribe's directory blank again by removing the journal's files and the blobs. It keeps `lost+found` and
+ * `tls`, which a blank directory may contain, and the directory itself, which may be a mount point.
+ */
 export async function emptyDirectory(path: string): Promise<void> {
   for (const name of await readdir(path))
     if (name !== 'lost+found' && name !== 'tls') await rm(join(path, name), { recursive: name === BLOBS_FOLDER });
@@ -30,43 +37,44 @@ export const OWNER_ONLY = 0o600;
 
 interface NewFile {
   readonly content: string;
-  /** Permissions; without them the usual ones. */
+  /** The file's permissions. By default they follow from the umask. */
   readonly mode?: number;
 }
 
 /**
- * Creates a directory with the files that `make` returns. Rejects with NOT_EMPTY, before it calls `make`, if there is one
- * that holds anything.
+ * Atomically creates a directory with the files that `make` returns. If the directory exists and is not empty, it
+ * rejects with NOT_EMPTY without calling `make`.
  */
 export async function createDirectory(
   path: string,
   make: () => Promise<Readonly<Record<string, NewFile>>>,
 ): Promise<void> {
-  const beside = `${path}.${process.pid}.new`;
+  const temporary = `${path}.${process.pid}.new`;
   try {
     if (existsSync(path) && (await readdir(path)).length > 0) throw Object.assign(new Error(), { code: 'EEXIST' });
     const files = Object.entries(await make());
-    await mkdir(beside);
-    for (const [name, { content, mode }] of files) await writeSynced(join(beside, name), content, mode);
-    await syncFolder(beside);
-    await rename(beside, path);
+    await mkdir(temporary);
+    for (const [name, { content, mode }] of files) await writeSynced(join(temporary, name), content, mode);
+    await syncFolder(temporary);
+    await rename(temporary, path);
     await syncFolder(dirname(path));
   } catch (cause) {
-    await rm(beside, { recursive: true, force: true });
+    await rm(temporary, { recursive: true, force: true });
     throw isScriptoriumError(cause) ? cause : cannotMake(path, cause);
   }
 }
 
 /**
- * Create a file. Rejects with NOT_EMPTY if the file exists. After any other error, including the ScriptoriumErrors of
- * `content`, no file is left behind.
+ * Creates a file. Rejects with NOT_EMPTY if the file exists. After any other error, including one thrown while
+ * iterating `content`, no file is left behind.
  */
 export async function createFile(path: string, content: Content): Promise<void> {
-  if (existsSync(path)) throw cannotMake(path, { code: 'EEXIST' }); // before `content` is asked for much
-  await writeWhole(path, content, async (beside) => {
-    await linkOrRename(beside, path);
+  // Fail early, because producing `content` may be expensive. `linkOrRename` checks again.
+  if (existsSync(path)) throw cannotMake(path, { code: 'EEXIST' });
+  await writeWhole(path, content, async (temporary) => {
+    await linkOrRename(temporary, path);
     try {
-      await rm(beside, { force: true });
+      await rm(temporary, { force: true });
       await syncFolderIfSupported(dirname(path));
     } catch (cause) {
       await rm(path, { force: true }); // safe to delete: this call has just created the file
@@ -75,7 +83,10 @@ export async function createFile(path: string, content: Content): Promise<void> 
   });
 }
 
-/** Only a hard link refuses a name that is taken in the same step. Linux says EPERM where there are none. */
+/**
+ * Gives a file its final name, and fails if that name is taken. Only a hard link does both atomically. On a file system
+ * without hard links, where Linux reports EPERM, this falls back to a check and a rename.
+ */
 async function linkOrRename(from: string, to: string): Promise<void> {
   try {
     await link(from, to);
@@ -87,44 +98,45 @@ async function linkOrRename(from: string, to: string): Promise<void> {
 }
 
 /**
- * Replaces or creates a file. One that is replaced keeps its permissions, and its owner if this process may set it. A new
- * one gets the permissions `mode`.
+ * Atomically replaces or creates a file. A replaced file keeps its permissions, and also its owner if this process may
+ * set it. A new file gets the permissions `mode`.
  */
 export async function replaceFile(path: string, text: string, mode?: number): Promise<void> {
   const before = await stat(path).catch(() => null);
   await writeWhole(
     path,
     text,
-    async (beside) => {
+    async (temporary) => {
       if (before !== null) {
-        await chown(beside, before.uid, before.gid).catch(() => {});
-        await chmod(beside, before.mode & 0o777);
+        await chown(temporary, before.uid, before.gid).catch(() => {});
+        await chmod(temporary, before.mode & 0o777);
       }
-      await rename(beside, path);
+      await rename(temporary, path);
       await syncFolder(dirname(path));
     },
     before === null ? mode : before.mode & 0o777,
   );
 }
 
-/** Removes a file if it is there, so that no crash brings it back. */
+/** Removes a file if it exists, and syncs its directory so that a crash cannot undo the removal. */
 export async function removeFile(path: string): Promise<void> {
   await rm(path, { force: true });
   await syncFolder(dirname(path));
 }
 
+/** Writes and syncs a temporary file next to `path`, and calls `publish` to give that file its final name. */
 async function writeWhole(
   path: string,
   content: Content,
-  publish: (beside: string) => Promise<void>,
+  publish: (temporary: string) => Promise<void>,
   mode?: number,
 ): Promise<void> {
-  const beside = `${path}.${process.pid}.new`;
+  const temporary = `${path}.${process.pid}.new`;
   try {
-    await writeSynced(beside, content, mode);
-    await publish(beside);
+    await writeSynced(temporary, content, mode);
+    await publish(temporary);
   } catch (cause) {
-    await rm(beside, { force: true });
+    await rm(temporary, { force: true });
     throw isScriptoriumError(cause) ? cause : cannotMake(path, cause);
   }
 }

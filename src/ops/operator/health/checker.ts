@@ -1,7 +1,11 @@
 /**
- * The only checker of a cluster's health. It takes the statuses of all servers, and returns the alarms that they have raised together
- * with those that its rules derive. `status`, `check`, the dashboard and the metrics only show that list. It must never do I/O
- * or read a clock.
+ * The health checker: a pure function from the statuses of all servers to one list of alarms. The list has the alarms
+ * that the servers have raised themselves, and further alarms that rules derive by comparing the statuses. `status`,
+ * `check`, the dashboard and the metrics all show this list, so they always agree. The checker must never do I/O or
+ * read a clock.
+ *
+ * In this folder, facts.ts defines the checker's input, and kinds.ts lists the derived alarms. services.ts collects the
+ * status texts of services. Each other file has the rules for one topic.
  */
 import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { isScribe } from '../../../net/rpc/status-queries.ts';
@@ -17,7 +21,11 @@ import { checkServing } from './serving.ts';
 import { checkSnapshots } from './snapshots.ts';
 import { checkZones } from './zones.ts';
 
-/** The alarms that the servers have raised themselves. A server speaks only of itself or of the cluster, whatever it names. */
+/**
+ * Returns the alarms that the servers have raised themselves. An alarm that is not about the whole cluster is
+ * attributed to the server that raised it, whatever subject it names. A deposed leader's alarms about the whole cluster
+ * are dropped.
+ */
 function raisedByServers(facts: ClusterFacts): readonly Alarm[] {
   const leader = leaderIn(facts);
   return serversIn(facts).flatMap((server) => {
@@ -41,21 +49,24 @@ const RULES = [
   raisedByServers,
 ];
 
-/** Returns the worst first. */
+/** Returns all alarms of the cluster, those with the severity `bad` first. */
 export function checkHealth(facts: ClusterFacts): readonly Alarm[] {
   const all = RULES.flatMap((rule) => rule(facts));
   return [...all.filter(({ severity }) => severity === 'bad'), ...all.filter(({ severity }) => severity !== 'bad')];
 }
 
-/** Unless this is `bad`, every member counts for the quorum, and the next server of a rolling restart may be stopped. */
+/**
+ * Returns the worst severity among the alarms, or `good` if there are none. If the result for a whole cluster is not
+ * `bad`, every member counts for the quorum, so a rolling restart may stop its next server.
+ */
 export function healthOf(alarms: readonly Alarm[]): Health {
   if (alarms.some(({ severity }) => severity === 'bad')) return 'bad';
   return alarms.length > 0 ? 'warning' : 'good';
 }
 
-/** `title`: `scribe a`, or `worker w1`. */
+/** Returns the alarms about one server. `title` names the server, as in `scribe a` or `worker w1`. */
 export const alarmsAbout = (alarms: readonly Alarm[], title: string): readonly Alarm[] =>
   alarms.filter(({ server }) => server === title);
 
-/** The state of a server in a table, from the alarms about it. */
+/** Returns the word for a server in the column `state` of a status table, given the alarms about that server. */
 export const stateOf = (own: readonly Alarm[]): string => own.find(({ state }) => state !== undefined)?.state ?? 'ok';

@@ -1,4 +1,6 @@
-/** Health rules: how fast and how safe the disks of the scribes are, and how much room they have. */
+/**
+ * Rules of the health checker (checker.ts) for the scribes' disks: their speed, their durability and their free space.
+ */
 import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatMicros } from '../../../base/format.ts';
 import { median } from '../../../base/statistics.ts';
@@ -6,18 +8,20 @@ import type { ScribeStatus } from '../../../net/status/status.ts';
 import { about, type ClusterFacts, scribesIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
-/** Above this, clients notice each write. A rotating disk needs a fifth of it. */
+/** A disk is slow if a small write takes this long, since clients then notice. A rotating disk needs about 10 ms. */
 const SLOW_MICROS = 50_000;
-/** A disk is also slow if it takes this many times as long as the others, and this much longer. */
+/** A disk is also slow if it takes both `SLOW_RATIO` times as long as the other disks, and `SLOWER_MICROS` longer. */
 const SLOW_RATIO = 5;
 const SLOWER_MICROS = 20_000;
-/** Writes that take so long delay elections too. */
+/** A write that takes this long counts as a hang. Such writes also delay elections. */
 const HANG_MICROS = 1_000_000;
-/** The disk hangs if this many of the last intervals had such a write. */
+/** A disk is reported if it hung in `HANGS` of the last `RECENT_INTERVALS` intervals, which last 2 s each. */
 const HANGS = 5;
 const RECENT_INTERVALS = 30;
+/** Less free space than this raises a warning. */
 const LITTLE_BYTES = 1024 ** 3;
 
+/** Returns the message for an alarm if the scribe's disk is slow; otherwise null. */
 function whySlow({ diskTimes = new Map() }: ClusterFacts, { scribeId, history }: ScribeStatus): string | null {
   const hangs = history.activity.p99Micros.slice(-RECENT_INTERVALS).filter((micros) => micros >= HANG_MICROS).length;
   if (hangs >= HANGS) return `it hung for more than a second ${hangs} times in the last minute`;
@@ -30,24 +34,24 @@ function whySlow({ diskTimes = new Map() }: ClusterFacts, { scribeId, history }:
 }
 
 export function checkDisks(facts: ClusterFacts): readonly Alarm[] {
-  return scribesIn(facts).flatMap((it) => {
+  return scribesIn(facts).flatMap((scribe) => {
     const found: Alarm[] = [];
-    const disk = { ...about(it), subject: `disk of scribe ${it.scribeId}` };
-    const slow = whySlow(facts, it);
+    const disk = { ...about(scribe), subject: `disk of scribe ${scribe.scribeId}` };
+    const slow = whySlow(facts, scribe);
     if (slow !== null) found.push(alarm('slow-disk', { ...disk, state: 'slow', message: slow }));
-    if (it.durabilityWarning !== null) found.push(alarm('unsynced-disk', { ...disk, message: it.durabilityWarning }));
-    if (it.shortage === 'NO_SPACE')
+    if (scribe.durabilityWarning !== null) found.push(alarm('unsynced-disk', { ...disk, message: scribe.durabilityWarning }));
+    if (scribe.shortage === 'NO_SPACE')
       found.push(alarm('full-disk', { ...disk, state: 'no space', message: 'there is no room for the next log file' }));
-    else if (it.noSpace)
+    else if (scribe.noSpace)
       found.push(
-        alarm('idle-scribe', { ...about(it), state: 'no files', message: 'it cannot open the next log file' }),
+        alarm('idle-scribe', { ...about(scribe), state: 'no files', message: 'it cannot open the next log file' }),
       );
-    else if (it.freeBytes !== null && it.freeBytes < LITTLE_BYTES)
-      found.push(alarm('little-space', { ...disk, message: `${formatBytes(it.freeBytes)} are free` }));
+    else if (scribe.freeBytes !== null && scribe.freeBytes < LITTLE_BYTES)
+      found.push(alarm('little-space', { ...disk, message: `${formatBytes(scribe.freeBytes)} are free` }));
     return found;
   });
 }
 
-/** Names of the scribes of whose disks nothing can be said. */
+/** Returns the ids of the scribes that have answered, but for which there is no measurement of the disk's speed. */
 export const unmeasuredDisks = (facts: ClusterFacts): readonly string[] =>
-  scribesIn(facts).flatMap((it) => (facts.diskTimes?.has(it.scribeId) ? [] : it.scribeId));
+  scribesIn(facts).flatMap((scribe) => (facts.diskTimes?.has(scribe.scribeId) ? [] : scribe.scribeId));

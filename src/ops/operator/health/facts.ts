@@ -1,4 +1,6 @@
-/** What the rules of the health checker examine: one look at a cluster, with some views of it. */
+/**
+ * The input of the health checker (checker.ts): one observation of a cluster. Also has helpers that its rules share.
+ */
 
 import { scribeKey, workerKey } from '../../../core/messages.ts';
 import { membersOf } from '../../../core/quorum.ts';
@@ -10,14 +12,18 @@ import { answered, type ClusterStatus } from '../monitor/cluster-status.ts';
 
 export interface ClusterFacts {
   readonly cluster: ClusterStatus;
-  /** By id of the scribe, if disks were measured. Those are missing that did not tell. */
+  /**
+   * The measured speed of each scribe's disk, by scribe id. It is absent if disks were not measured, and lacks the
+   * scribes that returned no measurement.
+   */
   readonly diskTimes?: ReadonlyMap<string, DiskTimes>;
-  /** The process that looks, if it is to be checked too. */
+  /** The version and certificate of the process that runs the checker, if those are to be checked too. */
   readonly own?: HostStatus;
 }
 
 export type ServerStatus = ScribeStatus | WorkerStatus;
 
+/** Returns the statuses of the scribes that have answered. */
 export const scribesIn = ({ cluster }: ClusterFacts): readonly ScribeStatus[] => cluster.scribes.filter(answered);
 export const leaderIn = ({ cluster }: ClusterFacts): WorkerStatus | null => leaderAmong(cluster.workers);
 export const serversIn = (facts: ClusterFacts): readonly ServerStatus[] => [
@@ -27,20 +33,24 @@ export const serversIn = (facts: ClusterFacts): readonly ServerStatus[] => [
 
 export const idOf = (server: ServerStatus): string => (isScribe(server) ? server.scribeId : server.workerId);
 export const titleOf = (server: ServerStatus): string => `${isScribe(server) ? 'scribe' : 'worker'} ${idOf(server)}`;
-/** The subject of an alarm that is about this server. */
+/** Returns the fields that mark an alarm as being about this server. */
 export const about = (server: ServerStatus): { readonly subject: string; readonly server: string } => ({
   subject: titleOf(server),
   server: titleOf(server),
 });
+/** Returns the key under which other servers list their link to this server. */
 export const keyOf = (server: ServerStatus): string =>
   isScribe(server) ? scribeKey(server.storageUuid) : workerKey(server.incarnation);
 
 export const membersIn = ({ configuration }: ClusterStatus): readonly ScribeMember[] =>
   configuration === null ? [] : membersOf(configuration);
 
-/** Where the cluster finds a scribe that answers. The scribe itself may give another address. */
+/** Returns a scribe's address according to the configuration. It may differ from the address in the scribe's status. */
 export const foundAt = (cluster: ClusterStatus, { storageUuid, address }: ScribeStatus): string =>
   membersIn(cluster).find((member) => member.storageUuid === storageUuid)?.address ?? address;
 
-/** The code of an error that a server tells as text. The rest may quote a command. */
+/**
+ * Extracts the code from an error text such as `NO_SPACE: …`. The code is safe to show, whereas the rest of the text
+ * may quote a user's command.
+ */
 export const codeOf = (error: string): string => /^(?:[A-Z_]{2,}|behind)(?=:)/.exec(error)?.[0] ?? 'unknown';

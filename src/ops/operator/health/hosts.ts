@@ -1,4 +1,4 @@
-/** Health rules: clocks, versions, descriptors and certificates of the servers. */
+/** Rules of the health checker (checker.ts) for the servers' clocks, versions, file descriptors and certificates. */
 import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { formatSpan } from '../../../base/format.ts';
 import { median } from '../../../base/statistics.ts';
@@ -6,19 +6,29 @@ import type { HostStatus } from '../../../net/status/process-status.ts';
 import { type ClusterFacts, serversIn, titleOf } from './facts.ts';
 import { alarm } from './kinds.ts';
 
-/** Keys expire so much too early or too late. Clocks that are kept right differ by a hundredth of it. */
+/**
+ * A clock that is off by this much is reported, since keys then expire noticeably early or late. Synchronized clocks
+ * differ by about 10 ms.
+ */
 const WRONG_MILLIS = 1000;
-/** With fewer descriptors, a server accepts only a few hundred clients. */
+/** With a lower limit on file descriptors, a server accepts only a few hundred clients. */
 const FEW_DESCRIPTORS = 1024;
+/** A server is also reported if this share of its file descriptors is in use. */
 const FULL_SHARE = 0.8;
-/** Servers renew a certificate when a third of its life is left. Below this share, that has failed for some time. */
+/**
+ * A certificate is reported when less than this share of its lifetime is left. Servers renew their certificates when a
+ * third is left, so by then the renewal has been failing for some time.
+ */
 const ENDING_SHARE = 1 / 4;
-/** A weekend. */
+/** A certificate is always reported this long before it expires, so that it cannot expire unnoticed over a weekend. */
 const ENDING_MILLIS = 3 * 24 * 3600 * 1000;
 
 const HERE = 'this machine';
 
-/** The clock in the middle is taken to be right. This machine has one voice, like each server. */
+/**
+ * Reports clocks that differ from the median of all clocks, including this machine's. `aheadMillis` is a clock's
+ * measured offset from this machine's clock, and `withinMillis` is the uncertainty of that measurement.
+ */
 function checkClocks({ cluster }: ClusterFacts): readonly Alarm[] {
   const clocks = [{ server: HERE, aheadMillis: 0, withinMillis: 0 }, ...cluster.clocks];
   const right = median(clocks.map(({ aheadMillis }) => aheadMillis)) ?? 0;
@@ -75,9 +85,9 @@ export function checkHosts(facts: ClusterFacts): readonly Alarm[] {
   return [
     ...checkClocks(facts),
     ...(own === undefined ? [] : [...checkVersion(own, newest, HERE), ...checkCertificate(own, HERE)]),
-    ...servers.flatMap((it) => {
-      const { host } = it;
-      const server = titleOf(it);
+    ...servers.flatMap((status) => {
+      const { host } = status;
+      const server = titleOf(status);
       return [
         ...checkVersion(host, newest, server),
         ...checkDescriptors(host, server),

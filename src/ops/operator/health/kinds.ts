@@ -1,6 +1,8 @@
 /**
- * The kinds of alarms that the health checker derives from the statuses of all servers, with their costs and remedies. The kinds that a
- * server raises by itself are in `base/alarms/kinds.ts`, and services bring further ones.
+ * The kinds of alarms that the health checker (checker.ts) derives from the statuses of all servers. For each kind,
+ * `costs` tells an operator what the consequences are, and `remedy` what to do. A test checks that
+ * docs/reference/alarms.md has the same texts. The kinds that a server raises by itself are in base/alarms/kinds.ts,
+ * and services can define further kinds.
  */
 import type { Alarm, AlarmKind } from '../../../base/alarms/alarms.ts';
 
@@ -229,7 +231,10 @@ export const DERIVED_ALARMS = {
 
 export type DerivedAlarmCode = keyof typeof DERIVED_ALARMS;
 
-/** The alarm for what a rule has found. One look at the statuses does not show since when it has been so. */
+/**
+ * Creates an alarm of the kind `code`. Its `sinceMillis` is null, because a single observation of the statuses does not
+ * show when the problem began.
+ */
 export function alarm(
   code: DerivedAlarmCode,
   found: Pick<Alarm, 'subject' | 'message' | 'detail' | 'server' | 'state'>,
@@ -237,6 +242,6 @@ export function alarm(
   return { code, ...DERIVED_ALARMS[code], ...found, sinceMillis: null };
 }
 
-/** What is wrong, with the text of the error if there is one. */
+/** Returns an alarm's message, followed by the text of the underlying error if there is one. */
 export const describe = ({ message, detail }: Alarm): string =>
   detail === undefined ? message : `${message} (${detail})`;

@@ -1,4 +1,8 @@
-/** Health rules: whether servers answer where they are looked for, and whether they reach one another. */
+/**
+ * Rules of the health checker (checker.ts) for the network: whether each server answers at its known address, and
+ * whether the servers can reach each other. A broken link whose `from` is null is a connection that the program running
+ * the checker has failed to make.
+ */
 
 import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { formatCount, formatMicros } from '../../../base/format.ts';
@@ -19,17 +23,20 @@ import {
 } from './facts.ts';
 import { alarm, type DerivedAlarmCode } from './kinds.ts';
 
-/** From this share on, clients notice the losses. */
+/** A link is reported if it loses at least this share of its packets, since clients then notice. */
 const LOSSY_SHARE = 0.01;
-/** Fewer losses may have been a moment. */
+/** Fewer lost packets than this are ignored, because they may come from one brief disturbance. */
 const FEW_LOSSES = 5;
 
 const HERE = 'this command';
 
-/** A server that hangs, or has lost its network, still has links for some seconds. Its address is not wrong. */
+/**
+ * Matches the errors of a server that hangs or has lost its network. The other servers keep their links to such a
+ * server for some seconds, so those links must not be taken as a sign that its address is wrong.
+ */
 const IS_SILENT = /in time|timed out|ETIMEDOUT|hang up/;
 
-/** Ids of the servers that have reached this address themselves. */
+/** Returns the ids of the servers that have successfully connected to this address. */
 const whoReaches = (facts: ClusterFacts, address: string): readonly string[] =>
   serversIn(facts).flatMap((server) =>
     server.links?.wanted.some((wanted) => wanted.address === address && wanted.state === 'up') === true
@@ -37,15 +44,18 @@ const whoReaches = (facts: ClusterFacts, address: string): readonly string[] =>
       : [],
   );
 
+/** A server that has not answered the request for its status. */
 interface Silent {
   readonly title: string;
   readonly address: string;
   readonly why: string;
+  /** Another address at which the server does answer; null if none is known. */
   readonly answersAt: string | null;
-  /** Ids of the servers that have a link to it, whoever has dialled. */
+  /** Ids of the servers that have a link to this server, whichever side has opened the link. */
   readonly linkedTo: readonly string[];
 }
 
+/** Returns the alarm that best explains why a server has not answered. */
 function alarmForSilent(facts: ClusterFacts, { title, address, why, answersAt, linkedTo }: Silent): Alarm {
   if (why.startsWith('WRONG_PROTOCOL'))
     return alarm('wrong-protocol', { subject: `${title} at ${address}`, message: why });
@@ -82,30 +92,32 @@ function silentWorker(facts: ClusterFacts, address: string): Silent {
   return { title: `worker at ${address}`, address, why, answersAt: null, linkedTo: linked.map(idOf) };
 }
 
-/** An address to listen at, where nobody can connect to from another machine. */
+/** Matches a wildcard address. A server can listen on such an address, but other machines cannot connect to it. */
 const ANY_HOST = /^(0\.0\.0\.0|\[::\]):/;
 
 const checkAddresses = (facts: ClusterFacts): readonly Alarm[] =>
-  scribesIn(facts).flatMap((it) => {
-    if (!ANY_HOST.test(it.address)) return [];
-    const message = `it tells others to connect to ${it.address}; it answers at ${foundAt(facts.cluster, it)}`;
-    return [alarm('wrong-address', { ...about(it), message })];
+  scribesIn(facts).flatMap((scribe) => {
+    if (!ANY_HOST.test(scribe.address)) return [];
+    const message = `it tells others to connect to ${scribe.address}; it answers at ${foundAt(facts.cluster, scribe)}`;
+    return [alarm('wrong-address', { ...about(scribe), message })];
   });
 
+/** Returns the kind of alarm for a link that has failed with the error text `failure`. */
 export const codeOfCut = (failure: string | null | undefined): DerivedAlarmCode =>
   isRefusedCertificate(failure) ? 'refused-certificate' : 'cut-link';
 
+/** Reports each server that has answered the request for its status, but that another server cannot connect to. */
 function checkCuts(facts: ClusterFacts): readonly Alarm[] {
   const { brokenLinks } = facts.cluster;
   const silent = new Set(brokenLinks.flatMap(({ from, address }) => (from === null ? address : [])));
   const titles = new Map([
     ...scribesIn(facts).map((scribe) => [foundAt(facts.cluster, scribe), titleOf(scribe)] as const),
-    ...serversIn(facts).flatMap(({ workers }) => workers.map((it) => [it.address, `worker ${it.workerId}`] as const)),
+    ...serversIn(facts).flatMap(({ workers }) => workers.map((worker) => [worker.address, `worker ${worker.workerId}`] as const)),
   ]);
   return brokenLinks.flatMap(({ from, address, why }) => {
     const to = titles.get(address);
     if (from === null || to === undefined || silent.has(address)) return [];
-    // The leader's links to scribes are checked with the scribes.
+    // The leader's links to scribes are checked in scribes.ts.
     if (from === leaderIn(facts)?.workerId && to.startsWith('scribe ')) return [];
     return [
       alarm(codeOfCut(why), {
@@ -135,7 +147,7 @@ function checkLosses(facts: ClusterFacts): readonly Alarm[] {
 export function checkNetwork(facts: ClusterFacts): readonly Alarm[] {
   const { scribes, unreachableWorkers } = facts.cluster;
   const silent = [
-    ...scribes.flatMap((it) => (answered(it) ? [] : silentScribe(facts, it))),
+    ...scribes.flatMap((scribe) => (answered(scribe) ? [] : silentScribe(facts, scribe))),
     ...unreachableWorkers.map((address) => silentWorker(facts, address)),
   ];
   return [

@@ -1,9 +1,13 @@
-/** Health rules: which versions and protocols the servers have, and whether the cluster can still go back to an older one. */
+/**
+ * Rules of the health checker (checker.ts) for rolling upgrades: which protocol versions the servers speak, and whether
+ * the cluster can still be downgraded to an older one.
+ */
 import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { PROTOCOL_MIN, protocolOfConfiguration, SINCE } from '../../../wire/protocols.ts';
 import { type ClusterFacts, idOf, serversIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
+/** Returns a sentence that says whether a downgrade from the protocol `newest` is still possible. */
 function goingBack({ cluster: { configuration, workers } }: ClusterFacts, newest: number): string {
   if (configuration === null) return 'whether going back is possible is not known';
   const needed = protocolOfConfiguration(configuration);
@@ -24,7 +28,10 @@ export function checkProtocols(facts: ClusterFacts): readonly Alarm[] {
   return [alarm('mixed-protocols', { subject: CLUSTER, message })];
 }
 
-/** One line for each version that runs, and one on going back unless all servers are of the oldest protocol. */
+/**
+ * Returns one line of text for each software version in use, with the servers that run it. A last line says whether a
+ * downgrade is possible, unless all servers speak the oldest protocol.
+ */
 export function describeVersions(facts: ClusterFacts): readonly string[] {
   const servers = serversIn(facts);
   const ids = new Map<string, string[]>();

@@ -1,4 +1,7 @@
-/** Health rules: whether each scribe does its part. */
+/**
+ * Rules of the health checker (checker.ts) for the scribes: whether each one is a working member, is connected to the
+ * leader, and keeps up with the log.
+ */
 
 import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { formatCount, formatMicros } from '../../../base/format.ts';
@@ -9,77 +12,90 @@ import { about, type ClusterFacts, foundAt, keyOf, leaderIn, scribesIn, titleOf 
 import { alarm } from './kinds.ts';
 import { codeOfCut } from './network.ts';
 
-/** A scribe is slow if it confirms writes so much later than the others, in the median of the last intervals. */
+/**
+ * A scribe is slow if its confirmations take both `LATER_RATIO` times as long as the others', and `LATER_MICROS`
+ * longer.
+ */
 const LATER_RATIO = 5;
 const LATER_MICROS = 20_000;
+/** Servers record their latencies per interval of 2 s. This many of the latest intervals are considered. */
 const RECENT_INTERVALS = 15;
+/** With writes in fewer intervals than this, there is too little data to call a scribe slow. */
 const FEW_INTERVALS = 3;
 
+/** Returns what the leader knows about this scribe. */
 export const followerOf = ({ scribeId }: ScribeStatus, leader: WorkerStatus | null): FollowingScribe | undefined =>
   leader?.scribes.find((one) => one.scribeId === scribeId);
 
+/** Returns the median of the recent intervals that had writes, or null if there are too few such intervals. */
 function typicalOf(samples: readonly number[] = []): number | null {
   const lately = samples.slice(-RECENT_INTERVALS).filter((micros) => micros > 0);
   return lately.length < FEW_INTERVALS ? null : median(lately);
 }
 
-/** Compares a duration of one scribe with that of the others. Returns null unless it is much longer. */
-function muchLonger(facts: ClusterFacts, it: ScribeStatus, of: (scribe: ScribeStatus) => number | null) {
-  const own = of(it);
-  const others = median(scribesIn(facts).flatMap((other) => (other === it ? [] : (of(other) ?? []))));
+/**
+ * Measures each scribe with `of`. If `scribe` takes much longer than the median of the others, returns both durations;
+ * otherwise null.
+ */
+function muchLonger(facts: ClusterFacts, scribe: ScribeStatus, of: (scribe: ScribeStatus) => number | null) {
+  const own = of(scribe);
+  const others = median(scribesIn(facts).flatMap((other) => (other === scribe ? [] : (of(other) ?? []))));
   if (own === null || others === null || own < LATER_RATIO * others || own < others + LATER_MICROS) return null;
   return { own, others };
 }
 
-function checkDelay(facts: ClusterFacts, it: ScribeStatus, leader: WorkerStatus): readonly Alarm[] {
-  const delays = muchLonger(facts, it, (scribe) => typicalOf(followerOf(scribe, leader)?.delaysMicros));
+function checkDelay(facts: ClusterFacts, scribe: ScribeStatus, leader: WorkerStatus): readonly Alarm[] {
+  const delays = muchLonger(facts, scribe, (each) => typicalOf(followerOf(each, leader)?.delaysMicros));
   if (delays === null) return [];
-  const isDisk = muchLonger(facts, it, ({ history }) => typicalOf(history.activity.p50Micros)) !== null;
+  const isDisk = muchLonger(facts, scribe, ({ history }) => typicalOf(history.activity.p50Micros)) !== null;
   const cause = isDisk ? 'its disk is slow' : 'its network or processor is slow, not its disk';
   const message = `it confirms a write after ${formatMicros(delays.own)}, the others after ${formatMicros(delays.others)}: ${cause}`;
-  return [alarm('slow-scribe', { ...about(it), state: 'slow', message })];
+  return [alarm('slow-scribe', { ...about(scribe), state: 'slow', message })];
 }
 
-/** Only the leader knows whether a scribe counts for its quorum: one that is cut off takes itself for up to date. */
-function checkFollows(facts: ClusterFacts, it: ScribeStatus, leader: WorkerStatus): readonly Alarm[] {
-  if (leader.links !== null && !leader.links.peers.some(({ key }) => key === keyOf(it))) {
-    const address = foundAt(facts.cluster, it);
+/**
+ * Checks that the scribe is linked to the leader and keeps up with it. This uses the leader's view, because a scribe
+ * that is cut off believes itself to be up to date.
+ */
+function checkFollows(facts: ClusterFacts, scribe: ScribeStatus, leader: WorkerStatus): readonly Alarm[] {
+  if (leader.links !== null && !leader.links.peers.some(({ key }) => key === keyOf(scribe))) {
+    const address = foundAt(facts.cluster, scribe);
     const failure = leader.links.wanted.find((wanted) => wanted.address === address)?.failure;
     const message = `the leader has no link to ${address}${failure == null ? '' : `: ${failure}`}`;
     return [
       alarm(codeOfCut(failure), {
-        ...about(it),
-        subject: `${leader.workerId} → ${titleOf(it)}`,
+        ...about(scribe),
+        subject: `${leader.workerId} → ${titleOf(scribe)}`,
         state: 'cut off',
         message,
       }),
     ];
   }
-  const durableIndex = followerOf(it, leader)?.durableIndex ?? 0;
-  if (durableIndex >= leader.settledIndex) return checkDelay(facts, it, leader);
+  const durableIndex = followerOf(scribe, leader)?.durableIndex ?? 0;
+  if (durableIndex >= leader.settledIndex) return checkDelay(facts, scribe, leader);
   const message =
     durableIndex === 0
       ? 'it has confirmed nothing to this leader'
       : `it lacks ${formatCount(leader.commitIndex - durableIndex)} committed entries`;
-  return [alarm('lagging-scribe', { ...about(it), state: 'behind', message })];
+  return [alarm('lagging-scribe', { ...about(scribe), state: 'behind', message })];
 }
 
 export function checkScribes(facts: ClusterFacts): readonly Alarm[] {
   const leader = leaderIn(facts);
-  return scribesIn(facts).flatMap((it): readonly Alarm[] => {
-    const { state, damaged } = it;
+  return scribesIn(facts).flatMap((scribe): readonly Alarm[] => {
+    const { state, damaged } = scribe;
     if (state !== 'ok') {
-      const isBlank = state === 'not-member' && it.tail.index === 0;
+      const isBlank = state === 'not-member' && scribe.tail.index === 0;
       const why = isBlank ? ': its directory is new, and only a quorum of the members can let it in' : '';
-      return [alarm('idle-scribe', { ...about(it), state, message: `its state is ${state}${why}` })];
+      return [alarm('idle-scribe', { ...about(scribe), state, message: `its state is ${state}${why}` })];
     }
-    if (isFenced(it, leader)) {
+    if (isFenced(scribe, leader)) {
       const message = 'its disk has lost entries that it acknowledged';
-      return [alarm('fenced-scribe', { ...about(it), state: 'fenced', message })];
+      return [alarm('fenced-scribe', { ...about(scribe), state: 'fenced', message })];
     }
-    const found = leader === null || it.noSpace ? [] : checkFollows(facts, it, leader);
+    const found = leader === null || scribe.noSpace ? [] : checkFollows(facts, scribe, leader);
     if (damaged.length === 0) return found;
     const message = `its disk cannot read ${damaged.length} parts of the log`;
-    return [alarm('damaged-log', { ...about(it), state: 'damaged', message }), ...found];
+    return [alarm('damaged-log', { ...about(scribe), state: 'damaged', message }), ...found];
   });
 }

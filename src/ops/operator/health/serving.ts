@@ -1,4 +1,7 @@
-/** Health rules: whether the cluster serves its clients, with the code that it should, and whether a worker could take over. */
+/**
+ * Rules of the health checker (checker.ts) for serving clients: whether there is a quorum and a leader, whether the
+ * intended code runs, and whether another worker could take over.
+ */
 
 import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatShare, formatSpan } from '../../../base/format.ts';
@@ -9,7 +12,7 @@ import { canStore } from '../monitor/cluster-status.ts';
 import { about, type ClusterFacts, codeOf, leaderIn, scribesIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
-/** A worker that has not come back for longer was taken away. */
+/** A worker that has been gone for this long is assumed to have been removed on purpose. */
 const GONE_MILLIS = 10 * 60_000;
 
 const describeMemory = ({ share, limitBytes }: MemoryUse): string =>
@@ -26,20 +29,26 @@ function checkLeader(leader: WorkerStatus): readonly Alarm[] {
   return found;
 }
 
-/** `isServing`: false if no worker can be ready, for a reason that is an alarm already. */
-function checkWorker(it: WorkerStatus, isServing: boolean): readonly Alarm[] {
+/**
+ * Checks that a worker is ready. `isServing` is false if the cluster has no leader or no quorum. No worker can be ready
+ * then, and the cause has its own alarm, so only a halted worker is reported.
+ */
+function checkWorker(worker: WorkerStatus, isServing: boolean): readonly Alarm[] {
   const { haltedAt, missing, notReady } = it;
-  const halted = { ...about(it), state: 'halted' };
+  const halted = { ...about(worker), state: 'halted' };
   if (haltedAt !== null)
     return [alarm('halted-log', { ...halted, message: `no scribe that answers can read entry ${haltedAt}` })];
   if (missing !== null)
     return [alarm('halted-log', { ...halted, message: 'committed entries are missing on the scribes that answer' })];
   if (notReady === null || !isServing) return [];
   const message = `it cannot serve: ${codeOf(notReady)}`;
-  return [alarm('worker-not-ready', { ...about(it), state: 'not ready', message, detail: notReady })];
+  return [alarm('worker-not-ready', { ...about(worker), state: 'not ready', message, detail: notReady })];
 }
 
-/** Workers are in no configuration, so one that is down is known only by the link that another has lost. */
+/**
+ * Reports that only one worker is left. The configuration does not list workers, so the only trace of a worker that is
+ * down is the event in which the remaining worker lost its link to it.
+ */
 function checkStandby({ cluster: { workers, unreachableWorkers } }: ClusterFacts): readonly Alarm[] {
   const [last] = workers;
   if (last === undefined || workers.length > 1 || unreachableWorkers.length > 0) return [];
@@ -54,24 +63,24 @@ export function checkServing(facts: ClusterFacts): readonly Alarm[] {
   const leader = leaderIn(facts);
   const found: Alarm[] = [];
   if (!quorum) {
-    const sound = scribesIn(facts).filter((it) => canStore(it, leader)).length;
+    const sound = scribesIn(facts).filter((scribe) => canStore(scribe, leader)).length;
     found.push(
       alarm('no-quorum', { subject: CLUSTER, message: `only ${sound} of ${scribes.length} scribes can store` }),
     );
   }
-  found.push(...workers.flatMap((it) => checkWorker(it, leader !== null && quorum)));
+  found.push(...workers.flatMap((worker) => checkWorker(worker, leader !== null && quorum)));
   if (leader !== null) found.push(...checkLeader(leader));
   else
     found.push(
       alarm('no-leader', { subject: CLUSTER, message: `no worker ${workers.length > 0 ? 'leads' : 'answers'}` }),
     );
-  const withoutLease = scribesIn(facts).flatMap((it) => (it.maxLeaseMillis === 0 ? it.scribeId : []));
+  const withoutLease = scribesIn(facts).flatMap((scribe) => (scribe.maxLeaseMillis === 0 ? scribe.scribeId : []));
   if (leader !== null && leader.lease.millis > 0 && !leader.lease.held && withoutLease.length > 0)
     found.push(
       alarm('no-lease', { subject: CLUSTER, message: `the leader gets no lease from ${withoutLease.join(', ')}` }),
     );
-  for (const it of workers)
-    if (leader !== null && !isFull(leader.memory) && isFull(it.memory))
-      found.push(alarm('full-standby', { ...about(it), message: describeMemory(it.memory) }));
+  for (const worker of workers)
+    if (leader !== null && !isFull(leader.memory) && isFull(worker.memory))
+      found.push(alarm('full-standby', { ...about(worker), message: describeMemory(worker.memory) }));
   return [...found, ...checkStandby(facts)];
 }

@@ -1,4 +1,7 @@
-/** Health rules: whether snapshots are taken in time, and whether the scribes have their snapshots, bundles and data blobs whole. */
+/**
+ * Rules of the health checker (checker.ts) for snapshots: whether they are taken in time, and whether each scribe has
+ * intact copies of its snapshots, bundles and data blobs.
+ */
 import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatCount } from '../../../base/format.ts';
 import { median } from '../../../base/statistics.ts';
@@ -6,11 +9,18 @@ import type { ObjectsStatus, ScribeStatus, WorkerStatus } from '../../../net/sta
 import { about, type ClusterFacts, leaderIn, scribesIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
-/** The log grows while a snapshot is made. It is overdue beyond this many times its bound, and this much more. */
+/**
+ * A snapshot is due when the log since the last one reaches a configured size, but the log keeps growing while the
+ * snapshot is taken. So a snapshot is overdue only when the log exceeds both `OVERDUE_RATIO` times that size, and that
+ * size plus `OVERDUE_BYTES`.
+ */
 const OVERDUE_RATIO = 2;
 const OVERDUE_BYTES = 16 * 1024 ** 2;
 
-/** Only the leader's attempts count: a former leader makes no further one, so its last error would stay for ever. */
+/**
+ * Checks that snapshots succeed and are not overdue. Only the leader's status is used: a former leader makes no further
+ * attempts, so its last error would never clear.
+ */
 function checkTaking({ snapshots }: WorkerStatus, scribes: readonly ScribeStatus[]): readonly Alarm[] {
   const { failures, lastError, logBytes: bound } = snapshots;
   const found: Alarm[] = [];
@@ -18,9 +28,10 @@ function checkTaking({ snapshots }: WorkerStatus, scribes: readonly ScribeStatus
     const message = `${failures === 1 ? 'the last snapshot' : `the last ${failures} snapshots`} failed`;
     found.push(alarm('failing-snapshots', { subject: CLUSTER, message, detail: lastError }));
   }
-  const sizes = scribes.flatMap((it) => (it.state === 'ok' ? it.logBytesSinceSnapshot : []));
+  const sizes = scribes.flatMap((scribe) => (scribe.state === 'ok' ? scribe.logBytesSinceSnapshot : []));
   if (bound === null || sizes.length === 0) return found;
-  // A scribe with more lacks only a copy. One with less may lag, so the middle one counts.
+  // Use the median. A scribe with a longer log may only lack its copy of the newest snapshot, and a scribe with a
+  // shorter log may lag.
   const bytes = median(sizes) ?? 0;
   if (bytes > Math.max(OVERDUE_RATIO * bound, bound + OVERDUE_BYTES)) {
     const message = `${formatBytes(bytes)} of log follow the last snapshot; one was due after ${formatBytes(bound)}`;
@@ -34,37 +45,38 @@ const describe = (objects: ObjectsStatus['damaged']): string =>
     .map(({ id, kind, index }) => (index === null ? `${kind} ${id.slice(0, 6)}` : `the ${kind} at entry ${index}`))
     .join(', ');
 
-function checkObjects(it: ScribeStatus): readonly Alarm[] {
-  const { damaged, missing, lastError } = it.objects;
+/** Checks a scribe's snapshots and bundles, which its status calls objects. */
+function checkObjects(scribe: ScribeStatus): readonly Alarm[] {
+  const { damaged, missing, lastError } = scribe.objects;
   const why = lastError === null ? {} : { detail: lastError };
   const found: Alarm[] = [];
   if (damaged.length > 0) {
     const message = `its disk cannot read ${describe(damaged)}`;
-    found.push(alarm('damaged-object', { ...about(it), state: 'damaged', message, ...why }));
+    found.push(alarm('damaged-object', { ...about(scribe), state: 'damaged', message, ...why }));
   }
   if (missing.length > 0)
-    found.push(alarm('missing-object', { ...about(it), message: `it lacks ${describe(missing)}`, ...why }));
+    found.push(alarm('missing-object', { ...about(scribe), message: `it lacks ${describe(missing)}`, ...why }));
   return found;
 }
 
-function checkDataBlobs(it: ScribeStatus): readonly Alarm[] {
-  const { damaged, missing, isFull, bytes, lastError } = it.dataBlobs;
+function checkDataBlobs(scribe: ScribeStatus): readonly Alarm[] {
+  const { damaged, missing, isFull, bytes, lastError } = scribe.dataBlobs;
   const why = lastError === null ? {} : { detail: lastError };
   const dataBlobs = (count: number): string => `${formatCount(count)} data blob${count === 1 ? '' : 's'}`;
   const found: Alarm[] = [];
   if (damaged > 0) {
     const message = `its disk cannot read all of ${dataBlobs(damaged)}`;
-    found.push(alarm('damaged-data-blob', { ...about(it), state: 'damaged', message, ...why }));
+    found.push(alarm('damaged-data-blob', { ...about(scribe), state: 'damaged', message, ...why }));
   }
   if (isFull)
     found.push(
       alarm('full-of-data-blobs', {
-        ...about(it),
+        ...about(scribe),
         message: `it has no room for more than ${formatBytes(bytes)} of data blobs`,
       }),
     );
   if (missing > 0)
-    found.push(alarm('missing-data-blob', { ...about(it), message: `it lacks ${dataBlobs(missing)}`, ...why }));
+    found.push(alarm('missing-data-blob', { ...about(scribe), message: `it lacks ${dataBlobs(missing)}`, ...why }));
   return found;
 }
 

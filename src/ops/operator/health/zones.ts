@@ -1,4 +1,7 @@
-/** Health rules: whether the cluster survives the loss of a zone, leads where it should, and has the spares that it counts on. */
+/**
+ * Rules of the health checker (checker.ts) for zones and spares: whether the cluster survives the loss of a zone,
+ * whether a worker runs in the zone preferred for the leader, and whether the configured spares are usable.
+ */
 import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { describeRisk, risksOf } from '../../../core/zones.ts';
 import { zoneOf } from '../../../net/status/zones.ts';
@@ -6,9 +9,10 @@ import { zonesAmong } from '../control/layout.ts';
 import { about, type ClusterFacts, idOf, leaderIn, scribesIn, serversIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
+/** Reports a zone whose loss would stop the cluster. It reports nothing if no server has a zone. */
 function checkLayout(facts: ClusterFacts): readonly Alarm[] {
   const { configuration, workers, unreachableWorkers } = facts.cluster;
-  const unlabelled = serversIn(facts).filter((it) => zoneOf(it) === null);
+  const unlabelled = serversIn(facts).filter((server) => zoneOf(server) === null);
   if (configuration === null || unlabelled.length === serversIn(facts).length) return [];
   const risks = risksOf(configuration, zonesAmong(scribesIn(facts), workers));
   const found = risks.slice(0, 1).map((risk) =>

@@ -1,10 +1,15 @@
-/** What a cluster did in the last minutes, as lines over time. Made from what each server remembers of itself. */
+/**
+ * Computes the data for the dashboard's charts of the last minutes. Each server records its own throughput and latency
+ * in equal intervals, and reports them in its status. This file combines those records.
+ */
 import { median } from '../../../base/statistics.ts';
 import type { Activity } from '../../../net/status/event-history.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { answered, type ScribeReport } from './cluster-status.ts';
 
-/** A value for each interval, the oldest first. Null: not known, or nothing was written. */
+/**
+ * One line of a chart, with a value for each interval, oldest first. Null means unknown, or that nothing was written.
+ */
 interface Line {
   readonly name: string;
   readonly values: readonly (number | null)[];
@@ -12,17 +17,23 @@ interface Line {
 
 export interface Charts {
   readonly intervalMillis: number;
-  /** Log entries that the cluster committed, for each second. */
+  /** Committed log entries per second. */
   readonly throughput: readonly Line[];
-  /** How long batches took to be durable on a quorum, in microseconds. A leader that was lost took its statistics along. */
+  /**
+   * How long batches took to become durable on a quorum, in microseconds. Only the leader records this, so the values
+   * are missing for a time whose leader no longer runs.
+   */
   readonly commits: readonly Line[];
-  /** Median time in which each scribe reported a batch as durable, in microseconds. */
+  /** For each scribe, the median time that it took to report a batch as durable, in microseconds. */
   readonly scribes: readonly Line[];
 }
 
 type Numbers = readonly number[];
 
-/** Joins lists that end at the same time and begin at different ones. */
+/**
+ * Combines several lists into one, by calling `join` with the values of each interval. The lists may differ in length,
+ * and are aligned at their ends, because they all end now.
+ */
 function joined(lists: readonly Numbers[], join: (values: Numbers) => number | null): (number | null)[] {
   const length = Math.max(0, ...lists.map((list) => list.length));
   return Array.from({ length }, (_, at) => join(lists.flatMap((list) => list.at(at - length) ?? [])));
@@ -30,7 +41,7 @@ function joined(lists: readonly Numbers[], join: (values: Numbers) => number | n
 
 const largest = (values: Numbers): number | null => Math.max(0, ...values) || null;
 
-/** Fills the beginning of the shorter lines, so that all have a value for each interval. */
+/** Pads each line with nulls at its start, up to `length` values. */
 function aligned(lines: readonly Line[], length: number): readonly Line[] {
   return lines.map(({ name, values }) => ({
     name,
@@ -38,7 +49,7 @@ function aligned(lines: readonly Line[], length: number): readonly Line[] {
   }));
 }
 
-/** Only a leader tells of its scribes. */
+/** Returns a scribe's delay in each interval, as measured by the leader. Other workers report no scribes. */
 const delaysOf = (scribeId: string, workers: readonly WorkerStatus[]): (number | null)[] =>
   joined(
     workers.flatMap(({ scribes }) => scribes.filter((one) => one.scribeId === scribeId)).map((one) => one.delaysMicros),

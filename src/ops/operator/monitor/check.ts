@@ -1,4 +1,7 @@
-/** Looks at a running cluster, and says what is wrong with it. */
+/**
+ * Implements `scriptorium check`: polls a running cluster a few times, measures its disks, and returns the alarms that
+ * persist between polls.
+ */
 
 import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { pause } from '../../../base/clock.ts';
@@ -11,18 +14,18 @@ import { unmeasuredDisks } from '../health/disks.ts';
 import { type ClusterFacts, foundAt } from '../health/facts.ts';
 import { answered, type ClusterContacts, type ClusterStatus, ClusterWatch } from './cluster-status.ts';
 
-/** Longer than an election. */
+/** The pause between polls is longer than an election, so that one election cannot show in two polls. */
 const BETWEEN_POLLS_MILLIS = 2000;
 const MAX_POLLS = 4;
 
 export interface Verdict {
-  /** The worst first. */
+  /** The alarms that have persisted, the most severe first. */
   readonly alarms: readonly Alarm[];
   /** What could not be checked, one sentence each. */
   readonly unknown: readonly string[];
-  /** What was seen at the last poll. */
+  /** The status of the cluster at the last poll. */
   readonly cluster: ClusterStatus;
-  /** How fast each disk is, by id of the scribe. */
+  /** The measured speed of each scribe's disk, by scribe id. */
   readonly diskTimes: Readonly<Record<string, DiskTimes>>;
 }
 
@@ -41,8 +44,11 @@ async function timeDisks(cluster: ClusterStatus, access: Access): Promise<Readon
 const isSame = (one: Alarm, other: Alarm): boolean => one.code === other.code && one.subject === other.subject;
 
 /**
- * The alarms of the last poll that an earlier one had too: a server that restarts, or an election, does not count. Null if another
- * poll must decide, because an alarm has gone: it may have become a worse one, or be one that comes and goes.
+ * Returns the alarms of the last poll that also occurred in an earlier poll. This filters out brief events, such as a
+ * restart or an election.
+ *
+ * Returns null if another poll is needed: after the first poll, or if an alarm of the previous poll has disappeared.
+ * Such an alarm may have turned into a worse one, or may come and go. After `MAX_POLLS` polls it always returns a list.
  */
 export function persistentAlarms(polls: readonly (readonly Alarm[])[]): readonly Alarm[] | null {
   const [last = [], ...earlier] = polls.toReversed();
@@ -51,7 +57,7 @@ export function persistentAlarms(polls: readonly (readonly Alarm[])[]): readonly
   return isSettled ? last.filter(isIn(earlier.flat())) : null;
 }
 
-/** Polls at least twice, and reports what has lasted. */
+/** Polls the cluster at least twice, and returns the alarms that have persisted. */
 export async function checkCluster(contacts: ClusterContacts): Promise<Verdict> {
   const { access = ANYBODY } = contacts;
   const watch = new ClusterWatch();
@@ -67,7 +73,7 @@ export async function checkCluster(contacts: ClusterContacts): Promise<Verdict> 
     const alarms = persistentAlarms(polls);
     if (alarms !== null)
       return { alarms, unknown: unknownOf(facts), cluster, diskTimes: Object.fromEntries(diskTimes) };
-    // Nobody remembers a worker for long that does not answer.
+    // Keep polling the workers that did not answer. The other servers soon forget them, and their alarms would vanish.
     workers = [...workers, ...cluster.unreachableWorkers];
   }
 }

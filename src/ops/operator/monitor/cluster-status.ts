@@ -1,4 +1,12 @@
-/** Asks all servers of a running cluster for their status, whichever of them are known at first. */
+/**
+ * Collects the status of every server of a running cluster into one `ClusterStatus`. The caller needs to know only some
+ * addresses: the scribes are found through the configuration, and the workers through their links to other servers.
+ *
+ * The other files of this folder present that status:
+ * - overview.ts summarizes it for the dashboard and `top`, with the help of charts.ts, timeline.ts and outages.ts.
+ * - overview-text.ts and zones-text.ts format the summary as text.
+ * - check.ts polls for lasting alarms, and report.ts writes them into a file for a bug report.
+ */
 import { pause } from '../../../base/clock.ts';
 import type { ErrorCode } from '../../../base/errors.ts';
 import { isCommitQuorum, membersOf } from '../../../core/quorum.ts';
@@ -17,12 +25,13 @@ import type { IndexedConfiguration, ScribeStatus, WorkerStatus } from '../../../
 import { ANY_CLUSTER } from '../../../wire/handshake.ts';
 import { newestAmong } from '../control/members.ts';
 
+/** A scribe that has not answered the request for its status. */
 export interface SilentScribe {
-  /** Its name in the configuration; null if it has none there. */
+  /** The scribe's id in the configuration; null if the configuration has no scribe at this address. */
   readonly scribeId: string | null;
   readonly address: string;
   readonly state: 'unreachable';
-  /** Why it did not answer. */
+  /** Why the request failed. */
   readonly why: string;
   /** Another address at which this scribe answers; null if none is known. */
   readonly answersAt: string | null;
@@ -30,12 +39,13 @@ export interface SilentScribe {
 
 export type ScribeReport = ScribeStatus | SilentScribe;
 
-/** A connection that fails. `from`: id of the server that tries; null if the program that asked for the status tried. */
+/** A connection to `address` that could not be made. */
 export interface BrokenLink {
+  /** Id of the server that tried to connect; null if it was this program, when it asked for the status. */
   readonly from: string | null;
   readonly address: string;
   readonly why: string;
-  /** Set if the server is there, and turns the program that asked away. */
+  /** The error code, if the server is running but has refused this program. */
   readonly refusal?: ErrorCode;
 }
 
@@ -46,10 +56,13 @@ export interface ClusterStatus {
   /** True if a quorum of scribes answers and has disk space, so that new log entries can be committed. */
   readonly quorum: boolean;
   readonly commitIndex: number;
+  /** The highest index that any worker has applied; null if no worker has answered. */
   readonly appliedIndex: number | null;
+  /** The newest configuration that any server has reported; null if none has. */
   readonly configuration: IndexedConfiguration | null;
   readonly scribes: readonly ScribeReport[];
   readonly workers: readonly WorkerStatus[];
+  /** Addresses of the workers that have not answered. */
   readonly unreachableWorkers: readonly string[];
   readonly brokenLinks: readonly BrokenLink[];
   /** Clocks of servers, compared with that of this machine. */
@@ -62,7 +75,7 @@ interface ServerClock extends ClockReading {
 }
 
 export interface ClusterContacts {
-  /** Without it, any cluster is asked, and without TLS. */
+  /** The cluster id and TLS settings. If absent, servers of any cluster are accepted, and TLS is not used. */
   readonly access?: Access | undefined;
   /** Addresses of some scribes and workers. The others are learned from them. */
   readonly scribes: readonly string[];
@@ -74,47 +87,51 @@ type Answer = Status | Pick<BrokenLink, 'why' | 'refusal'>;
 
 /** True if the leader no longer counts this scribe, because its disk has lost entries that it acknowledged (R26). */
 export const isFenced = ({ scribeId }: ScribeStatus, leader: WorkerStatus | null): boolean =>
-  leader?.scribes.some((it) => it.scribeId === scribeId && it.isFenced) === true;
+  leader?.scribes.some((follower) => follower.scribeId === scribeId && follower.isFenced) === true;
 
 /** True if the scribe can store new entries, and the leader counts them. */
-export const canStore = (it: ScribeStatus, leader: WorkerStatus | null): boolean =>
-  it.state === 'ok' && !it.noSpace && !isFenced(it, leader);
+export const canStore = (scribe: ScribeStatus, leader: WorkerStatus | null): boolean =>
+  scribe.state === 'ok' && !scribe.noSpace && !isFenced(scribe, leader);
 
 export const answered = (report: ScribeReport): report is ScribeStatus => report.state !== 'unreachable';
 
+/** Returns the addresses of the workers that a server knows of. */
 const linkedTo = ({ leader, workers }: Pick<ScribeStatus, 'leader' | 'workers'>): readonly string[] =>
   [...(leader === null ? [] : [leader]), ...workers].map(({ address }) => address);
 
-/** Looks at a cluster, once or again and again. A server that is slow to answer does not hold up the others. */
+/** Polls a cluster, once or repeatedly. Servers are queried in parallel, each with its own timeout. */
 export class ClusterWatch {
   readonly #timeoutMillis: number;
-  /** Questions without an answer yet, by address: a server that hangs is asked once. */
+  /** Requests still in flight, by address. Later polls reuse them, so requests to a hung server do not pile up. */
   readonly #asked = new Map<string, Promise<Answer>>();
   readonly #clocks = new WeakMap<Status, ClockReading>();
+  /** The statuses that came from a port that a node's scribe and worker share. */
   readonly #onSharedPorts = new WeakSet<Status>();
 
-  /** `timeoutMillis`: how long to wait for each server. Without it, 4 s. */
+  /** `timeoutMillis` is how long to wait for each server. By default only the request's own timeout of 4 s applies. */
   constructor(timeoutMillis = Number.POSITIVE_INFINITY) {
     this.#timeoutMillis = timeoutMillis;
   }
 
+  /** Queries the given servers, then all further servers that their answers name, and returns the combined status. */
   async poll({ access = ANYBODY, scribes: listed, workers: named }: ClusterContacts): Promise<ClusterStatus> {
     const answers = new Map<string, Answer>();
     const ask = async (addresses: readonly string[]): Promise<void> => {
       const others = [...new Set(addresses)].filter((address) => !answers.has(address));
-      const told = await Promise.all(others.map((address) => this.#ask(address, access)));
-      for (const [at, address] of others.entries()) answers.set(address, told[at] as Answer);
+      const replies = await Promise.all(others.map((address) => this.#ask(address, access)));
+      for (const [at, address] of others.entries()) answers.set(address, replies[at] as Answer);
     };
     const statuses = (): (ScribeStatus | WorkerStatus)[] =>
       [...answers.values()].flatMap((answer) => ('why' in answer ? [] : answer));
     const askWorker = async (address: string) => ({ address, answer: await this.#ask(workerAt(address), access) });
-    const [, ...told] = await Promise.all([ask(listed), ...named.map(askWorker)]);
-    for (const { address, answer } of told)
+    const [, ...replies] = await Promise.all([ask(listed), ...named.map(askWorker)]);
+    for (const { address, answer } of replies)
       if (!('why' in answer)) answers.set(this.#onSharedPorts.has(answer) ? workerAt(address) : address, answer);
     const configuration = newestKnown(answers);
     const scribes = configuration === null ? listed : membersOf(configuration).map(({ address }) => address);
-    // A node's address stands for its scribe, which may answer although no worker does.
-    for (const { address, answer } of told)
+    // Record the given workers that did not answer, except at a scribe's address. That address may belong to a node
+    // whose scribe runs without a worker, and the scribe must still be queried.
+    for (const { address, answer } of replies)
       if ('why' in answer && !scribes.includes(address) && !answers.has(address)) answers.set(address, answer);
     // Scribes and workers report the workers that are connected to them. These may know of more workers.
     await ask([...scribes, ...statuses().flatMap(linkedTo)]);
@@ -123,7 +140,7 @@ export class ClusterWatch {
     for (const address of listed)
       if (!scribes.includes(address)) {
         elsewhere.set(address, answers.get(address)!);
-        answers.delete(address); // it has moved, or has left
+        answers.delete(address); // the configuration lacks this address, so the scribe has moved or was removed
       }
     const clusterId = access.clusterId === ANY_CLUSTER ? undefined : access.clusterId;
     const clocks = statuses().map((status) => ({ server: nameOf(status), ...this.#clocks.get(status)! }));
@@ -152,16 +169,17 @@ export class ClusterWatch {
   }
 }
 
-/** The address stands beside the reason already. */
+/** Returns an error's message without the leading address, because the address is shown next to it anyway. */
 function whyNot(address: string, error: unknown): string {
   const why = error instanceof Error ? error.message : String(error);
   return why.startsWith(`${address}: `) ? why.slice(address.length + 2) : why;
 }
 
+/** Returns the newest configuration that any scribe or worker has reported. */
 function newestKnown(answers: ReadonlyMap<string, Answer>): IndexedConfiguration | null {
-  const told = [...answers].flatMap(([address, status]) => ('why' in status ? [] : { address, status }));
-  const met = told.flatMap(({ address, status }) => (isScribe(status) ? { address, status } : []));
-  const configurations = told.flatMap(({ status }) => (isScribe(status) ? [] : status.configuration));
+  const replies = [...answers].flatMap(([address, status]) => ('why' in status ? [] : { address, status }));
+  const met = replies.flatMap(({ address, status }) => (isScribe(status) ? { address, status } : []));
+  const configurations = replies.flatMap(({ status }) => (isScribe(status) ? [] : status.configuration));
   return [newestAmong(met), ...configurations].reduce(
     (best, one) => ((one?.index ?? 0) > (best?.index ?? 0) ? one : best),
     null,
@@ -207,25 +225,25 @@ function summarize({
   const others = [...answers].filter(([address]) => !addresses.includes(address));
   const workers = others
     .flatMap(([, answer]) => ('why' in answer || isScribe(answer) ? [] : answer))
-    // Not `localeCompare`: loading a locale would be a tenth of the work of `status`.
+    // Avoid `localeCompare`: loading a locale would take a tenth of the run time of the command `status`.
     .toSorted((one, other) => Number(one.workerId > other.workerId) - Number(one.workerId < other.workerId));
   const reports = scribes.filter(answered);
   const leader = leaderAmong(workers);
-  const storing = new Set(reports.filter((it) => canStore(it, leader)).map((it) => it.storageUuid));
+  const storing = new Set(reports.filter((scribe) => canStore(scribe, leader)).map((scribe) => scribe.storageUuid));
   const silent = others.flatMap(([address, answer]) => ('why' in answer ? { address, why: answer.why } : []));
   return {
     clusterId: clusterId ?? workers[0]?.clusterId ?? null,
     term: Math.max(0, ...reports.map(({ term }) => term), ...workers.map(({ term }) => term)),
     leader: leader?.workerId ?? null,
     quorum: configuration !== null && isCommitQuorum(configuration, (uuid) => storing.has(uuid)),
-    commitIndex: Math.max(0, ...reports.map((it) => it.commitIndex), ...workers.map((it) => it.commitIndex)),
-    appliedIndex: workers.length === 0 ? null : Math.max(...workers.map((it) => it.appliedIndex)),
+    commitIndex: Math.max(0, ...reports.map((server) => server.commitIndex), ...workers.map((server) => server.commitIndex)),
+    appliedIndex: workers.length === 0 ? null : Math.max(...workers.map((worker) => worker.appliedIndex)),
     configuration,
     scribes,
     workers,
     unreachableWorkers: silent.map(({ address }) => address),
     brokenLinks: [
-      ...[...scribes.flatMap((it) => (answered(it) ? [] : it)), ...silent].map(({ address, why }) => ({
+      ...[...scribes.flatMap((scribe) => (answered(scribe) ? [] : scribe)), ...silent].map(({ address, why }) => ({
         from: null,
         address,
         why,

@@ -1,12 +1,16 @@
-/** Finds the times in which writes had to wait for long: for a quorum, or for a leader. */
+/**
+ * Finds outages in the recent history that the servers report: periods in which writes had to wait long for a quorum or
+ * for a leader. The dashboard shows them in its timeline and charts.
+ */
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { LeaderChange, TimelineEvent } from './timeline.ts';
 
 /** A wait at least this long is an outage. */
 const OUTAGE_MILLIS = 1000;
 
+/** A period in which writes had to wait. */
 interface Wait {
-  /** Since its end. */
+  /** How long ago the wait ended. */
   readonly ageMillis: number;
   readonly lastedMillis: number;
   readonly label: string;
@@ -14,7 +18,11 @@ interface Wait {
 
 const seconds = (millis: number): string => `${(millis / 1000).toFixed(1)} s`;
 
-/** Scribes that hang keep their links. The leader knows only in which interval its slow batches were committed. */
+/**
+ * Returns one wait for each run of consecutive intervals in which a commit was slow. This finds outages caused by hung
+ * scribes, which keep their links and so cause no event. The times are estimates, because a leader records only the
+ * longest commit of each interval.
+ */
 function slowCommitsOf({ history }: WorkerStatus): Wait[] {
   const { maxMicros, intervalMillis, ageMillis } = history.activity;
   const isSlow = [...maxMicros.map((micros) => micros >= OUTAGE_MILLIS * 1000), false];
@@ -29,14 +37,17 @@ function slowCommitsOf({ history }: WorkerStatus): Wait[] {
   });
 }
 
-/** From when a leader had lost its links to a majority of `scribeIds`, until they were back or another worker led. */
+/**
+ * Returns the periods in which this worker led, but had lost its links to at least half of the scribes. A period ends
+ * when enough links are back, or when another worker leads.
+ */
 function lostQuorumsOf({ workerId, history }: WorkerStatus, scribeIds: readonly string[]): Wait[] {
   const waits: Wait[] = [];
   const lost = new Set<string>();
   let leads = false;
   let since: number | null = null;
   for (const { kind, who, detail, ageMillis } of history.events) {
-    if (detail === 'worker') continue; // in a node, it has the name of the scribe
+    if (detail === 'worker') continue; // ignore links to workers: a node's worker has the same id as its scribe
     if (kind === 'leader') leads = who === workerId;
     if (kind === 'lost' && scribeIds.includes(who)) lost.add(who);
     if (kind === 'linked') lost.delete(who);
@@ -49,6 +60,7 @@ function lostQuorumsOf({ workerId, history }: WorkerStatus, scribeIds: readonly 
   return waits;
 }
 
+/** Returns the period without a leader before a leader change, if it is known. A planned handover has none. */
 const leaderlessOf = ({ gapMillis, ageMillis, how }: LeaderChange): Wait[] =>
   gapMillis === null || how === 'handed over'
     ? []
@@ -57,7 +69,10 @@ const leaderlessOf = ({ gapMillis, ageMillis, how }: LeaderChange): Wait[] =>
 const overlap = (one: Wait, other: Wait): boolean =>
   one.ageMillis < other.ageMillis + other.lastedMillis && other.ageMillis < one.ageMillis + one.lastedMillis;
 
-/** One outage can show in several ways. Only the longest of those is told. */
+/**
+ * Returns the outages as timeline events. One outage can be detected in several ways, so of overlapping waits only the
+ * longest is kept.
+ */
 export function outagesOf(
   workers: readonly WorkerStatus[],
   scribeIds: readonly string[],

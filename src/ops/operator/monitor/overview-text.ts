@@ -1,4 +1,7 @@
-/** The values of an overview as texts, so that the dashboard and `top` say the same in the same words. */
+/**
+ * Formats the overview of a cluster (overview.ts) as tiles and tables of text. The dashboard and the command `top` both
+ * display the result, so they use the same words.
+ */
 
 import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatCount, formatMicros, formatSpan } from '../../../base/format.ts';
@@ -10,7 +13,7 @@ import { describeChange, type TimelineEvent } from './timeline.ts';
 import { zoneColumn } from './zones-text.ts';
 
 interface OverviewTile extends StatusTile {
-  /** When it happened, for what happened once. */
+  /** How long ago the event on this tile happened; null if the tile does not show an event. */
   readonly ageMillis: number | null;
 }
 
@@ -52,7 +55,7 @@ function failoverTile({ lastFailover, knownMillis }: Overview): OverviewTile {
   };
 }
 
-/** Nothing if the servers remember none. */
+/** Returns a tile for the latest outage, or no tile if the servers remember no outage. */
 function outageTiles({ events }: Overview): readonly OverviewTile[] {
   const outage = events.find(({ kind }) => kind === 'outage');
   if (outage === undefined) return [];
@@ -92,7 +95,10 @@ function writesTiles({ writes, batchesInFlight, maxBatchesInFlight, sessions }: 
   ];
 }
 
-/** The row of a server tells the rest of what is about that server. */
+/**
+ * Returns an alarm in a few words. An alarm about a server needs no details here, because the server's table row has
+ * them.
+ */
 function summaryOf(alarm: Alarm): string {
   const { subject, server, state, code } = alarm;
   if (server !== undefined) return `${server}: ${state ?? code}`;
@@ -133,43 +139,43 @@ export function describeOverview(overview: Overview): OverviewText {
           ],
           'zone',
         ),
-        rows: scribes.map((it) => ({
-          health: it.health,
-          why: it.why,
+        rows: scribes.map((row) => ({
+          health: row.health,
+          why: row.why,
           cells: withZone(
             [
-              it.id,
-              it.state,
-              orNone(it.tailIndex, formatCount),
-              orNone(it.behindEntries, formatCount),
-              orNone(it.delayMicros, formatMicros),
-              orNone(it.p50Micros, formatMicros),
-              orNone(it.p99Micros, formatMicros),
-              orNone(it.logBytes, formatBytes),
-              orNone(it.freeBytes, formatBytes),
-              orNone(it.snapshotIndex, formatCount),
-              it.address,
+              row.id,
+              row.state,
+              orNone(row.tailIndex, formatCount),
+              orNone(row.behindEntries, formatCount),
+              orNone(row.delayMicros, formatMicros),
+              orNone(row.p50Micros, formatMicros),
+              orNone(row.p99Micros, formatMicros),
+              orNone(row.logBytes, formatBytes),
+              orNone(row.freeBytes, formatBytes),
+              orNone(row.snapshotIndex, formatCount),
+              row.address,
             ],
-            it.zone,
+            row.zone,
           ),
         })),
       },
       {
         title: 'Workers',
         head: withZone(['worker', 'role', 'state', 'applied', 'behind', 'memory'], 'zone'),
-        rows: workers.map((it) => ({
-          health: it.health,
-          why: it.why,
+        rows: workers.map((row) => ({
+          health: row.health,
+          why: row.why,
           cells: withZone(
             [
-              it.id,
-              it.role,
-              it.state,
-              orNone(it.appliedIndex, formatCount),
-              orNone(it.behindEntries, formatCount),
-              it.memory || NONE,
+              row.id,
+              row.role,
+              row.state,
+              orNone(row.appliedIndex, formatCount),
+              orNone(row.behindEntries, formatCount),
+              row.memory || NONE,
             ],
-            it.zone,
+            row.zone,
           ),
         })),
       },

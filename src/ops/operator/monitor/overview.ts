@@ -1,6 +1,7 @@
 /**
- * What an operator asks first about a running cluster: who leads since when, which scribe is slow, when was the last
- * failover. Made from the statuses of all servers, for the dashboard and for `top`.
+ * Summarizes the statuses of all servers for the dashboard and the command `top`. The overview answers an operator's
+ * first questions: which worker leads and since when, which scribe is slow, and when the last failover was.
+ * overview-text.ts formats it.
  */
 
 import type { Alarm } from '../../../base/alarms/alarms.ts';
@@ -21,6 +22,7 @@ import { answered, type ClusterStatus, type ScribeReport } from './cluster-statu
 import { outagesOf } from './outages.ts';
 import { type LeaderChange, leaderChanges, type TimelineEvent, timelineOf } from './timeline.ts';
 
+/** A row in the table of scribes. All measurements are null if the scribe has not answered. */
 interface ScribeRow {
   readonly id: string;
   readonly zone: string | null;
@@ -28,14 +30,16 @@ interface ScribeRow {
   readonly health: Health;
   /** `ok`, or what is wrong, in a few words. */
   readonly state: string;
-  /** More about what is wrong, if anything is. */
+  /** The messages of the alarms about this scribe; empty if there are none. */
   readonly why: string;
   readonly tailIndex: number | null;
-  /** Committed entries that the scribe does not have on its disk, as the leader knows. */
+  /** Committed entries that the scribe does not have on its disk, according to the leader; null if unknown. */
   readonly behindEntries: number | null;
-  /** How long it took in the last seconds to report a write as durable, as the leader saw it; null without any. */
+  /**
+   * The recent median time until the scribe reported a write as durable, measured by the leader; null without writes.
+   */
   readonly delayMicros: number | null;
-  /** How long its disk took for a write in the last seconds; null if it wrote nothing. */
+  /** The recent median time of a write on the scribe's disk; null without writes. */
   readonly p50Micros: number | null;
   readonly p99Micros: number | null;
   readonly logBytes: number | null;
@@ -51,8 +55,9 @@ interface WorkerRow {
   readonly state: string;
   readonly why: string;
   readonly appliedIndex: number | null;
-  /** Committed entries that its state machine has not applied. */
+  /** Committed entries that the worker's state machine has not applied yet. */
   readonly behindEntries: number | null;
+  /** The share of its memory limit that the state uses, as text; empty if unknown. */
   readonly memory: string;
 }
 
@@ -62,12 +67,13 @@ export interface Overview {
   readonly alarms: readonly Alarm[];
   readonly term: number;
   readonly commitIndex: number;
+  /** The leader, and the change that made it leader if a server remembers that; null without a leader. */
   readonly leader: { readonly id: string; readonly change: LeaderChange | null } | null;
-  /** The last time that a worker took over without being asked by its predecessor; null if none is remembered. */
+  /** The last leader change that was not a planned handover; null if no server remembers one. */
   readonly lastFailover: LeaderChange | null;
-  /** How far back the servers remember. */
+  /** How far back the servers' histories reach: the uptime of the longest-running server. */
   readonly knownMillis: number;
-  /** What the leader did in the last seconds; null without a leader. */
+  /** The leader's recent throughput in entries, and its commit latency; null without a leader. */
   readonly writes: { readonly perSecond: number; readonly p50Micros: number; readonly p99Micros: number } | null;
   readonly batchesInFlight: number;
   readonly maxBatchesInFlight: number;
@@ -80,7 +86,7 @@ export interface Overview {
   readonly events: readonly TimelineEvent[];
 }
 
-/** Intervals of `Activity` that count as "the last seconds". */
+/** The "recent" values in an overview cover this many of the latest intervals, which last 2 s each. */
 const RECENT = 5;
 
 const recent = (values: readonly number[]): readonly number[] => values.slice(-RECENT).filter((value) => value > 0);
@@ -90,12 +96,12 @@ const perSecond = ({ amounts, intervalMillis }: Activity): number => {
   return last.reduce((sum, amount) => sum + amount, 0) / (Math.max(1, last.length) * (intervalMillis / 1000));
 };
 
-const delayOf = (it: ScribeStatus, leader: WorkerStatus | null): number | null =>
-  median(recent(followerOf(it, leader)?.delaysMicros ?? []));
+const delayOf = (server: ScribeStatus, leader: WorkerStatus | null): number | null =>
+  median(recent(followerOf(server, leader)?.delaysMicros ?? []));
 
-function behindOf(it: ScribeStatus, leader: WorkerStatus | null): number | null {
-  const known = followerOf(it, leader);
-  // A new leader has not heard yet how far a scribe is.
+function behindOf(server: ScribeStatus, leader: WorkerStatus | null): number | null {
+  const known = followerOf(server, leader);
+  // A durable index of 0 means that the scribe has not answered this leader yet.
   return leader === null || known === undefined || known.durableIndex === 0
     ? null
     : Math.max(0, leader.commitIndex - known.durableIndex);
@@ -106,13 +112,13 @@ function healthColumns(alarms: readonly Alarm[], title: string): Pick<ScribeRow,
   return { health: healthOf(own), state: stateOf(own), why: own.map(describe).join('; ') };
 }
 
-function scribeRow(it: ScribeReport, alarms: readonly Alarm[], leader: WorkerStatus | null): ScribeRow {
-  if (!answered(it))
+function scribeRow(server: ScribeReport, alarms: readonly Alarm[], leader: WorkerStatus | null): ScribeRow {
+  if (!answered(server))
     return {
-      id: it.scribeId ?? '?',
+      id: server.scribeId ?? '?',
       zone: null,
-      address: it.address,
-      ...healthColumns(alarms, `scribe ${it.scribeId ?? '?'}`),
+      address: server.address,
+      ...healthColumns(alarms, `scribe ${server.scribeId ?? '?'}`),
       tailIndex: null,
       behindEntries: null,
       delayMicros: null,
@@ -122,34 +128,37 @@ function scribeRow(it: ScribeReport, alarms: readonly Alarm[], leader: WorkerSta
       freeBytes: null,
       snapshotIndex: null,
     };
-  const { p50Micros, p99Micros } = it.history.activity;
+  const { p50Micros, p99Micros } = server.history.activity;
   return {
-    id: it.scribeId,
-    zone: zoneOf(it),
-    address: it.address,
-    ...healthColumns(alarms, titleOf(it)),
-    tailIndex: it.tail.index,
-    behindEntries: behindOf(it, leader),
-    delayMicros: delayOf(it, leader),
+    id: server.scribeId,
+    zone: zoneOf(server),
+    address: server.address,
+    ...healthColumns(alarms, titleOf(server)),
+    tailIndex: server.tail.index,
+    behindEntries: behindOf(server, leader),
+    delayMicros: delayOf(server, leader),
     p50Micros: median(recent(p50Micros)),
     p99Micros: recent(p99Micros).length === 0 ? null : Math.max(...recent(p99Micros)),
-    logBytes: it.logBytes,
-    freeBytes: it.freeBytes,
-    snapshotIndex: it.snapshot?.index ?? null,
+    logBytes: server.logBytes,
+    freeBytes: server.freeBytes,
+    snapshotIndex: server.snapshot?.index ?? null,
   };
 }
 
-const workerRow = (it: WorkerStatus, alarms: readonly Alarm[], leader: WorkerStatus | null): WorkerRow => ({
-  id: it.workerId,
-  zone: zoneOf(it),
-  ...healthColumns(alarms, titleOf(it)),
-  role: it === leader ? 'leader' : it.role === 'leader' ? 'former leader' : it.role,
-  appliedIndex: it.appliedIndex,
-  behindEntries: Math.max(0, it.commitIndex - it.appliedIndex),
-  memory: it.memory === null ? '' : formatShare(it.memory.share),
+const workerRow = (server: WorkerStatus, alarms: readonly Alarm[], leader: WorkerStatus | null): WorkerRow => ({
+  id: server.workerId,
+  zone: zoneOf(server),
+  ...healthColumns(alarms, titleOf(server)),
+  role: server === leader ? 'leader' : server.role === 'leader' ? 'former leader' : server.role,
+  appliedIndex: server.appliedIndex,
+  behindEntries: Math.max(0, server.commitIndex - server.appliedIndex),
+  memory: server.memory === null ? '' : formatShare(server.memory.share),
 });
 
-/** Whether a worker had to take over. A change that nobody has noted and that took no time was a planned one. */
+/**
+ * Returns whether a leader change was unplanned. If it is unknown how the new leader came to lead, the change counts as
+ * a failover only if the loss of the old leader was observed.
+ */
 const isFailover = ({ from, how, gapMillis }: LeaderChange): boolean =>
   from !== null && (how === 'elected' || (how === 'unknown' && gapMillis !== null));
 
@@ -157,8 +166,8 @@ export function overviewOf(status: ClusterStatus): Overview {
   const reports = status.scribes.filter(answered);
   const leader = leaderAmong(status.workers);
   const alarms = checkHealth({ cluster: status });
-  const scribes = status.scribes.map((it) => scribeRow(it, alarms, leader));
-  const workers = status.workers.map((it) => workerRow(it, alarms, leader));
+  const scribes = status.scribes.map((server) => scribeRow(server, alarms, leader));
+  const workers = status.workers.map((server) => workerRow(server, alarms, leader));
   const histories = [
     ...reports.map(({ scribeId, history }) => ({ by: scribeId, events: history.events })),
     ...status.workers.map(({ workerId, history }) => ({ by: workerId, events: history.events })),

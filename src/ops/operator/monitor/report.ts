@@ -1,7 +1,10 @@
 /**
- * Writes what a bug report needs into one file of JSON. Servers tell neither keys nor commands, with one exception: errors of
- * the state machine may quote a command. So of an error only the code is kept. A digest is left out, because a short state
- * can be guessed from it. For the same reasons there are no logs, but the events that the servers remember.
+ * Writes the JSON file that a user attaches to a bug report (`scriptorium check --out`). The file must not contain the
+ * user's data. Statuses contain no keys or commands, but some of their fields could reveal them, so:
+ * - Errors are reduced to their codes, because a state machine's error may quote a command.
+ * - Digests of the state are left out, because a small state could be guessed from its digest.
+ * - Services' statistics are reduced to numbers and booleans.
+ * - The servers' log output is not included. The events in their statuses take its place.
  */
 
 import { systemClock } from '../../../base/clock.ts';
@@ -17,28 +20,31 @@ const codeOnly = (error: string | null): string | null => (error === null ? null
 
 const MAX_STATS_DEPTH = 4;
 
-/** The texts and lists among the statistics of a service may be users' data, such as the names of logs. */
+/** Returns a service's statistics without strings and arrays, which may hold users' data such as the names of logs. */
 function numbersIn(stats: unknown, depth = 0): unknown {
   if (typeof stats === 'number' || typeof stats === 'boolean' || stats === null) return stats;
   if (typeof stats !== 'object' || Array.isArray(stats) || depth === MAX_STATS_DEPTH) return undefined;
   return Object.fromEntries(Object.entries(stats).map(([name, value]) => [name, numbersIn(value, depth + 1)]));
 }
 
-function withoutQuotes(worker: WorkerStatus): object {
+/** Returns a worker's status without the fields that could reveal the user's data. */
+function withoutUserData(worker: WorkerStatus): object {
   const { digests: _, notReady, snapshots, deploy, ...rest } = worker;
   return {
     ...rest,
     ...Object.fromEntries(TOP_LEVEL_STATS.map((name) => [name, numbersIn(statsOf(worker, name))])),
     services: numbersIn(worker.services),
-    machineSettings: undefined, // they are the user's data; the hash `code` shows whether workers have the same
-    alarms: undefined, // the report lists them once, without the texts of errors
+    machineSettings: undefined, // user data; the hash in `code` still shows whether all workers have the same settings
+    alarms: undefined, // the report has one list of all alarms, without the texts of errors
     notReady: codeOnly(notReady),
     snapshots: { ...snapshots, lastError: codeOnly(snapshots.lastError) },
     deploy: deploy && { ...deploy, refusal: codeOnly(deploy.refusal) },
   };
 }
 
-/** Rejects if the file exists or cannot be made. `file`: the cluster file, if there is one. */
+/**
+ * Writes the report to `path`. Rejects if that file exists or cannot be created. `file` is the cluster file, if any.
+ */
 export async function writeReport(path: string, verdict: Verdict, file: ClusterFile | null): Promise<void> {
   const { alarms, unknown, cluster, diskTimes } = verdict;
   const { version, node } = hostStatus(undefined);
@@ -53,7 +59,7 @@ export async function writeReport(path: string, verdict: Verdict, file: ClusterF
     cluster: {
       ...cluster,
       scribes: cluster.scribes.map((scribe) => ({ ...scribe, alarms: undefined })),
-      workers: cluster.workers.map(withoutQuotes),
+      workers: cluster.workers.map(withoutUserData),
     },
     clusterFile: file,
   };

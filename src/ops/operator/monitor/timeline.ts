@@ -1,64 +1,70 @@
-/** Joins what the servers of a cluster remember into one timeline. Several servers see the same event, and tell it once. */
+/**
+ * Merges the recent events that each server reports in its status into one timeline of the cluster, for the dashboard
+ * and `top`. Several servers usually report the same event, and the timeline shows it once. Times are ages in
+ * milliseconds, so the servers' clocks need not agree; a larger age means an earlier event.
+ */
 
 import { formatSpan } from '../../../base/format.ts';
 import type { EventKind, PastEvent } from '../../../net/status/event-history.ts';
 
-/** What one server remembers. `by`: its id. */
+/** The recent events of one server. `by` is that server's id. */
 export interface ServerHistory {
   readonly by: string;
   readonly events: readonly PastEvent[];
 }
 
-interface Told {
+/** An event, and the id of the server that has reported it. */
+interface EventReport {
   readonly by: string;
   readonly event: PastEvent;
 }
 
+/** The moment at which the worker `to` became the leader. */
 export interface LeaderChange {
   readonly to: string;
   readonly term: number;
   readonly ageMillis: number;
-  /** The leader before; null if it is not remembered. */
+  /** The previous leader; null if no server remembers it. */
   readonly from: string | null;
-  /** `unknown` if the new leader does not run any more, so that nobody knows. */
+  /** Only the new leader itself records how it came to lead. So this is `unknown` if that worker no longer runs. */
   readonly how: 'elected' | 'handed over' | 'unknown';
-  /** How long nobody led, from the loss of the old leader on; null if its loss was not seen. */
+  /** The time from the loss of the old leader until the new one led; null if the loss was not observed. */
   readonly gapMillis: number | null;
 }
 
 export interface TimelineEvent {
   readonly kind: EventKind | 'outage';
-  /** Of an outage: since its beginning. */
+  /** How long ago the event happened or, for an outage, began. */
   readonly ageMillis: number;
-  /** Only of an outage. */
+  /** The duration of an outage. Other events have none. */
   readonly lastedMillis?: number;
   /** A few words, for a chart. */
   readonly label: string;
   readonly text: string;
 }
 
-/** Reports of one event differ by less than this. So do the losses, or returns, of links that belong to one. */
+/** Reports that are less than this far apart are taken to describe the same event. */
 const SAME_EVENT_MILLIS = 3000;
-/** The loss of a leader explains an election that begins within this time. */
+/** A lost link to the old leader counts as the cause of a leader change that follows within this time. */
 const LOSS_MILLIS = 60_000;
 const MAX_EVENTS = 60;
 
 /** All changes of the leader that any server remembers, the newest first. */
 export function leaderChanges(histories: readonly ServerHistory[]): readonly LeaderChange[] {
-  const byTerm = new Map<number, { readonly event: PastEvent; readonly told: readonly PastEvent[] }>();
-  for (const { events: told } of histories)
-    for (const event of told.filter(({ kind }) => kind === 'leader')) {
+  const byTerm = new Map<number, { readonly event: PastEvent; readonly reports: readonly PastEvent[] }>();
+  for (const { events: reports } of histories)
+    for (const event of reports.filter(({ kind }) => kind === 'leader')) {
       const known = byTerm.get(event.term)?.event;
-      // The leader itself knows best. Of the others, the first to hear of it does.
+      // Prefer the new leader's own report, which is the only one with a `detail`. Otherwise take the earliest report.
       const isBetter = known === undefined || (known.detail === '' && event.ageMillis > known.ageMillis);
-      if (isBetter || event.detail !== '') byTerm.set(event.term, { event, told });
+      if (isBetter || event.detail !== '') byTerm.set(event.term, { event, reports });
     }
   const leaders = [...byTerm.values()].toSorted((one, other) => one.event.term - other.event.term);
   return leaders
-    .map(({ event: { who, term, ageMillis, detail }, told }, at): LeaderChange => {
+    .map(({ event: { who, term, ageMillis, detail }, reports }, at): LeaderChange => {
       const from = leaders[at - 1]?.event.who ?? null;
-      // Only the ages of one server can be compared to the millisecond.
-      const gaps = told
+      // Measure the gap within one server's history, because ages from different servers are not exactly comparable.
+      const gaps = reports
         .filter((lost) => lost.kind === 'lost' && lost.who === from)
         .map((lost) => lost.ageMillis - ageMillis)
         .filter((gap) => gap >= 0 && gap < LOSS_MILLIS);
@@ -76,10 +82,10 @@ export function describeChange({ to, from, how, gapMillis }: LeaderChange): stri
   return `${to} leads instead of ${from}${gap}`;
 }
 
-/** Joins reports of snapshots, or of faults, that say the same at about the same time. */
-function joinReports(told: readonly Told[]): readonly TimelineEvent[] {
+/** Merges reports of snapshots or faults into one event if they have the same text and about the same time. */
+function joinReports(reports: readonly EventReport[]): readonly TimelineEvent[] {
   const groups: { readonly event: PastEvent; readonly by: string[] }[] = [];
-  for (const { by, event } of told.toSorted((one, other) => other.event.ageMillis - one.event.ageMillis)) {
+  for (const { by, event } of reports.toSorted((one, other) => other.event.ageMillis - one.event.ageMillis)) {
     const { kind, detail, ageMillis } = event;
     const isSame = (known: PastEvent): boolean =>
       known.kind === kind && known.detail === detail && known.ageMillis - ageMillis < SAME_EVENT_MILLIS;
@@ -98,15 +104,16 @@ function joinReports(told: readonly Told[]): readonly TimelineEvent[] {
   });
 }
 
-/** The newest first. */
+/** Returns the timeline of the cluster, newest event first. */
 export function timelineOf(
   histories: readonly ServerHistory[],
   outages: readonly TimelineEvent[] = [],
 ): readonly TimelineEvent[] {
   const all = histories.flatMap(({ by, events }) => events.map((event) => ({ by, event })));
-  const of = (...kinds: readonly EventKind[]): readonly Told[] => all.filter(({ event }) => kinds.includes(event.kind));
+  const of = (...kinds: readonly EventKind[]): readonly EventReport[] => all.filter(({ event }) => kinds.includes(event.kind));
   const changes = leaderChanges(histories);
-  const isSettled = ({ event }: Told): boolean =>
+  // An election is not shown if a leader was elected in its term, or at about the same time.
+  const isSettled = ({ event }: EventReport): boolean =>
     changes.some(({ term, ageMillis }) => {
       return term === event.term || Math.abs(event.ageMillis - ageMillis) < SAME_EVENT_MILLIS;
     });
@@ -131,7 +138,7 @@ export function timelineOf(
       })),
     ...links.map(({ kind, ageMillis, server, others }) => {
       const what = kind === 'lost' ? 'lost' : 'up again';
-      // Of a single link, nobody knows which end is at fault.
+      // If only one link is affected, either end may be at fault, so name the link instead of a server.
       const who = others.length === 1 ? `link ${server}–${others[0]}` : server;
       return { kind, ageMillis, label: `${who} ${what}`, text: `${server}: links to ${others.join(', ')} ${what}` };
     }),
@@ -141,26 +148,22 @@ export function timelineOf(
   return events.toSorted((one, other) => one.ageMillis - other.ageMillis).slice(0, MAX_EVENTS);
 }
 
+/** The loss or the return of the links between `server` and `others`. */
 interface LinkEvent {
   readonly kind: 'lost' | 'linked';
   readonly ageMillis: number;
-  /** The server that most of the links lead to. */
+  /** The server that the affected links have in common. */
   readonly server: string;
   readonly others: readonly string[];
 }
 
-interface Told {
-  readonly by: string;
-  readonly event: PastEvent;
-}
-
 /**
- * Tells which server lost its links. Both ends of a link report its loss, and one server often loses several at once.
- * `told`: all reports of one kind.
+ * Turns reports of lost or restored links into one event per affected server. Both ends of a link report it, and a
+ * server that fails loses all its links at once. `reports` are all reports of the given `kind`.
  */
-function joinLinkEvents(kind: LinkEvent['kind'], told: readonly Told[]): readonly LinkEvent[] {
-  const groups: Told[][] = [];
-  for (const one of told.toSorted((left, right) => right.event.ageMillis - left.event.ageMillis)) {
+function joinLinkEvents(kind: LinkEvent['kind'], reports: readonly EventReport[]): readonly LinkEvent[] {
+  const groups: EventReport[][] = [];
+  for (const one of reports.toSorted((left, right) => right.event.ageMillis - left.event.ageMillis)) {
     const first = groups.at(-1)?.[0];
     const isSame = first !== undefined && first.event.ageMillis - one.event.ageMillis < SAME_EVENT_MILLIS;
     if (isSame) groups.at(-1)?.push(one);
@@ -169,7 +172,11 @@ function joinLinkEvents(kind: LinkEvent['kind'], told: readonly Told[]): readonl
   return groups.flatMap((group) => eventsIn(kind, group));
 }
 
-function eventsIn(kind: LinkEvent['kind'], group: readonly Told[]): readonly LinkEvent[] {
+/**
+ * Attributes a group of simultaneous link reports to few servers. It repeatedly picks the server with the most affected
+ * links, emits an event for it, and removes its links.
+ */
+function eventsIn(kind: LinkEvent['kind'], group: readonly EventReport[]): readonly LinkEvent[] {
   const neighbours = new Map<string, Set<string>>();
   const join = (one: string, other: string): void => {
     neighbours.set(one, (neighbours.get(one) ?? new Set()).add(other));

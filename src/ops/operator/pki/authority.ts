@@ -1,7 +1,14 @@
 /**
- * The certificate authority of a cluster: a directory with `ca.key`, the bundle `ca.crt`, the serial numbers in
- * `revoked`, and every certificate that has a holder, in `issued.crt`. While a cluster changes over to certificates, there is a
- * file `optional`. Servers need copies of the bundle, of `revoked` and of `optional`.
+ * The certificate authority of a cluster whose operator manages certificates with `scriptorium certificate`. The
+ * authority is a directory with these files:
+ * - `ca.key`: the private key that signs certificates.
+ * - `ca.crt`: the certificates of the authority that servers and clients must trust, here called the bundle.
+ * - `issued.crt`: every certificate that was issued to a holder, that is, to a server, client or operator.
+ * - `revoked`: the serial numbers of revoked certificates.
+ * - `optional`: exists only while the cluster migrates to TLS and still accepts connections without it.
+ *
+ * Servers need copies of `ca.crt`, `revoked` and `optional`. certificates.ts manages the holders' directories with
+ * those copies, and own-certificate.ts renews the certificate of a running server.
  */
 import { createPrivateKey, type X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -18,16 +25,16 @@ import { createDirectory, OWNER_ONLY, replaceFile } from '../files/directories.t
 
 const AUTHORITY_DAYS = 3650;
 
-/** Servers and clients whose directory has this file also talk to others without TLS. */
+/** The marker file `optional`. A server or client whose directory has it also allows connections without TLS. */
 export const OPTIONAL_FILE = { optional: { content: 'until `scriptorium certificate require`\n' } };
 
-/** A certificate that was made for a holder, and what has become of it. */
+/** An issued certificate and its current status. */
 export interface IssuedCertificate {
   readonly name: CertifiedName;
   readonly certificate: X509Certificate;
   readonly isRevoked: boolean;
   readonly hasEnded: boolean;
-  /** False if a former authority has signed it, which is being replaced. */
+  /** False if the certificate was signed with an earlier key of the authority (see `replace`). */
   readonly isCurrent: boolean;
 }
 
@@ -35,7 +42,7 @@ export const holderOf = ({ role, id }: CertifiedName): string => `${role}/${id}`
 
 export const hasAuthority = (directory: string): boolean => existsSync(join(directory, 'ca.key'));
 
-/** Rejects with NOT_EMPTY if the directory holds anything. */
+/** Creates a new authority in `directory`. Rejects with NOT_EMPTY if the directory holds anything. */
 export async function createAuthorityDirectory(
   directory: string,
   clusterId: string,
@@ -53,7 +60,10 @@ export async function createAuthorityDirectory(
   return await Authority.open(directory);
 }
 
-/** Opens the authority, or makes it. One that was made for `use` is removed again if that fails. */
+/**
+ * Calls `use` with the authority in `directory`, creating the authority if there is none. If `use` fails, a newly
+ * created authority is removed again.
+ */
 export async function withAuthority<T>(
   directory: string,
   clusterId: string,
@@ -72,7 +82,7 @@ export async function withAuthority<T>(
 export class Authority {
   readonly directory: string;
   readonly #key: string;
-  /** The certificate that belongs to the key. */
+  /** The authority's own certificate for `#key`. */
   readonly #own: X509Certificate;
   readonly #bundle: string;
   #revoked: string;
@@ -103,12 +113,12 @@ export class Authority {
     }
   }
 
-  /** The certificates that servers and clients shall trust, as PEM text. There are two while one replaces the other. */
+  /** The certificates that servers and clients must trust, as PEM text. There are two during a key replacement. */
   get bundle(): string {
     return this.#bundle;
   }
 
-  /** The serial numbers of withdrawn certificates, one a line, with comments after `#`. */
+  /** The serial numbers of revoked certificates, one per line, with comments after `#`. */
   get revoked(): string {
     return this.#revoked;
   }
@@ -118,12 +128,12 @@ export class Authority {
     return existsSync(join(this.directory, 'optional'));
   }
 
-  /** Ends the time in which connections without certificates are accepted. */
+  /** Makes TLS mandatory, by removing the file `optional`. */
   async require(): Promise<void> {
     await rm(join(this.directory, 'optional'), { force: true });
   }
 
-  /** The certificate of the key that signs now. */
+  /** The authority's certificate for its current signing key. */
   get certificate(): X509Certificate {
     return this.#own;
   }
@@ -136,7 +146,10 @@ export class Authority {
     return made;
   }
 
-  /** Signs code as a worker of the cluster would. The key is stored nowhere, so there is no holder to list, renew or withdraw. */
+  /**
+   * Signs code as a worker of the cluster would, for a restore. It uses a throwaway certificate and key. Neither is
+   * stored, so the certificate never needs to be listed, renewed or revoked.
+   */
   async vouchFor(clusterId: string, code: Uint8Array): Promise<string> {
     const { issueCertificate } = await import('../../../net/tls/issue.ts');
     const request = { name: { clusterId, role: 'worker', id: 'restore' } as const, hosts: [], days: 0 };
@@ -144,7 +157,7 @@ export class Authority {
     return signCode({ settings: { cert: certificate, key } }, code);
   }
 
-  /** Whether this authority has signed the certificate, before or after its key was replaced. */
+  /** Returns whether the certificate was signed with the current key, or with an earlier key that is still trusted. */
   hasSigned(certificate: X509Certificate): boolean {
     return certificatesIn(this.#bundle).some((authority) => isSignedBy(certificate, authority));
   }
@@ -153,7 +166,7 @@ export class Authority {
     return serialsIn(this.#revoked).has(serialOf(certificate));
   }
 
-  /** Every certificate that was made, the oldest first. Rejects with BAD_OPTION if the list cannot be read. */
+  /** Returns all issued certificates, oldest first. Rejects with BAD_OPTION if `issued.crt` cannot be read. */
   async issued(): Promise<readonly IssuedCertificate[]> {
     const now = systemClock.wallMillis();
     return (await certificatesAt(join(this.directory, 'issued.crt'))).flatMap((certificate) => {
@@ -165,19 +178,19 @@ export class Authority {
     });
   }
 
-  /** The last certificate of each holder. */
+  /** Returns the newest certificate of each holder. */
   async newest(): Promise<readonly IssuedCertificate[]> {
     return [...new Map((await this.issued()).map((issued) => [holderOf(issued.name), issued])).values()];
   }
 
-  /** Withdraws all certificates that a holder has. Returns how many; those withdrawn before do not count. */
+  /** Revokes all certificates of a holder, such as `scribe/a`. Returns how many were not revoked before. */
   async revoke(holder: string): Promise<number> {
     const all = (await this.issued()).filter(({ name }) => holderOf(name) === holder);
     if (all.length === 0) {
       const known = (await this.newest()).map(({ name }) => holderOf(name)).join(', ');
       throw new ScriptoriumError('BAD_OPTION', `no certificate was made for ${holder}; there are some for ${known}`);
     }
-    // Those that have ended too: otherwise they would be renewed.
+    // Revoke expired certificates too, because they could otherwise be renewed.
     const valid = all.filter(({ isRevoked }) => !isRevoked);
     const lines = valid.map(({ certificate }) => `${certificate.serialNumber} # ${holder}\n`);
     if (/[^\n]$/.test(this.#revoked)) this.#revoked += '\n'; // the file may have been edited by hand
@@ -187,21 +200,25 @@ export class Authority {
   }
 
   /**
-   * Makes a new key, which signs all further certificates. The bundle has both certificates until `dropFormer`. Rejects
-   * with CHANGE_REFUSED if it has more than one already.
+   * Replaces the authority's key with a new one, which signs all further certificates. The old key stays trusted until
+   * `dropFormer` is called. Rejects with CHANGE_REFUSED if an earlier replacement has not been finished.
    */
   async replace(clusterId: string): Promise<Authority> {
     if (certificatesIn(this.#bundle).length > 1)
       throw refused('a replacement is under way; `certificate replace-ca --finish` ends it');
     const { createAuthority } = await import('../../../net/tls/issue.ts');
     const { certificate, key } = await createAuthority(clusterId, AUTHORITY_DAYS);
-    // In this order a crash leaves a bundle that has the certificate of the present key.
+    // Write the bundle first. After a crash between the two writes, it still has the certificate of the key in
+    // `ca.key`.
     await replaceFile(join(this.directory, 'ca.crt'), `${certificate.trimEnd()}\n${this.#bundle}`);
     await replaceFile(join(this.directory, 'ca.key'), key);
     return await Authority.open(this.directory);
   }
 
-  /** Removes former authorities from the bundle. Rejects with CHANGE_REFUSED while somebody depends on them. */
+  /**
+   * Finishes a key replacement by removing the old key's certificate from the bundle. Rejects with CHANGE_REFUSED if
+   * some holder's newest certificate is still valid and was signed with the old key.
+   */
   async dropFormer(): Promise<Authority> {
     const dependent = (await this.newest()).filter((one) => !one.isCurrent && !one.isRevoked && !one.hasEnded);
     if (dependent.length > 0)
@@ -224,6 +241,7 @@ async function certificatesAt(path: string): Promise<readonly X509Certificate[]>
   }
 }
 
+/** Returns the text of a file, or null if the file does not exist. */
 export async function readIfThere(path: string): Promise<string | null> {
   try {
     return await readFile(path, 'utf8');

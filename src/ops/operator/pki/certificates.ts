@@ -1,6 +1,8 @@
 /**
- * The directories with the certificates of servers, clients and operators: `tls.key`, `tls.crt`, `ca.crt` and `revoked`.
- * Those below the directory of the cluster file are kept up to date together, and copied from there to other hosts.
+ * Creates and renews the certificate directories of servers, clients and operators. Each such directory has its
+ * holder's `tls.key` and `tls.crt`, and copies of the files `ca.crt` and `revoked` of the certificate authority
+ * (authority.ts). The operator keeps these directories below the directory of the cluster file, where they are updated
+ * together, and copies them from there to the hosts.
  */
 import { createPrivateKey, type X509Certificate } from 'node:crypto';
 import { readdir, rm } from 'node:fs/promises';
@@ -25,7 +27,7 @@ import {
 const DAY_MILLIS = 24 * 3600 * 1000;
 export const DEFAULT_DAYS = 90;
 
-/** A directory with a certificate that names somebody. */
+/** A directory with a certificate, and the cluster, role and id that the certificate names. */
 export interface CertificateDirectory {
   readonly directory: string;
   readonly name: CertifiedName;
@@ -33,8 +35,8 @@ export interface CertificateDirectory {
 }
 
 /**
- * Makes a certificate in `directory`, or a new key and certificate if the holder has one there. Rejects with NOT_EMPTY if
- * the directory holds anything else.
+ * Issues a new key and certificate into `directory`. If the directory already has a certificate of the same holder,
+ * that certificate is replaced. Rejects with NOT_EMPTY if the directory holds anything else.
  */
 export async function certify(
   authority: Authority,
@@ -64,9 +66,9 @@ export async function certify(
 }
 
 /**
- * Makes what a cluster with TLS needs and does not have yet: an authority, a certificate for each scribe in its directory,
- * and one for the operator in `root` itself. With `isOptional`, connections without TLS are accepted until
- * `Authority.require`. Returns the directories of new certificates.
+ * Creates whichever of the following a cluster still lacks for TLS: the authority, a certificate for each scribe in
+ * `root/<scribe id>/tls`, and a certificate for the operator in `root/tls`. With `isOptional`, a new authority allows
+ * connections without TLS until `Authority.require` is called. Returns the directories of the new certificates.
  */
 export async function certifyCluster(
   { clusterId, scribes }: ClusterFile,
@@ -98,10 +100,10 @@ export async function certifyCluster(
   return missing.map(({ directory }) => directory);
 }
 
-/** The host of a valid address, without the brackets around an IPv6 address. */
+/** Returns the host of a valid `host:port`, without the brackets around an IPv6 address. */
 export const hostOf = (address: string): string => address.slice(0, address.lastIndexOf(':')).replace(/^\[|\]$/g, '');
 
-/** Returns null if the directory has no certificate, or one that names nobody. */
+/** Reads the certificate in a directory. Returns null if there is none, or if it names no cluster, role and id. */
 export async function certificateAt(directory: string): Promise<CertificateDirectory | null> {
   const text = await readIfThere(join(directory, 'tls.crt'));
   if (text === null) return null;
@@ -114,21 +116,23 @@ export async function certificateAt(directory: string): Promise<CertificateDirec
   }
 }
 
-/** All directories below `root`, and `root` itself, whose certificate this authority has signed. */
+/** Searches `root` recursively for directories with a certificate that this authority has signed. */
 export async function certificatesBelow(root: string, authority: Authority): Promise<readonly CertificateDirectory[]> {
   const own = await certificateAt(root);
   const found = own !== null && authority.hasSigned(own.certificate) ? [own] : [];
   const entries = await readdir(root, { withFileTypes: true }).catch((cause) => {
     throw cannotRead(root, cause);
   });
-  // A name that ends in `.new` is left of a directory that was not completed.
+  // Skip names that end in `.new`: they are temporary directories that an interrupted `createDirectory` has left.
   for (const entry of entries)
     if (entry.isDirectory() && entry.name !== 'lost+found' && !entry.name.endsWith('.new'))
       found.push(...(await certificatesBelow(join(root, entry.name), authority)));
   return found;
 }
 
-/** Copies to all directories what has changed of the bundle, of the list of withdrawn certificates and of `optional`. */
+/**
+ * Updates the copies of the authority's `ca.crt`, `revoked` and `optional` in all certificate directories in `root`.
+ */
 export async function distribute(authority: Authority, root: string): Promise<void> {
   for (const { directory } of await certificatesBelow(root, authority)) await distributeTo(authority, directory);
 }
@@ -143,13 +147,16 @@ async function distributeTo(authority: Authority, directory: string): Promise<vo
   else await rm(optional, { force: true });
 }
 
-/** Whether a certificate should be renewed: a third of its life is left, or a crash has left a key that does not fit. */
+/**
+ * Returns whether a certificate should be renewed: less than a third of its lifetime is left, or a crash during a
+ * renewal has left a key that does not match it.
+ */
 export const isDue = async (known: CertificateDirectory): Promise<boolean> =>
   endsSoon(known.certificate) || !(await hasItsKey(known));
 
 /**
- * Makes a new key and certificate for the same holder, hosts and length of time. Returns null if the certificate was
- * withdrawn, or if another authority has signed it.
+ * Issues a new key and certificate with the same holder, hosts and lifetime. Returns null, and changes nothing, if the
+ * old certificate was revoked or was signed by another authority.
  */
 export async function renew(authority: Authority, known: CertificateDirectory): Promise<CertificateDirectory | null> {
   const { directory, name, certificate } = known;
@@ -160,7 +167,7 @@ export async function renew(authority: Authority, known: CertificateDirectory): 
 
 const validityOf = ({ validFrom, validTo }: X509Certificate): number => Date.parse(validTo) - Date.parse(validFrom);
 
-/** Whether less than a third of the certificate's life is left. */
+/** Returns whether less than a third of the certificate's lifetime is left. */
 export const endsSoon = (certificate: X509Certificate): boolean => endsWithin(certificate, validityOf(certificate) / 3);
 
 export const endsWithin = (certificate: X509Certificate, millis: number): boolean =>

@@ -1,4 +1,7 @@
-/** Renews the certificate of a running server before it ends, where the key of the authority is at hand. */
+/**
+ * Renews the certificate of a running server before it expires. That is possible only if the server can read the key of
+ * the certificate authority; otherwise the server logs a warning.
+ */
 import { type Clock, idleClock } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/log.ts';
 import { Authority, hasAuthority } from './authority.ts';
@@ -10,20 +13,24 @@ const DAY_MILLIS = 24 * POLL_MILLIS;
 export interface OwnCertificateOptions {
   /** The directory with the server's `tls.key`, `tls.crt` and `ca.crt`. */
   readonly directory: string;
-  /** The directory of the authority. If it has no `ca.key`, the certificate is not renewed, but the log warns every day. */
+  /**
+   * The directory of the certificate authority. If it has no `ca.key`, the certificate is not renewed, and a warning is
+   * logged each day once the renewal is due.
+   */
   readonly authority: string;
   readonly log: Logger;
   readonly clock?: Pick<Clock, 'now' | 'setTimer'>;
 }
 
 /**
- * Looks at the certificate now and then every hour, and renews it when a third of its life is left. Resolves after the first
- * look, to a function that ends this. Failures are logged, and tried again an hour later.
+ * Checks the certificate immediately and then every hour, and renews it when less than a third of its lifetime is left.
+ * Resolves after the first check, to a function that stops the checks. A failed renewal is logged, and is tried again
+ * at the next check.
  */
 export async function keepOwnCertificate(options: OwnCertificateOptions): Promise<() => void> {
   const { directory, log, clock = idleClock } = options;
   let cancel = (): void => {};
-  let isOver = false;
+  let isStopped = false;
   let warnedMillis = -Infinity;
   const warn = (fields: object, message: string): void => {
     if (clock.now() - warnedMillis < DAY_MILLIS) return;
@@ -36,11 +43,11 @@ export async function keepOwnCertificate(options: OwnCertificateOptions): Promis
     } catch (error) {
       warn({ error: String(error) }, 'the certificate of this server could not be renewed');
     }
-    if (!isOver) cancel = clock.setTimer(POLL_MILLIS, () => void poll());
+    if (!isStopped) cancel = clock.setTimer(POLL_MILLIS, () => void poll());
   };
   await poll();
   return () => {
-    isOver = true;
+    isStopped = true;
     cancel();
   };
 }
@@ -61,5 +68,5 @@ async function pollOnce(
   const renewed = await renew(await Authority.open(authority), known);
   if (renewed === null)
     warn({ ends }, 'the certificate of this server ends soon, and was withdrawn or is of another authority');
-  else log.info({ directory, ends: renewed.certificate.validTo }, 'renewed the own certificate');
+  else log.info({ directory, ends: renewed.certificate.validTo }, 'renewed the certificate of this server');
 }

@@ -1,4 +1,7 @@
-/** Keeps the dashboard current. All text of servers becomes text nodes, never markup. */
+/**
+ * The script of the dashboard, which runs in the browser. It fetches `/cluster` every second and redraws the page. Text
+ * from the servers may contain users' data, so it is always inserted as text nodes, never as HTML.
+ */
 import { type ChartEvent, type DashboardData, isNumberColumn, type Line, unbroken } from './data.ts';
 import {
   byId,
@@ -12,9 +15,9 @@ import {
   valueScale,
 } from './plots.ts';
 
-/** The last answer of the server. */
+/** The data last received from the server; null before the first response. */
 let shown: DashboardData | null = null;
-/** By the id of their element. */
+/** The charts on the page, by element id. `names` lists a chart's lines; the chart is rebuilt when they change. */
 const plots = new Map<string, { readonly plot: uPlot; readonly names: string }>();
 
 const CLOCK = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium', hourCycle: 'h23' });
@@ -61,8 +64,9 @@ const eventOf = ({ kind, ageMillis, ago, text }: DashboardData['events'][number]
   element('li', kind, element('time', '', `${timeOf(ageMillis)} (${ago} ago)`), element('span', '', text));
 
 /**
- * The events that explain a dip or a spike, the most telling kinds first. `newest`: the time of the last value, in
- * seconds. Later events stand there until the chart has reached them.
+ * Returns the events to mark in a chart because they can explain a dip or a spike, the most important kinds first.
+ * `newest` is the time of the chart's last value, in seconds since 1970. A later event is drawn at that time until the
+ * chart catches up with it.
  */
 const chartEvents = (newest: number): ChartEvent[] =>
   ['outage', 'leader', 'lost']
@@ -79,7 +83,8 @@ const chartEvents = (newest: number): ChartEvent[] =>
 
 function drawChart(id: string, unit: string, lines: readonly Line[], intervalMillis: number): void {
   const length = Math.max(0, ...lines.map(({ values }) => values.length));
-  // A value stands in the middle of its interval, and the newest interval ended half of one ago, on average.
+  // Draw each value at the middle of its interval. On average the newest interval ended half an interval ago, so its
+  // middle is one whole interval ago.
   const end = Date.now() - intervalMillis;
   const times = Array.from({ length }, (_, at) => (end - (length - 1 - at) * intervalMillis) / 1000);
   const names = lines.map(({ name }) => name).join();
@@ -126,7 +131,10 @@ function showVerdict(health: string, alarms: readonly string[]): void {
   Object.assign(byId('verdict'), { className: health, textContent });
 }
 
-/** An application may serve the page at `/admin`, where a relative URL would lead to `/cluster`. */
+/**
+ * The URL of the data. A relative URL would not work: for a page served at `/admin`, it would resolve to `/cluster`
+ * instead of `/admin/cluster`.
+ */
 const OVERVIEW_URL = location.origin + location.pathname.replace(/\/?$/, '/cluster');
 
 async function poll(): Promise<void> {

@@ -1,17 +1,24 @@
-/** What the scripts of the pages are given. The server imports this file too, so it must not use the DOM. */
+/**
+ * The data that the server passes to the browser scripts of the dashboard and the report pages, and some formatting
+ * helpers. Code on the server imports this file too, so it must not use the DOM.
+ */
 
+/** One series of a chart. */
 export interface Line {
   readonly name: string;
   readonly values: readonly (number | null)[];
-  /** The positions in `values` that the line joins, in turn. Without it: from left to right, with a gap at each null. */
+  /**
+   * The indexes of `values` in the order in which the line connects them. By default the line runs from left to right,
+   * with a gap at each null.
+   */
   readonly order?: readonly number[];
 }
 
-/** Something that happened at a position of the axis: a line, or a shaded part if it has an end. */
+/** An event on a chart's x axis. It is drawn as a vertical line at `from`, or as a shaded range if `to` is given. */
 export interface ChartEvent {
   readonly from: number;
   readonly to?: number;
-  /** A few words, or none. */
+  /** A few words; empty for an event without a label. */
   readonly label: string;
   /** A CSS class that gives the colour. */
   readonly kind?: string;
@@ -26,33 +33,36 @@ export interface Chart {
   readonly isLogarithmic?: boolean;
   /** Takes the whole width of the page. */
   readonly isWide?: boolean;
-  /** An ordered scale. Categories belong in a table with bars. */
+  /** The x axis. Its values must have an order; show unordered categories in a table with bars instead. */
   readonly x: {
     readonly label: string;
     readonly values: readonly number[];
     /** `time`: seconds since the beginning, shown as `01:42`. `names`: each value has a tick with its name. */
     readonly scale: 'time' | 'logarithmic' | 'names';
-    /** What each value is called. */
+    /** A name for each of `values`. */
     readonly names?: readonly string[];
   };
   /** Each series has one value, or null, for each value of `x`. */
   readonly series: readonly Line[];
-  /** If there is no space for all labels, the first ones get it. */
+  /** If there is no room for the labels of all events, earlier events in this list take precedence. */
   readonly events?: readonly ChartEvent[];
-  /** Texts at single points. One that would cover an earlier one is left out. The chosen point gets a ring. */
+  /**
+   * Texts at single points. A label that would overlap an earlier one is left out. A label with `isChosen` is always
+   * shown, and its point is marked with a ring.
+   */
   readonly labels?: readonly {
     readonly x: number;
     readonly y: number;
     readonly text: string;
-    /** The position of its series, whose colour it gets. */
+    /** The index of the point's series, which gives the label its colour. */
     readonly series: number;
     readonly isChosen: boolean;
   }[];
-  /** A value to stay below, drawn as a level line. */
+  /** A limit that the values should stay below, drawn as a horizontal line. */
   readonly goal?: { readonly value: number; readonly label: string };
 }
 
-/** What the dashboard reads of the answer to `/cluster`. Each `health` and `kind` is also a CSS class. */
+/** The response of `/cluster`, as far as the dashboard uses it. The values of `health` and `kind` are CSS classes. */
 export interface DashboardData {
   readonly clusterId: string;
   readonly health: string;
@@ -70,18 +80,18 @@ export interface DashboardData {
   })[];
 }
 
-/** Seconds since the beginning, as `01:42`. */
+/** Formats seconds as minutes and seconds, such as `01:42`. */
 export const formatClock = (seconds: number): string =>
   [seconds / 60, seconds % 60].map((part) => String(Math.floor(part)).padStart(2, '0')).join(':');
 
-/** Keeps each number on one line with its unit, and the parts of `1 min 15 s` together. */
+/** Inserts non-breaking spaces between each number and its unit, and between the parts of a time like `1 min 15 s`. */
 export const unbroken = (text: string): string =>
   text.replaceAll(/(?<=\d) (?=(?:[µm]?s|min|[hdB]|[KMG]iB)\b|[%×])|(?<=\d (?:min|[hd])) (?=\d)/g, '\u00a0');
 
-/** Such as `1,024`, `→ 2.5 ms` or `01:42`, but not `3 scribes` or an address. */
+/** Returns whether a cell is numeric, like `1,024`, `→ 2.5 ms` or `01:42`, and unlike `3 scribes` or an IP address. */
 const isNumber = (cell: string): boolean => /^[^a-z]*\d/i.test(cell) && !/[a-z]{4}|\.\d+\.\d/i.test(cell);
 
-/** Words up to this length, such as `same host`, may stand among numbers. */
+/** A numeric column may also contain some texts of up to this many characters, such as `same host`. */
 const SHORT_WORDS = 10;
 
 /** Whether a column of a table holds mostly numbers. Such a column is aligned to the right. */

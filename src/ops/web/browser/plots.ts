@@ -1,4 +1,7 @@
-/** What the charts of the dashboard and of the reports share: colours, axes, numbers and events. */
+/**
+ * Browser code that the charts of the dashboard and of the report pages share: colours, axes, number formats and event
+ * markers. The charts are drawn with the library uPlot.
+ */
 import type { ChartEvent, Line } from './data.ts';
 
 export const byId = (id: string): HTMLElement => document.getElementById(id)!;
@@ -18,7 +21,10 @@ export function element(tag: string, className: string, ...children: readonly (N
 const precise = (value: number): string => Number(value.toPrecision(3)).toString();
 const compact = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 });
 
-/** The unit `µs` is shown as µs, ms or s. The titles name all other units. */
+/**
+ * Formats a value for an axis or a legend. Microseconds are shown as µs, ms or s. Values in any other unit are shown
+ * without the unit, because the chart's title names it.
+ */
 export function formatValue(value: number | null | undefined, unit: string): string {
   if (value === null || value === undefined) return '';
   if (unit !== 'µs') return compact.format(value);
@@ -26,7 +32,7 @@ export function formatValue(value: number | null | undefined, unit: string): str
   return value >= 1000 ? `${precise(value / 1000)} ms` : `${precise(value)} µs`;
 }
 
-/** Without a grid: only an axis of values has one. */
+/** Returns an axis in the page's colours, without grid lines. `valueAxis` adds those for the y axis. */
 export const themedAxis = (): uPlot.Axis => ({
   stroke: css('--faint'),
   font: '12px system-ui, sans-serif',
@@ -36,14 +42,14 @@ export const themedAxis = (): uPlot.Axis => ({
   ticks: { stroke: css('--line'), width: 1, size: 5 },
 });
 
-/** The given digits times each power of ten, from a tenth of `min` to ten times `max`. */
+/** Returns each of `digits` times each power of ten, such as 1, 2, 5, 10, 20, 50, covering at least `min` to `max`. */
 function roundValues(digits: readonly number[], min: number, max: number): number[] {
   const first = Math.floor(Math.log10(min)) - 1;
   const powers = Array.from({ length: Math.ceil(Math.log10(max)) - first + 2 }, (_, at) => first + at);
   return powers.flatMap((power) => digits.map((digit) => Number(`${digit}e${power}`)));
 }
 
-/** Only the powers of ten, unless there are too few of them to read a value. */
+/** Chooses the ticks of a logarithmic axis: the powers of ten or, if fewer than three fit, also their 2× and 5×. */
 const logarithmicSplits: uPlot.Axis.Splits = (_plot, _axis, min, max) => {
   const within = (digits: readonly number[]): number[] =>
     roundValues(digits, min, max).filter((value) => value >= min * 0.999 && value <= max * 1.001);
@@ -59,7 +65,7 @@ export const valueAxis = (unit: string, isLogarithmic: boolean): uPlot.Axis => (
   ...(isLogarithmic ? { splits: logarithmicSplits, filter: (_, splits) => splits } : { space: 45 }),
 });
 
-/** `included`: a value that the scale must reach, even if no series does. */
+/** Returns a scale that fits the data. A logarithmic scale also extends to `included`, even if no series reaches it. */
 export function valueScale(isLogarithmic: boolean, included?: number): uPlot.Scale {
   if (!isLogarithmic) return { range: (_, _min, max) => [0, max * 1.08 || 1] };
   const range: uPlot.Range.Function = (_, lowest, highest) => {
@@ -75,14 +81,16 @@ const ROW_PIXELS = 16;
 const MAX_ROWS = 6;
 
 /**
- * Marks the events in a plot, and names them in rows above it, so that no label covers another or the data. A line
- * whose label finds no row is left out, and counted.
+ * Draws a marker for each event in a plot. The labels are placed in rows above the plot, so that they cover neither
+ * each other nor the data. If a label fits into none of the `MAX_ROWS` rows, it is left out and counted in a note "and
+ * N more". Its marker is then left out too, unless the event has a duration.
  */
 export function drawEvents(plot: uPlot, events: readonly ChartEvent[]): void {
   for (const old of plot.root.querySelectorAll('.event, .event-label')) old.remove();
   const { min = 0, max = 0 } = plot.scales.x!;
   const width = plot.bbox.width / uPlot.pxRatio;
   const pixelOf = (at: number): number => Math.min(width, Math.max(0, plot.valToPos(at, 'x')));
+  // For each row of labels, the horizontal pixel ranges that are occupied.
   const rows: (readonly [number, number])[][] = [];
   const placed: { readonly label: HTMLElement; readonly mark: HTMLElement; readonly row: number }[] = [];
   const visible = events.filter(({ from, to = from }) => to >= min && from <= max);
@@ -123,7 +131,7 @@ export const plotData = (x: readonly number[], lines: readonly Line[]): uPlot.Al
   ...lines.map(({ values }) => [...values]),
 ];
 
-/** A canvas keeps its size and colours, so it must be drawn again when the page's width or colour scheme changes. */
+/** Calls `redraw` when the page's width or colour scheme changes. A canvas does not adapt to either by itself. */
 export function onRestyle(redraw: () => void): void {
   let width = document.body.clientWidth;
   new ResizeObserver(() => {

@@ -1,4 +1,7 @@
-/** Draws the charts that a report page carries as JSON. */
+/**
+ * The script of a report page (../report-page.ts), which runs in the browser. It draws the charts whose data are
+ * embedded in the page as JSON.
+ */
 import { type Chart, formatClock, type Line } from './data.ts';
 import {
   byId,
@@ -13,6 +16,7 @@ import {
   valueScale,
 } from './plots.ts';
 
+/** The allowed distances between the ticks of a time axis, in seconds. */
 const SECOND_STEPS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600];
 
 function axisOf({ scale, values, names = [] }: Chart['x']): uPlot.Axis {
@@ -28,6 +32,7 @@ function scaleOf({ scale }: Chart['x']): uPlot.Scale {
   return { time: false, range };
 }
 
+/** Returns a uPlot path builder that connects the points of a line in its own `order` instead of from left to right. */
 const pathInOrder =
   ({ x }: Chart, { values, order = [] }: Line): uPlot.Series.PathBuilder =>
   (plot) => {
@@ -50,6 +55,7 @@ const seriesOf = (chart: Chart): uPlot.Series[] =>
 const overlap = (one: DOMRect, other: DOMRect): boolean =>
   one.left < other.right && other.left < one.right && one.top < other.bottom && other.top < one.bottom;
 
+/** Draws the chart's goal line and the labels of its points. */
 function drawLabels(plot: uPlot, { labels = [], goal }: Chart): void {
   for (const old of plot.root.querySelectorAll('.goal, .ring, .point-label')) old.remove();
   const put = (className: string, text: string, left: number, top: number): HTMLElement => {
@@ -66,7 +72,7 @@ function drawLabels(plot: uPlot, { labels = [], goal }: Chart): void {
     if (isChosen) taken.push(put('ring', '', left, top).getBoundingClientRect());
     const label = put(isChosen ? 'point-label chosen' : 'point-label', text, left, top);
     if (!isChosen) label.style.color = colourOf(series);
-    // Several chosen ones are stacked.
+    // A chosen label is never left out. If it overlaps another chosen label, move it up until it is clear.
     for (let lift = 4; isChosen && chosen.some((other) => overlap(label.getBoundingClientRect(), other)); lift += 4)
       label.style.top = `${top - lift}px`;
     const box = label.getBoundingClientRect();
