@@ -19,7 +19,7 @@ import { histogram, type Metric, withLabels } from './exposition.ts';
 export const eventLoopMetric = (): Metric =>
   counter(
     'scriptorium_event_loop_busy_seconds_total',
-    'Time in which the event loop was busy. Near one second for each second, the server is at its limit.',
+    'Time in which the event loop was busy. At a rate near 1, the server is at its limit.',
     performance.eventLoopUtilization().active / 1000,
   );
 
@@ -100,21 +100,21 @@ export function scribeMetrics(
       certificate,
       tailIndex: status.tail.index,
     }),
-    gauge('scriptorium_scribe_durable_index', 'Index of the last log entry on its disk.', status.durableIndex),
-    gauge('scriptorium_scribe_log_bytes', 'Size of the log on its disk.', status.logBytes),
+    gauge('scriptorium_scribe_durable_index', "Index of the last log entry on the scribe's disk.", status.durableIndex),
+    gauge('scriptorium_scribe_log_bytes', "Size of the log on the scribe's disk.", status.logBytes),
     gauge(
       'scriptorium_scribe_log_bytes_since_snapshot',
-      'The part of its log that follows the newest snapshot.',
+      "Size of the scribe's log after the newest snapshot.",
       status.logBytesSinceSnapshot,
     ),
     gauge(
       'scriptorium_scribe_free_bytes',
-      'Free space in the file system of its disk.',
+      "Free space in the scribe's file system.",
       status.freeBytes === null ? [] : status.freeBytes,
     ),
     histogram(
       'scriptorium_scribe_sync_duration_seconds',
-      'How long the disk took for a write and its fsync, without the seals of an idle log.',
+      'How long the disk took for a write and its fsync. The empty blocks that seal an idle log are not counted.',
       [{ value: metrics.syncs }],
     ),
     counter('scriptorium_scribe_written_bytes_total', 'Bytes written to the journal.', status.written.bytes),
@@ -125,34 +125,34 @@ export function scribeMetrics(
     ),
     counter(
       'scriptorium_scribe_repaired_batches_total',
-      'Damaged batches that other scribes replaced.',
+      'Damaged batches that were repaired from other scribes.',
       status.repaired,
     ),
     gauge(
       'scriptorium_scribe_damaged_objects',
-      'Snapshots and bundles of which the disk cannot read blocks.',
+      'Snapshots and bundles that have unreadable blocks.',
       status.objects.damaged.length,
     ),
     counter(
       'scriptorium_scribe_repaired_objects_total',
-      'Damaged snapshots and bundles that other scribes replaced.',
+      'Damaged snapshots and bundles that were repaired from other scribes.',
       status.objects.repaired,
     ),
-    gauge('scriptorium_scribe_data_blob_bytes', 'Size of the data blobs on its disk.', status.dataBlobs.bytes),
-    gauge('scriptorium_scribe_missing_data_blobs', 'Data blobs that it has yet to fetch.', status.dataBlobs.missing),
+    gauge('scriptorium_scribe_data_blob_bytes', "Size of the data blobs on the scribe's disk.", status.dataBlobs.bytes),
     gauge(
-      'scriptorium_scribe_damaged_data_blobs',
-      'Data blobs that its disk cannot read whole.',
-      status.dataBlobs.damaged,
+      'scriptorium_scribe_missing_data_blobs',
+      'Data blobs that the scribe has yet to fetch.',
+      status.dataBlobs.missing,
     ),
+    gauge('scriptorium_scribe_damaged_data_blobs', 'Data blobs that have unreadable blocks.', status.dataBlobs.damaged),
     counter(
       'scriptorium_scribe_repaired_data_blobs_total',
-      'Damaged data blobs that other scribes replaced.',
+      'Damaged data blobs that were repaired from other scribes.',
       status.dataBlobs.repaired,
     ),
     gauge(
       'scriptorium_scribe_snapshot_index',
-      'The last log entry that its newest snapshot covers, 0 without one.',
+      "The last log entry that the scribe's newest snapshot covers; 0 if it has no snapshot.",
       status.snapshot?.index ?? 0,
     ),
   ];
@@ -197,12 +197,12 @@ export function workerMetrics(
     gauge('scriptorium_worker_leader', '1 if the worker leads, else 0.', status.role === 'leader' ? 1 : 0),
     gauge(
       'scriptorium_worker_applied_index',
-      'Index of the last log entry that its state machine applied.',
+      "Index of the last log entry that the worker's state machine has applied.",
       status.appliedIndex,
     ),
     gauge(
       'scriptorium_worker_scribe_lag_entries',
-      'Committed log entries that a scribe does not have on its disk, as the leader knows.',
+      'Committed log entries that a scribe does not have on its disk, according to the leader.',
       status.scribes.flatMap(({ scribeId, durableIndex }) =>
         // A durable index of 0 means that the scribe has not answered this leader yet, so its lag is unknown.
         durableIndex === 0 ? [] : { labels: { scribe: scribeId }, value: Math.max(0, commitIndex - durableIndex) },
@@ -220,20 +220,20 @@ export function workerMetrics(
     ),
     counter(
       'scriptorium_worker_committed_entries_total',
-      'Log entries that it committed as leader.',
+      'Log entries that the worker committed as leader.',
       metrics.committedEntries,
     ),
     counter('scriptorium_worker_proposals_total', 'Proposals by outcome: `applied`, or the code of an error.', [
       { labels: { outcome: 'applied' }, value: metrics.proposals.applied },
       ...failures,
     ]),
-    counter('scriptorium_worker_reads_total', 'Linearizable reads that its state machine was asked.', metrics.reads),
+    counter('scriptorium_worker_reads_total', "Linearizable reads of the worker's state machine.", metrics.reads),
     counter('scriptorium_worker_elections_total', 'Elections that the worker began.', metrics.elections),
     counter('scriptorium_worker_leaderships_total', 'How often the worker became leader.', metrics.leaderships),
-    counter('scriptorium_worker_restarts_total', 'How often its state machine was built anew.', metrics.restarts),
+    counter('scriptorium_worker_restarts_total', "How often the worker's state machine was rebuilt.", metrics.restarts),
     gauge(
       'scriptorium_worker_state_memory_ratio',
-      'Part of the memory for the state that the state needs. From 0.75 on, commands are refused.',
+      'Share of its memory limit that the state uses. At 0.75 or more, commands are refused.',
       memory === null ? [] : memory.share,
     ),
     gauge(

@@ -31,8 +31,8 @@ export interface Blank {
   /** When the scribe picked its uuid, in milliseconds since 1970. */
   readonly sinceMillis: number;
   /**
-   * The clusters that this scribe has promised to join, the newest last. Older promises are kept, because another scribe
-   * may have formatted for such a cluster just before a peer was wiped.
+   * The clusters that this scribe has promised to join, the newest last. Older promises are kept, because another
+   * scribe may have formatted for such a cluster just before a peer was wiped.
    */
   readonly bootstrapPromises: readonly ClusterFile[];
 }

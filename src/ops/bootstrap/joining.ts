@@ -47,7 +47,9 @@ export async function join(status: () => ScribeStatus, contacts: Contacts, waite
     const why = await askToJoin(status(), contacts, waiter.signal).catch(async (error: unknown) => {
       waiter.signal.throwIfAborted();
       const isLeaderless = isScriptoriumError(error) && error.code === 'NO_LEADER';
-      return (isLeaderless ? await whyLost(contacts) : null) ?? `the scribe is no member yet: ${(error as Error).message}`;
+      return (
+        (isLeaderless ? await whyLost(contacts) : null) ?? `the scribe is no member yet: ${(error as Error).message}`
+      );
     });
     if (wantsToJoin(status())) await waiter.pause(why);
   }

@@ -53,7 +53,7 @@ export interface Page {
 }
 
 /**
- * Makes a wide tile from a phrase such as `the disk: a call waits for snippet`. The text before the first colon or comma
+ * Makes a wide tile from a phrase such as `the disk: a call waits for it`. The text before the first colon or comma
  * becomes the tile's value. The rest, followed by `more`, becomes its note.
  */
 export function phraseTile(label: string, phrase: string, more = ''): Tile {

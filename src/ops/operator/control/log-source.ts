@@ -20,8 +20,8 @@ import type { History } from './history.ts';
 const READ_BYTES = 1024 * 1024;
 
 /**
- * Passes the history of a scribe that is not running to `use`. The last entries may not have been committed. Rejects with
- * CORRUPT if the start of the log was dropped and the snapshot cannot be read.
+ * Passes the history of a scribe that is not running to `use`. The last entries may not have been committed. Rejects
+ * with CORRUPT if the start of the log was dropped and the snapshot cannot be read.
  */
 export const withDirectoryHistory = <T>(
   directory: string,

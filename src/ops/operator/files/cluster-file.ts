@@ -322,7 +322,8 @@ function parseOwnArchive(
 ): Pick<RestoredFrom, 'archive' | 'coldThrough'> {
   if (archive === undefined && coldThrough === undefined) return {};
   const { url, keyId, retentionDays, tiering } = (archive ?? {}) as Partial<ArchiveSetting>;
-  const isCount = (value: unknown): boolean => value === undefined || (Number.isSafeInteger(value) && (value as number) > 0);
+  const isCount = (value: unknown): boolean =>
+    value === undefined || (Number.isSafeInteger(value) && (value as number) > 0);
   if (typeof url !== 'string' || typeof (keyId ?? '') !== 'string' || !isCount(retentionDays) || !isCount(coldThrough))
     throw bad('restored.archive must have a url; its retentionDays and restored.coldThrough must be positive integers');
   return {

@@ -39,7 +39,8 @@ export function checkDisks(facts: ClusterFacts): readonly Alarm[] {
     const disk = { ...about(scribe), subject: `disk of scribe ${scribe.scribeId}` };
     const slow = whySlow(facts, scribe);
     if (slow !== null) found.push(alarm('slow-disk', { ...disk, state: 'slow', message: slow }));
-    if (scribe.durabilityWarning !== null) found.push(alarm('unsynced-disk', { ...disk, message: scribe.durabilityWarning }));
+    if (scribe.durabilityWarning !== null)
+      found.push(alarm('unsynced-disk', { ...disk, message: scribe.durabilityWarning }));
     if (scribe.shortage === 'NO_SPACE')
       found.push(alarm('full-disk', { ...disk, state: 'no space', message: 'there is no room for the next log file' }));
     else if (scribe.noSpace)

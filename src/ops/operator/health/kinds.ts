@@ -10,17 +10,17 @@ export const DERIVED_ALARMS = {
   'no-quorum': {
     severity: 'bad',
     costs: 'nothing new can be written',
-    remedy: 'start the scribes that are away, or give them room',
+    remedy: 'start the scribes that are down, or free space on their disks',
   },
   'no-leader': {
     severity: 'bad',
     costs: 'clients can neither write nor read',
-    remedy: 'start a worker; if some run, their logs say why none is elected',
+    remedy: 'start a worker; if workers are running, their logs say why none is elected',
   },
   'halted-log': {
     severity: 'bad',
     costs: 'workers stop before this entry',
-    remedy: 'bring back a scribe that has it',
+    remedy: 'bring back a scribe that has the entry',
   },
   'full-memory': {
     severity: 'bad',
@@ -29,48 +29,48 @@ export const DERIVED_ALARMS = {
   },
   'worker-not-ready': {
     severity: 'bad',
-    costs: 'it serves no clients, and cannot replace the leader at once',
-    remedy: 'wait, if it has just started; else see its log',
+    costs: 'the worker serves no clients, and cannot replace the leader at once',
+    remedy: 'wait if the worker has just started; otherwise see its log',
   },
   'silent-server': {
     severity: 'bad',
     costs: 'the cluster survives fewer further failures, or none',
-    remedy: 'start it again; replace a scribe whose disk is lost with `members replace`',
+    remedy: 'start the server again; replace a scribe whose disk is lost with `members replace`',
   },
   'wrong-address': {
     severity: 'bad',
-    costs: 'others and clients look for it in vain',
-    remedy: 'start it with the right --listen and --advertise, or tell the cluster with `members replace`',
+    costs: 'other servers and clients cannot find the server',
+    remedy: 'start the server with the right --listen and --advertise, or record its address with `members replace`',
   },
   'idle-scribe': {
     severity: 'bad',
-    costs: 'it counts for no quorum',
-    remedy: 'see its log, and docs/operating/server-failure.md',
+    costs: 'the scribe counts for no quorum',
+    remedy: 'see the log output of the scribe, and docs/operating/server-failure.md',
   },
   'fenced-scribe': {
     severity: 'bad',
-    costs: 'this leader does not count it; the next one would, and acknowledged writes could be lost',
-    remedy: 'give it a new disk with `members replace`, before another worker leads',
+    costs: 'this leader does not count the scribe; the next leader would, and acknowledged writes could be lost',
+    remedy: 'give the scribe a new disk with `members replace`, before another worker leads',
   },
   'damaged-log': {
     severity: 'bad',
-    costs: 'these entries are on fewer disks than the others',
+    costs: 'the damaged entries are on fewer disks than they should be',
     remedy: 'replace the disk soon; `verify --dir` lists what is damaged',
   },
   'slow-scribe': {
     severity: 'warning',
-    costs: 'writes wait for it as soon as another scribe is away',
-    remedy: 'look at its processor, its disk and its network',
+    costs: 'writes wait for this scribe as soon as another scribe is down',
+    remedy: 'check the processor, the disk and the network of the scribe',
   },
   'slow-disk': {
     severity: 'warning',
-    costs: 'writes wait for it, at the latest when another scribe is away',
-    remedy: 'keep other load off this disk, or take a faster one; `probe-disk` measures it',
+    costs: 'writes wait for this disk, at the latest when another scribe is down',
+    remedy: 'keep other load off this disk, or use a faster one; `probe-disk` measures its speed',
   },
   'unsynced-disk': {
     severity: 'warning',
-    costs: 'a power cut may take from it what was acknowledged',
-    remedy: 'use a disk, mounted with barriers; a cache with a battery is safe without them',
+    costs: 'the disk may lose acknowledged writes in a power cut',
+    remedy: 'use a real disk, mounted with write barriers; only a battery-backed cache is safe without them',
   },
   'full-disk': {
     severity: 'bad',
@@ -84,63 +84,63 @@ export const DERIVED_ALARMS = {
   },
   'cut-link': {
     severity: 'bad',
-    costs: 'the two cannot work together; a leader needs its links to a quorum',
-    remedy: 'look at firewalls, routes and proxies between them, in both directions',
+    costs: 'the two servers cannot work together; a leader needs its links to a quorum',
+    remedy: 'check firewalls, routes and proxies between the two servers, in both directions',
   },
   'refused-certificate': {
     severity: 'bad',
-    costs: 'the two cannot work together, although both run',
-    remedy: 'make a new certificate for the one that is refused with `certificate`, and copy it to its host',
+    costs: 'the two servers cannot work together, although both run',
+    remedy: 'make a new certificate for the refused server with `certificate`, and copy the files to its host',
   },
   'full-standby': {
     severity: 'warning',
-    costs: 'it would refuse commands if it led',
-    remedy: 'give it as much memory, and as large a --max-old-space-size, as the leader has',
+    costs: 'the worker would refuse commands if it became the leader',
+    remedy: 'give the worker as much memory, and as large a --max-old-space-size, as the leader has',
   },
   'lossy-link': {
     severity: 'warning',
     costs: 'each lost packet delays writes, by up to 0.2 s or more',
-    remedy: 'look at cables, switches and overloaded interfaces between the two',
+    remedy: 'check cables, switches and overloaded interfaces between the two servers',
   },
   'wrong-clock': {
     severity: 'warning',
-    costs: 'keys expire at wrong times, valid certificates may be refused, and logs do not fit together',
+    costs: 'keys expire at wrong times, valid certificates may be refused, and times in log output do not match',
     remedy: 'set the clock, and keep it right with NTP',
   },
   'old-version': {
     severity: 'warning',
-    costs: 'it lacks corrections, and may refuse links from newer servers',
-    remedy: 'install the version of the others, and restart one server after the other',
+    costs: 'the old version lacks bug fixes, and may refuse links from newer servers',
+    remedy: 'install the version that the other servers run, and restart one server after the other',
   },
   'mixed-protocols': {
     severity: 'warning',
-    costs: 'what only the newer protocol has is refused',
-    remedy: 'finish the upgrade, or take it back while that is possible',
+    costs: 'features that need the newer protocol are refused',
+    remedy: 'finish the upgrade, or downgrade while that is still possible',
   },
   'few-descriptors': {
     severity: 'warning',
     costs: 'clients are refused, and a scribe without descriptors stores nothing new',
-    remedy: 'raise `ulimit -n`, or LimitNOFILE of the systemd unit, and restart it',
+    remedy: 'raise `ulimit -n`, or LimitNOFILE of the systemd unit, and restart the server',
   },
   'ending-certificate': {
     severity: 'warning',
-    costs: 'when it has ended, nobody can connect',
+    costs: 'once the certificate has expired, no new connection can be made with it',
     remedy: 'run `certificate renew`, and copy the new files to the host',
   },
   'last-worker': {
     severity: 'bad',
     costs: 'no worker can replace the leader',
-    remedy: 'start another worker; if one is enough, this ends after ten minutes',
+    remedy: 'start another worker; if one worker is enough for you, the alarm ends by itself after ten minutes',
   },
   'lagging-scribe': {
     severity: 'bad',
-    costs: 'writes wait or stop as soon as another scribe is away',
-    remedy: 'wait, if it has just started; else look at its disk, its network and its log',
+    costs: 'writes wait or stop as soon as another scribe is down',
+    remedy: 'wait if the scribe has just started; otherwise check its disk, its network and its log output',
   },
   'wrong-protocol': {
     severity: 'bad',
-    costs: 'nothing is known of it, and other servers may not reach it',
-    remedy: 'install a version that works with the others; the changelog names them',
+    costs: 'the status of the server is unknown, and other servers may not reach it',
+    remedy: 'install a version that works with the other servers; the changelog lists compatible versions',
   },
   'failing-snapshots': {
     severity: 'bad',
@@ -150,12 +150,13 @@ export const DERIVED_ALARMS = {
   'overdue-snapshot': {
     severity: 'bad',
     costs: 'the disks fill up, and workers take longer to start',
-    remedy: '`snapshot take` says what hinders it; raise --snapshot-log-mib if snapshots take too long',
+    remedy: '`snapshot take` says what prevents a snapshot; raise --snapshot-log-mib if snapshots take too long',
   },
   'damaged-data-blob': {
     severity: 'bad',
     costs: 'old records of named logs cannot be read without a good copy of each block',
-    remedy: 'wait for the repair from other scribes; if it stays, trim the logs whose reads fail, or restore a backup',
+    remedy:
+      'wait for the repair from other scribes; if the alarm stays, trim the logs whose reads fail, or restore a backup',
   },
   'full-of-data-blobs': {
     severity: 'bad',
@@ -165,7 +166,8 @@ export const DERIVED_ALARMS = {
   'damaged-object': {
     severity: 'bad',
     costs: 'workers cannot start without a good copy of each block',
-    remedy: 'wait for the repair from other scribes; if it stays, run `snapshot take` before any worker is stopped',
+    remedy:
+      'wait for the repair from other scribes; if the alarm stays, run `snapshot take` before any worker is stopped',
   },
   'refused-deploy': {
     severity: 'bad',
@@ -189,7 +191,7 @@ export const DERIVED_ALARMS = {
   },
   'no-zone': {
     severity: 'warning',
-    costs: 'it is not known what the loss of a zone does',
+    costs: 'it cannot be checked whether the cluster survives the loss of a zone',
     remedy: 'start every server with --zone',
   },
   'leader-zone': {
@@ -199,33 +201,33 @@ export const DERIVED_ALARMS = {
   },
   'no-spare': {
     severity: 'warning',
-    costs: 'a dead scribe is not replaced unasked',
-    remedy: 'give all workers the same --spares, and start a scribe on a blank directory at one of them',
+    costs: 'a dead scribe is not replaced automatically',
+    remedy: 'give all workers the same --spares, and start a scribe on a blank directory at one of those addresses',
   },
   'unusable-spare': {
     severity: 'warning',
-    costs: 'fewer dead scribes are replaced unasked',
-    remedy: 'start it on a blank directory with room, or take it out of --spares',
+    costs: 'fewer dead scribes can be replaced automatically',
+    remedy: 'start the spare on a blank directory with free space, or remove it from --spares',
   },
   'no-lease': {
     severity: 'warning',
-    costs: 'each read asks a quorum',
+    costs: 'each read needs a round trip to a quorum',
     remedy: 'start the scribes with --max-lease-millis, or the workers without --lease-millis',
   },
   'pending-replacement': {
     severity: 'warning',
-    costs: 'until then, the cluster survives fewer further failures',
-    remedy: 'wait, or fix what is named; `members replace` does not wait',
+    costs: 'until the scribe is replaced, the cluster survives fewer further failures',
+    remedy: 'wait, or fix what the message names; `members replace` replaces the scribe at once',
   },
   'missing-data-blob': {
     severity: 'warning',
     costs: 'old records of named logs are on fewer disks than they should be',
-    remedy: 'wait until it is fetched; if it stays, look at the links between scribes and at free space',
+    remedy: 'wait for the scribe to fetch its copy; if the alarm stays, check free space and the links between scribes',
   },
   'missing-object': {
     severity: 'warning',
-    costs: 'it is on fewer disks than it should be',
-    remedy: 'wait until it is fetched; if it stays, look at the links between scribes and at free space',
+    costs: 'the snapshot or bundle is on fewer disks than it should be',
+    remedy: 'wait for the scribe to fetch its copy; if the alarm stays, check free space and the links between scribes',
   },
 } as const satisfies Readonly<Record<string, Omit<AlarmKind, 'code' | 'scope'>>>;
 

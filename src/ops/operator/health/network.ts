@@ -112,7 +112,9 @@ function checkCuts(facts: ClusterFacts): readonly Alarm[] {
   const silent = new Set(brokenLinks.flatMap(({ from, address }) => (from === null ? address : [])));
   const titles = new Map([
     ...scribesIn(facts).map((scribe) => [foundAt(facts.cluster, scribe), titleOf(scribe)] as const),
-    ...serversIn(facts).flatMap(({ workers }) => workers.map((worker) => [worker.address, `worker ${worker.workerId}`] as const)),
+    ...serversIn(facts).flatMap(({ workers }) =>
+      workers.map((worker) => [worker.address, `worker ${worker.workerId}`] as const),
+    ),
   ]);
   return brokenLinks.flatMap(({ from, address, why }) => {
     const to = titles.get(address);

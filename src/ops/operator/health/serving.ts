@@ -34,7 +34,7 @@ function checkLeader(leader: WorkerStatus): readonly Alarm[] {
  * then, and the cause has its own alarm, so only a halted worker is reported.
  */
 function checkWorker(worker: WorkerStatus, isServing: boolean): readonly Alarm[] {
-  const { haltedAt, missing, notReady } = it;
+  const { haltedAt, missing, notReady } = worker;
   const halted = { ...about(worker), state: 'halted' };
   if (haltedAt !== null)
     return [alarm('halted-log', { ...halted, message: `no scribe that answers can read entry ${haltedAt}` })];

@@ -236,7 +236,11 @@ function summarize({
     term: Math.max(0, ...reports.map(({ term }) => term), ...workers.map(({ term }) => term)),
     leader: leader?.workerId ?? null,
     quorum: configuration !== null && isCommitQuorum(configuration, (uuid) => storing.has(uuid)),
-    commitIndex: Math.max(0, ...reports.map((server) => server.commitIndex), ...workers.map((server) => server.commitIndex)),
+    commitIndex: Math.max(
+      0,
+      ...reports.map((server) => server.commitIndex),
+      ...workers.map((server) => server.commitIndex),
+    ),
     appliedIndex: workers.length === 0 ? null : Math.max(...workers.map((worker) => worker.appliedIndex)),
     configuration,
     scribes,

@@ -110,7 +110,8 @@ export function timelineOf(
   outages: readonly TimelineEvent[] = [],
 ): readonly TimelineEvent[] {
   const all = histories.flatMap(({ by, events }) => events.map((event) => ({ by, event })));
-  const of = (...kinds: readonly EventKind[]): readonly EventReport[] => all.filter(({ event }) => kinds.includes(event.kind));
+  const of = (...kinds: readonly EventKind[]): readonly EventReport[] =>
+    all.filter(({ event }) => kinds.includes(event.kind));
   const changes = leaderChanges(histories);
   // An election is not shown if a leader was elected in its term, or at about the same time.
   const isSettled = ({ event }: EventReport): boolean =>
