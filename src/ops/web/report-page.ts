@@ -40,7 +40,7 @@ export interface Page {
   /** What was measured, where and when. */
   readonly subtitle: string;
   readonly tiles: readonly Tile[];
-  /** What a reader must know before trusting the tiles. */
+  /** Caveats about the results, which are shown below the tiles. */
   readonly warnings: readonly string[];
   readonly charts: readonly Chart[];
   /** Snippets of code for the reader to copy. */

@@ -21,7 +21,7 @@ export const NODE_MUTANTS: readonly SystemMutant[] = [
     scenario: 'wipedNode',
     caughtBy: 'second-cluster-serves',
     seed: 1,
-    patches: patch('discovery', 'if (theirs === clusterId)', 'if (true)'),
+    patches: patch('discovery', 'if (majorityId === clusterId)', 'if (true)'),
   },
   {
     name: 'a directory at a new address is not suspected to be a copy',

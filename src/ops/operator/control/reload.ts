@@ -54,7 +54,7 @@ class PathWatcher {
     this.#changed = changed;
   }
 
-  /** Watches an absolute path and each directory on the way to it. Throws if the system has no watches left. */
+  /** Watches an absolute path and each directory on the way to it. Throws if the system's limit on watches is hit. */
   add(path: string): void {
     const directory = dirname(path);
     if (directory === path) return;

@@ -98,7 +98,8 @@ const NEW_SCRIBES = rule(
 );
 
 /**
- * Makes the ids of a new cluster of 1 to 15 scribes. Without `quorums`, every quorum is a majority. Writes nothing.
+ * Returns the contents of a cluster file for a new cluster of 1 to 15 scribes, with a random cluster id and random
+ * storage uuids. Without `quorums`, every quorum is a majority. It writes nothing; `writeClusterFile` does.
  * @throws BAD_OPTION.
  */
 export function createCluster(
@@ -127,7 +128,8 @@ export function createCluster(
 export async function readClusterFile(path: string): Promise<ClusterFile> {
   let text: string;
   try {
-    text = readFileSync(path, 'utf8'); // it is small, and `status` would start the pool of threads only for this
+    // Read synchronously: the file is small, and the command `status` would otherwise start Node's thread pool for it.
+    text = readFileSync(path, 'utf8');
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     const why = code === 'EISDIR' ? `it is a directory; name the file, such as ${join(path, 'cluster.json')}` : message;
@@ -143,7 +145,7 @@ export async function readClusterFile(path: string): Promise<ClusterFile> {
 }
 
 /**
- * Writes a new cluster file. An existing file is never replaced, because its cluster would be lost.
+ * Writes a new cluster file. An existing file is never replaced, because it may describe another cluster.
  * @throws NOT_EMPTY if the file exists; BAD_OPTION, READ_ONLY, NO_SPACE, IO_ERROR.
  */
 export async function writeClusterFile(path: string, file: ClusterFile): Promise<void> {

@@ -65,7 +65,7 @@ export interface ClusterStatus {
   /** Addresses of the workers that have not answered. */
   readonly unreachableWorkers: readonly string[];
   readonly brokenLinks: readonly BrokenLink[];
-  /** Clocks of servers, compared with that of this machine. */
+  /** The offset of each server's clock from this machine's clock. */
   readonly clocks: readonly ServerClock[];
 }
 
@@ -133,7 +133,8 @@ export class ClusterWatch {
     // whose scribe runs without a worker, and the scribe must still be queried.
     for (const { address, answer } of replies)
       if ('why' in answer && !scribes.includes(address) && !answers.has(address)) answers.set(address, answer);
-    // Scribes and workers report the workers that are connected to them. These may know of more workers.
+    // Scribes and workers report the workers that are connected to them. Query those workers, and then any further
+    // workers that they report.
     await ask([...scribes, ...statuses().flatMap(linkedTo)]);
     await ask(statuses().flatMap(linkedTo));
     const elsewhere = new Map<string, Answer>();

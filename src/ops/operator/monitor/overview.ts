@@ -82,7 +82,7 @@ export interface Overview {
   readonly workers: readonly WorkerRow[];
   readonly services: ServiceTexts;
   readonly charts: Charts;
-  /** The newest first. */
+  /** The cluster's timeline, newest event first. */
   readonly events: readonly TimelineEvent[];
 }
 

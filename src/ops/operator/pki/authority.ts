@@ -95,7 +95,7 @@ export class Authority {
     this.#revoked = revoked;
   }
 
-  /** Rejects with BAD_OPTION if the directory holds no authority. */
+  /** Loads the authority from `directory`. Rejects with BAD_OPTION if the directory holds no authority. */
   static async open(directory: string): Promise<Authority> {
     const bad = (why: string, cause?: unknown): ScriptoriumError =>
       new ScriptoriumError('BAD_OPTION', `no certificate authority in ${directory}: ${why}`, { cause });
@@ -138,7 +138,7 @@ export class Authority {
     return this.#own;
   }
 
-  /** Signs a certificate for a new key. The certificate is on the disk in `issued.crt` when this resolves. */
+  /** Generates a key and signs a certificate for it. The certificate is durable in `issued.crt` when this resolves. */
   async issue(request: CertificateRequest): Promise<CertificateWithKey> {
     const { issueCertificate } = await import('../../../net/tls/issue.ts');
     const made = await issueCertificate({ certificate: this.#own.toString(), key: this.#key }, request);

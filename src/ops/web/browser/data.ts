@@ -37,7 +37,7 @@ export interface Chart {
   readonly x: {
     readonly label: string;
     readonly values: readonly number[];
-    /** `time`: seconds since the beginning, shown as `01:42`. `names`: each value has a tick with its name. */
+    /** With `time`, values are seconds since the start, shown as `01:42`. With `names`, ticks show the `names`. */
     readonly scale: 'time' | 'logarithmic' | 'names';
     /** A name for each of `values`. */
     readonly names?: readonly string[];
