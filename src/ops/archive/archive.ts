@@ -1,6 +1,24 @@
 /**
- * One cluster's archive in a store. All bytes and names go through here, and nothing leaves unchecked. A writer must put a
- * segment or a snapshot only after the bundles and data blobs that it needs, so that whatever is listed can be restored.
+ * Reads and writes the objects of one cluster's archive. The archive is a continuous copy of the cluster's history in a
+ * store (an S3 bucket or a folder), from which a new cluster can be restored to any archived entry or time.
+ *
+ * An object is written whole and never appended to. docs/internals/archive-format.md has the details of each kind:
+ * - A segment holds consecutive committed batches of the log. It is unrelated to the segment files of a journal.
+ * - A snapshot is a small head object with the manifest, plus parts that hold the snapshot's blocks.
+ * - Bundles and data blobs are copies of the blobs that segments and snapshots refer to.
+ * - A pointer is an empty object whose name helps to find a snapshot, or the start of the log.
+ * - The writer lock names the one leader that may write.
+ *
+ * There is no index object: a listing of the names is enough to plan a restore. A writer must therefore put a segment
+ * or a snapshot only after the bundles and data blobs that it needs, so that everything listed can be restored.
+ *
+ * The class `Archive` adds checksums or encryption to every object that it writes, and checks all content that it
+ * returns. The rest of this folder:
+ * - store/ gives buckets and folders one interface, and format/ defines the names and bytes of objects.
+ * - lister.ts lists names, and plan/ decides from names what can be restored or deleted.
+ * - prune.ts deletes old history, and scrub/ finds and repairs damaged objects.
+ * - service/ runs in each worker, and uploads while the worker leads. Start with service/archiver.ts.
+ * The operator's commands that restore, verify and export are in src/ops/operator/archive.
  */
 
 import { BufferPool } from '../../base/buffer-pool.ts';
@@ -45,23 +63,26 @@ import { Lister } from './lister.ts';
 import type { Restorable } from './plan/spans.ts';
 import type { ByteRange, Store } from './store/store.ts';
 
-/** Enough for the segment, the data blobs and the part of a snapshot that a busy leader puts at a time. */
+/** The most memory kept in unused upload buffers. It covers all the objects that a busy leader puts at one time. */
 const MAX_IDLE_BYTES = 48 * 1024 * 1024;
 
 type Kind = keyof typeof MAX_CONTENT_BYTES;
 
-/** Awaited before each put, with its key, and before each delete. It forbids that by rejecting. */
+/** A check that is awaited before each put or delete, and rejects to forbid it. `key` names the object being put. */
 export type Guard = (key?: string) => Promise<void>;
 
 export interface ArchivedSnapshot extends SnapshotHead, SnapshotSource {}
 
-/** The ids of the clusters that have an archive in this store. */
+/** Returns the ids of the clusters that have an archive in this store. */
 export const clustersIn = async (store: Store, signal?: AbortSignal): Promise<string[]> =>
   (await store.folders(signal)).filter((name) => /^[0-9a-f]{32}$/.test(name));
 
 /**
- * Every method rejects with STORE_FAILED, ABORTED or CLOSED, and a put can be repeated. Reads also reject with RANGE_GONE
- * if the object is not there, CORRUPT, WRONG_KEY and UNSUPPORTED_FORMAT; the message names the object.
+ * One cluster's archive. A string named `key` is the name of an object, and an `ArchiveKey` is the encryption key.
+ *
+ * Any request may reject with STORE_FAILED, ABORTED or CLOSED, and a failed put is safe to repeat. A read may also
+ * reject with RANGE_GONE (the object is missing), CORRUPT, WRONG_KEY or UNSUPPORTED_FORMAT. The message names the
+ * object.
  */
 export class Archive {
   readonly clusterId: string;
@@ -82,7 +103,7 @@ export class Archive {
     return `${this.#store.url}/${this.clusterId}`;
   }
 
-  /** Does no I/O. See plan/ for what to make of the names. */
+  /** Returns a `Lister` for the names of this archive's objects. No request is sent until the lister is used. */
   lister(signal?: AbortSignal): Lister {
     const store = this.#store;
     const prefix = this.#path('');
@@ -93,7 +114,10 @@ export class Archive {
     return new Lister(list, this.#key !== null);
   }
 
-  /** Rejects with WRONG_KEY unless the newest segment, or else snapshot, of `listing` was written with this archive's key. */
+  /**
+   * Rejects with WRONG_KEY unless the newest given segment was written with this archive's encryption key. If there is
+   * no segment, the newest snapshot is checked. Damage to the object is ignored.
+   */
   async checkKey({ segments, snapshots }: Restorable, signal?: AbortSignal): Promise<void> {
     const [key] = [...segments.slice(-1).map(segmentKey), ...snapshots.slice(-1).map(snapshotKey)];
     if (key === undefined) return;
@@ -102,7 +126,7 @@ export class Archive {
     });
   }
 
-  /** The batches must be committed, and have at most 64 MiB. They are copied before this returns. */
+  /** Writes a segment. Its batches must be committed and total at most 64 MiB. They are copied during the call. */
   async putSegment(segment: Segment, signal?: AbortSignal): Promise<SegmentName> {
     const name = nameOfSegment(segment.batches);
     await this.#put('segment', segmentKey(name), encodeSegment(segment), signal);
@@ -118,7 +142,10 @@ export class Archive {
     });
   }
 
-  /** Holds one part in memory, of 8 MiB. Rejects with BAD_SNAPSHOT, and lists nothing, unless the blocks are the manifest's. */
+  /**
+   * Writes a snapshot: first its parts of 8 MiB, one at a time, then its head, then its pointers. If `blocks` does not
+   * match the manifest, rejects with BAD_SNAPSHOT before the head is written, so the snapshot is never listed.
+   */
   async putSnapshot(
     head: SnapshotHead,
     blocks: AsyncIterable<Uint8Array>,
@@ -139,7 +166,7 @@ export class Archive {
     return name;
   }
 
-  /** Reads the manifest. `blocks` reads the rest, a part at a time. */
+  /** Reads the head of a snapshot. The function `blocks` of the result reads the content, one part at a time. */
   async getSnapshot(name: SnapshotName, signal?: AbortSignal): Promise<ArchivedSnapshot> {
     const head = await this.#get('snapshot', snapshotKey(name), signal, (content) => {
       const found = decodeSnapshotHead(content);
@@ -149,9 +176,13 @@ export class Archive {
     return { ...head, blocks: () => this.#blocks(name, head.snapshot, signal) };
   }
 
-  /** Rejects with RANGE_GONE if a pointer says that a restore can begin after this entry, and what it would begin with is gone. */
+  /**
+   * Checks that a starting point for restores has not been lost. The starting point is the snapshot at `index`, or for
+   * index 0 the segment with entry 1. Rejects with RANGE_GONE if that object is gone while its pointer still exists.
+   */
   async checkStart(index: number, signal?: AbortSignal): Promise<void> {
-    // The pointer is asked for last, since retention may run meanwhile.
+    // Retention may run meanwhile, and deletes a pointer before its object. Checking in the opposite order keeps such a
+    // deletion from looking like a loss.
     if ((await this.lister(signal).hasStart(index)) || !(await this.has(startKey(index), signal))) return;
     const what = index === 0 ? 'the beginning of the log' : `the snapshot of entry ${index}`;
     throw new ScriptoriumError(
@@ -160,7 +191,7 @@ export class Archive {
     );
   }
 
-  /** `hash` is that of the code: 32 hex digits. */
+  /** Writes a bundle under the hash of its code, which has 32 hex digits. */
   putBundle(hash: string, bundle: StoredBundle, signal?: AbortSignal): Promise<void> {
     return this.#put('bundle', bundleKey(hash), encodeStoredBundle(bundle), signal);
   }
@@ -169,12 +200,15 @@ export class Archive {
     return this.#get('bundle', bundleKey(hash), signal, decodeStoredBundle);
   }
 
-  /** The data blob is `parts`, one after the other. */
+  /** Writes a data blob whose content is the concatenation of `parts`. */
   putDataBlob(id: number, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void> {
     return this.#put('dataBlob', dataBlobKey(id), parts, signal);
   }
 
-  /** For a data blob of which this is to be the only copy. Rejects with STORE_FAILED unless the store then gives the same bytes. */
+  /**
+   * Writes a data blob that will have no copy outside the archive, and reads it back. Rejects with STORE_FAILED unless
+   * the store returns the same bytes.
+   */
   async putOnlyCopy(id: number, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void> {
     await this.putDataBlob(id, parts, signal);
     const stored = await this.getDataBlob(id, signal).catch((error: Error) => error);
@@ -188,7 +222,10 @@ export class Archive {
     return this.#get('dataBlob', dataBlobKey(id), signal, (content) => content);
   }
 
-  /** One request, for the blocks of 64 KiB that hold the range. Rejects with CORRUPT if the data blob ends before. */
+  /**
+   * Reads a range of a data blob with one request, which fetches only the 64 KiB blocks that hold the range. Rejects
+   * with CORRUPT if the data blob ends before the range does.
+   */
   async readDataBlob(id: number, offset: number, length: number, signal?: AbortSignal): Promise<Uint8Array> {
     if (length === 0) return new Uint8Array(0);
     const key = dataBlobKey(id);
@@ -203,29 +240,30 @@ export class Archive {
       if (bytes.length < length) throw tooShort();
       return bytes;
     } catch (error) {
-      await this.#checkHead(key, signal); // only the head tells a wrong key from damage
+      // A wrong encryption key looks like a damaged block. The object's head shows which of the two is the cause.
+      await this.#checkHead(key, signal);
       throw error;
     }
   }
 
-  /** The size of its content; null if it is not there. One request, which is no listing. */
+  /** Returns the size of a data blob's content in bytes, or null if the data blob is missing. Sends one request. */
   async dataBlobSize(id: number, signal?: AbortSignal): Promise<number | null> {
     const bytes = await this.#store.size(this.#path(dataBlobKey(id)), signal);
     return bytes === null ? null : contentSize(bytes, this.#key !== null);
   }
 
-  /** One request. It reads nothing that would need a check. */
+  /** Returns whether an object exists. Sends one request, and does not check the object's content. */
   async has(key: string, signal?: AbortSignal): Promise<boolean> {
     return (await this.#store.get(this.#path(key), { offset: 0, length: 1 }, signal)) !== null;
   }
 
-  /** Leaves an object without content, by which other workers can tell that they see the same store. */
+  /** Writes a worker's mark: an empty object that the leader looks for, to learn whether both use the same store. */
   async putMark(incarnation: string, signal?: AbortSignal): Promise<void> {
     await this.#guard?.();
     await this.#store.put(this.#path(markKey(incarnation)), [new Uint8Array(0)], signal);
   }
 
-  /** Names the incarnation of the worker that writes here; empty if none does. */
+  /** Writes the writer lock, which holds the incarnation of the leader that may write. An empty string releases it. */
   putWriterLock(incarnation: string): Promise<void> {
     return this.#put('writerLock', WRITER_LOCK_KEY, [Buffer.from(incarnation)]);
   }
@@ -234,7 +272,7 @@ export class Archive {
     return this.#get('writerLock', WRITER_LOCK_KEY, undefined, (content) => Buffer.from(content).toString());
   }
 
-  /** For `prune`, which knows what may go. */
+  /** Deletes objects. Retention (prune.ts) decides which objects are safe to delete. */
   async delete(keys: readonly string[], signal?: AbortSignal): Promise<void> {
     const paths = keys.map((key) => this.#path(key));
     await this.#guard?.();
@@ -273,11 +311,12 @@ export class Archive {
     const stored = this.#envelope(key).wrap(parts, undefined, buffer);
     await this.#guard?.(key);
     await this.#store.put(this.#path(key), [stored], signal);
-    this.#pool.give(buffer); // a put that has failed may still read it
+    // The buffer is reused only after success, because a request that has failed may still be reading it.
+    this.#pool.give(buffer);
   }
 
   async #get<T>(kind: Kind, key: string, signal: AbortSignal | undefined, decode: (content: Uint8Array) => T) {
-    // Of an object that is too long, this reads a part whose last block does not pass.
+    // The length bounds the memory. An oversized object is cut off here, and then fails the check of its last block.
     const length = storedSize(MAX_CONTENT_BYTES[kind], this.#key !== null) + 1;
     const content = this.#envelope(key).unwrap(await this.#read(key, { offset: 0, length }, signal));
     try {

@@ -1,4 +1,4 @@
-/** The file that holds the key of an archive. One that exists is never overwritten. */
+/** Reads and creates the file that holds the encryption key of an archive. An existing file is never overwritten. */
 
 import { open, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -8,7 +8,7 @@ import { ArchiveKey, newKeyText } from './format/key.ts';
 
 const MAX_FILE_BYTES = 256;
 
-/** Rejects with BAD_OPTION if the file cannot be read or holds no key. */
+/** Reads the key in a file. Rejects with BAD_OPTION if the file cannot be read or holds no key. */
 export async function readKeyFile(path: string): Promise<ArchiveKey> {
   const read = async (): Promise<string> => {
     await using file = await open(path);
@@ -21,7 +21,10 @@ export async function readKeyFile(path: string): Promise<ArchiveKey> {
   return new ArchiveKey(text, path);
 }
 
-/** Makes a new key, in a file that only its owner can read. Rejects with NOT_EMPTY if there is such a file, or with BAD_OPTION. */
+/**
+ * Generates a key, and saves it durably in a new file that only its owner can read. Rejects with NOT_EMPTY if the file
+ * exists, and with BAD_OPTION if the file cannot be written.
+ */
 export async function createKeyFile(path: string): Promise<ArchiveKey> {
   const text = newKeyText();
   try {

@@ -1,6 +1,9 @@
 /**
- * Finds objects by their names; unknown names are left alone. An archive may be years old, so every listing begins where it is
- * needed, and asks the store for more only as it is read. A name does not show that its object can be read.
+ * Lists the objects of an archive and parses their names, without reading any content. A listed object may therefore
+ * still be damaged. Names that this version does not know are skipped.
+ *
+ * An archive may hold years of history, with one segment (an object with a piece of the log) for each second. So each
+ * listing starts at the index that the caller needs, and fetches further names only as the caller consumes them.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -23,22 +26,23 @@ import { isUntil, type Until } from './plan/restore.ts';
 import { coverAfter, type Generation } from './plan/spans.ts';
 import type { List, StoredObject } from './store/store.ts';
 
-/** Bounds the memory of a generation. Only a state machine that takes no snapshots comes near it. */
+/** The most segment names held in memory for one generation. Only a cluster without snapshots comes near this limit. */
 const MAX_SEGMENTS = 10_000_000;
 /**
- * Segments sort by their ends, so a long one stands behind short ones that begin later. So many names beyond the end of a
- * generation are looked at: a few for what two leaders have both written, and at a hole as many as one segment may replace.
+ * How many segment names to list beyond the end of a generation. Segments sort by their last index, so a long segment
+ * that starts inside the generation may be listed after short segments that start beyond it. A few extra names usually
+ * cover the overlap between two leaders. If the generation seems to lack entries, many more names are searched.
  */
 const NAMES_AHEAD = { usually: 16, atHole: 100_000 };
 
-/** Bounds the memory. It is a century of hourly snapshots. */
+/** The most pointers that `strayPointers` holds in memory. It allows for a century of hourly snapshots. */
 const MAX_POINTERS = 1_000_000;
 
-/** What a bucket lists in one request. */
+/** The number of names that an S3 bucket returns for one request. */
 const PAGE_NAMES = 1000;
 
 export class Lister {
-  /** Everything in a folder, for retention. */
+  /** Lists the objects of one folder with their unparsed keys. Retention uses this. */
   readonly objects: List;
   readonly #isSealed: boolean;
 
@@ -47,17 +51,17 @@ export class Lister {
     this.#isSealed = isSealed;
   }
 
-  /** Those that end with the entry `index` or later, in the order of their ends. */
+  /** Yields the segments that end at `index` or later, in the order of their last indexes. */
   segments(index = 0): AsyncGenerator<SegmentName, void> {
     return this.#parsed(FOLDERS.segments, before(FOLDERS.segments, index), parseSegmentKey);
   }
 
-  /** From the entry `index` on, oldest first. */
+  /** Yields the snapshots at `index` or later, oldest first. */
   snapshots(index = 0): AsyncGenerator<SnapshotName, void> {
     return this.#parsed(FOLDERS.snapshots, before(FOLDERS.snapshots, index), parseSnapshotKey);
   }
 
-  /** From this id on, each with the size of its content. */
+  /** Yields the data blobs from the id `firstId` on, each with the size of its content. */
   dataBlobs(firstId = 0): AsyncGenerator<{ readonly id: number; readonly bytes: number }, void> {
     return this.#parsed(FOLDERS.dataBlobs, before(FOLDERS.dataBlobs, firstId), (key, bytes) => {
       const id = parseDataBlobKey(key);
@@ -65,7 +69,10 @@ export class Lister {
     });
   }
 
-  /** The sizes of those that are there. It jumps over long runs of other data blobs. */
+  /**
+   * Returns the content size in bytes, by id, of each data blob in `ids` that the archive has. After a full page of
+   * unwanted names, the listing restarts at the next wanted id.
+   */
   async dataBlobsAmong(ids: readonly number[]): Promise<Map<number, number>> {
     const wanted = ids.toSorted((one, other) => one - other);
     const sizes = new Map<number, number>();
@@ -84,12 +91,16 @@ export class Lister {
     return sizes;
   }
 
-  /** Their hashes. */
+  /** Yields the hashes of all bundles. */
   bundles(): AsyncGenerator<string, void> {
     return this.#parsed(FOLDERS.bundles, undefined, parseBundleKey);
   }
 
-  /** The snapshots up to a moment, or all, newest first. Pointers only say where to look, so a lost one costs nothing but time. */
+  /**
+   * Yields the snapshots up to `until`, or all snapshots, newest first. A store lists only in ascending order, so this
+   * follows the pointers, which are empty objects whose names sort newest first, and lists snapshots from each pointer
+   * on. A snapshot whose pointer is lost is still found, by the listing from the next older pointer.
+   */
   async *snapshotsUntil(until?: Until): AsyncGenerator<SnapshotName, void> {
     const pointers = this.#parsed(...beforePointersUntil(until), parsePointerKey);
     for (let end = Number.POSITIVE_INFINITY; end > 0; ) {
@@ -105,7 +116,10 @@ export class Lister {
     }
   }
 
-  /** The indexes of the pointers that seem to lead nowhere; see `Archive.checkStart`. `paged` is awaited after each page of names. */
+  /**
+   * Returns the indexes of the pointers whose snapshot (for index 0, the segment with entry 1) is not listed. Each is a
+   * possible loss, which `Archive.checkStart` can confirm. `paged` is awaited after each page, to allow throttling.
+   */
   async strayPointers(paged?: () => Promise<void>): Promise<readonly number[]> {
     const strays = new Set<number>();
     let names = 0;
@@ -121,7 +135,7 @@ export class Lister {
     return [...strays];
   }
 
-  /** Whether a snapshot of this entry is listed; for 0, a segment with the first entry. */
+  /** Returns whether a snapshot at `index` is listed. For index 0, returns whether a segment with entry 1 is listed. */
   async hasStart(index: number): Promise<boolean> {
     if (index > 0) return (await firstOf(this.snapshots(index)))?.index === index;
     let names = 0;
@@ -132,6 +146,7 @@ export class Lister {
     return false;
   }
 
+  /** Returns whether all the objects that hold a snapshot's blocks are listed. */
   async hasAllParts(name: SnapshotName): Promise<boolean> {
     const upload = uploadOf(name);
     let count = 0;
@@ -142,20 +157,23 @@ export class Lister {
     return count >= name.parts;
   }
 
-  /** The newest snapshot up to a moment, or of all, that has all its parts. */
+  /** Returns the newest snapshot that has all its parts and is not after `until`, or null if there is none. */
   async startFor(until?: Until): Promise<SnapshotName | null> {
     for await (const name of this.snapshotsUntil(until)) if (await this.hasAllParts(name)) return name;
     return null;
   }
 
-  /** What a restore to this moment needs, or to the end. */
+  /** Returns the generation that a restore to `until` reads. Without `until`, returns the newest generation. */
   async generationAt(until?: Until): Promise<Generation> {
     return (await firstOf(this.generations(await this.startFor(until), until ?? { index: Number.POSITIVE_INFINITY })))!;
   }
 
   /**
-   * From a snapshot that has all its parts, or from the beginning, to the end; at least one. A name that belongs to two generations
-   * is the same object in both. The first reaches beyond `until`, also if snapshots are added meanwhile.
+   * Yields the generations from the snapshot `first`, which must have all its parts, to the end of the archive. If
+   * `first` is null, starts at the beginning of the archive. Always yields at least one generation.
+   *
+   * A snapshot up to `until` does not end a generation, so the first generation covers `until` even if snapshots are
+   * added meanwhile. A name that belongs to two generations is the same JavaScript object in both.
    */
   async *generations(first: SnapshotName | null, until: Until = { index: 0 }): AsyncGenerator<Generation, void> {
     const heads = new Cursor(this.objects, FOLDERS.snapshots, first?.index ?? 0, parseSnapshotKey);
@@ -174,7 +192,7 @@ export class Lister {
         }
       };
       held = held.filter(({ lastIndex }) => lastIndex >= from);
-      // A snapshot is written after its log, so the log is listed after the snapshot.
+      // A snapshot is written after the log that it covers. Listing the log after the snapshot thus shows all that log.
       log.refresh();
       await readOn(NAMES_AHEAD.usually);
       if ((coverAfter(held, from).at(-1)?.lastIndex ?? from) < end) await readOn(NAMES_AHEAD.atHole);
@@ -184,6 +202,7 @@ export class Lister {
     }
   }
 
+  /** Collects the snapshots of the generation that begins at `start`, including `next`, which ends the generation. */
   async #snapshotsAfter(start: SnapshotName | null, heads: Cursor<SnapshotName>, until: Until) {
     const found = { snapshots: start === null ? [] : [start], incompleteSnapshots: [] as SnapshotName[] };
     for (let name = await heads.next(); name !== undefined; name = await heads.next()) {
@@ -203,11 +222,11 @@ export class Lister {
   }
 }
 
-/** The next one, which leaves the others to be read. */
+/** Returns the next item of an iterator, or undefined at its end. The iterator stays open for further items. */
 export const firstOf = async <T>(items: AsyncIterator<T, void>): Promise<T | undefined> =>
   (await items.next()).value ?? undefined;
 
-/** A listing that is read over hours, while its folder grows. */
+/** A listing of one folder that may be read over hours, and can pick up objects that were added meanwhile. */
 class Cursor<Name> {
   readonly #open: () => AsyncIterator<StoredObject, void>;
   readonly #parse: (key: string) => Name | null;
@@ -221,7 +240,7 @@ class Cursor<Name> {
     this.#lastKey = before(folder, index);
   }
 
-  /** The listing is not to end before it has shown what was appended until now. */
+  /** Makes the cursor ask the store again when the current listing ends, to find objects that were added until now. */
   refresh(): void {
     this.#isStale = this.#objects !== null;
   }

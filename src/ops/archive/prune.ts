@@ -1,4 +1,8 @@
-/** Carries out retention. It deletes nothing in favour of a snapshot that it has not just read to its end. */
+/**
+ * Carries out retention: deletes the part of an archive that is older than the configured number of days. The leader
+ * runs this periodically, and plan/retention.ts chooses the objects. Before anything is deleted, the snapshot that
+ * replaces the old history is read in full. If that snapshot is damaged, the next older snapshot is tried.
+ */
 import { isScriptoriumError } from '../../base/errors.ts';
 import type { Archive } from './archive.ts';
 import type { SnapshotName } from './format/names.ts';
@@ -6,7 +10,7 @@ import { firstOf } from './lister.ts';
 import { DAY_MILLIS, replacedBy } from './plan/retention.ts';
 
 export interface PruneOptions {
-  /** Every time within so many days before `nowMillis` stays restorable. */
+  /** Every moment in this many days before `nowMillis` stays restorable. */
   readonly days: number;
   /** Milliseconds since 1970. */
   readonly nowMillis: number;
@@ -15,11 +19,14 @@ export interface PruneOptions {
 
 export interface Pruned {
   readonly deletedObjects: number;
-  /** What is wrong with each snapshot that could have replaced older objects, and therefore has not. */
+  /** An error message for each snapshot that could not replace older history, because it failed its check. */
   readonly damage: readonly string[];
 }
 
-/** May run beside writers and another `prune`, and may be stopped at any time. Rejects like the methods of `Archive`. */
+/**
+ * Deletes the history that is no longer needed. It is safe to run this concurrently with writers or another `prune`,
+ * and to abort it at any time. Rejects with the errors of `Archive`.
+ */
 export async function prune(archive: Archive, { days, nowMillis, signal }: PruneOptions): Promise<Pruned> {
   const damage: string[] = [];
   for await (const name of archive.lister(signal).snapshotsUntil({ millis: nowMillis - days * DAY_MILLIS })) {
@@ -33,13 +40,15 @@ export async function prune(archive: Archive, { days, nowMillis, signal }: Prune
   return { deletedObjects: 0, damage };
 }
 
+/** Checks the snapshot `name`, deletes what it replaces, and returns the number of deleted objects. */
 async function pruneBefore(archive: Archive, name: SnapshotName, nowMillis: number, signal?: AbortSignal) {
   const lister = archive.lister(signal);
   const { dataBlobs, blocks } = await archive.getSnapshot(name, signal);
   const check = async (): Promise<void> => {
     for await (const _ of blocks());
     const listed = await lister.dataBlobsAmong(dataBlobs.live);
-    // A data blob is read before the log goes that it was made from. Fetching one that is not listed rejects with the error that names it.
+    // A data blob's id is the index of the entry that opened it. Read the data blobs whose entries are still archived,
+    // because those entries may now be deleted. Also read any unlisted data blob, to get an error that names it.
     const logStart = (await firstOf(lister.segments()))?.firstIndex ?? 0;
     for (const id of dataBlobs.live) if (id >= logStart || !listed.has(id)) await archive.getDataBlob(id, signal);
   };

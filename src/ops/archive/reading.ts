@@ -1,4 +1,4 @@
-/** What all readers of an archive share: which errors are an object's fault, what an entry needs, and reading ahead. */
+/** Helpers for all code that reads an archive: classifying errors, reading ahead, and checking bundles. */
 
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { MachineCode } from '../../core/types.ts';
@@ -6,17 +6,21 @@ import { versionOf } from '../../node/machine/code.ts';
 import { decodeBundle, type StoredBundle } from '../../node/machine/programs/stored-bundle.ts';
 import type { Archive } from './archive.ts';
 
-/** An archive has a segment for each second, so the time of a request would otherwise decide how long reading takes. */
+/** The number of concurrent reads. An archive has many small objects, so serial reads would be bound by latency. */
 const READ_AHEAD = 6;
 
-/** Resolves with the error if an object is damaged, missing or not for this key. Rejects if the store itself fails. */
+/** Awaits a read. If the read fails with a fault (see `isFault`), resolves with that error instead of rejecting. */
 export const orFault = <T>(reading: Promise<T>): Promise<T | ScriptoriumError> =>
   reading.catch((error: unknown) => (isFault(error) ? error : Promise.reject(error)));
 
+/**
+ * Returns whether an error is a fault: a problem of one object, as opposed to a failure of the whole store. The object
+ * is damaged, is missing, or was written with another encryption key or format.
+ */
 export const isFault = (error: unknown): error is ScriptoriumError =>
   isScriptoriumError(error) && ['CORRUPT', 'RANGE_GONE', 'WRONG_KEY', 'UNSUPPORTED_FORMAT'].includes(error.code);
 
-/** Yields each item with what `read` makes of it, in order, while the next few are being read. */
+/** Yields each item together with the result of `read`, in order. The next few items are read in the background. */
 export async function* readAhead<Item, T>(
   items: readonly Item[],
   read: (item: Item) => Promise<T>,
@@ -26,17 +30,18 @@ export async function* readAhead<Item, T>(
   for (const item of items) {
     while (next < items.length && coming.length < READ_AHEAD) {
       const reading = read(items[next++]!);
-      reading.catch(() => {}); // reported when it is awaited
+      reading.catch(() => {}); // The error is thrown below, when the read is awaited.
       coming.push(reading);
     }
     yield [item, await coming.shift()!];
   }
 }
 
-/** The state machines of this package have no bundle. */
+/** Returns whether `code` is stored as a bundle. The state machines that are built into Scriptorium have no bundle. */
 export const hasBundle = (code: MachineCode | null | undefined): code is MachineCode =>
   code != null && versionOf(code) === null;
 
+/** Reads a bundle from the archive. Rejects with CORRUPT if its code does not have the given hash. */
 export async function checkedBundle(archive: Archive, hash: string, signal?: AbortSignal): Promise<StoredBundle> {
   const bundle = await archive.getBundle(hash, signal);
   if (decodeBundle(bundle, hash) !== null) return bundle;

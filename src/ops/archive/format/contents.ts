@@ -1,4 +1,7 @@
-/** What is inside the envelope of each kind of object; a data blob is there as it is. Decoders throw BAD_FRAME or BAD_BATCH. */
+/**
+ * Encodes and decodes the content of archive objects: segments, snapshot heads, snapshot parts and bundles. A data blob
+ * needs no encoding. envelope.ts then adds checksums or encryption. The decoders throw BAD_FRAME or BAD_BATCH.
+ */
 
 import { MAX_BATCH_BYTES } from '../../../core/limits.ts';
 import { type Batch, lastIndex } from '../../../core/types.ts';
@@ -11,12 +14,13 @@ import { idOfSnapshot, MAX_META_BYTES } from '../../../wire/objects.ts';
 import { MANIFEST, SNAPSHOT_BLOCK_BYTES, type Snapshot } from '../../../wire/snapshot.ts';
 import type { SegmentName, SnapshotName } from './names.ts';
 
-/** The batches of one segment have at most so many bytes together. */
+/** The largest total size of the batches in one segment. */
 const MAX_SEGMENT_BYTES = 16 * MAX_BATCH_BYTES;
+/** A snapshot is split into objects called parts. Each part has this many blocks, and the last part may have fewer. */
 export const PART_BLOCKS = 32;
 const MAX_DATA_BLOB_LIST_BYTES = 4 + 8 * MAX_DATA_BLOBS;
 
-/** No more is written as one object, or read. */
+/** The largest content of each kind of object. Writers and readers both enforce these limits. */
 export const MAX_CONTENT_BYTES = {
   segment: MAX_DATA_BLOB_LIST_BYTES + MAX_SEGMENT_BYTES,
   snapshot: 4 + MAX_META_BYTES + 8 + MAX_DATA_BLOB_LIST_BYTES,
@@ -27,25 +31,30 @@ export const MAX_CONTENT_BYTES = {
   writerLock: 64,
 } as const;
 
+/** A piece of the committed log that is stored as one object. */
 export interface Segment {
-  /** At least one, consecutive. */
+  /** Consecutive batches. There is at least one. */
   readonly batches: readonly Batch[];
   /**
-   * Every data blob that these entries commit, even if an earlier segment lists it: a reader may have taken another writer's in
-   * place of that one. It may list more.
+   * The ids of all data blobs that these entries commit, and possibly of others. An id is listed even if an earlier
+   * segment lists it too, because a reader may have skipped that segment for an overlapping one from another leader.
    */
   readonly dataBlobs: readonly number[];
 }
 
-/** `live` has every data blob that the state needs. No later entry needs a data blob up to `through` that is not in `live`. */
+/**
+ * The data blobs that a restore from a snapshot needs. `live` has the id of every data blob that the snapshot's state
+ * refers to. Any other data blob with an id up to `through` is dead: no later entry needs it either.
+ */
 export type SnapshotDataBlobs = Pick<DataBlobCatalog, 'through' | 'live'>;
 
+/** The content of the object that describes a snapshot: its manifest, and the data blobs that it needs. */
 export interface SnapshotHead {
   readonly snapshot: Snapshot;
   readonly dataBlobs: SnapshotDataBlobs;
 }
 
-/** The first entry of a cluster has no time, and counts as made with the next. */
+/** Returns the first timestamp in `batches` that is not 0, or 0. The first entry of a cluster has no timestamp. */
 export const firstMillisOf = (batches: readonly Batch[]): number =>
   batches.find(({ timestampMillis }) => timestampMillis > 0)?.timestampMillis ?? 0;
 
@@ -67,7 +76,7 @@ export const nameOfSnapshot = (snapshot: Snapshot): SnapshotName => ({
 });
 
 const META = bytes(u32, MAX_META_BYTES);
-/** The writer checks the bound too: an object that cannot be read must not count as archived. */
+/** A list of data blob ids. Writing also checks the length, so that no object is archived that readers would refuse. */
 const DATA_BLOBS = custom(DATA_BLOB_IDS.read, (writer, ids) => {
   if (ids.length > MAX_DATA_BLOBS) throw badFrame('too many data blobs');
   DATA_BLOB_IDS.write(writer, ids);
@@ -80,7 +89,7 @@ const SNAPSHOT_HEAD = struct({
 const PART = repeated(bytes(u32, SNAPSHOT_BLOCK_BYTES), PART_BLOCKS);
 const BUNDLE = struct({ meta: META, bytes: rest });
 
-/** Contents are encoded as a list of pieces, so that the large ones are not copied. */
+/** Like the other encoders, returns pieces for the caller to concatenate, which avoids copying large pieces here. */
 export const encodeSegment = ({ batches, dataBlobs }: Segment): Uint8Array[] => [
   DATA_BLOBS.encode(dataBlobs),
   ...batches.map((batch) => batch.bytes),

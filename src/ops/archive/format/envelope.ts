@@ -1,7 +1,10 @@
 /**
- * What every object of an archive is wrapped in; see docs/internals/archive-format.md. Each block is checked on its own, against
- * the object's name and its place in it, so a range can be read without the head. The last block is always shorter than a
- * full one, so an object that was cut does not pass.
+ * The envelope is the outer format of every archive object. It splits the content into blocks of 64 KiB, and protects
+ * each block with a checksum, or seals (encrypts and authenticates) it if the archive has a key.
+ *
+ * The check of a block covers the object's name and the block's number. A range of blocks can therefore be read and
+ * checked without the head, and a block in the wrong place fails its check. The last block is always shorter than a
+ * full one, so a truncated object is detected too. See also docs/internals/archive-format.md.
  *
  *    head:          8 bytes "SARCHIVE"; u32 version = 1; 16 bytes id of the key, or zeros; u32 checksum of these
  *    plain block:   the content; u32 checksum
@@ -28,10 +31,11 @@ const CIPHER = 'aes-256-gcm';
 
 const overheadOf = (isSealed: boolean): number => (isSealed ? NONCE_BYTES + TAG_BYTES : SUM_BYTES);
 
-/** The size of an object with so much content. */
+/** Returns the size of an object in the store, given the size of its content. */
 export const storedSize = (contentBytes: number, isSealed: boolean): number =>
   HEAD_BYTES + contentBytes + (Math.floor(contentBytes / BLOCK_BYTES) + 1) * overheadOf(isSealed);
 
+/** Returns the size of an object's content, given its size in the store. */
 export function contentSize(storedBytes: number, isSealed: boolean): number {
   const blocks = Math.floor((storedBytes - HEAD_BYTES) / (BLOCK_BYTES + overheadOf(isSealed))) + 1;
   return Math.max(0, storedBytes - HEAD_BYTES - blocks * overheadOf(isSealed));
@@ -40,7 +44,7 @@ export function contentSize(storedBytes: number, isSealed: boolean): number {
 export const damaged = (name: string, why: string, cause?: unknown): ScriptoriumError =>
   new ScriptoriumError('CORRUPT', `${name} in the archive is damaged: ${why}`, { cause });
 
-/** Wraps and unwraps the object with one name, which begins with the cluster's id. */
+/** Wraps and unwraps the content of one object. `name` is the object's full name, including the cluster's id. */
 export class Envelope {
   readonly #name: string;
   readonly #keyId: string;
@@ -56,7 +60,10 @@ export class Envelope {
     this.#overhead = overheadOf(key !== null);
   }
 
-  /** The content is `parts`, one after the other. `nonce` is 16 hex digits that are never used twice with one name. */
+  /**
+   * Returns the stored form of the concatenated `parts`, in the buffer `into` if that is given. `nonce` has 16 hex
+   * digits, and must never be used twice for the same object name.
+   */
   wrap(parts: readonly Uint8Array[], nonce = randomHex(NONCE_BYTES), into?: Buffer): Uint8Array {
     const size = sizeOf(parts);
     const storedBytes = storedSize(size, this.#secret !== null);
@@ -82,7 +89,7 @@ export class Envelope {
     return stored;
   }
 
-  /** The content of a whole object. Throws CORRUPT, UNSUPPORTED_FORMAT or WRONG_KEY. */
+  /** Checks a whole stored object and returns its content. Throws CORRUPT, UNSUPPORTED_FORMAT or WRONG_KEY. */
   unwrap(stored: Uint8Array): Uint8Array {
     this.checkHead(stored);
     const blocks = stored.subarray(HEAD_BYTES);
@@ -90,7 +97,10 @@ export class Envelope {
     return this.unwrapBlocks(blocks, 0);
   }
 
-  /** Throws CORRUPT, UNSUPPORTED_FORMAT or WRONG_KEY. The head has a checksum of its own, so damage never looks like the others. */
+  /**
+   * Checks the head of a stored object. Throws CORRUPT, UNSUPPORTED_FORMAT or WRONG_KEY. The head has its own checksum,
+   * so damage is never mistaken for another format or another key.
+   */
   checkHead(stored: Uint8Array): void {
     const head = Buffer.from(stored.subarray(0, HEAD_BYTES));
     if (head.length < HEAD_BYTES || !head.subarray(0, 8).equals(MAGIC) || u32At(head, 28) !== crc32c(head, 0, 28))
@@ -101,21 +111,21 @@ export class Envelope {
     }
     const keyId = head.toString('hex', 12, 28);
     if (keyId === this.#keyId) return;
-    // With a key, a plain object is refused: whoever can write to the store could have made it.
+    // A reader with a key also refuses unencrypted objects, because anyone with access to the store could forge them.
     const has = keyId === NO_KEY ? 'is not encrypted' : `is encrypted with the key ${keyId}`;
     const given = this.#keyId === NO_KEY ? 'no key was given' : `the key ${this.#keyId} was given`;
     const remedy = keyId === NO_KEY ? '' : '; name the file of the right key with --archive-key';
     throw new ScriptoriumError('WRONG_KEY', `${this.#name} in the archive ${has}, but ${given}${remedy}`);
   }
 
-  /** Where the blocks with this part of the content are stored, and the number of the first. */
+  /** Maps a range of the content to the stored range of the blocks that hold it, and the number of the first block. */
   locate(offset: number, length: number): { offset: number; length: number; firstBlock: number } {
     const firstBlock = Math.floor(offset / BLOCK_BYTES);
     const start = this.#offsetOf(firstBlock);
     return { offset: start, length: this.#offsetOf(Math.ceil((offset + length) / BLOCK_BYTES)) - start, firstBlock };
   }
 
-  /** The content of consecutive blocks. Throws CORRUPT. */
+  /** Checks consecutive stored blocks and returns their content. Throws CORRUPT. */
   unwrapBlocks(stored: Uint8Array, firstBlock: number): Uint8Array {
     const contents: Uint8Array[] = [];
     const step = BLOCK_BYTES + this.#overhead;
@@ -128,12 +138,13 @@ export class Envelope {
     return contents.length === 1 ? contents[0]! : Buffer.concat(contents);
   }
 
+  /** Returns the content of one block, or null if its check fails. `first` begins with the first block of this read. */
   #open(bytes: Uint8Array, block: number, first: Uint8Array): Uint8Array | null {
     if (this.#secret === null) {
       const content = bytes.subarray(0, -SUM_BYTES);
       return u32At(bytes, content.length) === this.#sumOf(content, block) ? content : null;
     }
-    // Blocks of two writes under one name have different nonces, and must not be mixed.
+    // An object that was written twice has a new nonce the second time. Refuse a mix of blocks from both writes.
     if (Buffer.compare(bytes.subarray(0, NONCE_BYTES), first.subarray(0, NONCE_BYTES)) !== 0) return null;
     const decipher = createDecipheriv(CIPHER, this.#secret, vectorOf(bytes, block), { authTagLength: TAG_BYTES });
     const content = decipher.setAuthTag(bytes.subarray(-TAG_BYTES)).update(bytes.subarray(NONCE_BYTES, -TAG_BYTES));
@@ -154,7 +165,7 @@ export class Envelope {
   }
 }
 
-/** The initialization vector of a block that begins with its nonce. */
+/** Returns the AES-GCM initialization vector of a sealed block: the block's nonce, then the block's number. */
 function vectorOf(bytes: Uint8Array, block: number): Buffer {
   const vector = Buffer.concat([bytes.subarray(0, NONCE_BYTES)], NONCE_BYTES + 4);
   putU32(vector, NONCE_BYTES, block);

@@ -1,4 +1,4 @@
-/** The user's key for an archive. Only its id may be logged, stored or sent. */
+/** The user's encryption key for an archive. The key is secret: only its id may be logged, stored or sent. */
 import { createSecretKey, hkdfSync, type KeyObject } from 'node:crypto';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
@@ -7,11 +7,11 @@ const KEY_BYTES = 32;
 const ID_BYTES = 16;
 
 export class ArchiveKey {
-  /** 32 hex digits that tell keys apart, and nothing about them. */
+  /** 32 hex digits that identify the key without revealing anything about it. */
   readonly id: string;
   readonly #secret: KeyObject;
 
-  /** `text` is 64 hex digits, as in a key file. Throws BAD_OPTION otherwise, and names `source`. */
+  /** `text` must be 64 hex digits, as in a key file. Otherwise this throws BAD_OPTION, with `source` in the message. */
   constructor(text: string, source = 'the key') {
     if (!/^[0-9a-f]{64}$/i.test(text.trim()))
       throw new ScriptoriumError('BAD_OPTION', `${source} is no key of an archive, which is 64 hex digits`);
@@ -19,7 +19,10 @@ export class ArchiveKey {
     this.id = this.#derive('id', ID_BYTES).toString('hex');
   }
 
-  /** Each object has a key of its own. So it cannot stand in for another, and nonces need only differ within it. */
+  /**
+   * Derives the key that encrypts the object `name`. Because each object has its own key, one object cannot be
+   * substituted for another, and a nonce must be unique only among the writes of one object.
+   */
   forObject(name: string): Buffer {
     return this.#derive(`object ${name}`, KEY_BYTES);
   }

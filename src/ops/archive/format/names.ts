@@ -1,6 +1,7 @@
 /**
- * The names of objects below a cluster's folder. They say enough to plan a restore from a listing alone. Numbers have 16
- * digits, so names sort like them. Times are those of log entries, in milliseconds since 1970.
+ * Builds and parses the keys (path names) of the objects in a cluster's archive. A key holds the indexes and times that
+ * its object covers, so a restore can be planned from a listing alone. Numbers are padded to 16 digits, so keys sort in
+ * numeric order. Times are timestamps of log entries, in milliseconds since 1970.
  */
 
 export const FOLDERS = {
@@ -14,7 +15,7 @@ export const FOLDERS = {
   byTime: 'by-time/',
 } as const;
 
-/** Consecutive committed batches. */
+/** The parsed key of a segment, which is an object that holds consecutive committed batches of the log. */
 export interface SegmentName {
   readonly firstIndex: number;
   readonly lastIndex: number;
@@ -22,26 +23,27 @@ export interface SegmentName {
   readonly lastMillis: number;
 }
 
+/** The parsed key of a snapshot's head, which is the object that holds the manifest. */
 export interface SnapshotName {
-  /** The last entry that it replaces, and the time of that entry. */
+  /** The index and the time of the last entry that the snapshot covers. */
   readonly index: number;
   readonly millis: number;
-  /** 16 hex digits of its id. Two workers may save one state as different bytes. */
+  /** The first 16 hex digits of the snapshot's id. Two workers may save the same index as different bytes. */
   readonly tag: string;
-  /** How many objects hold its blocks. */
+  /** The number of objects, called parts, that hold the snapshot's blocks. */
   readonly parts: number;
 }
 
 const digits = (number: number): string => String(number).padStart(16, '0');
 
-/** The last index comes first, so that a listing can begin with the segment that holds a given entry. */
+/** Returns a segment's key. The last index leads, so a listing can start at the segment that holds a given entry. */
 export const segmentKey = ({ firstIndex, lastIndex, firstMillis, lastMillis }: SegmentName): string =>
   FOLDERS.segments + [lastIndex, firstIndex, lastMillis, firstMillis].map(digits).join('-');
 
-/** Sorts after the keys in this folder that begin with a lower number, and before all others. */
+/** Returns the `startAfter` value that makes a listing of `folder` skip the keys whose first number is lower. */
 export const before = (folder: string, number: number): string => (number > 0 ? `${folder}${digits(number - 1)}z` : '');
 
-/** What a snapshot and its parts have in common. */
+/** Returns `INDEX-TAG`, the text that the keys of a snapshot's head and of its parts have in common. */
 export const uploadOf = ({ index, tag }: Pick<SnapshotName, 'index' | 'tag'>): string => `${digits(index)}-${tag}`;
 
 export const snapshotKey = (name: SnapshotName): string =>
@@ -50,21 +52,27 @@ export const snapshotKey = (name: SnapshotName): string =>
 export const keyOf = (name: SegmentName | SnapshotName): string =>
   'index' in name ? snapshotKey(name) : segmentKey(name);
 
-/** The last entry that it has, or replaces. */
+/** Returns the index of the last entry that a segment holds or a snapshot covers. */
 export const lastIn = (name: SegmentName | SnapshotName): number => ('index' in name ? name.index : name.lastIndex);
 
 const reversed = (number: number): number => Number.MAX_SAFE_INTEGER - Math.max(0, Math.floor(number));
 
-/** Says that a restore can begin after this entry: with a snapshot, or for 0 with the first segment. It is put after that object, and deleted before it. */
+/**
+ * Returns the key of a pointer: an empty object which records that a restore can start from the snapshot at `index`, or
+ * for index 0 from the segment with entry 1. A pointer is written after that object and deleted before it.
+ */
 export const startKey = (index: number): string => FOLDERS.byIndex + digits(reversed(index));
 
-/** A store lists only forwards. Pointers sort newest first, so that one request finds the last snapshot before a moment. */
+/**
+ * Returns the keys of a snapshot's two pointers, by index and by time. A store lists only in ascending order, so the
+ * numbers are reversed. One request then finds the newest snapshot up to a given index or time.
+ */
 export const pointerKeys = ({ index, millis }: Pick<SnapshotName, 'index' | 'millis'>): string[] => [
   startKey(index),
   `${FOLDERS.byTime}${digits(reversed(millis))}-${digits(reversed(index))}`,
 ];
 
-/** Where to list the pointers to the snapshots up to a moment, or to all. */
+/** Returns the arguments for listing the pointers to snapshots up to `until`, newest first. By default, lists all. */
 export const beforePointersUntil = (
   until: { readonly index: number } | { readonly millis: number } = { index: Number.MAX_SAFE_INTEGER },
 ): [folder: string, startAfter: string] =>
@@ -74,13 +82,14 @@ export const beforePointersUntil = (
 
 export const partKey = (upload: string, part: number): string => `${FOLDERS.parts}${upload}-${digits(part)}`;
 export const bundleKey = (hash: string): string => FOLDERS.bundles + hash;
-/** The key is part of the archive's format, so it does not follow the name in the code. */
+/** The word "claim" in this key is part of the archive's format, and must not be renamed. */
 export const WRITER_LOCK_KEY = 'workers/claim';
+/** Returns the key of the empty object that a worker writes to show the leader that both use the same store. */
 export const markKey = (incarnation: string): string => `workers/${incarnation}`;
 
 export const dataBlobKey = (id: number): string => FOLDERS.dataBlobs + digits(id);
 
-// Each parser returns null for a key that this version would not have made.
+// Each parser below returns null for a key that this version would not have written.
 
 export function parseSegmentKey(key: string): SegmentName | null {
   const numbers = /^log\/(\d{16})-(\d{16})-(\d{16})-(\d{16})$/.exec(key)?.slice(1).map(Number);
@@ -100,7 +109,7 @@ export function parseSnapshotKey(key: string): SnapshotName | null {
     : null;
 }
 
-/** The index of the snapshot. */
+/** Returns the index of the snapshot that a pointer refers to, or 0 for the pointer to the start of the log. */
 export function parsePointerKey(key: string): number | null {
   const number = Number(/^by-(?:index\/|time\/\d{16}-)(\d{16})$/.exec(key)?.[1]);
   return Number.isSafeInteger(number) ? reversed(number) : null;

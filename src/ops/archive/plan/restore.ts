@@ -1,31 +1,40 @@
-/** Which objects a restore reads. Pure. It never settles for less than was asked: it says what can be had instead. */
+/**
+ * Decides from the names in an archive which objects a restore must read: a snapshot, and the segments (pieces of the
+ * log) after it. This does no I/O. A plan never stops short of the requested moment. If that moment cannot be restored,
+ * the result says why, and which moment can be restored instead.
+ */
 import type { SegmentName, SnapshotName } from '../format/names.ts';
 import { coverAfter, endOf, type Hole, holesOf, type Point, type Restorable, spansOf } from './spans.ts';
 
-/** Up to and including the entry `index`, or every entry whose time is at most `millis`. */
+/** The moment at which a restore ends: after the entry `index`, or after the last entry not later than `millis`. */
 export type Until = { readonly index: number } | { readonly millis: number };
 
+/** Returns whether a point is at or before `until`. Without `until`, every point is. */
 export const isUntil = ({ index, millis }: Point, until: Until | undefined): boolean =>
   until === undefined || ('index' in until ? index <= until.index : millis <= until.millis);
 
 export interface RestorePlan {
   readonly kind: 'plan';
-  /** Null: the log is read from entry 1. */
+  /** The snapshot to start from. If null, the log is read from entry 1. */
   readonly snapshot: SnapshotName | null;
-  /** In order. They may overlap the snapshot and each other, and the last may go beyond what was asked for. */
+  /** The segments to read, in order. They may overlap the snapshot and each other. The last may end after `until`. */
   readonly segments: readonly SegmentName[];
 }
 
+/** The reason why the requested moment cannot be restored. */
 export type NoPlan =
   | { readonly kind: 'empty' }
-  /** `first` is the earliest that can be had. */
+  /** The moment is before `first`, which is the earliest restorable point. */
   | { readonly kind: 'tooEarly'; readonly first: Point }
-  /** `last` is the latest that can be had before the hole; null if there is nothing. */
+  /** Needed entries are missing. `last` is the latest restorable point before them, or null if there is none. */
   | { readonly kind: 'hole'; readonly hole: Hole; readonly last: Point | null }
-  /** The archive ends at `last`, and cannot tell what came after. */
+  /** The moment is after `last`, where the archive ends. */
   | { readonly kind: 'tooLate'; readonly last: Point };
 
-/** Without `until`, everything that the archive has. To avoid a damaged object, plan again with a listing without it. */
+/**
+ * Plans a restore to `until`, or by default to the end of the archive. To avoid an object that turns out to be damaged,
+ * remove it from `listing` and plan again.
+ */
 export function planRestore(listing: Restorable, until?: Until): RestorePlan | NoPlan {
   const isWanted = (point: Point): boolean => isUntil(point, until);
   const [span] = spansOf(listing);
@@ -49,7 +58,8 @@ export function planRestore(listing: Restorable, until?: Until): RestorePlan | N
   if (isAtIndex()) return plan;
   const hole = holesOf(listing).find(({ firstIndex }) => firstIndex > last.index);
   if (hole !== undefined) return { kind: 'hole', hole, last };
-  // The time of the last entry is what a user is told can be had, so it is accepted.
+  // An entry with the same time might follow the last archived entry. That time is accepted nevertheless, because it is
+  // reported to users as the latest restorable time.
   const isAtEnd = until === undefined || ('millis' in until && until.millis === last.millis);
   return isAtEnd ? plan : { kind: 'tooLate', last };
 }

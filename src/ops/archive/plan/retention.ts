@@ -1,6 +1,9 @@
 /**
- * What retention deletes. Everything hangs on one snapshot, the base: the newest that is at least as old as the time that
- * must stay restorable. Only what the base replaces goes. Bundles never go, since a later deploy may return to any of them.
+ * Decides which objects retention deletes from an archive. prune.ts does the deleting.
+ *
+ * The decision rests on one snapshot, called the base: the newest snapshot from before the period that must stay
+ * restorable. Retention deletes only what the base makes unnecessary: older snapshots, the log up to the base, and the
+ * data blobs that were dead by then. Bundles are never deleted, because a later deploy may return to any of them.
  */
 import { deadBy } from '../../../wire/data-blob.ts';
 import type { SnapshotDataBlobs } from '../format/contents.ts';
@@ -18,7 +21,7 @@ import { type List, type StoredObject, UNFINISHED } from '../store/store.ts';
 
 export const DAY_MILLIS = 24 * 60 * 60 * 1000;
 
-/** A file that is unfinished for so long was given up. Far more than clocks differ, or a request may take. */
+/** A temporary file of this age was abandoned by its writer. A day far exceeds any clock skew or request time. */
 const ABANDONED_MILLIS = DAY_MILLIS;
 
 export interface Base {
@@ -26,12 +29,14 @@ export interface Base {
   readonly dataBlobs: SnapshotDataBlobs;
 }
 
-/** So many keys are held in memory, and deleted together. */
+/** The most keys that are held in memory and deleted in one step. */
 const STEP_KEYS = 1000;
 
 /**
- * The keys to delete, in steps. What a restore can begin with comes before what only that needs. So whenever the deleting stops,
- * all that names promise can still be restored. Each folder is listed only as far as the base.
+ * Yields the keys that the base makes unnecessary, in steps that must be deleted in order. An object from which a
+ * restore can start (a snapshot, or the segment with entry 1) comes before the objects that such a restore would need.
+ * So if deleting stops halfway, every moment that still looks restorable really is. Each folder is listed only about as
+ * far as the base.
  */
 export async function* replacedBy(
   list: List,
@@ -39,7 +44,7 @@ export async function* replacedBy(
   nowMillis: number,
 ): AsyncGenerator<string[], void> {
   const { index, millis } = name;
-  /** `classify` returns null for a key that it does not know. */
+  /** Groups the keys to delete into steps. `classify` returns null for a key that it cannot parse. */
   async function* steps(objects: AsyncIterable<StoredObject>, classify: (key: string) => Verdict | null) {
     const keys: string[] = [];
     for await (const { key, writtenMillis } of objects) {
@@ -54,7 +59,7 @@ export async function* replacedBy(
   const byIndex = (found: number | null | undefined, otherwise: Verdict): Verdict | null =>
     found == null ? null : found < index ? 'delete' : otherwise;
 
-  // A pointer that outlasted its object would tell of a loss.
+  // Pointers (empty objects that refer to a snapshot) go first, because a pointer without its snapshot signals a loss.
   for (const until of [{ index }, { millis }])
     yield* steps(list(...beforePointersUntil(until)), (key) => byIndex(parsePointerKey(key), 'keep'));
   yield* steps(list(FOLDERS.snapshots), (key) => byIndex(parseSnapshotKey(key)?.index, 'end'));
@@ -68,7 +73,8 @@ export async function* replacedBy(
     return ++beyond < STEP_KEYS ? 'keep' : 'end';
   });
   yield* steps(list(FOLDERS.parts), (key) => byIndex(parsePartKey(key)?.index, 'end'));
-  // A segment from entry 1 that reaches beyond the base stays, so a restore may begin with it and need any data blob.
+  // A segment that holds entry 1 and ends after the base is kept. A restore may start from it, and then needs even the
+  // data blobs that were dead at the base.
   if (keepsOpening) return;
   const isDead = deadBy(dataBlobs);
   yield* steps(list(FOLDERS.dataBlobs), (key) => {
@@ -78,5 +84,8 @@ export async function* replacedBy(
   });
 }
 
-/** `first`: it is deleted before any later key. `end`: it stays, and so do all later keys. */
+/**
+ * What to do with a listed key. `first` deletes the key and ends the step, so the key is gone before any later key is
+ * deleted. `end` keeps the key and all later keys of the folder.
+ */
 type Verdict = 'first' | 'delete' | 'keep' | 'end';

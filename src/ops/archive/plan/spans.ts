@@ -1,36 +1,39 @@
-/** What can be restored, as far as names tell. Pure. */
+/**
+ * Computes which ranges of the log an archive can restore, and which entries it lacks. The input is only the names of
+ * its snapshots and segments (objects that hold consecutive entries), so this does no I/O and cannot see damage.
+ */
 import type { SegmentName, SnapshotName } from '../format/names.ts';
 
-/** In any order. Segments may overlap, since two workers may write at once. */
+/** Names of usable objects, in any order. Segments may overlap, because an old and a new leader may both write. */
 export interface Restorable {
   readonly segments: readonly SegmentName[];
-  /** Only those that have all their parts. */
+  /** The snapshots whose content is completely listed. */
   readonly snapshots: readonly SnapshotName[];
 }
 
-/** The names from one snapshot to the next, oldest first: both of them, and the segments that touch the entries in between. */
+/** The names of two successive snapshots, and of the segments with the entries between them, oldest first. */
 export interface Generation extends Restorable {
-  /** Null at the beginning of the archive. */
+  /** The snapshot that begins the generation. Null if the generation starts at the beginning of the archive. */
   readonly start: SnapshotName | null;
-  /** Null at the end of the archive. */
+  /** The snapshot that ends the generation. Null if the generation reaches the end of the archive. */
   readonly next: SnapshotName | null;
-  /** Snapshots of which a part is gone. They end no generation. */
+  /** Snapshots for which an object with some of their content is missing. They do not end a generation. */
   readonly incompleteSnapshots: readonly SnapshotName[];
 }
 
-/** The state after the entry `index`, which has the time `millis`. */
+/** A moment in the history: just after the entry `index`, whose timestamp is `millis`. */
 export interface Point {
   readonly index: number;
   readonly millis: number;
 }
 
-/** Every index from `first` to `last` can be restored. */
+/** A range in which a restore can end at any index, from `first` to `last` inclusive. */
 export interface Span {
   readonly first: Point;
   readonly last: Point;
 }
 
-/** Entries that the archive does not have, although it has something later. */
+/** A range of entries that the archive lacks, although it has later entries or a later snapshot. */
 export interface Hole {
   readonly firstIndex: number;
   readonly lastIndex: number;
@@ -38,7 +41,10 @@ export interface Hole {
 
 export const endOf = ({ lastIndex, lastMillis }: SegmentName): Point => ({ index: lastIndex, millis: lastMillis });
 
-/** Returns a function that yields the fewest segments that go on from `index` without a gap. Each call must begin later. */
+/**
+ * Returns a function that works like `coverAfter`, but sorts the segments only once for many calls. Each call must pass
+ * a higher index than the previous call reached.
+ */
 function coverer(segments: readonly SegmentName[]): (index: number) => Generator<SegmentName, void> {
   const sorted = segments.toSorted((one, other) => one.firstIndex - other.firstIndex);
   let position = 0;
@@ -54,12 +60,12 @@ function coverer(segments: readonly SegmentName[]): (index: number) => Generator
   };
 }
 
-/** The fewest segments that hold the entries after `index`, until the first that is missing. They may overlap. */
+/** Returns the fewest segments that hold the entries after `index`, up to the first missing entry. They may overlap. */
 export const coverAfter = (segments: readonly SegmentName[], index: number): SegmentName[] => [
   ...coverer(segments)(index),
 ];
 
-/** Oldest first. A span begins with entry 1 or at a snapshot. */
+/** Returns the restorable spans, oldest first. A span begins at entry 1 or at a snapshot. */
 export function spansOf({ segments, snapshots }: Restorable): Span[] {
   const starts = snapshots.map(({ index, millis }) => ({ base: index, first: { index, millis } }));
   const opening = segments.find(({ firstIndex }) => firstIndex === 1);
@@ -75,8 +81,8 @@ export function spansOf({ segments, snapshots }: Restorable): Span[] {
 }
 
 /**
- * Oldest first. What is missing before the first span is no hole, for retention has removed it or the archive began later.
- * If there are segments and no span, everything before them is one.
+ * Returns the holes, oldest first. Entries before the first span do not count as a hole, because retention has deleted
+ * them or archiving began later. If there are segments but no span, the entries before the first segment do count.
  */
 export function holesOf(listing: Restorable): Hole[] {
   const spans = spansOf(listing);

@@ -1,4 +1,7 @@
-/** Writes objects of an archive again, from what the scribes still have. It deletes nothing. */
+/**
+ * Rewrites damaged or missing objects of an archive from the copies that the scribes still have. The scrubber
+ * (scrubber.ts) finds such objects and calls this class. Nothing is ever deleted here.
+ */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { type EntryId, type Index, lastIndex, ORIGIN } from '../../../core/types.ts';
@@ -12,16 +15,16 @@ import { firstOf } from '../lister.ts';
 import type { Hole } from '../plan/spans.ts';
 import { isFault, orFault } from '../reading.ts';
 
-/** A hole may be of any length, so it is filled with segments of about this size. */
+/** A hole (a range of missing entries) can be of any length, so it is filled with log segments of about this size. */
 const FILL_BYTES = 16 * 1024 * 1024;
 
 const gone = (what: string): ScriptoriumError => new ScriptoriumError('RANGE_GONE', `no scribe has ${what}`);
 
-/** Each method rejects with RANGE_GONE if the scribes lack what it takes, and with their errors or the store's. */
+/** Each method rejects with RANGE_GONE if the scribes no longer have the data, or with a scribe's or store's error. */
 export class ArchiveRepair {
   readonly #archive: Archive;
   readonly #scribes: StoredHistory;
-  /** They are named where they belong, even if the archive has lost them too. */
+  /** Returns the data blobs that the state needs now. Rewritten objects list them even if the archive has lost them. */
   readonly #liveDataBlobs: () => readonly number[];
   readonly #signal: AbortSignal;
 
@@ -33,8 +36,8 @@ export class ArchiveRepair {
   }
 
   /**
-   * A scribe that has missed the end of a data blob cannot tell, and the others may have deleted theirs. So a copy must have the `bytes`
-   * that the state needs, if they are known.
+   * Rewrites a data blob. `bytes` is the size that the state needs, if known. A shorter copy is refused, because a scribe
+   * that missed the end of a data blob does not know that its copy is incomplete.
    */
   async dataBlob(id: number, bytes?: number): Promise<void> {
     const parts = await (await this.#scribes.dataBlobReader())(id, bytes === undefined);
@@ -60,7 +63,10 @@ export class ArchiveRepair {
     );
   }
 
-  /** The snapshot of this entry, of which not even the name is left; for 0, the log before the first segment, up to `end` at most. */
+  /**
+   * Rewrites a starting point for restores that is no longer listed: the snapshot at `index`. For index 0, rewrites the
+   * log from entry 1 up to the first listed segment, but not beyond the entry `end`.
+   */
   async start(index: Index, end: Index): Promise<void> {
     if (index === 0) {
       const next = await firstOf(this.#archive.lister(this.#signal).segments());
@@ -71,11 +77,12 @@ export class ArchiveRepair {
     await this.snapshot(nameOfSnapshot(snapshot));
   }
 
-  /** The same entries get the same name, so this replaces the object. */
+  /** Rewrites a segment of the log. The same entries produce the same name, so the new object replaces the old. */
   segment(name: SegmentName): Promise<void> {
     return this.#log(name, MAX_CONTENT_BYTES.segment);
   }
 
+  /** Writes new segments for a range of entries that the archive lacks. */
   hole(hole: Hole): Promise<void> {
     return this.#log(hole, FILL_BYTES);
   }
@@ -86,7 +93,8 @@ export class ArchiveRepair {
       const first = after.index + 1;
       const last = batches.at(-1)!;
       after = { index: lastIndex(last), term: last.term };
-      // Which data blobs these entries commit was lost with them, so all are named that they may.
+      // A segment lists the data blobs that its entries commit. The original list is lost, so list every data blob that
+      // these entries could have committed.
       const { live } = await this.#dataBlobsAt(first - 1, after.index);
       const dataBlobs = [
         ...live.filter((id) => id < first).slice(-MAX_LATER_DATA_BLOBS),
@@ -104,7 +112,10 @@ export class ArchiveRepair {
     return { index, term };
   }
 
-  /** At least the data blobs that the states from `index` to `until` need: those of the last readable snapshot, and all since. */
+  /**
+   * Returns a superset of the data blobs that the states from `index` to `until` need. It consists of the data blobs of
+   * the newest readable snapshot up to `index`, and all later data blobs up to `until`.
+   */
   async #dataBlobsAt(index: Index, until = index): Promise<SnapshotDataBlobs> {
     const lister = this.#archive.lister(this.#signal);
     let known: SnapshotDataBlobs = { through: 0, live: [] };

@@ -1,6 +1,9 @@
 /**
- * Reads what an archive should have, since a name in a listing does not show that the object can be read. What is damaged or missing is written again
- * from the scribes, and read once more. What cannot be is remembered.
+ * Scrubs an archive: reads its objects back, so that damage is found before a restore needs them. A damaged or missing
+ * object is rewritten from the scribes (repair.ts) and read again. An object that cannot be repaired is recorded as a
+ * fault. The leader scrubs slowly in the background (service/maintenance.ts), and an operator can scrub at full speed.
+ *
+ * In this file a segment is an archive object with consecutive log entries, and a hole is a range of missing entries.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -19,40 +22,45 @@ import { coverAfter, type Generation, type Hole } from '../plan/spans.ts';
 import { checkedBundle, hasBundle, isFault, orFault } from '../reading.ts';
 import { ArchiveRepair } from './repair.ts';
 
-/** Bounds the memory. Faults beyond it are found again by a later pass. */
+/** The most faults kept in memory, apart from those of live data blobs. A later pass finds the others again. */
 const MAX_FAULTS = 10_000;
-/** An object that fails so often while the store lists it is closed to this process, or lies on a bad disk. */
+/**
+ * An object counts as a fault after this many failed reads while the store answers other requests. This process then
+ * probably lacks permission to read the object, or the object is on a bad disk.
+ */
 const MAX_READS = 5;
-/** So many names are listed to see whether a hole is still there. */
+/** The least number of segment names that are listed to check whether a hole has been filled. */
 const MAX_NAMES = 1000;
 
-/** How a pass goes about its requests. */
+/** The policy for throttling and retrying the requests of a scrub. */
 export interface Effort {
-  /** Called with the size of each piece that was read. The pass goes on when it resolves. */
+  /** Called with the size of each piece that was read. It throttles the scrub by resolving late. */
   spend(bytes: number): Promise<void>;
-  /** May repeat `work` until the store answers. */
+  /** Runs a request to the store, and may repeat it until it succeeds. */
   retry<T>(work: () => Promise<T>): Promise<T>;
 }
 
+/** Scrubs at full speed, without retries. */
 export const AT_ONCE: Effort = { spend: async () => {}, retry: (work) => work() };
 
-/** Something that the archive should have. */
+/** An object or a range of entries that the archive should have, with functions to read and to repair it. */
 interface Item<Content> {
   readonly kind: 'log' | 'snapshot' | 'dataBlob' | 'bundle';
   readonly key: string;
-  /** A restore that begins with a snapshot beyond this entry does without it. */
+  /** A restore that starts from a snapshot after this index does not need the item. */
   readonly neededAt: Index;
-  /** Its id, if it is a data blob. */
+  /** The id of the data blob, if the item is a data blob. */
   readonly dataBlob?: number;
-  /** Its pointer tells whether retention has deleted it. */
+  /** Set if a pointer object still refers to the item. Retention deletes pointers first, so it has not deleted this. */
   readonly hasPointer?: true;
   read(effort: Effort): Promise<Content>;
   repair(): Promise<void>;
 }
 
+/** An item that is damaged or missing, and could not be repaired. */
 export interface Fault extends Item<unknown> {
   readonly isMissing: boolean;
-  /** What is wrong, and why it is not repaired. */
+  /** Says what is wrong, and why the repair failed. */
   readonly message: string;
 }
 
@@ -60,24 +68,27 @@ export interface ScrubberParts {
   readonly archive: Archive;
   readonly scribes: StoredHistory;
   readonly signal: AbortSignal;
-  /** The last entry that the cluster has archived. What lies beyond is being written, or is another cluster's. */
+  /** The last entry that this cluster has archived. Later objects are still being written, or are another cluster's. */
   archivedIndex(): Index;
-  /** The sizes of the archived data blobs that the state needs now, as far as known. Passes leave these to the caller. */
+  /**
+   * The archived data blobs that the state needs now, by id, each with its size in bytes if known. `pass` skips these
+   * data blobs, so the owner of the scrubber must check them with `dataBlob`.
+   */
   liveDataBlobs(): ReadonlyMap<number, number | undefined>;
   nowMillis(): number;
-  /** Told what was wrong with each object that is good again. */
+  /** Called after each successful repair, with a message that says what was wrong. */
   repaired(message: string): void;
 }
 
-/** Methods reject with STORE_FAILED, unless their `Effort` retries. They may run side by side. */
+/** The methods may run concurrently. They reject with STORE_FAILED if the store fails and `Effort` does not retry. */
 export class Scrubber {
-  /** By key. The one that was tried longest ago comes first. */
+  /** The known faults by key, starting with the fault that was examined longest ago. */
   readonly faults = new Map<string, Fault>();
-  /** Objects that were read whole and found good. */
+  /** The number of times that an object was read in full and found intact. */
   passed = 0;
   readonly #parts: ScrubberParts;
   readonly #repair: ArchiveRepair;
-  /** The newest snapshot that was seen. */
+  /** The newest snapshot that this scrubber has seen. */
   #newest: Snapshot | null = null;
 
   constructor(parts: ScrubberParts) {
@@ -90,7 +101,11 @@ export class Scrubber {
     );
   }
 
-  /** Reads all from a snapshot on, or from the beginning, and yields the times that it reaches. It lists a generation at a time. */
+  /**
+   * Examines the snapshots and segments from the snapshot `first` on (null means from the beginning), and the data blobs
+   * and bundles that they need. Stops at the first snapshot at or after the index `until`. Yields the time of each
+   * segment's last entry, as a measure of progress.
+   */
   async *pass(
     first: SnapshotName | null,
     effort: Effort,
@@ -139,7 +154,10 @@ export class Scrubber {
     }
   }
 
-  /** Looks for lost snapshots, and for a lost beginning of the log. A pass would take those for the work of retention. */
+  /**
+   * Finds and repairs lost snapshots and a lost beginning of the log, by the pointer objects that they leave behind.
+   * `pass` cannot see these losses, because in a listing they look like deletions by retention.
+   */
   async starts(effort: Effort): Promise<void> {
     const { archive, signal, archivedIndex } = this.#parts;
     if (archivedIndex() === 0) return;
@@ -152,19 +170,19 @@ export class Scrubber {
     }
   }
 
-  /** Examines the code of a snapshot that is about to be archived. */
+  /** Examines the bundle of a snapshot that is about to be archived. */
   async codeOf(snapshot: Snapshot): Promise<void> {
     if (hasBundle(snapshot.code)) await this.#bundle(snapshot.code.hash, AT_ONCE, snapshot.id.index);
     this.#note(snapshot);
   }
 
-  /** Whether the code of the newest snapshot is among the faults. */
+  /** Whether the bundle of the newest snapshot is damaged or missing. */
   get isNewestCodeFaulty(): boolean {
     const code = this.#newest?.code;
     return hasBundle(code) && this.faults.has(bundleKey(code.hash));
   }
 
-  /** Resolves with the archive's copy, repaired if need be; with null if it has no good one. */
+  /** Examines a data blob. Resolves with the archive's copy, repaired if necessary, or null if no good copy exists. */
   dataBlob(id: number, effort = AT_ONCE, neededAt = this.#parts.archivedIndex()): Promise<Uint8Array | null> {
     const { archive, signal, liveDataBlobs } = this.#parts;
     const key = dataBlobKey(id);
@@ -181,14 +199,17 @@ export class Scrubber {
     );
   }
 
-  /** Resolves with its content, repaired if need be; with null if it is among the faults now, or is not needed any more. */
+  /**
+   * Reads an item, repairs it if necessary, and updates `faults`. Resolves with the item's content, or with null if the
+   * item remains faulty or is no longer needed.
+   */
   async examine<Content>(item: Item<Content>, effort: Effort): Promise<Content | null> {
     const found = await this.#read(item, effort);
     if (!isScriptoriumError(found)) return this.#settle(item, found);
     await effort.spend(0);
     if (await effort.retry(() => this.#isRetired(item))) return this.#settle(item, null);
     let { message } = found;
-    // What has another key or format, or cannot be read at all, may be good. It is not overwritten.
+    // An object with another encryption key or format, or whose reads just fail, may be intact. Never overwrite it.
     if (found.code === 'CORRUPT' || found.code === 'RANGE_GONE') {
       try {
         await item.repair();
@@ -207,7 +228,7 @@ export class Scrubber {
     return null;
   }
 
-  /** Whether it is a data blob that the state needs now. */
+  /** Returns whether the fault concerns a data blob that the state needs now. */
   isLive({ dataBlob }: Pick<Fault, 'dataBlob'>): boolean {
     return dataBlob !== undefined && this.#parts.liveDataBlobs().has(dataBlob);
   }
@@ -222,6 +243,7 @@ export class Scrubber {
     return content;
   }
 
+  /** Reads an item. If a request fails, a listing tests whether the whole store is down or only this object fails. */
   async #read<Content>(item: Item<Content>, effort: Effort): Promise<Content | ScriptoriumError> {
     const { archive, signal } = this.#parts;
     for (let reads = 1; ; reads++) {
@@ -237,7 +259,10 @@ export class Scrubber {
     }
   }
 
-  /** Retention may run meanwhile. It first deletes what a restore can begin with, so all before the oldest of those is its work. */
+  /**
+   * Returns whether retention, which may run during a scrub, has made an item unnecessary. Retention first deletes the
+   * objects from which a restore can start. So an item is obsolete if it precedes the oldest such object that remains.
+   */
   async #isRetired(item: Item<unknown>): Promise<boolean> {
     if (this.isLive(item) || item.hasPointer) return false;
     const lister = this.#parts.archive.lister(this.#parts.signal);
@@ -255,7 +280,7 @@ export class Scrubber {
     return this.examine({ kind: 'snapshot', key: keyOf(name), neededAt: name.index, read, repair }, effort);
   }
 
-  /** Like `dataBlob`. */
+  /** Examines a segment. Resolves with null if no good copy exists, or if other segments have replaced it. */
   segment(name: SegmentName, effort: Effort) {
     const read = async ({ spend }: Effort) => {
       const segment = await orFault(this.#parts.archive.getSegment(name, this.#parts.signal));
@@ -280,6 +305,7 @@ export class Scrubber {
     );
   }
 
+  /** Returns whether the segments that are listed now hold all entries of the range. */
   async #isCovered({ firstIndex, lastIndex }: Hole): Promise<boolean> {
     const names: SegmentName[] = [];
     for await (const name of this.#parts.archive.lister(this.#parts.signal).segments(firstIndex))
@@ -297,12 +323,12 @@ export class Scrubber {
   }
 }
 
-/** It is no fault any more from the time `untilMillis` on. */
+/** A hole to report as a fault. If `untilMillis` (since 1970) is set, the hole is no longer reported from then on. */
 type ToldHole = Hole & { readonly untilMillis?: number };
 
 const rangeOf = ({ firstIndex, lastIndex }: Hole): string => `the entries ${firstIndex} to ${lastIndex}`;
 
-/** The segments of a generation and the holes between them, in order. */
+/** Yields the segments of a generation and the holes between them, in order. */
 function* logOf({ start, next, segments }: Generation): Generator<SegmentName | ToldHole, void> {
   const from = start?.index ?? 0;
   const until = next?.index ?? Number.POSITIVE_INFINITY;
@@ -313,7 +339,8 @@ function* logOf({ start, next, segments }: Generation): Generator<SegmentName | 
     yield name;
     end = Math.max(end, name.lastIndex);
   }
-  // A hole that ends at a snapshot is what a gap leaves, which is told for a day.
+  // A hole that ends at a snapshot is probably a gap: the scribes dropped the entries before they were archived. A gap
+  // is reported for only one day.
   if (next !== null && end > 0 && end < until)
     yield { firstIndex: end + 1, lastIndex: until, untilMillis: next.millis + DAY_MILLIS };
 }

@@ -1,6 +1,10 @@
 /**
- * Whether every worker can use the archive. A path or a bucket's name may mean another store on each host, and credentials and keys
- * may differ. So each worker that follows leaves a mark and tries a read, and the leader looks for the marks in its own store.
+ * Checks that all workers use the same archive store, and can read it. The same path or bucket name may mean a
+ * different store on each host, and credentials and keys may differ too. This matters most with tiering, where the
+ * archive may hold the only copy of a data blob.
+ *
+ * Each learner periodically makes sure that the store has its mark, an empty object named after its incarnation, and
+ * tries a read. It reports the result in its status. The leader looks for the learners' marks in its own store.
  */
 
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';
@@ -16,32 +20,36 @@ import { keyState, type OwnArchive } from './open.ts';
 import { archiveStats, FAILING_ARCHIVE, UNREACHABLE_ARCHIVE } from './status.ts';
 
 const POLL_MILLIS = 2000;
-/** A worker that has just started, or has just led, needs a moment for its mark, and any request may fail once. */
+/** A problem is reported after this many polls. A new learner needs time to write its mark, and a request may fail. */
 const GRACE_POLLS = 3;
 
 export class ArchiveAccessCheck {
-  /** Whether this worker's last try as a learner has succeeded. */
+  /** Whether this worker is a learner whose latest test of the store succeeded. */
   isVerified = false;
   readonly #worker: BuiltInContext;
   readonly #own: OwnArchive;
   readonly #open: (setting: ArchiveSetting) => Archive;
   readonly #task: PeriodicTask;
+  /** The number of consecutive polls that have found a problem. */
   #polls = 0;
+  /** The URL of the archive that this worker tests as a learner. Undefined while it leads, or without an archive. */
   #url: string | undefined;
+  /** The clock time since which `check` has been failing, or Infinity if its last call succeeded. */
   #doubtedSince = Infinity;
 
   constructor(worker: BuiltInContext, own: OwnArchive, open: (setting: ArchiveSetting) => Archive) {
     this.#worker = worker;
     this.#own = own;
     this.#open = open;
-    this.#task = periodicJob(worker.alarms, 'the reach of the archive cannot be checked', POLL_MILLIS, () =>
+    this.#task = periodicJob(worker.alarms, 'access to the archive cannot be checked', POLL_MILLIS, () =>
       this.#poll(),
     );
   }
 
   /**
-   * At the leader: whether each worker that a scribe knows of reads this very store. Silence does not count as a yes. Rejects with STORE_FAILED
-   * once the doubt has lasted.
+   * Resolves with whether every worker that the scribes know of can read the leader's store. Only the leader calls this.
+   * A worker that does not answer counts as unable. Once the result has been false for the grace period, rejects with
+   * STORE_FAILED and the reason.
    */
   async check(setting: ArchiveSetting): Promise<boolean> {
     const { scribeStatuses, workerId } = this.#worker;
@@ -59,7 +67,10 @@ export class ArchiveAccessCheck {
     throw new ScriptoriumError('STORE_FAILED', `no data blob leaves the scribes: ${why}`);
   }
 
-  /** A worker that begins to follow does not wait for the next poll, since full disks may wait for its verification. */
+  /**
+   * Reacts to a change of role or configuration. A new learner tests the store at once, because scribes with full disks
+   * cannot delete cold data blobs until it has.
+   */
   changed(): void {
     const url = this.#worker.isLeader() ? undefined : this.#worker.configuration().archive?.url;
     if (url === this.#url) return;
@@ -76,6 +87,7 @@ export class ArchiveAccessCheck {
     return (await this.#worker.learners()).map(({ status }) => status);
   }
 
+  /** Returns a message that names the learners whose marks are not in this worker's store, or null if all marks are. */
   async #whyApart(setting: ArchiveSetting, learners: readonly WorkerStatus[]): Promise<string | null> {
     const apart: string[] = [];
     for (const { incarnation, workerId } of learners)
@@ -90,11 +102,11 @@ export class ArchiveAccessCheck {
   async #poll(): Promise<void> {
     const { archive: setting } = this.#worker.configuration();
     const leads = this.#worker.isLeader();
-    // A missing key has an alarm of its own.
+    // A missing encryption key has its own alarm, so it is not reported here.
     const mayOpen = setting !== undefined && keyState(setting, this.#own) !== 'missing';
     let why: string | null = null;
     if (mayOpen && leads) {
-      // The others report themselves, and a store that fails here is the uploader's to report.
+      // A learner that cannot reach the store raises its own alarm. If the leader cannot, its uploader reports that.
       const marking = (await this.#learners()).filter((one) => archiveStats(one)?.isReachable);
       why = await this.#whyApart(setting, marking).catch(() => null);
     } else if (mayOpen)
@@ -109,7 +121,7 @@ export class ArchiveAccessCheck {
     if (hasLasted && leads) alarms.raise(FAILING_ARCHIVE, 'the workers do not share one store', { cause: why });
     else alarms.clear(FAILING_ARCHIVE);
     if (hasLasted && !leads)
-      alarms.raise(UNREACHABLE_ARCHIVE, 'it cannot use the store of the archive', { cause: why });
+      alarms.raise(UNREACHABLE_ARCHIVE, 'the worker cannot use the store of the archive', { cause: why });
     else alarms.clear(UNREACHABLE_ARCHIVE);
   }
 
@@ -118,7 +130,7 @@ export class ArchiveAccessCheck {
     const archive = this.#open(setting);
     if (!(await archive.has(markKey(incarnation), signal)) && !this.#own.isReadOnly)
       await archive.putMark(incarnation, signal);
-    // What another worker has written may be closed to this one, although its own mark is not.
+    // Also read a data blob: this worker may be allowed to read its own mark, but not objects that other workers wrote.
     const dataBlob = configuration().coldThrough ?? (setting.tiering ? (await liveDataBlobs(0))?.live[0] : undefined);
     if (dataBlob !== undefined) await archive.has(dataBlobKey(dataBlob), signal);
   }

@@ -1,6 +1,16 @@
 /**
- * The service `archive`. While its worker leads, it names that worker's archive in a log that has none, and uploads to the
- * log's. On every worker it reads cold data blobs for other services.
+ * The built-in service `archive`, which runs in every worker and is the entry point of this folder.
+ *
+ * The cluster's configuration in the log says which archive to use. If the cluster has never had an archive, the leader
+ * writes the one from its own options there. On every worker, the service also reads cold data blobs from the archive
+ * for other services, and tests access to the store (access-check.ts).
+ *
+ * While the worker leads, the service runs an uploader (uploader.ts), which works as follows:
+ * 1. It finds where the archive ends (end.ts), and takes the writer lock (writer-lock.ts).
+ * 2. It collects committed batches (tail.ts), uploads the data blobs and bundles that they need (prerequisites.ts), and
+ *    then uploads the batches. Snapshots are uploaded in the same way. Failed steps are retried (attempts.ts).
+ * 3. In the background, it scrubs the archive (maintenance.ts) and moves cold data blobs (tiering.ts).
+ * status.ts turns all this into statistics, alarms and metrics. Clients' writes never wait for an upload.
  */
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -24,14 +34,17 @@ import { Uploader } from './uploader.ts';
 import { isLockedBy } from './writer-lock.ts';
 
 const RETRY_MILLIS = 250;
-/** A new cluster has no archive until its first leader has named one. For so long after a start, that raises no alarm. */
+/** For this long after a start, a missing archive raises no alarm, since the first leader has yet to configure it. */
 const NAMING_MILLIS = 10_000;
-/** A planned stop waits so long for the last segment, before which a new leader may have to wait for the writer lock. */
+/** How long a planned stop waits for the last upload. It allows for a new leader's wait for the writer lock. */
 const FLUSH_MILLIS = 4000;
-/** The status names so many data blobs that reads have failed on, each for long enough that the leader sees it. */
+/**
+ * A suspect is a data blob that this worker has found damaged or missing in the archive. The status lists at most
+ * `count` suspects, each for `millis`, which is long enough for the leader to see the suspect and try a repair.
+ */
 const SUSPECTS = { count: 32, millis: 15_000 };
 
-/** Reads the key once, for all incarnations of a worker. Rejects with BAD_OPTION. */
+/** Returns the factory of the service. Reads the key file once, for all incarnations. Rejects with BAD_OPTION. */
 export async function archiverWith(options: ArchiveOptions): Promise<BuiltInServiceFactory> {
   const own = await readArchiveOptions(options);
   return (worker) => new Archiver(worker, own);
@@ -42,12 +55,14 @@ class Archiver implements BuiltInService {
   readonly #own: OwnArchive;
   readonly #accessCheck: ArchiveAccessCheck;
   readonly #startedAt = systemClock.now();
-  /** For cold data blobs and marks. An uploader opens its own, since it ends its requests by closing it. */
+  /** Used for cold reads and access checks. An uploader opens its own `Archive`, and closes it to cancel requests. */
   #opened: { readonly setting: ArchiveSetting; readonly archive: Archive } | null = null;
   #uploader: Uploader | null = null;
   #failedReads: readonly { readonly dataBlob: number; readonly at: number }[] = [];
+  /** The maintenance that a read-only leader runs in place of an uploader. See `#bringDataBlobsBack`. */
   #bringingBack: { readonly maintenance: ArchiveMaintenance; readonly ending: AbortController } | null = null;
   #isNaming = false;
+  /** Why the last attempt to write this worker's archive into the configuration failed, or null. */
   #refusal: string | null = null;
   #cancelRetry = (): void => {};
 
@@ -116,7 +131,8 @@ class Archiver implements BuiltInService {
 
   batchCommitted(batch: Batch): void {
     this.#uploader?.committed(batch);
-    // A leader may change the configuration only once these are committed, so naming the archive is tried again at once.
+    // A leader may change the configuration only after its first no-op and any earlier change are committed. So this is
+    // the moment to retry a change that was refused.
     if (batch.kind === 'configuration' || batch.kind === 'noop') systemClock.afterThis(() => this.changed());
   }
 
@@ -146,7 +162,7 @@ class Archiver implements BuiltInService {
     };
   }
 
-  /** After a planned stop there may be no other leader. */
+  /** Uploads the remaining log before a planned stop, because there may be no later leader to do it. */
   async flush(): Promise<void> {
     await this.#uploader?.flush(FLUSH_MILLIS);
   }
@@ -157,7 +173,10 @@ class Archiver implements BuiltInService {
     this.changed();
   }
 
-  /** A copy of a cluster has no uploader, but needs its cold data blobs back before it can leave the original's archive. */
+  /**
+   * Starts or stops copying cold data blobs from the archive back to the scribes, for a read-only leader. Such a leader
+   * belongs to a copy of a cluster, which needs these data blobs before it can turn off the original's archive.
+   */
   #bringDataBlobsBack(isWanted: boolean): void {
     const worker = this.#worker;
     const { archive: setting } = this.#worker.configuration();
@@ -194,7 +213,7 @@ class Archiver implements BuiltInService {
     this.#failedReads = [...others, { dataBlob, at: systemClock.now() }].slice(-SUSPECTS.count);
   }
 
-  /** Throws CHANGE_REFUSED if the log names another archive by now, whose objects say nothing about this one. */
+  /** Returns the shared `Archive`. Throws CHANGE_REFUSED if the cluster no longer uses the store in `setting`. */
   #open(setting: ArchiveSetting): Archive {
     const { clusterId, configuration, signal } = this.#worker;
     signal.throwIfAborted();
@@ -212,7 +231,10 @@ class Archiver implements BuiltInService {
     this.#opened = null;
   }
 
-  /** An archive that an operator has turned off stays off. */
+  /**
+   * Writes the archive from this worker's options into the configuration. Does nothing if the cluster has had an archive
+   * before, so an archive that an operator has turned off stays off.
+   */
   async #name(): Promise<void> {
     const { configuration, changeConfiguration, logger, signal } = this.#worker;
     const { wanted } = this.#own;

@@ -1,10 +1,11 @@
-/** Retries: repeats what fails, and reports why. */
+/** Retries the background jobs of the archive service, and keeps an alarm raised while any of them fails. */
 import { onAbort } from '../../../base/abort.ts';
 import { type Alarms, shown } from '../../../base/alarms/alarms.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { FAILING_ARCHIVE } from './status.ts';
 
+/** The name of a job, as shown in the alarm. */
 export type Job =
   | 'opening'
   | 'writer lock'
@@ -22,12 +23,12 @@ export type Job =
   | 'moving data blobs'
   | 'retention';
 
-/** The pause doubles. It stays short, since the archive should go on soon after the store is back. */
+/** The pause between retries doubles from `min` to `max`. It stays short, so archiving resumes soon after an outage. */
 const RETRY_MILLIS = { min: 50, max: 1000 };
 
 export const isGone = (error: unknown): boolean => isScriptoriumError(error) && error.code === 'RANGE_GONE';
 
-/** Rejects with the signal's reason when it is aborted. */
+/** Resolves after `millis`. If the signal is aborted first, rejects with the signal's reason. */
 export function sleep(millis: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
@@ -42,7 +43,7 @@ export function sleep(millis: number, signal: AbortSignal): Promise<void> {
   });
 }
 
-/** A store that is away fails many jobs at once, so they share one alarm, with the text `what`. */
+/** Tracks which jobs fail. An outage of the store fails many at once, so they share one alarm, with the text `what`. */
 export class Attempts {
   readonly #alarms: Alarms;
   readonly #what: string;
@@ -57,13 +58,13 @@ export class Attempts {
     return this.#errors.size > 0;
   }
 
-  /** The jobs begin anew, and some may have nothing to do that would show them to succeed. */
+  /** Clears all failures when the jobs restart. Otherwise a job that has nothing left to do would stay failed. */
   forget(): void {
     this.#errors.clear();
     this.#report();
   }
 
-  /** Notes how `work` ends, and ends like it. */
+  /** Runs `work` once, and records whether the job succeeded. Passes on the result or the error. */
   async once<T>(job: Job, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
     try {
       const result = await work();
@@ -77,7 +78,7 @@ export class Attempts {
     }
   }
 
-  /** Repeats `work` until it succeeds, `signal` is aborted, or its error `isFinal`. */
+  /** Repeats `work` until it succeeds, `signal` is aborted, or it fails with an error for which `isFinal` is true. */
   async repeat<T>(
     job: Job,
     signal: AbortSignal,

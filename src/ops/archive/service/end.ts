@@ -1,4 +1,7 @@
-/** Finds where an archive ends, and where it has gaps. */
+/**
+ * Finds where an archive ends, so that a new leader knows where to continue uploading. Also finds the archive's recent
+ * gaps, for the status. In this file a segment is an archive object that holds consecutive log entries.
+ */
 
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { type EntryId, type Index, lastIndex, ORIGIN } from '../../../core/types.ts';
@@ -8,7 +11,7 @@ import { keyOf, type SegmentName, type SnapshotName } from '../format/names.ts';
 import { firstOf } from '../lister.ts';
 import { coverAfter, spansOf } from '../plan/spans.ts';
 
-/** Entries at which no restore can end. `millis` is the time of the snapshot that follows them. */
+/** Missing entries, `from` to `to` inclusive. `millis` is the time of the snapshot at which the archive resumes. */
 export interface Gap {
   readonly from: Index;
   readonly to: Index;
@@ -18,26 +21,28 @@ export interface Gap {
 export interface End {
   /** The last entry that can be restored. */
   readonly id: EntryId;
-  /** The newest that can be used. */
+  /** The newest snapshot that is complete and has a readable manifest, or null. */
   readonly snapshot: SnapshotName | null;
-  /** The time of that snapshot, or else of entry 1. */
+  /** The time of that snapshot, or without one, of the first archived entry. Null if the archive is empty. */
   readonly startMillis: number | null;
-  /** Of the data blobs that this snapshot and later entries may need, those that are listed. */
+  /** The ids of the archived data blobs that the snapshot or later entries may need. */
   readonly dataBlobs: readonly number[];
-  /** The keys of the objects that a restore to the end begins and ends with; null if there is nothing to restore. */
+  /** The keys of the first and the last object that a restore to the end reads. Null if nothing can be restored. */
   readonly keys: { readonly first: string; readonly last: string } | null;
 }
 
 /**
- * `known`: an entry up to which an earlier leader has found the archive whole, or 0. It saves listing the segments before.
- * An object that is damaged is passed over, so that its entries are written again.
+ * Finds the last entry that the archive can restore. A damaged object at the end is ignored, so that the caller uploads
+ * its entries again. `known` is the index up to which an earlier leader has reported the archive as complete, or 0. The
+ * segments before `known` usually need not be listed.
  */
 export async function findEnd(archive: Archive, known: Index, signal: AbortSignal): Promise<End> {
   const lister = archive.lister(signal);
   const base = await newestSnapshot(archive, signal);
   const first = base?.name ?? (await firstOf(lister.segments()));
   const baseIndex = base?.name.index ?? 0;
-  // What an earlier leader has found may be gone, or in a folder that only it can see.
+  // Trust `known` only if a restore has an object to start from. The store may have been emptied since, or the earlier
+  // leader may have written to a folder that this worker cannot see.
   const mayTrust = known - 1 > baseIndex && first !== undefined && ('index' in first || first.firstIndex === 1);
   const log =
     (mayTrust ? await logAfter(archive, known - 1, signal) : null) ?? (await logAfter(archive, baseIndex, signal));
@@ -66,7 +71,7 @@ async function newestSnapshot(
   return null;
 }
 
-/** The last segment that follows the entry `index` without a hole, and its last entry. */
+/** Follows the segments after `index` until an entry is missing. Returns the last readable one, and its last entry. */
 async function logAfter(
   archive: Archive,
   index: Index,
@@ -88,7 +93,10 @@ function nullIfDamaged(error: unknown): null {
   throw error;
 }
 
-/** The gaps that end after `sinceMillis`, oldest first. Each ends at a snapshot, so older segments need not be listed. */
+/**
+ * Returns the gaps that end after the time `sinceMillis`, oldest first. Every gap ends at a snapshot, so the listing
+ * starts at the last snapshot before that time.
+ */
 export async function findGaps(archive: Archive, sinceMillis: number, signal: AbortSignal): Promise<Gap[]> {
   const lister = archive.lister(signal);
   const from = (await firstOf(lister.snapshotsUntil({ millis: sinceMillis })))?.index ?? 0;

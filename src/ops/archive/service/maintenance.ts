@@ -1,6 +1,11 @@
 /**
- * The leader looks after what is archived: it scrubs at a bounded cost, has a snapshot cover what cannot be repaired, and moves
- * data blobs. It keeps nothing that matters: the next leader finds the same faults again.
+ * The leader's background work on objects that are already archived:
+ * - It scrubs the archive at a limited rate: it reads objects back, and repairs them from the scribes (../scrub).
+ * - If an object cannot be repaired, it orders a new snapshot, so that the latest state can be restored without it.
+ * - It moves cold data blobs between the scribes and the archive (tiering.ts).
+ *
+ * A fault is a damaged or missing object that could not be repaired. Faults are kept only in memory, and the next leader
+ * finds them again. A data blob is live while the state needs it, and the catalog is the list of live data blobs.
  */
 
 import { systemClock } from '../../../base/clock.ts';
@@ -16,39 +21,47 @@ import { archiveStats, type ScrubStats } from './status.ts';
 import { type TieringParts, TieringRound, wholeCopies } from './tiering.ts';
 
 const KIBIBYTE = 1024;
-/** For each of the passes. A request counts for at least `minBytes`, which bounds the number of requests too. */
+/** The read rate of each scrubbing job. A request counts as at least `minBytes`, which also limits the request rate. */
 const BUDGET = { bytesPerMilli: (512 * KIBIBYTE) / 1000, minBytes: 256 * KIBIBYTE, burstMillis: 30_000 };
-/** Faults come together. So a pass is followed by a rest of this share of the time since the last one, or since the election. */
+/**
+ * The rest between two scrubbing passes. It grows by `share` of the time since the last repair, new fault or election.
+ * Faults tend to come in groups, so scrubbing is most frequent just after one.
+ */
 const REST = { share: 0.1, minMillis: 5000, maxMillis: 6 * 3_600_000 };
-/** How often the scribes are asked about their space with tiering, and how often all else is looked at. */
+/** The polling intervals: `tiering` for the scribes' disk space while tiering is in use, `other` for all else. */
 const POLL_MILLIS = { tiering: 250, other: 5000 };
-/** A snapshot is costly, so one is ordered only so often. */
+/** The least time between two snapshots that are ordered because of faults. Snapshots are expensive. */
 const ORDER_MILLIS = 30_000;
-/** Fewer missing data blobs are read when they are back, before their fault ends. */
+/** If at least this many live data blobs are missing, a listing is enough to show that they are back. */
 const MANY_DATA_BLOBS = 16;
 const VERIFICATION = { tries: 8, pauseMillis: 1000 };
 
 export interface MaintenanceParts extends Omit<TieringParts, 'scrubber'> {
+  /** The last entry that the archive can restore, or 0 while that is unknown. */
   archivedIndex(): Index;
+  /** The index of the newest archived snapshot, or 0. */
   snapshotIndex(): Index;
-  /** The data blobs that this worker's readers have lately failed on. */
+  /** The ids of the data blobs that this worker has recently failed to read from the archive. */
   suspects(): readonly number[];
 }
 
-/** Runs until the signal is aborted. */
+/** Starts its jobs in the constructor, and runs them until the signal is aborted. */
 export class ArchiveMaintenance {
   readonly #parts: MaintenanceParts;
   readonly #attempts: Attempts;
   readonly #scrubber: Scrubber;
-  /** The live data blobs that the archive should have, with their sizes. */
+  /** The live data blobs that the archive should have, by id, each with its size in bytes if known. */
   #archived = new Map<number, number | undefined>();
-  /** The closed data blobs of an earlier catalog. They are archived once the log is, up to `index`. */
+  /** The closed data blobs of an earlier catalog. They count as archived once the log is archived up to `index`. */
   #awaited: { readonly index: Index; readonly ids: ReadonlySet<number> } | null = null;
-  /** Of the faulty data blobs, those that no scribe has either. */
+  /** The ids of the live data blobs of which neither the archive nor any scribe has a good copy. */
   #lost: readonly number[] = [];
   #repaired = 0;
+  /** The clock time of the last repair or newly failed data blob, or else of the start. */
   #calmSince = systemClock.now();
+  /** The earliest clock time at which another snapshot may be ordered. */
   #orderAt = 0;
+  /** The earliest clock time at which the scribes' data blobs are listed again, unless a scribe is short of space. */
   #listAt = 0;
 
   constructor(parts: MaintenanceParts) {
@@ -65,7 +78,7 @@ export class ArchiveMaintenance {
         worker.logger.warn({ was }, 'an object of the archive was written again from the scribes');
       },
     });
-    // Side by side, so that what a restore needs today does not wait for years of history.
+    // The three jobs run concurrently, so that checking the newest objects never waits behind years of history.
     this.#keepScrubbing('scrubbing data blobs', (effort) => this.#scrubDataBlobs(effort));
     this.#keepScrubbing('scrubbing the newest', (effort) => this.#scrubNewest(effort));
     this.#keepScrubbing('scrubbing the history', (effort) => this.#scrubHistory(effort));
@@ -99,7 +112,7 @@ export class ArchiveMaintenance {
     };
   }
 
-  /** Whether the newest snapshot is known to be of no use, for a fault of its own, of a data blob or of its code. */
+  /** Whether the newest archived snapshot, one of its data blobs, or its bundle is known to be damaged or missing. */
   get isSnapshotFaulty(): boolean {
     if (this.#scrubber.isNewestCodeFaulty) return true;
     const index = this.#parts.snapshotIndex();
@@ -108,7 +121,10 @@ export class ArchiveMaintenance {
     );
   }
 
-  /** Rejects with RANGE_GONE if one of these data blobs is absent, short or known to be damaged, and cannot be repaired. */
+  /**
+   * Makes sure that the archive has the data blobs that the snapshot at `neededAt` needs. Rejects with RANGE_GONE if a
+   * data blob is missing, too short or known to be damaged, and cannot be repaired.
+   */
   async demandDataBlobs(ids: readonly number[], neededAt: Index): Promise<void> {
     const { faults } = this.#scrubber;
     const doubtful = [...(await this.#absentOrShort(ids)), ...ids.filter((id) => faults.has(dataBlobKey(id)))];
@@ -120,14 +136,18 @@ export class ArchiveMaintenance {
         );
   }
 
-  /** A snapshot whose code is lost is still put, since a worker can bring the code. Until then it does not count as archived. */
+  /**
+   * Checks and, if possible, repairs a snapshot's bundle. If the bundle is lost, the snapshot is still uploaded, because
+   * a worker can supply the code. But the snapshot does not count as archived until the bundle is back.
+   */
   examineCode(snapshot: Snapshot): Promise<void> {
     return this.#scrubber.codeOf(snapshot);
   }
 
   /**
-   * Writes a lost segment again, if the one before it is there. Resolves with whether it is back. To go back and upload all since
-   * would leave a gap, once the scribes have deleted dead data blobs of that time.
+   * Rewrites one lost segment of the log, provided that the segment before it still exists. Resolves with whether the
+   * segment is back. The alternative is to upload everything after the loss again. That would leave a gap if the scribes
+   * have meanwhile deleted data blobs that those entries need.
    */
   async repairAlone(key: string): Promise<boolean> {
     const { archive, signal } = this.#parts;
@@ -139,7 +159,10 @@ export class ArchiveMaintenance {
     return await archive.has(key, signal);
   }
 
-  /** See `ColdTier.verify`. It tries for a while: data blobs move meanwhile, and a new leader must first hear from store and workers. */
+  /**
+   * Verifies that the archive has good copies of these data blobs, for `ColdTier.verify`. It retries for a few seconds,
+   * because data blobs may be moving, and a new leader must first get answers from the store and the other workers.
+   */
   async verify(ids: readonly number[]): Promise<void> {
     const { worker, scribes, signal } = this.#parts;
     const parts = { ...this.#parts, scrubber: this.#scrubber };
@@ -160,7 +183,7 @@ export class ArchiveMaintenance {
     return this.#parts.worker.configuration().coldThrough !== undefined;
   }
 
-  /** A listing cannot show that data blobs are good, but it shows a thousand at a time that are not. */
+  /** Returns the ids that a listing shows to be missing or too short. This is much cheaper than reading the objects. */
   async #absentOrShort(ids: readonly number[]): Promise<readonly number[]> {
     if (ids.length === 0) return [];
     const sizes = (await this.#readCatalog())?.sizes;
@@ -168,12 +191,12 @@ export class ArchiveMaintenance {
     return ids.filter((id) => (listed.get(id) ?? 0) < (sizes?.get(id) ?? 1));
   }
 
-  /** It begins at another data blob each time, so that all are read even if no leader lasts for a whole pass. */
+  /** Reads all live data blobs. The start is arbitrary, so all get read even if no leader lasts for a whole pass. */
   async #scrubDataBlobs(effort: Effort): Promise<void> {
     await this.#readCatalog();
     const ids = [...this.#archived.keys()];
     const first = systemClock.wallMillis() % Math.max(1, ids.length);
-    // These are not throttled: each is repaired once, and until then it has a copy too few.
+    // Missing data blobs are repaired without throttling, because each has one copy too few until then.
     for (const id of await effort.retry(() => this.#absentOrShort(ids))) await this.#examineNew(id);
     for (const id of [...ids.slice(first), ...ids.slice(0, first)])
       if (this.#archived.has(id)) await this.#scrubber.dataBlob(id, effort);
@@ -184,7 +207,7 @@ export class ArchiveMaintenance {
     for await (const _ of this.#scrubber.pass(await effort.retry(() => archive.lister(signal).startFor()), effort));
   }
 
-  /** Like the data blobs, it begins anywhere, and goes round. */
+  /** Scrubs the history before the newest snapshot. Like `#scrubDataBlobs`, it starts anywhere and wraps around. */
   async #scrubHistory(effort: Effort): Promise<void> {
     await this.#scrubber.starts(effort);
     const lister = this.#parts.archive.lister(this.#parts.signal);
@@ -204,7 +227,7 @@ export class ArchiveMaintenance {
     if ((await this.#scrubber.dataBlob(id)) === null) this.#calmSince = systemClock.now();
   }
 
-  /** Looks at what readers have failed on, and tries known faults again: a scribe or an object may be back. */
+  /** Examines data blobs that workers failed to read, retries known faults, and orders a snapshot if that helps. */
   async #followUp(effort: Effort): Promise<void> {
     const { worker, scribes, suspects, snapshotIndex } = this.#parts;
     const scrubber = this.#scrubber;
@@ -221,7 +244,7 @@ export class ArchiveMaintenance {
     const live = faults.filter((fault) => scrubber.isLive(fault)).map(({ dataBlob }) => dataBlob!);
     const holders = live.length === 0 ? [] : await scribes.dataBlobHolders();
     this.#lost = live.filter((id) => wholeCopies(holders, id, this.#archived.get(id)) === 0);
-    // A new snapshot would need the same live data blobs and the same code.
+    // A new snapshot does not help against a faulty live data blob or bundle, because it would need the same object.
     const helps =
       live.length === 0 &&
       faults.some(
@@ -232,7 +255,10 @@ export class ArchiveMaintenance {
     await worker.takeSnapshot();
   }
 
-  /** A share that was not mounted brings all data blobs back at once. Reading them would take weeks, and is left to the pass. */
+  /**
+   * Clears the faults of missing data blobs that are listed again, without reading them. When a network share is mounted
+   * again, all data blobs return at once. Reading them could take weeks, and is left to the regular pass.
+   */
   async #forgetReturned({ spend }: Effort): Promise<void> {
     const { faults } = this.#scrubber;
     const ids = [...faults.values()]
@@ -244,14 +270,14 @@ export class ArchiveMaintenance {
     await spend((BUDGET.minBytes * ids.length) / 1000);
   }
 
-  /** Statuses are small and lists of data blobs are not, so those are asked for only if there may be something to do. */
+  /** Runs a round of tiering if the scribes' statuses suggest a need. A round fetches long lists from every scribe. */
   async #moveDataBlobs(): Promise<void> {
     const { worker, scribes } = this.#parts;
     const disks = (await worker.scribeStatuses()).map(({ dataBlobs }) => dataBlobs);
     const mayReturn = this.#hasCold || disks.some(({ missing, damaged }) => missing + damaged > 0);
     const isCrowded = disks.some(({ excessBytes }) => excessBytes);
     if (!isCrowded && !(mayReturn && systemClock.now() >= this.#listAt)) return;
-    // A new leader's state may be older than the mark, and lack data blobs that are cold.
+    // Wait for the state to reach the end of the log. A new leader's older state may not know all cold data blobs yet.
     const catalog = await this.#readCatalog(worker.tailIndex());
     if (catalog === null) return;
     if (isCrowded && (await this.#parts.holdsWriterLock())) await this.#noteUploaded(catalog);
@@ -260,7 +286,10 @@ export class ArchiveMaintenance {
     this.#listAt = systemClock.now() + (hasMoved ? 0 : POLL_MILLIS.other);
   }
 
-  /** Data blobs reach the store before their log does, and that may wait for a snapshot, for which they must make room. */
+  /**
+   * Adds the data blobs that are already in the store to `#archived`, even if their log entries are not archived yet.
+   * The log may be waiting for a snapshot, and the snapshot for the disk space that evicting these data blobs frees.
+   */
   async #noteUploaded({ live, open, sizes }: LiveDataBlobs): Promise<void> {
     const { archive, signal } = this.#parts;
     for (const id of live.filter((one) => !this.#archived.has(one) && !open.includes(one))) {
@@ -269,6 +298,7 @@ export class ArchiveMaintenance {
     }
   }
 
+  /** Fetches the catalog from a state that has reached `index`, and updates `#archived`. Null means no catalog. */
   async #readCatalog(index = this.#parts.archivedIndex()): Promise<LiveDataBlobs | null> {
     const { worker, archivedIndex } = this.#parts;
     const catalog = await worker.liveDataBlobs(index);
@@ -290,12 +320,13 @@ export class ArchiveMaintenance {
     this.#repeat(job, rest, () => pass(effort));
   }
 
+  /** Runs `work` again and again, resting before each run, until the signal is aborted. */
   #repeat(job: Job, restMillis: () => number, work: () => Promise<void>): void {
     const attempts = this.#attempts;
     const { signal } = this.#parts;
     const loop = async (): Promise<never> => {
       for (let failures = 0; ; ) {
-        // A long rest is cut short when it comes to be shorter.
+        // Sleep in short steps, because `restMillis` shrinks when a fault is found.
         const since = systemClock.now();
         do await sleep(Math.min(restMillis() * 2 ** failures, POLL_MILLIS.other), signal);
         while (failures === 0 && systemClock.now() - since < restMillis() - POLL_MILLIS.other);
@@ -305,9 +336,10 @@ export class ArchiveMaintenance {
         );
       }
     };
-    loop().catch(() => {}); // only the signal ends it
+    loop().catch(() => {}); // The loop rejects only when the signal is aborted.
   }
 
+  /** Returns the policy for one job: requests are retried until they succeed, and reads are throttled to `BUDGET`. */
   #effortOf(job: Job): Effort {
     const attempts = this.#attempts;
     const { signal } = this.#parts;

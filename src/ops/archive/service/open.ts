@@ -1,4 +1,7 @@
-/** The archive that the log names, as this worker can use it. Without the right key it must never be opened. */
+/**
+ * Reads a worker's archive options, and opens the archive that the cluster's configuration names. A worker that lacks
+ * the right encryption key must never open an encrypted archive.
+ */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
@@ -13,8 +16,9 @@ import type { ArchiveStatus } from './status.ts';
 /** The option `archive` of a worker. */
 export interface ArchiveOptions {
   /**
-   * `s3://BUCKET/PREFIX`, or a folder that all workers share. The leader writes it into the log if the cluster has never had an
-   * archive. From then on the log decides, and `scriptorium archive set` changes it. A bucket needs the package `@aws-sdk/client-s3`.
+   * `s3://BUCKET/PREFIX`, or a folder that all workers share. The leader writes this URL into the log if the cluster has
+   * never had an archive. From then on the URL in the log applies, and `scriptorium archive set` changes it. A bucket
+   * needs the package `@aws-sdk/client-s3`.
    * @defaultValue what the log says
    */
   readonly url?: string | undefined;
@@ -24,32 +28,34 @@ export interface ArchiveOptions {
    */
   readonly keyFile?: string | undefined;
   /**
-   * So many days back must stay restorable, 1 to 65,535; what is older is deleted. It goes into the log with `url`.
+   * The number of days of history that must stay restorable, 1 to 65,535. Older history is deleted. This setting is
+   * written into the log together with `url`.
    * @defaultValue nothing is ever deleted
    */
   readonly retentionDays?: number | undefined;
   /**
-   * Lets a scribe that is short of space delete old records of named logs that the archive has, which may then have their only
-   * copy. It goes into the log with `url`.
+   * Lets a scribe that is short of space delete old records of named logs once they are archived. The archive may then
+   * hold the only copy of those records. This setting is written into the log together with `url`.
    * @defaultValue false: the archive is only a backup
    */
   readonly tiering?: boolean | undefined;
   /**
-   * For the workers of a cluster that is started from a copy of another's disks: this worker reads old records from the archive,
-   * but never writes to it or deletes from it.
+   * Makes this worker read old records from the archive, but never write to it or delete from it. Use it for a cluster
+   * that is started from a copy of another cluster's disks.
    * @defaultValue false
    */
   readonly readOnly?: boolean | undefined;
 }
 
-/** What a worker was started with. */
+/** The archive options that this worker was started with. They may differ from the setting in the log. */
 export interface OwnArchive {
+  /** The setting to write into the log if the cluster has never had an archive. Null if no URL was given. */
   readonly wanted: ArchiveSetting | null;
   readonly key: ArchiveKey | null;
   readonly isReadOnly: boolean;
 }
 
-/** Rejects with BAD_OPTION. */
+/** Validates the options and reads the key file. Rejects with BAD_OPTION. */
 export async function readArchiveOptions({
   url,
   keyFile,
@@ -75,6 +81,7 @@ export async function readArchiveOptions({
   return { wanted, key, isReadOnly };
 }
 
+/** Compares this worker's encryption key with the archive's. `ArchiveStatus.key` explains the results. */
 export function keyState({ keyId }: ArchiveSetting, { key }: OwnArchive): ArchiveStatus['key'] {
   if (keyId === undefined) return key === null ? 'none' : 'unused';
   return keyId === key?.id ? 'fits' : 'missing';
@@ -83,7 +90,10 @@ export function keyState({ keyId }: ArchiveSetting, { key }: OwnArchive): Archiv
 const forbid: Guard = () =>
   Promise.reject(new ScriptoriumError('FORBIDDEN', 'this worker was started with --archive-read-only'));
 
-/** Does no I/O. The caller closes it. Throws WRONG_KEY if the archive is encrypted with a key that this worker lacks. */
+/**
+ * Opens the archive without any I/O. The caller must close it. Throws WRONG_KEY if the archive is encrypted with a key
+ * that this worker lacks.
+ */
 export function openArchive(
   setting: ArchiveSetting,
   clusterId: string,

@@ -1,4 +1,11 @@
-/** Uploads the data blobs and bundles that a segment or a snapshot needs. Neither may be put before this has resolved for it. */
+/**
+ * Uploads the data blobs and bundles that a snapshot or a segment (an archive object with consecutive log entries)
+ * refers to. The uploader awaits this before it writes the segment or snapshot, so every listed object can be restored.
+ *
+ * The hard part is to know which data blobs are needed, because only the state machine understands the commands. The
+ * leader can ask it for a catalog of the data blobs that are live (needed now) or open (still growing, or not yet
+ * committed by a command). All other data blobs are dead. `DataBlobTable` derives a safe answer from such catalogs.
+ */
 
 import { pause } from '../../../base/clock.ts';
 import { allEnded } from '../../../base/concurrency.ts';
@@ -11,8 +18,9 @@ import type { Archive } from '../archive.ts';
 import type { SnapshotDataBlobs } from '../format/contents.ts';
 import { checkedBundle, isFault, orFault } from '../reading.ts';
 
-/** Each is in memory as a whole. */
+/** The number of concurrent uploads. Each upload holds a whole data blob in memory. */
 const DATA_BLOBS_AT_ONCE = 3;
+/** How often to check whether an open data blob has been closed. */
 const OPEN_DATA_BLOB_MILLIS = 250;
 
 export interface PrerequisiteParts {
@@ -20,7 +28,7 @@ export interface PrerequisiteParts {
   readonly archive: Archive;
   readonly scribes: StoredHistory;
   readonly signal: AbortSignal;
-  /** The data blobs that were dead by this entry are of no interest, or archived. */
+  /** Returns an index such that each data blob that was dead by then is either archived or not needed. */
   since(): Index;
 }
 
@@ -28,9 +36,9 @@ export class Prerequisites {
   readonly #parts: PrerequisiteParts;
   readonly #table = new DataBlobTable();
   readonly #bundles = new Set<string>();
-  /** The data blobs that the archive has, and that may be asked for again. */
+  /** The ids of the archived data blobs that a later segment or snapshot may still need. */
   readonly #dataBlobs: Set<number>;
-  /** Those among them that are known only by name. A crash may have cut their upload short. */
+  /** The ids in `#dataBlobs` that are known only from a listing. A crash may have truncated these objects. */
   readonly #unread: Set<number>;
   #learning: Promise<unknown> = Promise.resolve();
 
@@ -40,7 +48,7 @@ export class Prerequisites {
     this.#dataBlobs = new Set(listed);
   }
 
-  /** Resolves with the data blobs for the segment's header. */
+  /** Uploads what these batches need. Resolves with the ids of the data blobs that their segment must list. */
   async ofSegment(batches: readonly Batch[]): Promise<readonly number[]> {
     const first = batches[0]!.firstIndex;
     const last = lastIndex(batches.at(-1)!);
@@ -57,9 +65,10 @@ export class Prerequisites {
     return needed;
   }
 
+  /** Uploads what a snapshot needs. Resolves with the list of data blobs to store with the snapshot. */
   async ofSnapshot({ id: { index }, code }: Snapshot): Promise<SnapshotDataBlobs> {
     if (code !== null) await this.#putBundle(code);
-    // The snapshot may name out-of-line values in a data blob that still grows, and an archived object never changes.
+    // The snapshot may refer to a data blob that is still growing. Wait until it is closed, since objects never change.
     for (await this.#learn(index, index); this.#table.isOpenAt(index); await this.#learn(index, index)) {
       await pause(OPEN_DATA_BLOB_MILLIS);
       this.#parts.signal.throwIfAborted();
@@ -69,12 +78,15 @@ export class Prerequisites {
     return needed;
   }
 
-  /** The archive has the log up to this entry, and a snapshot of it. */
+  /** Frees memory for dead data blobs. Call it when the archive has a snapshot at `index` and the log before it. */
   forgetBefore(index: Index): void {
     for (const id of this.#table.forgetBefore(index)) this.#dataBlobs.delete(id);
   }
 
-  /** Learns of the data blobs that were committed up to `index`. Only the code that runs from `upgradedAt` on tells if there can be any. */
+  /**
+   * Updates the table with the data blobs that were committed up to `index`. Calls run one at a time. The catalog must
+   * come from the code that runs from the entry `upgradedAt` on, because earlier code may not use data blobs at all.
+   */
   #learn(upgradedAt: Index, index: Index): Promise<void> {
     const { worker, scribes, since } = this.#parts;
     const learn = async (): Promise<void> => {
@@ -91,10 +103,10 @@ export class Prerequisites {
     return learning;
   }
 
-  /** Every upload loop has ended when this settles, so that attempts do not pile up. */
+  /** Uploads the data blobs that the archive lacks. Settles only after all uploads end, so retries do not pile up. */
   async #putDataBlobs(ids: readonly number[]): Promise<void> {
     const { worker, archive, scribes, signal } = this.#parts;
-    // Cold data blobs are the scrubber's to repair. One that is lost must not keep the log out of the archive.
+    // Skip cold data blobs. The scrubber repairs them, and a lost one must not stop the log from being archived.
     const { coldThrough = 0 } = worker.configuration();
     const wanted = ids.filter((id) => id > coldThrough && !this.#dataBlobs.has(id));
     if (wanted.length === 0) return;
@@ -109,7 +121,7 @@ export class Prerequisites {
     await allEnded(Array.from({ length: DATA_BLOBS_AT_ONCE }, uploadRest));
   }
 
-  /** If the scribes have lost a bundle, the archive is still good for workers that are started with that code. */
+  /** Uploads a bundle. If the scribes have lost it, only warns: a worker can be started with that code instead. */
   async #putBundle(code: MachineCode): Promise<void> {
     const { worker, archive, scribes, signal } = this.#parts;
     if (versionOf(code) !== null || this.#bundles.has(code.hash)) return;
@@ -124,41 +136,48 @@ export class Prerequisites {
 
 const NEVER = Number.POSITIVE_INFINITY;
 
-/** A data blob's id is the index of the entry that opened it. A segment that has out-of-line values does not need their data blob. */
+/**
+ * The known lifetime of one data blob. Its id is the index of the entry that opened it. A segment that contains the
+ * out-of-line values themselves does not need the data blob that holds them.
+ */
 interface DataBlob {
   readonly id: number;
-  /** No later entry has committed it. */
+  /** An upper bound on the index of the entry that committed the data blob. */
   committedBy: Index;
-  /** No state from this entry on needs it. */
+  /** An index from which on no state needs the data blob. `NEVER` while the data blob is not known to be dead. */
   deadFrom: Index;
 }
 
 /**
- * Decides which data blobs a segment or a snapshot needs. It sees the catalog of the named logs only now and then, so it knows a
- * data blob's commit and end only within bounds. It may name a data blob too many, and must never name one too few.
+ * Decides which data blobs a segment or a snapshot needs. The table sees the catalog only now and then, so it knows only
+ * bounds for when a data blob was committed and when it died. An answer may include extra data blobs, but must never
+ * omit a needed one.
  */
 export class DataBlobTable {
-  /** In order of their ids. */
+  /** The known data blobs, sorted by id. */
   #dataBlobs: DataBlob[] = [];
   #through = 0;
   #open: readonly number[] = [];
 
-  /** Every data blob up to this id that was ever committed is known, or is open, or was needless before the table began. */
+  /** Each committed data blob up to this id is in the table, is open, or was already dead when the table was created. */
   get through(): number {
     return this.#through;
   }
 
-  /** Whether a data blob that was opened up to this entry is still open. */
+  /** Returns whether any data blob that was opened at or before `index` is still open. */
   isOpenAt(index: Index): boolean {
     return this.#open.some((id) => id <= index);
   }
 
-  /** Whether the catalog may have closed data blobs that this table does not know. */
+  /** Returns whether the catalog may cover closed data blobs that are not in this table yet. */
   hasUnnoted({ through, open }: DataBlobCatalog): boolean {
     return through > this.#through || this.#open.some((id) => id <= through && !open.includes(id));
   }
 
-  /** `found`: the ids of data blobs that exist, looked for after `catalog` was read. Needed only if that `hasUnnoted`. */
+  /**
+   * Updates the table from a catalog. `found` has the ids of the existing data blobs, listed after the catalog was read.
+   * It may be empty if `hasUnnoted(catalog)` is false.
+   */
   learn(catalog: DataBlobCatalog, found: Iterable<number>): void {
     const isNew = (id: number): boolean => (id > this.#through || this.#open.includes(id)) && id <= catalog.through;
     const added = [...new Set(found)]
@@ -176,17 +195,17 @@ export class DataBlobTable {
       if (isDead(dataBlob.id)) dataBlob.deadFrom = Math.min(dataBlob.deadFrom, catalog.index);
   }
 
-  /** The data blobs that these entries may have committed. Any segment with such an entry names them, whoever has cut it. */
+  /** Returns the data blobs that the entries `first` to `last` may have committed, wherever segments begin and end. */
   committedIn(first: Index, last: Index): number[] {
     return this.#dataBlobs.filter(({ id, committedBy }) => id <= last && committedBy >= first).map(({ id }) => id);
   }
 
-  /** The data blobs that the state after this entry may need. */
+  /** Returns the data blobs that the state after the entry `index` may need. */
   liveAt(index: Index): number[] {
     return this.#dataBlobs.filter(({ id, deadFrom }) => id <= index && index < deadFrom).map(({ id }) => id);
   }
 
-  /** No earlier entry or state will be asked for. Returns the ids of the data blobs that only those needed. */
+  /** Removes the data blobs that died before `index`, and returns their ids. Later queries must not go further back. */
   forgetBefore(index: Index): number[] {
     const needless = this.#dataBlobs.filter(({ deadFrom }) => deadFrom < index);
     this.#dataBlobs = this.#dataBlobs.filter(({ deadFrom }) => deadFrom >= index);

@@ -1,4 +1,4 @@
-/** What a worker reports of the archive. */
+/** The statistics, alarms, metrics and status line that a worker reports about the archive. */
 
 import type { Alarm, AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
 import { formatCount, formatCounted, formatSpan } from '../../../base/format.ts';
@@ -12,55 +12,61 @@ import {
   statsOf,
 } from '../../../net/status/services.ts';
 
-/** What this leader has found by reading the archive back. */
+/** What this leader has found by scrubbing, which means reading archived objects back and repairing them. */
 export interface ScrubStats {
-  /** How often it has read an object whole and found it good. */
+  /** The number of times that an object was read in full and found intact. */
   readonly passed: number;
-  /** How often it has written an object again. */
+  /** The number of times that an object was rewritten from the scribes. */
   readonly repaired: number;
-  /** Objects that are damaged, and that it cannot repair. */
+  /** The number of damaged objects that cannot be repaired. */
   readonly damaged: number;
-  /** Objects that are gone, and that it cannot repair. A hole in the log counts as one. */
+  /** The number of missing objects that cannot be repaired. A range of missing log entries counts as one object. */
   readonly missing: number;
-  /** The damaged or missing data blobs that are in use, and of which no scribe has a whole copy either. */
+  /** The number of data blobs in use of which neither the archive nor any scribe has a good copy. */
   readonly lostDataBlobs: number;
-  /** What is wrong with one of them; null if there is none. */
+  /** The error message for one of the damaged or missing objects, or null if there is no such object. */
   readonly fault: string | null;
 }
 
-/** How far the leader has come with the archive. */
+/** The leader's progress in archiving. */
 export interface ArchiveProgress {
-  /** The archive can be restored up to this entry; null until this leader has found that out. */
+  /** The archive can be restored up to this entry. Null until this leader has found the end of the archive. */
   readonly index: number | null;
   /** Age of the oldest committed entry that is not archived, in milliseconds; 0 if there is none. */
   readonly lagMillis: number;
-  /** The last entry that the newest snapshot in the archive covers; 0 without one, or while it is known to lack something. */
+  /** The index of the newest archived snapshot. 0 if there is none, or if an object that it needs is unusable. */
   readonly snapshotIndex: number;
-  /** Entries that were dropped before they were archived, and that no restore can end at. The last 16 of the last day. */
+  /** Ranges of entries that the scribes dropped before they were archived: the newest 16 ranges of the last day. */
   readonly gaps: readonly { readonly from: number; readonly to: number }[];
-  /** What keeps failing; null if nothing does. */
+  /** The errors of the archiving jobs that are failing now, or null if none is failing. */
   readonly lastError: string | null;
   /** Absent until this leader has opened the archive. */
   readonly scrub?: ScrubStats;
 }
 
-/** The statistics of the service `archive`, which runs if the log names an archive or the worker was started with one. */
+/** The statistics of the service `archive`. A worker reports them if the log or its own options name an archive. */
 export interface ArchiveStatus {
-  /** What the log says; null if it names no archive. */
+  /** The archive that the cluster's configuration in the log names, or null if there is none. */
   readonly setting: ArchiveSetting | null;
-  /** What this worker was started with; null without `--archive`. */
+  /** The archive that this worker's options name, or null if the worker was started without `--archive`. */
   readonly wanted: ArchiveSetting | null;
-  /** Why this worker, as the leader, could not write that into the log. */
+  /** Why this worker, as the leader, could not write `wanted` into the log. */
   readonly refusal?: string;
-  /** `missing`: the archive is encrypted, and this worker has no key or another one. `unused`: it has a key, and the archive none. */
+  /**
+   * How this worker's encryption key relates to the archive.
+   * - `none`: the archive is not encrypted, and the worker has no key.
+   * - `fits`: the worker has the archive's key.
+   * - `missing`: the archive is encrypted, and the worker has no key or a different key.
+   * - `unused`: the worker has a key, but the archive is not encrypted.
+   */
   readonly key: 'none' | 'fits' | 'missing' | 'unused';
-  /** Present if this worker was started so that it never writes to the archive. */
+  /** Present if this worker was started with `--archive-read-only`. */
   readonly isReadOnly?: true;
-  /** Only at the leader. */
+  /** Present only on a leader that uploads to the archive. */
   readonly progress?: ArchiveProgress;
-  /** Only at the other workers: whether the last try of the store has succeeded. */
+  /** Whether this worker's latest test of the store succeeded. Present only if `progress` is absent. */
   readonly isReachable?: boolean;
-  /** The ids of data blobs that reads at this worker have lately found damaged or missing. The leader scrubs them first. */
+  /** The ids of data blobs that this worker recently found damaged or missing. The leader checks them first. */
   readonly suspects?: readonly number[];
 }
 
@@ -71,15 +77,16 @@ export const FAILING_ARCHIVE: AlarmKind = {
   code: 'failing-archive',
   severity: 'warning',
   scope: 'cluster',
-  costs: 'if it stays, the archive falls behind, or lacks snapshots, or is not pruned',
+  costs: 'while this lasts, the archive may fall behind, lack snapshots, or keep expired history',
   remedy: 'fix what the error names',
 };
 
 export const UNREACHABLE_ARCHIVE: AlarmKind = {
   code: 'unreachable-archive',
   severity: 'warning',
-  costs: 'it could not archive if it led, it cannot read cold records, and no more records leave the scribes',
-  remedy: 'give it the mount, or the endpoint and credentials, that the leader has',
+  costs:
+    'the worker could not archive as leader and cannot read cold records, and the scribes move no more records to the archive',
+  remedy: 'give the worker the same mount, or the same endpoint and credentials, as the leader',
 };
 
 export const LOST_HISTORY: AlarmKind = {
@@ -95,15 +102,16 @@ const LATE_ARCHIVE: AlarmKind = {
   code: 'late-archive',
   severity: 'warning',
   scope: 'cluster',
-  costs: 'so much is lost with the site; scribes keep it up to a bound, beyond which the archive gets a gap',
-  remedy: 'fix what the error names; without one, the store or the way to it is too slow for the writes',
+  costs:
+    'unarchived writes are lost if all scribes are; scribes keep them up to a limit, beyond which the archive gets a gap',
+  remedy: 'fix what the error names; if there is no error, the store or the network is too slow for the writes',
 };
 
 const ARCHIVE_GAP: AlarmKind = {
   code: 'archive-gap',
   severity: 'warning',
   scope: 'cluster',
-  costs: 'no restore can end within these entries; those before and after them can be had',
+  costs: 'no restore can end within these entries; earlier and later moments can still be restored',
   remedy: 'give the scribes more disk and a larger --max-unarchived-mib; the alarm ends after a day',
 };
 
@@ -111,8 +119,9 @@ const DAMAGED_ARCHIVE: AlarmKind = {
   code: 'damaged-archive',
   severity: 'warning',
   scope: 'cluster',
-  costs: 'the moments that need them cannot be restored; later ones can, once a new snapshot is archived',
-  remedy: 'put them back from a copy of the store, or let --archive-days pass them; `archive verify` names all',
+  costs: 'moments that need these objects cannot be restored; later moments can, once a new snapshot is archived',
+  remedy:
+    'put the objects back from a copy of the store, or wait until --archive-days expires them; `archive verify` lists them',
 };
 
 const LOST_DATA_BLOB: AlarmKind = {
@@ -120,28 +129,28 @@ const LOST_DATA_BLOB: AlarmKind = {
   severity: 'bad',
   scope: 'cluster',
   costs: 'acknowledged records cannot be read, and no further snapshot is archived',
-  remedy: 'bring back the store or a scribe that has them, or trim the logs whose reads fail',
+  remedy: 'bring back the store or a scribe that has the data blobs, or trim the logs whose reads fail',
 };
 
 const NO_ARCHIVE_KEY: AlarmKind = {
   code: 'no-archive-key',
   severity: 'warning',
-  costs: 'while it leads, nothing is archived',
-  remedy: 'start it with the right --archive-key',
+  costs: 'while this worker leads, nothing is archived',
+  remedy: 'start the worker with the right --archive-key',
 };
 
 const READ_ONLY_ARCHIVE: AlarmKind = {
   code: 'read-only-archive',
   severity: 'warning',
-  costs: 'while it leads, nothing is archived, and the scribes keep more log',
-  remedy: 'in a copy of a cluster, run `archive off`; else start it without --archive-read-only',
+  costs: 'while this worker leads, nothing is archived, and the scribes keep more log',
+  remedy: 'in a copy of a cluster, run `archive off`; otherwise start the worker without --archive-read-only',
 };
 
 const OTHER_ARCHIVE: AlarmKind = {
   code: 'other-archive',
   severity: 'warning',
-  costs: 'it follows the log, and not its own options',
-  remedy: 'change its options, or the archive with `archive set`',
+  costs: "the worker uses the cluster's archive setting, and ignores its own options",
+  remedy: "change the worker's options, or change the cluster's archive with `archive set`",
 };
 
 const LATE_MILLIS = 10_000;
@@ -152,8 +161,8 @@ export const archiveStatus = (archive: ArchiveStatus): ServiceStatus => ({
 });
 
 /**
- * Without `archive`, all these alarms are cleared. `scrub`: what a leader has found that only reads the archive, and so has
- * no progress.
+ * Raises or clears the alarms that follow from an archive status. If `archive` is undefined, they are cleared. A
+ * read-only leader has no `progress`, so it passes its scrubbing statistics separately as `scrub`.
  */
 export function updateArchiveAlarms(
   alarms: Alarms,
@@ -165,7 +174,7 @@ export function updateArchiveAlarms(
   checkSettings(alarms, archive);
 }
 
-/** Whether the archive keeps up, and is whole. */
+/** Updates the alarms for an archive that lags or has gaps. */
 function checkProgress(alarms: Alarms, { lagMillis = 0, lastError, gaps }: Partial<ArchiveProgress> = {}): void {
   const late = lagMillis >= LATE_MILLIS ? `the archive lags by ${formatSpan(lagMillis)}` : null;
   alarms.update(LATE_ARCHIVE, late, { cause: lastError });
@@ -184,26 +193,28 @@ function checkScrub(
   alarms.update(LOST_DATA_BLOB, lostDataBlobs > 0 ? lost : null, { cause: fault });
 }
 
-/** Whether the archive would go on as this worker's options say, if it led. */
+/** Updates the alarms for worker options that do not match the cluster's archive, or that would prevent archiving. */
 function checkSettings(alarms: Alarms, archive: ArchiveStatus | undefined): void {
-  alarms.update(NO_ARCHIVE_KEY, archive?.key === 'missing' ? 'it lacks the key of the archive' : null);
+  alarms.update(NO_ARCHIVE_KEY, archive?.key === 'missing' ? 'the worker lacks the key of the archive' : null);
   const mayNotWrite = archive?.isReadOnly === true && archive.setting !== null;
-  alarms.update(READ_ONLY_ARCHIVE, mayNotWrite ? 'it may not write to the archive' : null);
+  alarms.update(READ_ONLY_ARCHIVE, mayNotWrite ? 'the worker may not write to the archive' : null);
   const mismatch = archive && mismatchOf(archive);
   alarms.update(OTHER_ARCHIVE, mismatch?.message ?? null, { cause: mismatch?.detail });
 }
 
 function mismatchOf({ setting, wanted, key, refusal }: ArchiveStatus): Pick<Alarm, 'message' | 'detail'> | null {
-  if (setting === null) return { message: 'it was started with an archive, but the cluster has none', detail: refusal };
-  if (key === 'unused') return { message: 'it has a key, but the archive is not encrypted' };
+  if (setting === null)
+    return { message: 'the worker was started with an archive, but the cluster has none', detail: refusal };
+  if (key === 'unused') return { message: 'the worker has a key, but the archive is not encrypted' };
   if (key === 'missing' || wanted === null) return null;
-  if (wanted.url !== setting.url) return { message: 'it was started with another archive', detail: wanted.url };
-  if (wanted.tiering && !setting.tiering) return { message: 'it was started with tiering, which is off' };
-  if (wanted.retentionDays !== setting.retentionDays) return { message: 'it was started with other days of retention' };
+  if (wanted.url !== setting.url) return { message: 'the worker was started with another archive', detail: wanted.url };
+  if (wanted.tiering && !setting.tiering) return { message: 'the worker was started with tiering, which is off' };
+  if (wanted.retentionDays !== setting.retentionDays)
+    return { message: 'the worker was started with other days of retention' };
   return null;
 }
 
-/** The line in `status`. It quotes errors of the store. */
+/** Returns the archive's line in the output of `status`. The line may quote error text from the store. */
 export function describeArchive({ setting, wanted, refusal, isReadOnly, progress }: ArchiveStatus): string {
   if (setting === null) return `archive OFF, although a worker names ${wanted?.url}${refusal ? `: ${refusal}` : ''}`;
   const parts = [`archive ${setting.url}`];

@@ -1,25 +1,29 @@
 /**
- * The newest committed batches, kept for the archive so that they need not be read back from the scribes. They are copied,
- * since a leader reuses their memory. It never holds a write up: when it is full, it forgets.
+ * Buffers the newest committed batches on the leader, and groups them into segments: the objects in which the archive
+ * stores the log. This saves the uploader from reading the log back from the scribes. The batches are copied, because
+ * the leader reuses their memory.
+ *
+ * The buffer never delays a client's write. When it is full, it drops its contents, and the uploader reads those entries
+ * from the scribes instead.
  */
 import { BufferPool } from '../../../base/buffer-pool.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { type Batch, type EntryId, type Index, isStub, lastIndex } from '../../../core/types.ts';
 
-/** A segment is due when its first batch has waited so long, or when so many bytes wait. */
+/** A segment is due for upload when its first batch has waited `DUE_MILLIS`, or when `DUE_BYTES` are waiting. */
 export const DUE_MILLIS = 900;
 const DUE_BYTES = 6 * 1024 * 1024;
-/** Segments grow up to this size while the store is busy with the one before. */
+/** A segment can grow to about this size while the previous segment is still being uploaded. */
 export const SEGMENT_BYTES = 16 * 1024 * 1024;
 const MAX_BYTES = 4 * SEGMENT_BYTES;
-/** Each takes some heap, however small it is. */
+/** The number of batches is limited too, because even a tiny batch costs heap memory. */
 const MAX_BATCHES = 100_000;
 const SLAB_BYTES = 1024 * 1024;
 
 export class Tail {
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
   readonly #pool = new BufferPool(SEGMENT_BYTES);
-  /** The memory of batches that wait or are being uploaded, oldest first. */
+  /** The buffers that hold waiting or uploading batches, oldest first. `last` is the last entry in a buffer. */
   #slabs: { readonly buffer: Buffer; used: number; last: Index }[] = [];
   #slabBytes = 0;
   #waiting: Batch[] = [];
@@ -31,13 +35,14 @@ export class Tail {
     this.#clock = clock;
   }
 
-  /** The oldest batch that waits. */
+  /** The oldest batch that is waiting for upload. */
   get first(): Batch | undefined {
     return this.#waiting[0];
   }
 
   add(batch: Batch): void {
-    // A new leader may have a stub from when it followed. The next batch shows the gap, which is read from the scribes.
+    // A new leader may still hold stubs from its time as a learner. A stub lacks its content, so it is left out, and the
+    // uploader reads the complete batch from the scribes.
     if (isStub(batch)) return;
     const { length } = batch.bytes;
     const before = this.#waiting.at(-1);
@@ -53,12 +58,12 @@ export class Tail {
     if (this.#waiting.length === 1 || this.#waitingBytes >= DUE_BYTES) this.#wake?.();
   }
 
-  /** Drops what the archive has. */
+  /** Drops the waiting batches up to the given entry, because they need no upload from here. */
   skipThrough({ index }: EntryId): void {
     this.#remove(this.#waiting.findLastIndex(({ firstIndex }) => firstIndex <= index) + 1);
   }
 
-  /** The next segment, or nothing if none is due. Its bytes stay as they are until `release`. */
+  /** Removes and returns the next segment's batches, or none if no segment is due. They are valid until `release`. */
   take(): readonly Batch[] {
     if (this.#waitingBytes < DUE_BYTES && this.#clock.now() < this.#dueAt) return [];
     let count = 0;
@@ -67,7 +72,7 @@ export class Tail {
     return this.#remove(count);
   }
 
-  /** Resolves when a segment may have become due, or at `hurry`. For one caller at a time. */
+  /** Resolves when a segment may have become due, or when `hurry` is called. Only one caller may wait at a time. */
   changed(): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
@@ -80,13 +85,13 @@ export class Tail {
     });
   }
 
-  /** What waits is due now. */
+  /** Makes the waiting batches due at once, and wakes the caller of `changed`. */
   hurry(): void {
     this.#dueAt = 0;
     this.#wake?.();
   }
 
-  /** Nobody reads the batches up to `index` any more. */
+  /** Allows the memory of the batches up to `index` to be reused. Call it when their upload has finished. */
   release(index: Index): void {
     const through = Math.min(index, (this.first?.firstIndex ?? Number.POSITIVE_INFINITY) - 1);
     while (this.#slabs.length > 0 && this.#slabs[0]!.last <= through) {
@@ -111,7 +116,7 @@ export class Tail {
     return slab;
   }
 
-  /** The slabs are not reused, since an upload may still read some. */
+  /** Drops all waiting batches. Their slabs do not go back to the pool, because an upload may still be reading them. */
   #forget(): void {
     this.#slabs = [];
     this.#slabBytes = 0;

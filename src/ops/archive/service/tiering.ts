@@ -1,7 +1,14 @@
 /**
- * The leader's part in moving data blobs between the scribes and the archive. Each scribe says how much it wants to be rid of, or would
- * take back. The leader does what scribes cannot, since they have neither credentials nor key: it verifies the archive's copy, anew
- * for each deletion, and brings back what no scribe has. It keeps nothing that matters.
+ * The leader's part of tiering: moves data blobs between the scribes' disks and the archive.
+ *
+ * Each scribe reports how many bytes it wants to free, or how many it has room to take back. Scribes have neither the
+ * store's credentials nor the encryption key, so the leader does the work. To evict a data blob, the leader verifies the
+ * archive's copy, and then allows the scribe to delete its own. It verifies again for every deletion. The leader also
+ * brings back data blobs that no scribe has.
+ *
+ * The cold mark (`coldThrough` in the configuration) is the id up to which data blobs are cold, so that scribes may lack
+ * them. Data blobs above the mark are warm. A data blob is live while the state needs it. Apart from the mark, which is
+ * in the log, nothing here has to survive a change of leader.
  */
 
 import { allEnded, Semaphore } from '../../../base/concurrency.ts';
@@ -20,11 +27,11 @@ import type { Archive } from '../archive.ts';
 import { dataBlobKey } from '../format/names.ts';
 import type { Scrubber } from '../scrub/scrubber.ts';
 
-/** A large backlog moves in steps, so that space comes back soon, and no verification is old when a scribe acts on it. */
+/** The most data that one round moves. Small steps free space soon, and keep each verification close to its deletion. */
 const STEP = { dataBlobs: 64, bytes: 256 * 1024 * 1024 };
-/** Each is in memory twice. */
+/** A verification holds two copies of a data blob in memory, so few run concurrently. */
 const VERIFICATIONS_AT_ONCE = 2;
-/** So many data blobs that have left the scribes are looked for, before a store counts as another. */
+/** How many evicted data blobs are looked up in the store. If none of them is found, it must be the wrong store. */
 const SAMPLED_DATA_BLOBS = 16;
 
 export interface TieringParts {
@@ -34,31 +41,37 @@ export interface TieringParts {
   readonly scribes: StoredHistory;
   readonly scrubber: Scrubber;
   readonly signal: AbortSignal;
-  /** Another cluster's archive has other data blobs under the same ids, and its retention would delete what this one leaves there. */
+  /**
+   * Resolves with whether this leader writes to the archive. If a copy of the cluster writes there instead, the same ids
+   * may name different data blobs, and the copy's retention would delete the data blobs of this cluster.
+   */
   holdsWriterLock(): Promise<boolean>;
-  /** Whether every worker can read the archive. It may reject with the reason why not. */
+  /** Resolves with whether every worker can read the archive. In place of false, it may reject with the reason. */
   mayEvict(): Promise<boolean>;
 }
 
-/** A scribe that has missed the end of a data blob cannot tell, so a copy must also have the `bytes` that the state needs. */
+/**
+ * Counts the scribes that have an intact copy of a data blob with at least `bytes`, the size that the state needs. The
+ * size matters because a scribe that missed the end of a data blob does not know that its copy is incomplete.
+ */
 export const wholeCopies = (holders: readonly DataBlobHolder[], id: number, bytes = 1): number =>
   holders.map(({ dataBlobs }) => dataBlobs.get(id)).filter((copy) => copy?.isWhole === true && copy.size >= bytes)
     .length;
 
-/** One look at the scribes' data blobs, and what follows from it. */
+/** One round of tiering. It acts on one listing of the scribes' data blobs, and is then discarded. */
 export class TieringRound {
   readonly #parts: TieringParts;
   readonly #catalog: LiveDataBlobs;
   readonly #archived: ReadonlyMap<number, unknown>;
   readonly #holders: readonly DataBlobHolder[];
   readonly #coldThrough: number;
-  /** Oldest first. */
+  /** The ids of the live data blobs, oldest first. */
   readonly #live: readonly number[];
-  /** One data blob or scribe that fails must not hold up the others. */
+  /** Errors are collected, so that a failing data blob or scribe does not hold up the rest of the round. */
   readonly #errors: unknown[] = [];
   #hasMoved = false;
 
-  /** `archived`: the live data blobs that the archive should have. */
+  /** The keys of `archived` are the ids of the live data blobs that the archive should have. */
   constructor(
     parts: TieringParts,
     catalog: LiveDataBlobs,
@@ -73,12 +86,15 @@ export class TieringRound {
     this.#live = catalog.live.toSorted((one, other) => one - other);
   }
 
-  /** The same verification as before an eviction. Each data blob that passes is taken out of `ids`; it rejects at the first that does not. */
+  /**
+   * Verifies the archive's copies of these data blobs, as an eviction would. Removes each verified id from `ids`, so a
+   * retry can skip it. Rejects at the first failure.
+   */
   async verifyAll(ids: Set<number>): Promise<void> {
     if (!(await this.#isStoreFit()))
       throw new ScriptoriumError(
         'STORE_FAILED',
-        'the leader does not write there, or not every worker is known to read it',
+        'the leader does not write to that archive, or not every worker is known to read it',
       );
     const read = await this.#parts.scribes.dataBlobReader();
     for (const id of this.#live.filter((one) => ids.has(one))) {
@@ -87,7 +103,10 @@ export class TieringRound {
     }
   }
 
-  /** Resolves with whether data blobs have come back, so that more may. Rejects with the first error, after doing what it can. */
+  /**
+   * Runs the round. Resolves with true if data blobs were brought back, in which case another round may bring more. If
+   * any step fails, finishes the other steps and then rejects with the first error.
+   */
   async run(): Promise<boolean> {
     const crowded = this.#holders.filter(({ status }) => (status.dataBlobs.excessBytes ?? 0) > 0);
     await this.#attempt(crowded.length > 0 ? this.#evict(crowded) : this.#lowerMark());
@@ -96,6 +115,7 @@ export class TieringRound {
     return this.#hasMoved;
   }
 
+  /** Verifies the oldest data blobs of the scribes that lack space, raises the cold mark, and lets them be deleted. */
   async #evict(crowded: readonly DataBlobHolder[]): Promise<void> {
     const { worker, scribes } = this.#parts;
     if (!worker.configuration().archive?.tiering || this.#catalog.sizes === undefined) return;
@@ -108,7 +128,7 @@ export class TieringRound {
     const wished = new Set([...wishes.values()].flat());
     if (wished.size === 0 || !(await this.#isStoreFit())) return;
     const last = Math.max(...wished);
-    // The mark speaks for all data blobs below it, also for those that these scribes lack.
+    // Raising the mark makes every data blob below it cold. So verify them all, even those that these scribes lack.
     const due = this.#live
       .filter((id) => wished.has(id) || (isWarm(id) && id < last))
       .slice(0, crowded.length * STEP.dataBlobs);
@@ -125,7 +145,7 @@ export class TieringRound {
     await allEnded([...wishes].map(([holder, ids]) => this.#attempt(holder.release(ids.filter(mayGo)))));
   }
 
-  /** Whether the store may have only copies. It may reject with the reason why not. */
+  /** Returns whether the store can be trusted with the only copy of a data blob. May reject with the reason instead. */
   async #isStoreFit(): Promise<boolean> {
     const { holdsWriterLock, mayEvict } = this.#parts;
     if (!(await holdsWriterLock()) || !(await mayEvict())) return false;
@@ -134,8 +154,9 @@ export class TieringRound {
   }
 
   /**
-   * The folder below a share that is not mounted, or a bucket at a wrong endpoint, passes every verification. What is left there is gone
-   * when that mistake is corrected.
+   * Rejects if the store has none of a sample of the data blobs that were evicted earlier. An empty mount point or a
+   * bucket at the wrong endpoint accepts uploads and passes verification. But data blobs evicted to such a store would
+   * vanish as soon as the operator corrects the mistake.
    */
   async #checkSameStore(): Promise<void> {
     const { archive, signal } = this.#parts;
@@ -149,6 +170,7 @@ export class TieringRound {
     );
   }
 
+  /** Returns the oldest data blobs below the id `end` that a scribe should delete to free the space that it wants. */
   #oldestOn({ dataBlobs, live, status }: DataBlobHolder, end: number): readonly number[] {
     const ids: number[] = [];
     let bytes = Math.min(status.dataBlobs.excessBytes ?? 0, STEP.bytes);
@@ -161,14 +183,17 @@ export class TieringRound {
     return ids;
   }
 
-  /** Checksums show that an object is as it was written. Only comparing shows that it is this data blob. */
+  /**
+   * Rejects unless the archive has a good copy of a data blob. The bytes are compared with a scribe's copy, if there is
+   * any. Checksums alone show that the object is intact, but not that the right content was uploaded.
+   */
   async #verify(id: number, read: (id: number) => Promise<readonly Uint8Array[]>): Promise<void> {
     const stored = await this.#parts.scrubber.dataBlob(id);
     if (stored === null) throw new ScriptoriumError('CORRUPT', this.#faultOf(id) ?? `data blob ${id} is not archived`);
     if (this.#copiesOf(id) === 0) return;
     let rest = stored;
     for (const part of await read(id).catch((error: unknown) => this.#nothingIfDead(id, error))) {
-      // A scribe fills its last block with zeros.
+      // A scribe pads its last block with zeros, so its copy may be longer than the archive's.
       if (Buffer.compare(part.subarray(0, rest.length), rest.subarray(0, part.length)) !== 0)
         throw new ScriptoriumError(
           'CORRUPT',
@@ -178,7 +203,7 @@ export class TieringRound {
     }
   }
 
-  /** A data blob may be merged or trimmed during a round. That the scribes have deleted it then is no error. */
+  /** Ignores a read error if the data blob is no longer needed. It may have been compacted or trimmed in this round. */
   async #nothingIfDead(id: number, error: unknown): Promise<[]> {
     const { liveDataBlobs, commitIndex } = this.#parts.worker;
     const catalog = await liveDataBlobs(commitIndex());
@@ -186,7 +211,10 @@ export class TieringRound {
     return [];
   }
 
-  /** What one scribe has whole, the others fetch from it. The newest come first, since they are read most. */
+  /**
+   * Copies data blobs that no scribe has from the archive to the scribes. If any scribe has an intact copy, the others
+   * fetch it from that scribe instead. The newest data blobs come first, because they are read most often.
+   */
   async #bringBack(): Promise<void> {
     const spare = new Map(this.#holders.map((holder) => [holder, holder.status.dataBlobs.spareBytes ?? 0]));
     let { dataBlobs, bytes } = STEP;
@@ -208,7 +236,10 @@ export class TieringRound {
     }
   }
 
-  /** Every scribe must keep what is not cold. So with tiering the mark waits for all, and without it for a quorum. */
+  /**
+   * Lowers the cold mark past the data blobs that are back on the scribes. With tiering on, they must be back on all
+   * scribes, because every scribe must keep a warm data blob. With tiering off, a quorum is enough.
+   */
   async #lowerMark(): Promise<void> {
     const configuration = this.#parts.worker.configuration();
     const votes = ({ status }: DataBlobHolder) =>
@@ -220,12 +251,15 @@ export class TieringRound {
     if (through !== cold.at(-1)) await this.#mark(through);
   }
 
-  /** The log takes one configuration at a time. Resolves with false if this one must wait for the next round. */
+  /**
+   * Commits a new cold mark. Resolves with false if nothing was committed, for example because another change of the
+   * configuration is in progress. The next round then tries again.
+   */
   async #mark(through: number): Promise<boolean> {
     const { worker, setting, signal } = this.#parts;
     signal.throwIfAborted();
     if (through === 0 && this.#coldThrough === 0) return false;
-    // Even the same mark is asked for, since the answer shows that it is committed.
+    // Request the mark even if it is unchanged, because only the answer shows that the mark is committed.
     return await worker.markCold(setting, through).then(
       () => true,
       (error: ScriptoriumError) => (error.code === 'CHANGE_REFUSED' ? false : Promise.reject(error)),

@@ -1,6 +1,14 @@
 /**
- * Keeps one archive up to date while this worker leads. It keeps nothing that matters: the next leader goes on from what the
- * store has. Segments are put in order, and a snapshot only when the log has reached it, so the archive is whole at all times.
+ * Keeps the archive up to date while this worker leads. The archive service (archiver.ts) creates an `Uploader` when the
+ * worker becomes the leader, and stops it when the worker steps down.
+ *
+ * About once a second, the newly committed batches are uploaded as one object, called a segment. Segments are written in
+ * order, and a snapshot only after the log up to it, so the archive can be restored at all times. The uploader has no
+ * durable state of its own: the next leader finds the end of the archive in the store, and continues from there.
+ *
+ * The work is divided into runs. A run starts at the current end of the archive. It ends if the store loses objects, or
+ * if the scribes have dropped data that is not archived yet. In the latter case the next run starts at a newer snapshot,
+ * which leaves a gap.
  */
 
 import { NOTABLE_MILLIS } from '../../../base/alarms/kinds.ts';
@@ -25,20 +33,20 @@ import { DUE_MILLIS, SEGMENT_BYTES, Tail } from './tail.ts';
 import { WRITER_LOCK_MILLIS, WriterLock } from './writer-lock.ts';
 
 const POLL_MILLIS = 1000;
-/** A snapshot is costly, so one is ordered for the archive only so often. */
+/** The least time between two snapshots that are ordered to resume after a gap. Snapshots are expensive. */
 const ORDER_MILLIS = 30_000;
-/** Leaders may change more often than every hour, so each prunes soon after its start. */
+/** Retention runs hourly. Its first run comes sooner, because a leader may not last for an hour. */
 const PRUNE_MILLIS = { first: 60_000, next: 3_600_000 };
 /**
- * A restore lists and reads each segment after its snapshot, so one is taken when there may be so many: once an hour. A large
- * state is worth more of them, for each part of 8 MiB.
+ * A restore must read every segment after its snapshot, so a new snapshot is ordered after about this many segments (an
+ * hour of steady writes). A large state is costlier to save, so it allows `SEGMENTS_FOR_PART` segments for each 8 MiB.
  */
 export const SNAPSHOT_SEGMENTS = 4000;
 const SEGMENTS_FOR_PART = 1000;
 const MAX_GAPS = 16;
 const WATCH_MILLIS = 5000;
 
-/** From an end of the archive until the scribes turn out to lack what follows. */
+/** The state of one run (see the top of this file). `signal` is aborted when the run ends. */
 interface Run {
   readonly archive: Archive;
   readonly prerequisites: Prerequisites;
@@ -49,7 +57,7 @@ interface Run {
 type Readers = Pick<MaintenanceParts, 'mayEvict' | 'suspects'>;
 
 export class Uploader {
-  /** Only its days of retention and its tiering may change. */
+  /** The archive's setting from the log. Only the retention and tiering may change during an uploader's life. */
   setting: ArchiveSetting;
   readonly #worker: BuiltInContext;
   readonly #own: OwnArchive;
@@ -60,21 +68,22 @@ export class Uploader {
   readonly #readers: Readers;
   #archive: Archive | null = null;
   #writerLock: WriterLock | null = null;
-  /** It outlasts the runs: data blobs must come back from an archive that cannot go on. */
+  /** Shared by all runs, because cold data blobs must be brought back even while no run can start. */
   #maintenance: ArchiveMaintenance | null = null;
-  /** The last entry that can be restored; null until the store has told. */
+  /** The last entry that can be restored. Null until the end of the archive has been found. */
   #index: Index | null = null;
   #snapshotIndex: Index = 0;
   #snapshotParts = 0;
-  /** The scribes lack something that follows this entry; -1 if nothing is known to be lacking. */
+  /** The scribes no longer have some of the data that follows this entry. -1 if no such loss is known. */
   #lostAfter: Index = -1;
   /** Timestamp of the oldest entry that is known not to be archived. */
   #oldestMillis: number | null = null;
   #gaps: readonly Gap[] = [];
   #hasLostObjects = false;
   #orderAt = 0;
-  /** Timestamps of the last archived entry, and of the newest snapshot or else of some early entry. */
+  /** Timestamp of the last archived entry. */
   #lastMillis = 0;
+  /** Timestamp of the newest snapshot, or of an early archived entry if there is no snapshot. */
   #snapshotMillis: number | null = null;
   #pruneAt = systemClock.now() + PRUNE_MILLIS.first;
   #advanced: () => void = () => {};
@@ -114,7 +123,10 @@ export class Uploader {
     this.#tail.add(batch);
   }
 
-  /** Resolves when all that is committed now is archived and this writer has ended, or after `millis`. */
+  /**
+   * Uploads everything that is committed now, releases the writer lock, and stops. Resolves when that is done, or after
+   * `millis`. If archiving is already failing, it does not wait.
+   */
   flush(millis: number): Promise<void> {
     const commit = this.#worker.commitIndex();
     return new Promise((resolve) => {
@@ -150,7 +162,8 @@ export class Uploader {
       try {
         const [run, after] = await this.#attempts.repeat('opening', ending.signal, () => this.#open(ending.signal));
         this.#attempts.forget();
-        this.#uploadSnapshots(run).catch(() => {}); // it ends with the run, as do these
+        // These background loops reject when the run ends, which is no error.
+        this.#uploadSnapshots(run).catch(() => {});
         this.#report(run).catch(() => {});
         this.#holdWriterLock(run).catch(() => {});
         this.#watchGaps(run).catch(() => {});
@@ -175,6 +188,7 @@ export class Uploader {
     }
   }
 
+  /** Finds the end of the archive and takes the writer lock. Returns a new run, and the entry after which it starts. */
   async #open(signal: AbortSignal): Promise<[Run, EntryId]> {
     const worker = this.#worker;
     const open = (guard?: Guard): Archive => openArchive(this.setting, worker.clusterId, this.#own, guard);
@@ -204,7 +218,7 @@ export class Uploader {
     this.#snapshotParts = end.snapshot?.parts ?? 0;
     this.#snapshotMillis = end.startMillis;
     this.#index = end.id.index;
-    // Another leader may have come further since the loss was noticed.
+    // Resume at a snapshot only if no other leader has archived the entries that the scribes have dropped.
     if (end.id.index <= this.#lostAfter) return await this.#beginAtSnapshot(archive, end, signal);
     return [this.#newRun(archive, end, 0, signal), end.id];
   }
@@ -215,7 +229,10 @@ export class Uploader {
     return { archive, signal, prerequisites: new Prerequisites(parts, dataBlobs), canaries: new CanaryObjects(keys) };
   }
 
-  /** The newest snapshot will do, unless the scribes have deleted data blobs that it needs. */
+  /**
+   * Resumes archiving at the scribes' newest snapshot. Orders a new snapshot if that one is too old, or if the scribes
+   * have deleted data blobs that it needs.
+   */
   async #beginAtSnapshot(archive: Archive, end: End, signal: AbortSignal): Promise<[Run, EntryId]> {
     const beginAt = async (snapshot: Snapshot | undefined): Promise<[Run, EntryId]> => {
       if (snapshot === undefined || snapshot.id.index <= end.id.index)
@@ -241,7 +258,7 @@ export class Uploader {
     const from = last + 1;
     const to = index - 1;
     logger.info({ index }, 'the archive begins at a snapshot');
-    // An archive that is empty has no gap that would tell of it.
+    // An emptied archive shows no gap, so the loss needs an alarm of its own.
     if (last === 0 && this.#hasLostObjects)
       this.#worker.alarms.raise(LOST_HISTORY, `the archive was lost, and begins again at entry ${index}`, {
         forMillis: NOTABLE_MILLIS,
@@ -251,7 +268,10 @@ export class Uploader {
     this.#gaps = [...this.#gaps, { from, to, millis }].slice(-MAX_GAPS);
   }
 
-  /** While one segment is put, the next is gathered, and what it needs is uploaded. Ends with RANGE_GONE or the signal. */
+  /**
+   * Uploads the log after `start`. While one segment is being written, the next is collected, and its data blobs and
+   * bundles are uploaded. Rejects with RANGE_GONE if the scribes have dropped needed data, or when the run ends.
+   */
   async #uploadLog(run: Run, start: EntryId): Promise<never> {
     const { archive, prerequisites, canaries, signal } = run;
     let putting: Promise<unknown> = Promise.resolve();
@@ -273,7 +293,7 @@ export class Uploader {
           .repeat('log', signal, () => archive.putSegment({ batches, dataBlobs }, signal))
           .then((name) => canaries.putSegment(segmentKey(name)))
           .then(() => this.#advance(lastIndex(last), last.timestampMillis));
-        putting.catch(() => {}); // reported when it is awaited
+        putting.catch(() => {}); // The error is thrown later, when `putting` is awaited.
         after = { index: lastIndex(last), term: last.term };
       }
     } finally {
@@ -281,7 +301,7 @@ export class Uploader {
     }
   }
 
-  /** The next segment: from memory if that has it, else from the scribes. */
+  /** Waits for the batches of the next segment. Takes them from memory if possible, and otherwise from the scribes. */
   async #gather(after: EntryId, signal: AbortSignal): Promise<readonly Batch[]> {
     for (const tail = this.#tail; ; await tail.changed()) {
       signal.throwIfAborted();
@@ -304,7 +324,7 @@ export class Uploader {
     this.#advanced();
   }
 
-  /** It goes on while nothing changes, for the sake of scribes that restart. */
+  /** Sends the archived index to the scribes. It is repeated even if unchanged, because a scribe may have restarted. */
   async #report({ signal }: Run): Promise<never> {
     for (; ; await sleep(POLL_MILLIS, signal)) this.#scribes.markArchived(this.setting.url, this.#index ?? 0);
   }
@@ -323,7 +343,7 @@ export class Uploader {
     ]);
   }
 
-  /** Finds the gaps that earlier leaders have left, and again whenever the scrubber may have filled one. */
+  /** Finds the gaps that earlier leaders have left, and looks again after each repair, which may have filled a gap. */
   async #watchGaps({ archive, signal }: Run): Promise<never> {
     for (;;) {
       const repaired = this.#maintenance?.stats.repaired;
@@ -334,7 +354,7 @@ export class Uploader {
     }
   }
 
-  /** Resolves when the store has lost objects. Puts may still succeed then, but what they add cannot be restored. */
+  /** Resolves once the store has lost objects. Uploads may still succeed after a loss, but may not be restorable. */
   async #untilLoss({ archive, canaries, signal }: Run): Promise<void> {
     for (;;) {
       await sleep(WATCH_MILLIS, signal);
@@ -345,13 +365,16 @@ export class Uploader {
     }
   }
 
-  /** Any worker may verify a snapshot, so the scribes are asked for them. Retention takes turns with this. */
+  /**
+   * Polls the scribes for new snapshots, which any worker may have verified, and uploads them. Retention runs in the
+   * same loop, so it never overlaps the upload of a snapshot.
+   */
   async #uploadSnapshots(run: Run): Promise<never> {
     const { signal } = run;
     const upload = async (): Promise<void> => {
       const isDue = ({ id }: Snapshot): boolean => id.index > this.#snapshotIndex && id.index <= (this.#index ?? 0);
       const due = (await this.#scribes.snapshots()).filter(isDue);
-      // One that cannot be read, or was dropped meanwhile, must not keep the newest out.
+      // An older snapshot may be unreadable or deleted by now. That must not prevent the upload of the newest.
       for (const older of due.slice(0, -1)) await this.#putSnapshot(run, older).catch(() => {});
       if (due.length > 0) await this.#putSnapshot(run, due.at(-1)!);
       await this.#snapshotIfDue();
@@ -364,7 +387,10 @@ export class Uploader {
     }
   }
 
-  /** A log that grows slowly has few snapshots. Retention needs one to delete anything, and a restore reads each segment after it. */
+  /**
+   * Orders a snapshot after a day of writes, or after many segments. A slowly growing log rarely triggers a snapshot by
+   * itself. But retention can delete nothing without one, and a restore must read every segment since the last one.
+   */
   async #snapshotIfDue(): Promise<void> {
     const millis = this.#lastMillis - (this.#snapshotMillis ?? this.#lastMillis);
     const segments = Math.min(millis / DUE_MILLIS, (this.#index ?? 0) - this.#snapshotIndex);
@@ -392,7 +418,7 @@ export class Uploader {
     const days = this.setting.retentionDays;
     this.#pruneAt = systemClock.now() + PRUNE_MILLIS.first;
     if (days === undefined) return;
-    // Whichever clock is behind: one that has jumped must not delete the history.
+    // Use the earlier of the log's time and the local time, so that one clock jumping ahead cannot expire the history.
     const nowMillis = Math.min(loggedMillis(), systemClock.wallMillis());
     const { deletedObjects, damage } = await prune(archive, { days, nowMillis, signal });
     this.#pruneAt = systemClock.now() + PRUNE_MILLIS.next;
@@ -401,12 +427,12 @@ export class Uploader {
   }
 }
 
-/** A few objects by whose absence the archiver notices that its store was emptied, or put back to an older copy. */
+/** Tracks a few objects that must exist. If one is missing, the store was emptied or rolled back to an older copy. */
 class CanaryObjects {
-  /** What a restore to the end begins with. Retention never deletes it. */
+  /** The key of the object that a restore to the end starts from. Retention never deletes that object. */
   #first: string | null;
   #last: string | null;
-  /** The last object at the time of the previous look. One that was put since may have been put after the loss. */
+  /** The value of `#last` at the previous check. A newer object shows nothing, since it may postdate the loss. */
   #lastBefore: string | null;
 
   constructor(keys: End['keys']) {
@@ -420,13 +446,13 @@ class CanaryObjects {
     this.#last = key;
   }
 
-  /** It replaces the segments before it, which retention may then delete. */
+  /** Records an uploaded snapshot. It replaces the older canaries, because retention may now delete older objects. */
   putSnapshot(key: string, isAtEnd: boolean): void {
     this.#first = key;
     if (isAtEnd) this.#last = key;
   }
 
-  /** The key of one that is gone, or null. Rejects if the store fails. */
+  /** Resolves with the key of a canary that is missing, or with null. Rejects if the store fails. */
   async missing(archive: Pick<Archive, 'has'>, signal: AbortSignal): Promise<string | null> {
     const last = this.#last;
     for (const key of new Set([this.#first, this.#lastBefore]))

@@ -1,10 +1,16 @@
 /**
- * Keeps an archive to one history. A cluster that is started from a copy of the disks has the id and the archive of the original,
- * and stores do not all refuse a conditional write. So a leader writes only if the end of the archive is in its own log, and
- * only while one object, the writer lock, has its name. Who replaces another's name waits. If that other still leads, it puts its name
- * back and archives a new entry, which the copy's log can never have.
+ * Prevents two clusters from writing different histories to one archive. A cluster that is started from a copy of the
+ * disks has the same id and the same archive URL as the original. Not all stores support conditional writes, so the lock
+ * is built from plain reads, plain writes and waiting:
  *
- * The times decide only who wins. If both should write, both notice, and readers refuse what disagrees.
+ * 1. A leader writes only if the newest objects in the archive match its own log. It checks that by a scan, which lists
+ *    new segments (objects with log entries) and snapshots, and compares their last entries with the log.
+ * 2. A leader writes only while one object, the writer lock, holds its incarnation. It rereads the lock every second.
+ * 3. A leader that overwrites another leader's lock waits before it writes anything else. If the other leader is still
+ *    running, it restores its lock and archives a new random entry. A copy's log can never contain that entry, so rule 1
+ *    keeps the copy out from then on.
+ *
+ * Timing decides only which cluster wins. If both ever write, both detect it, and readers refuse objects that disagree.
  */
 
 import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
@@ -23,14 +29,17 @@ import {
 } from '../format/names.ts';
 import { sleep } from './attempts.ts';
 
-/** The holder reads the lock so often, and trusts what it has read for less long than a rival waits. */
+/**
+ * The holder rereads the lock every `read` ms, and relies on a reading for `trust` ms. A leader that takes over the lock
+ * waits `wait` ms, which is longer than `trust`, so the previous holder has noticed the takeover by then.
+ */
 export const WRITER_LOCK_MILLIS = { read: 1000, trust: 2000, wait: 3000 };
-/** Longer than the wait, so that of two rivals one gets through. */
+/** The pause after a refusal. It is longer than the wait after a takeover, so that one of two rivals can succeed. */
 const REFUSED_MILLIS = 5000;
 const SCAN_MILLIS = 5000;
-/** A large folder is slow to list. Scanning takes at most this share of the time. */
+/** Listing a large folder is slow, so scans are spaced to take at most this share of the time. */
 const SCAN_SHARE = 0.02;
-/** Histories that have parted never meet again, so the newest objects tell. */
+/** A scan compares only this many of the newest objects. Histories that have diverged never agree again later. */
 const COMPARED_OBJECTS = 4;
 
 export const OTHER_HISTORY: AlarmKind = {
@@ -45,7 +54,7 @@ type Name = SegmentName | SnapshotName;
 
 interface Entry extends EntryId {
   readonly millis: number;
-  /** Of its batch. A snapshot does not have them. */
+  /** The bytes of the entry's batch. Absent if the entry is known only from a snapshot. */
   readonly bytes?: Uint8Array;
 }
 
@@ -60,14 +69,14 @@ export class WriterLock {
   #trustedUntil = Number.NEGATIVE_INFINITY;
   #confirming: Promise<void> | null = null;
   #scanAt = 0;
-  /** Where the next scan begins, and the one after it. They overlap, since another writer may lag. */
+  /** The indexes at which the next two scans begin. Scans overlap, because another writer may be behind this one. */
   #scanFrom: [Index, Index] = [0, 0];
-  /** The keys from there on that this leader has written or compared, each with its last entry. */
+  /** The keys in the scanned range that this leader has written or compared, each with its object's last index. */
   readonly #known = new Map<string, Index>();
-  /** An object of another history. It counts while it is there, also when the log that contradicted it is dropped. */
+  /** An object from another history. It blocks writing as long as it exists, even after our own log has moved on. */
   #foreign: Name | null = null;
 
-  /** Writes to `archive` do not pass `beforeWrite`. It is closed when `signal` is aborted. */
+  /** `archive` must not use `beforeWrite` as its guard. It is closed when `signal` is aborted. */
   constructor(worker: BuiltInContext, scribes: StoredHistory, archive: Archive, signal: AbortSignal) {
     this.#worker = worker;
     this.#scribes = scribes;
@@ -77,19 +86,22 @@ export class WriterLock {
     signal.addEventListener('abort', () => archive.close());
   }
 
-  /** `end`: the last entry in the archive. Rejects with WRONG_CLUSTER if another cluster writes there, or has. */
+  /**
+   * Takes the lock. `end` is the index of the last archived entry. Rejects with WRONG_CLUSTER if another cluster is
+   * writing to the archive, or has written to it.
+   */
   async take(end: Index): Promise<void> {
     if (this.#wasRefused) await sleep(REFUSED_MILLIS, this.#signal);
     this.#scanFrom = [end, end];
     await this.#scan();
-    // A write of the last leader may arrive late, and look like an answer.
+    // Try twice. A delayed write by the previous leader can look as if a running rival had taken the lock back.
     this.#isHeld ||= (await this.#ask()) || (await this.#askAgain());
     if (!this.#isHeld) throw this.#refusal('another cluster with this id writes to the archive');
     await this.confirm();
     this.#wasRefused = false;
   }
 
-  /** Before each put and delete. It costs no request while the lock is read in time. */
+  /** Rejects unless this leader may put or delete an object now. Sends no request if the lock was read recently. */
   async beforeWrite(key?: string): Promise<void> {
     if (!this.#isHeld) throw new ScriptoriumError('CLOSED', 'this worker does not hold the writer lock of the archive');
     if (systemClock.now() >= this.#trustedUntil) await this.confirm();
@@ -97,7 +109,7 @@ export class WriterLock {
     if (name !== null) this.#known.set(keyOf(name), lastIn(name));
   }
 
-  /** The holder calls it each second. Rejects like `take`. */
+  /** Rereads the lock, and restores it if it was overwritten. The holder calls this every second. Rejects like `take`. */
   confirm(): Promise<void> {
     this.#confirming ??= this.#confirm().finally(() => {
       this.#confirming = null;
@@ -105,18 +117,19 @@ export class WriterLock {
     return this.#confirming;
   }
 
-  /** The holder calls it now and then, for writers that have not asked. Rejects like `take`. */
+  /** Scans for objects from a cluster that writes without the lock, if a scan is due. Rejects like `take`. */
   async scanIfDue(): Promise<void> {
     if (systemClock.now() >= this.#scanAt) await this.#scan();
   }
 
-  /** Spares the next leader the wait. */
+  /** Empties the lock, so that the next leader can take it without waiting. */
   async release(): Promise<void> {
     await this.beforeWrite();
     this.#isHeld = false;
     await this.#archive.putWriterLock('');
   }
 
+  /** Writes this leader's incarnation into the lock. Returns false if a rival takes the lock back during the wait. */
   async #ask(): Promise<boolean> {
     const { incarnation } = this.#worker;
     const holder = await holderOf(this.#archive);
@@ -162,6 +175,7 @@ export class WriterLock {
     );
   }
 
+  /** Returns a recent object that does not match this cluster's log, or null if there is none. */
   async #findForeign(): Promise<Name | null> {
     const lister = this.#archive.lister();
     const [from, next] = this.#scanFrom;
@@ -187,7 +201,7 @@ export class WriterLock {
     return null;
   }
 
-  /** Null if the object is damaged or gone. */
+  /** Reads the last entry that an object holds or covers. Returns null if the object is damaged or missing. */
   async #lastEntryOf(name: Name): Promise<Entry | null> {
     try {
       if ('index' in name) return { ...(await this.#archive.getSnapshot(name)).snapshot.id, millis: name.millis };
@@ -199,13 +213,16 @@ export class WriterLock {
     }
   }
 
-  /** Terms alone do not tell: the copy of a running virtual machine goes on in the same one. */
+  /**
+   * Returns whether an archived entry is in this cluster's log. Times and bytes are compared as well as terms, because a
+   * clone of a running virtual machine continues in the same term.
+   */
   async #isOwn({ index, term, millis, bytes }: Entry): Promise<boolean> {
     if (index > this.#worker.tailIndex()) return false;
     const own = await this.#scribes.batchAt(index, this.#signal);
     if (own !== null)
       return own.term === term && own.timestampMillis === millis && Buffer.compare(own.bytes, bytes ?? own.bytes) === 0;
-    // Of a log that was dropped, only snapshots tell.
+    // The scribes have dropped this part of the log. Accept the entry unless one of their snapshots contradicts it.
     return (await this.#scribes.snapshots()).every(({ id, timestampMillis }) =>
       id.index === index ? id.term === term && timestampMillis === millis : id.index < index || id.term >= term,
     );
@@ -220,13 +237,14 @@ export class WriterLock {
 }
 
 /**
- * Whether the leader with this incarnation writes to the archive. If not, only the cold data blobs there are known to be its own: a copy
- * of a cluster and its original give the same ids to different data blobs. Rejects with STORE_FAILED.
+ * Returns whether the leader with this incarnation holds the writer lock. If it does not, only the cold data blobs in
+ * the archive are known to belong to its cluster, because a copy of a cluster and its original give the same ids to
+ * different data blobs. Rejects with STORE_FAILED.
  */
 export const isLockedBy = async (archive: Archive, leader: string | null): Promise<boolean> =>
   (await holderOf(archive)) === leader;
 
-/** Empty if there is none. */
+/** Returns the incarnation in the lock, an empty string if nobody holds the lock, or 'unknown' if it is damaged. */
 async function holderOf(archive: Archive): Promise<string> {
   try {
     return await archive.getWriterLock();

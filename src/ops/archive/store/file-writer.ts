@@ -1,6 +1,7 @@
 /**
- * Writes new files and fsyncs them. Large ones go past the page cache where the file system allows that: nobody reads them
- * soon, and filling fresh pages costs more processor time than all the rest of archiving.
+ * Writes and fsyncs new files for an archive that is kept in a folder. Large files bypass the page cache (O_DIRECT) if
+ * the file system allows it. They are not read again soon, and filling the page cache would cost more processor time
+ * than all the rest of archiving.
  */
 import { constants } from 'node:fs';
 import { open, rm, writeFile } from 'node:fs/promises';
@@ -15,10 +16,11 @@ const DIRECT = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | const
 declare const WebAssembly: { Memory: new (pages: { initial: number }) => { readonly buffer: ArrayBuffer } };
 
 export class FileWriter {
-  /** As many as there have been writes at a time. */
+  /** Aligned buffers for direct writes that are not in use. The pool grows to the number of concurrent writes. */
   readonly #idle: Uint8Array[] = [];
   #mayGoDirect = true;
 
+  /** Creates the file, which must not exist, and resolves when its content is durable. */
   async write(path: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
     const chunk = this.#mayGoDirect && bytes.length >= MIN_DIRECT_BYTES ? this.#takeChunk() : null;
     if (chunk !== null) {
@@ -35,7 +37,10 @@ export class FileWriter {
     await writeFile(path, bytes, { flag: 'wx', flush: true, signal });
   }
 
-  /** The memory of WebAssembly is the only kind that Node.js aligns to a page. A process may be denied it. */
+  /**
+   * Returns a page-aligned buffer, which O_DIRECT requires, or null if none can be allocated. WebAssembly memory is the
+   * only memory that Node.js aligns to a page.
+   */
   #takeChunk(): Uint8Array | null {
     try {
       const pages = { initial: CHUNK_BYTES / WASM_PAGE_BYTES };

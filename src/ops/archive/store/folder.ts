@@ -1,4 +1,7 @@
-/** A folder as a store. An object gets its name only when it is whole and fsynced. */
+/**
+ * Implements an archive's `Store` on a local folder or a network share, with one file for each object. A file is written
+ * under a temporary name and renamed after its fsync, so readers never see a partly written object.
+ */
 
 import { mkdir, open, opendir, readdir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -10,16 +13,19 @@ import { type Deadline, Requests, type Verb } from './requests.ts';
 import { type ByteRange, type Store, type StoredObject, type StoreOptions, UNFINISHED } from './store.ts';
 
 const NAMES_PER_READ = 256;
-/** Each takes a turn of the event loop. On a busy worker a long page misses its deadline, and keeps other requests waiting. */
+/**
+ * The number of files that one request of a listing calls `stat` on. Each call takes a turn of the event loop, so on a
+ * busy worker a longer request would miss its deadline and delay other requests.
+ */
 const PAGE_KEYS = 16;
-/** A directory has no order, so all its names pass by for each so many that are kept in memory. */
+/** The most keys that a listing sorts at a time. Directories are unordered, so each such pass reads all the names. */
 const PASS_KEYS = 500_000;
 
 export class FolderStore implements Store {
   readonly url: string;
   readonly #requests: Requests;
   readonly #files = new FileWriter();
-  /** Directories whose own names are known to be durable. */
+  /** The directories that this store has created or found, and whose entries in their parents it has fsynced. */
   readonly #durable = new Set<string>();
 
   constructor(path: string, options: StoreOptions) {
@@ -108,7 +114,7 @@ export class FolderStore implements Store {
 
   async delete(keys: readonly string[], signal?: AbortSignal): Promise<void> {
     for (const key of keys) await this.#run('delete', key, signal, () => rm(join(this.url, key), { force: true }));
-    // Callers delete in steps, and a crash must not undo an earlier step while it keeps a later one.
+    // Make the deletions durable. Callers delete in a safe order, so a crash must not undo only the earlier deletions.
     for (const folder of new Set(keys.map((key) => dirname(key))))
       await this.#run('delete', folder, signal, () =>
         syncFolderIfSupported(join(this.url, folder)).catch(nullIfMissing),
@@ -125,9 +131,10 @@ export class FolderStore implements Store {
     );
   }
 
-  /** Another writer may have made the directories and not yet synced their names, so each writer syncs them once. */
+  /** Creates a directory durably. It fsyncs the parents even if the directory exists, since its creator may not have. */
   async #makeDirectory(path: string): Promise<void> {
-    // What was there is never made again: the share is unmounted then, and objects would go to the disk below it.
+    // Fail if a directory that existed before is gone. The network share is then probably unmounted, and creating the
+    // directory again would put objects on the local disk under the mount point.
     if (this.#durable.has(path)) return;
     const [known] = this.#durable;
     if (known !== undefined) await stat(known);
@@ -145,13 +152,13 @@ function nullIfMissing(error: NodeJS.ErrnoException): null {
 }
 
 /**
- * A call to a share that hangs cannot be cancelled, and keeps one of the four threads with which Node.js also looks up names.
- * Without a limit, a few retries would take them all.
+ * The most concurrent file operations on one folder. A call to a hung network share cannot be cancelled, and blocks one
+ * of the four pool threads that Node.js also needs for DNS lookups. Without a limit, a few retries would block them all.
  */
 const MAX_CALLS = 2;
 const semaphores = new Map<string, Semaphore>();
 
-/** Shared by all stores of a folder, since closing one does not free its threads. */
+/** Returns the semaphore that all stores on a folder share. Closing a store does not free the threads that it blocks. */
 function semaphoreOf(folder: string): Semaphore {
   if (!semaphores.has(folder)) semaphores.set(folder, new Semaphore(MAX_CALLS));
   return semaphores.get(folder)!;

@@ -1,4 +1,7 @@
-/** Which store a URL means. A URL goes into the log, the status and messages, so it must never hold a secret. */
+/**
+ * Validates the URL of an archive and opens its store: an S3 bucket or a folder. The URL appears in the log, in statuses
+ * and in messages, so it must never contain a secret.
+ */
 import { resolve } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { FolderStore } from './folder.ts';
@@ -8,8 +11,8 @@ import type { Store, StoreOptions } from './store.ts';
 const S3_URL = /^s3:\/\/[a-z0-9][a-z0-9._-]{1,62}(\/(?!\.\.?(\/|$))[\w!.*'()=+-]+)*$/;
 
 /**
- * Returns `s3://BUCKET[/PREFIX]` or the absolute path of a folder, without a slash at the end. Throws BAD_OPTION for anything
- * else, and never repeats the URL in its message.
+ * Returns the normalized URL: `s3://BUCKET[/PREFIX]` or the absolute path of a folder, without a trailing slash. Throws
+ * BAD_OPTION for anything else. The message does not quote the URL, which might contain a secret.
  */
 export function checkStoreUrl(url: string): string {
   if (url === '' || /\p{Cc}/u.test(url)) throw refused('is empty or has control characters');
@@ -24,7 +27,7 @@ export function checkStoreUrl(url: string): string {
   );
 }
 
-/** Does no I/O. Throws BAD_OPTION unless `url` names a bucket or a folder. */
+/** Opens a store without any I/O. Throws BAD_OPTION unless `url` names a bucket or a folder. */
 export function openStore(url: string, options: StoreOptions = {}): Store {
   const checked = checkStoreUrl(url);
   return checked.startsWith('s3://') ? new S3Store(checked, options) : new FolderStore(checked, options);

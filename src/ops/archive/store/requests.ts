@@ -1,4 +1,7 @@
-/** Gives each request to a store its deadline and its error. A request never outlasts it, whatever the store or its client does. */
+/**
+ * Runs the requests of an archive's store under a deadline, and turns their failures into `ScriptoriumError`s. The
+ * caller gets an answer by the deadline even if the store or its client library hangs.
+ */
 import { onAbort } from '../../../base/abort.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, type Outcome, ScriptoriumError } from '../../../base/errors.ts';
@@ -11,7 +14,7 @@ const MAX_REASON_LENGTH = 300;
 export interface Deadline {
   /** Aborted when the caller no longer waits. */
   readonly signal: AbortSignal;
-  /** Adds the time that it may take to move so many bytes. */
+  /** Extends the deadline by the time allowed for transferring this many bytes. */
   allow(bytes: number): void;
 }
 
@@ -27,6 +30,10 @@ export class Requests {
     this.#timeoutMillis = timeoutMillis;
   }
 
+  /**
+   * Runs `work` as one request. Rejects with STORE_FAILED if it fails or times out, with ABORTED if `signal` is aborted,
+   * and with CLOSED after `close`. `verb` and `key` describe the request in the error message.
+   */
   run<T>(verb: Verb, key: string, signal: AbortSignal | undefined, work: (deadline: Deadline) => Promise<T>) {
     const { promise, resolve, reject } = resolvers<T>();
     const request = new AbortController();
@@ -78,7 +85,7 @@ function resolvers<T>() {
   return { promise, resolve, reject };
 }
 
-/** The text comes from the store, and goes to logs and terminals. */
+/** Describes an error for logs and terminals. The store supplies the text, so it is shortened and sanitized. */
 function reasonOf(cause: unknown): string {
   const { name, message, code } = Object(cause) as Partial<NodeJS.ErrnoException>;
   const text = [name === 'Error' ? '' : name, message || code].filter(Boolean).join(': ');

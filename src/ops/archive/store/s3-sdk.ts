@@ -1,4 +1,7 @@
-/** Amazon's client for S3 is an optional peer: it is as large as all else that this package installs. */
+/**
+ * Loads Amazon's S3 client on demand. The client is an optional peer dependency, because it is as large as everything
+ * else that Scriptorium installs.
+ */
 import { ScriptoriumError } from '../../../base/errors.ts';
 
 export type { GetObjectCommandOutput, S3Client } from '@aws-sdk/client-s3';
@@ -9,9 +12,12 @@ export const S3_SDK = '@aws-sdk/client-s3';
 
 export const MISSING_SDK = `s3:// needs Amazon's client: run \`npm install ${S3_SDK}\` where scriptorium is installed, and start again`;
 
-/** It takes long to load and much memory, so only a process that uses a bucket loads it. Rejects with `code` if it is missing. */
+/**
+ * Imports the client, and rejects with `code` if it is not installed. The import takes much time and memory, so only a
+ * process that uses a bucket calls this.
+ */
 export async function loadSdk(code: 'BAD_OPTION' | 'STORE_FAILED'): Promise<Sdk> {
-  // Its warning of what later versions will need would stand between the JSON lines of a server's log.
+  // The client's warning about old Node.js versions is plain text, and would break up the JSON lines of a server's log.
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
   try {
     return await import('@aws-sdk/client-s3');

@@ -1,4 +1,7 @@
-/** A bucket as a store. It uses only the four requests that every S3 server has: put, get, list and delete of one object. */
+/**
+ * Implements an archive's `Store` on an S3 bucket. It uses only four requests that every S3 server supports: put, get
+ * and delete of one object, and list.
+ */
 import type { Readable } from 'node:stream';
 import { pause } from '../../../base/clock.ts';
 import { random } from '../../../base/random.ts';
@@ -24,7 +27,7 @@ type Attempt<T> = (connection: Connection, deadline: Deadline) => Promise<T>;
 export class S3Store implements Store {
   readonly url: string;
   readonly #bucket: string;
-  /** Empty, or ends with a slash. */
+  /** The path of the archive within the bucket. It is empty or ends with a slash. */
   readonly #prefix: string;
   readonly #requests: Requests;
   #connection: Promise<Connection> | undefined;
@@ -44,7 +47,7 @@ export class S3Store implements Store {
       deadline.allow(body.length);
       const command = new sdk.PutObjectCommand({ ...this.#address(key), Body: body });
       const { ETag } = await client.send(command, { abortSignal: deadline.signal });
-      // The client takes any status 200 for success, also that of a web server which is no store.
+      // The client treats any status 200 as success, even from a web server that is not S3. S3 always sends an ETag.
       if (ETag === undefined) throw new Error('the answer is not that of an S3 server');
     });
   }
@@ -53,7 +56,7 @@ export class S3Store implements Store {
     return (await this.#get(key, range, signal))?.bytes ?? null;
   }
 
-  /** The answer to a HEAD has no body, which alone tells a missing object from a missing bucket. */
+  /** Uses GET instead of HEAD, because only the response body distinguishes a missing object from a missing bucket. */
   async size(key: string, signal?: AbortSignal): Promise<number | null> {
     return (await this.#get(key, { offset: 0, length: 1 }, signal))?.size ?? null;
   }
@@ -100,7 +103,7 @@ export class S3Store implements Store {
         const size = Number(/\/(\d+)$/.exec(answer.ContentRange ?? '')?.[1] ?? 0);
         return { bytes: await readBody(answer, range, deadline), size };
       } catch (error) {
-        // Not every 404: that of a missing bucket, or of a proxy, says nothing about the object.
+        // Only NoSuchKey shows that the object is missing. Another 404 may come from a missing bucket or from a proxy.
         if (error instanceof sdk.NoSuchKey) return null;
         if (statusOf(error) === RANGE_NOT_SATISFIABLE) return { bytes: new Uint8Array(0), size: 0 };
         throw error;
@@ -121,7 +124,7 @@ export class S3Store implements Store {
           StartAfter: token === undefined && startAfter !== '' ? this.#prefix + startAfter : undefined,
         });
         const answer = await client.send(command, { abortSignal: deadline.signal });
-        // The client takes any answer with status 200, also an empty one, for a listing without objects.
+        // The client parses any response with status 200, even an empty one, as an empty listing. Refuse such responses.
         if (answer.IsTruncated === undefined) throw new Error('the answer is no listing');
         if (answer.IsTruncated && tokens.has(answer.NextContinuationToken ?? ''))
           throw new Error('the listing does not go on');
@@ -141,7 +144,7 @@ export class S3Store implements Store {
     return this.#requests.run(verb, key, signal, (deadline) => this.#withRetries(deadline, attempt));
   }
 
-  /** The client's own retries end when an answer begins, so they would not cover a body that is cut. */
+  /** Retries a whole request. The client's own retries are off, because they do not cover a truncated response body. */
   async #withRetries<T>(deadline: Deadline, attempt: Attempt<T>): Promise<T> {
     this.#connection ??= connect();
     const connection = await this.#connection;
@@ -161,12 +164,12 @@ const metadataOf = (error: unknown): { httpStatusCode?: number; clockSkewCorrect
 
 const statusOf = (error: unknown): number => metadataOf(error).httpStatusCode ?? 0;
 
-/** True if asking again would get the same answer. */
+/** Returns whether an error is permanent, so that retrying is pointless. */
 const isRefusal = (error: unknown): boolean =>
   ['NoSuchBucket', 'CredentialsProviderError'].includes(Object(error).name) ||
   ([UNAUTHORIZED, FORBIDDEN].includes(statusOf(error)) && metadataOf(error).clockSkewCorrected !== true);
 
-/** A server's "check your key" would be taken to mean the key of the archive. */
+/** Rewords errors about credentials. A server's "check your key" could be misread as the archive's encryption key. */
 function withRemedy(error: unknown): unknown {
   const { name } = Object(error);
   if (!['CredentialsProviderError', 'InvalidAccessKeyId', 'SignatureDoesNotMatch'].includes(name)) return error;
@@ -177,7 +180,7 @@ function withRemedy(error: unknown): unknown {
 async function connect(): Promise<Connection> {
   const sdk = await loadSdk('STORE_FAILED');
   const { config } = new sdk.S3Client();
-  // From the environment or the profile, by the rules that all tools of AWS share.
+  // Take the endpoint and the region from the environment or the profile, by the same rules as all AWS tools.
   const endpoint = await config.serviceConfiguredEndpoint?.();
   const region = await config.region().catch(() => process.env.AWS_DEFAULT_REGION || DEFAULT_REGION);
   const client = new sdk.S3Client({
@@ -186,7 +189,7 @@ async function connect(): Promise<Connection> {
     followRegionRedirects: true,
     // Servers other than Amazon's seldom have a host name for each bucket.
     ...(endpoint !== undefined && { endpoint, forcePathStyle: true }),
-    // Objects have checksums of their own, and many servers do not know the client's newer ones.
+    // Archive objects have their own checksums, and many servers do not support the client's newer checksum headers.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
   });

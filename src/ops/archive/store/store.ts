@@ -1,38 +1,46 @@
-/** What the archive asks of a bucket or a folder. Nothing here relies on a conditional write, a rename or an append. */
+/**
+ * The interface of a store: the S3 bucket (s3.ts) or folder (folder.ts) that holds an archive's objects. It needs no
+ * conditional write, rename or append, so any S3 server can provide it. open.ts picks the implementation for a URL, and
+ * requests.ts gives both implementations their deadlines and errors.
+ */
 
 export interface StoredObject {
   readonly key: string;
   readonly bytes: number;
-  /** When it was written, in milliseconds since 1970 by the store's clock. */
+  /** The time at which the object was written, in milliseconds since 1970 by the store's clock. */
   readonly writtenMillis: number;
 }
 
 export interface ByteRange {
   readonly offset: number;
-  /** At least 1. It bounds what a store can make this process allocate. */
+  /** The number of bytes, at least 1. It also limits the memory that a faulty store can make this process allocate. */
   readonly length: number;
 }
 
 /**
- * Keys are paths such as `a/b`. Every call has a deadline. It rejects with STORE_FAILED, with ABORTED when `signal` is aborted,
- * and with CLOSED. After a failed `put` or `delete` the outcome is unknown, and the call can be repeated.
+ * Keys are paths such as `a/b`. A call rejects with STORE_FAILED if it fails or misses its deadline, with ABORTED if
+ * `signal` is aborted, and with CLOSED after `close`. A failed `put` or `delete` may or may not have taken effect, and
+ * is safe to repeat.
  */
 export interface Store {
-  /** For messages. */
+  /** The store's URL or path, for use in messages. */
   readonly url: string;
-  /** Resolves when the parts, one after the other, are durable under `key`. A reader sees all of them, or what was there before. After that, the parts are not read any more. */
+  /**
+   * Stores the concatenation of `parts` under `key`, atomically: a reader sees the whole new object or the previous one.
+   * Resolves when the object is durable. The caller may then reuse the memory of `parts`.
+   */
   put(key: string, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void>;
-  /** Fewer bytes than asked for, or none, if the object ends before. Null if there is no such object. */
+  /** Reads a range of an object. The result is shorter if the object ends early, and null if the object is missing. */
   get(key: string, range: ByteRange, signal?: AbortSignal): Promise<Uint8Array | null>;
-  /** In bytes. Null if there is no such object. */
+  /** Returns the size of an object in bytes, or null if the object is missing. */
   size(key: string, signal?: AbortSignal): Promise<number | null>;
-  /** The objects directly in `folder`, which ends with a slash, in the order of their keys; only keys above `startAfter`. */
+  /** Yields the objects directly in `folder` whose keys sort after `startAfter`, in order. `folder` ends with a slash. */
   list(folder: string, startAfter?: string, signal?: AbortSignal): AsyncIterable<StoredObject>;
-  /** The names of the folders at the top. */
+  /** Returns the names of the top-level folders. */
   folders(signal?: AbortSignal): Promise<string[]>;
-  /** In any order. A key that is not there is no error. */
+  /** Deletes objects, in no particular order. A missing object is not an error. */
   delete(keys: readonly string[], signal?: AbortSignal): Promise<void>;
-  /** Calls under way reject with CLOSED. */
+  /** Closes the store. Calls that are in progress reject with CLOSED. */
   close(): void;
 }
 
@@ -40,9 +48,9 @@ export interface Store {
 export type List = (folder: string, startAfter?: string) => AsyncIterable<StoredObject>;
 
 export interface StoreOptions {
-  /** How long one request may take, plus a second for each 256 KiB that it moves. Default 10,000. */
+  /** The deadline of a request, which is extended by a second for each 256 KiB transferred. Default 10,000. */
   readonly timeoutMillis?: number;
 }
 
-/** Ends the key of what a writer has begun and not finished. Only a folder has such objects, after a crash. */
+/** The suffix of the temporary file that a folder store writes an object to. A crash can leave such files behind. */
 export const UNFINISHED = '.unfinished';

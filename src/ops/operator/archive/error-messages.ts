@@ -1,4 +1,4 @@
-/** Error messages about positions in an archive that cannot be restored. */
+/** Builds the messages that tell an operator why a moment cannot be restored from an archive, and which moment can. */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { NoPlan, Until } from '../../archive/plan/restore.ts';
@@ -15,15 +15,18 @@ export const describeSpan = ({ first, last }: Span): string => `from ${describeP
 export const describeHole = ({ firstIndex, lastIndex }: Hole): string =>
   `the archive has a hole: entries ${firstIndex} to ${lastIndex} are missing`;
 
-/** A hole beside faults: its entries may well be there, and lack only a data blob. */
+/** Describes a hole when damaged or missing objects are reported too. Its entries may then only lack a data blob. */
 export const describeUnusable = (hole: Hole): string => `${describeHole(hole)}, or need an object named above`;
 
-const NOTHING_BEFORE = 'nothing before that can be had';
+const NOTHING_BEFORE = 'nothing before that can be restored';
 
 const describeUntil = (until: Until): string =>
   'index' in until ? `entry ${until.index}` : describeTime(until.millis);
 
-/** The error for a moment that cannot be had. `faults` are those of the objects that the plan had to do without. */
+/**
+ * Returns the error for a moment that cannot be restored. Its message suggests the nearest moment that can. `faults` are
+ * the errors of the damaged or missing objects that the restore had to leave out.
+ */
 export function notRestorable(
   url: string,
   until: Until,
@@ -33,7 +36,7 @@ export function notRestorable(
   const offer = (which: string, point: Point | null): string =>
     point === null || point.index === 0
       ? NOTHING_BEFORE
-      : `the ${which} moment that can be had is ${describePoint(point)}: ` +
+      : `the ${which} moment that can be restored is ${describePoint(point)}: ` +
         `run the same command with \`--from ${url} --until ${point.index}\``;
   const reasons = faults.map(({ message }) => message);
   if (why.kind === 'empty' && faults.length === 0) reasons.push(`${url} is empty`);
@@ -43,9 +46,9 @@ export function notRestorable(
   const remedy =
     why.kind === 'tooEarly' ? offer('first', why.first) : offer('last', why.kind === 'empty' ? null : why.last);
   const code = faults[0]?.code ?? (why.kind === 'hole' ? 'RANGE_GONE' : 'BAD_OPTION');
-  // A wrong key loses nothing, and its message has the remedy.
+  // With a wrong encryption key no data is lost, so do not claim that nothing can be restored.
   if (code !== 'WRONG_KEY' || remedy !== NOTHING_BEFORE) reasons.push(remedy);
-  return new ScriptoriumError(code, `${describeUntil(until)} cannot be had: ${reasons.join('; ')}`, {
+  return new ScriptoriumError(code, `${describeUntil(until)} cannot be restored: ${reasons.join('; ')}`, {
     outcome: 'not-executed',
   });
 }

@@ -1,6 +1,7 @@
 /**
- * A backup of one moment: an archive that has one snapshot, with its code and data blobs, and no log. The snapshot is put last, so
- * an export that was interrupted holds nothing to restore.
+ * Implements `snapshot export`, which backs up one moment of a running cluster. An export is an archive that has one
+ * snapshot, with its code and data blobs, and no log. The snapshot is written last, so an interrupted export cannot be
+ * mistaken for a complete one.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -31,21 +32,24 @@ import { lastListed } from './route.ts';
 import { verifyArchive } from './verify.ts';
 
 export interface ExportOptions {
-  /** Encrypts the export, and opens the cluster's archive if that is encrypted. */
+  /** The key file. Its key encrypts the export, and also decrypts the cluster's archive if that is encrypted. */
   readonly keyFile?: string | undefined;
   readonly progress?: (step: string, share: number) => void;
 }
 
 export interface Exported extends Snapshot {
   readonly dataBlobBytes: number;
-  /** What the export lacks, and a restore can do without. */
+  /** Messages about objects that the export lacks but that a restore does not strictly need, such as a bundle. */
   readonly warnings: readonly string[];
 }
 
 /**
- * Writes the newest snapshot on any scribe to `url`, and reads it back. If data blobs may have been deleted since, it has a new one
- * taken. Rejects with NOT_EMPTY if there is an archive at `url`, with SNAPSHOT_REFUSED if no scribe has a snapshot, with
- * RANGE_GONE, CORRUPT or WRONG_KEY if a data blob cannot be had, and with STORE_FAILED, NO_LEADER, UNREACHABLE or a server's refusal.
+ * Writes the scribes' newest snapshot to `url`, and verifies the export by reading it back. If the scribes may already
+ * have deleted data blobs that this snapshot needs, a new snapshot is taken and exported instead.
+ *
+ * Rejects with NOT_EMPTY if there is an archive at `url`, and with SNAPSHOT_REFUSED if no scribe has a snapshot. Rejects
+ * with RANGE_GONE, CORRUPT or WRONG_KEY if a data blob cannot be read. May also reject with STORE_FAILED, NO_LEADER,
+ * UNREACHABLE or an error from a server.
  */
 export async function exportSnapshot(contacts: Contacts, url: string, options: ExportOptions = {}): Promise<Exported> {
   const { keyFile, progress = () => {} } = options;
@@ -94,7 +98,7 @@ export async function exportSnapshot(contacts: Contacts, url: string, options: E
   }
 }
 
-/** What an interrupted export of the same cluster has left is no obstacle. */
+/** Rejects with NOT_EMPTY if `url` holds an archive. Leftovers of an interrupted export of this cluster do not count. */
 async function assertUnused(url: string, target: Archive, setting: ArchiveSetting | undefined): Promise<void> {
   const isUsed =
     url === setting?.url ||
@@ -123,8 +127,11 @@ async function chooseSnapshot(
 }
 
 /**
- * Of a cold data blob, the scribes that had all of it may have given it up, and one that has missed its end cannot tell. So the archive
- * is asked for that one first, and the scribes stand in only if one of each quorum still has it.
+ * Reads a data blob from the scribes or from the cluster's archive, and falls back to the other source if that is safe.
+ *
+ * A cold data blob is read from the archive first. The scribes with complete copies may have deleted them, and a scribe
+ * that missed the end does not know that its copy is incomplete. The scribes are a safe fallback only if every quorum
+ * includes a scribe with a copy. For other data blobs, the archive is a safe fallback only if this cluster writes to it.
  */
 async function readDataBlob(
   id: number,
@@ -158,7 +165,7 @@ async function readDataBlob(
   });
 }
 
-/** If the scribes have lost the bundle, the backup is still good for workers that are started with that code. */
+/** Copies the snapshot's bundle, if a scribe has it. Without it, restoring needs a worker started with that code. */
 async function putBundle(
   target: Archive,
   { code }: Snapshot,
@@ -170,7 +177,7 @@ async function putBundle(
     if (decodeBundle(stored, code.hash) !== null) return await target.putBundle(code.hash, stored);
 }
 
-/** Rejects with BAD_OPTION if the archive has no snapshot, and as `Archive.getSnapshot` does. */
+/** Opens the newest complete snapshot. Rejects with BAD_OPTION if there is none, or like `Archive.getSnapshot`. */
 export async function newestSnapshot(archive: Archive): Promise<ArchivedSnapshot> {
   const name = await archive.lister().startFor();
   if (name === null) throw new ScriptoriumError('BAD_OPTION', `${archive.url} has no whole snapshot`);

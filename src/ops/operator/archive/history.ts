@@ -1,4 +1,7 @@
-/** The history in an archive, for those that read it without restoring it: `replay` and the change feed. */
+/**
+ * Reads a history (a starting snapshot and the log after it) from an archive, without restoring a cluster. The command
+ * `replay` and the change feed use this.
+ */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { type Batch, isNamingCommand, lastIndex, ORIGIN } from '../../../core/types.ts';
@@ -11,14 +14,15 @@ import { describePoint } from './error-messages.ts';
 import { Route } from './route.ts';
 
 export interface ArchivedHistory extends History {
-  /** The last entry that `batches` yields, or that `start` stands for. */
+  /** The index of the last entry that `batches` yields. If it yields none, the index of the snapshot `start`. */
   readonly lastIndex: number;
 }
 
 /**
- * The history with the entries from `index` on that are not older than `millis`, for as long as there is no hole. It begins at
- * the newest snapshot before them, or with entry 1. Rejects with RANGE_GONE if the archive lacks their beginning, and with
- * STORE_FAILED, CORRUPT, WRONG_KEY or UNSUPPORTED_FORMAT.
+ * Returns a history that includes the entries from `index` on, except for entries older than the time `millis`. It
+ * starts at the newest snapshot before those entries, or at entry 1, and ends at the first entry that the archive lacks.
+ * Rejects with RANGE_GONE if the archive lacks the first wanted entry. May also reject with STORE_FAILED, CORRUPT,
+ * WRONG_KEY or UNSUPPORTED_FORMAT.
  */
 export async function historyFrom(
   archive: Archive,
@@ -37,9 +41,11 @@ export async function historyFrom(
 }
 
 /**
- * The longest history before `until` that one version of the state machine has written. It reads the log backwards, from
- * snapshot to snapshot, to find that. Rejects with BAD_OPTION, RANGE_GONE, CORRUPT, WRONG_KEY or STORE_FAILED if the archive
- * does not yield it, and with SNAPSHOT_REFUSED if no snapshot follows the last change of code.
+ * Returns the longest history that ends at `until` and contains no code upgrade, so that one version of the state
+ * machine can replay it. To find its start, this reads the log backwards, one generation at a time.
+ *
+ * Rejects with SNAPSHOT_REFUSED if no snapshot follows the last code upgrade. Rejects with BAD_OPTION, RANGE_GONE,
+ * CORRUPT, WRONG_KEY or STORE_FAILED if the archive cannot supply the history.
  */
 export async function historyOfOneCode(
   archive: Archive,
@@ -64,7 +70,7 @@ export async function historyOfOneCode(
   return { ...(await along(archive, start, last)), lastIndex: last };
 }
 
-/** The last entry on a route, and the last that has replaced the state machine. */
+/** Reads a route's log. Returns the index of its last entry, and of its last code upgrade (null if there is none). */
 async function findChange(
   archive: Archive,
   route: Route,
@@ -85,11 +91,14 @@ async function findChange(
   return { last, changedAt };
 }
 
-/** The last entry that follows the start of a generation without a hole. */
+/** Returns the last index up to which a generation has every entry since its start. */
 const reachOf = ({ start, segments }: Generation): number =>
   coverAfter(segments, start?.index ?? 0).at(-1)?.lastIndex ?? start?.index ?? 0;
 
-/** Through the entry `end`, or to the first hole if that is infinite. It holds the names of one generation at a time. */
+/**
+ * Returns the history from the snapshot `name` (or from entry 1, if null) through the entry `end`. If `end` is Infinity,
+ * the history stops at the first missing entry. Only one generation's listing is in memory at a time.
+ */
 export async function along(
   archive: Archive,
   name: SnapshotName | null,

@@ -1,4 +1,7 @@
-/** Opens the archive that an operator names, to read it. */
+/**
+ * Opens an archive for an operator's command, such as a restore. One URL may hold the archives of several clusters, so
+ * this works out which cluster is meant. It also makes the store retry failed requests.
+ */
 
 import { pause } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -10,18 +13,21 @@ import { checkStoreUrl, openStore } from '../../archive/store/open.ts';
 import type { Store } from '../../archive/store/store.ts';
 import { describePoint } from './error-messages.ts';
 
-/** The pauses before a failed request is sent again: hours of reading must not end at one bad answer. */
+/** The pauses before each retry of a failed request. One bad response must not end a restore that has run for hours. */
 const RETRY_MILLIS = [50, 100, 200, 400, 800, 1600, 3200];
 
 export interface ArchivePlace {
-  /** As given to `--archive`, or that with `/CLUSTER-ID` after it. */
+  /** The URL as given to `--archive`. `/CLUSTER-ID` may be appended to select one of several clusters. */
   readonly url: string;
   readonly keyFile?: string | undefined;
-  /** Whose archive is wanted, if that is known. */
+  /** The id of the cluster whose archive is wanted, if known. */
   readonly clusterId?: string | undefined;
 }
 
-/** Rejects with BAD_OPTION unless exactly one cluster is meant, with WRONG_CLUSTER, and with STORE_FAILED. Close the result. */
+/**
+ * Opens an archive, which the caller must close. Rejects with BAD_OPTION unless the arguments select exactly one cluster,
+ * with WRONG_CLUSTER if the URL holds only other clusters' archives, and with STORE_FAILED.
+ */
 export async function openArchive({ url, keyFile, clusterId }: ArchivePlace): Promise<Archive> {
   const key = keyFile === undefined ? null : await readKeyFile(keyFile);
   const whole = checkStoreUrl(url);
@@ -41,13 +47,13 @@ export async function openArchive({ url, keyFile, clusterId }: ArchivePlace): Pr
   }
 }
 
-/** The ids of the clusters that have an archive at `url`. Rejects with BAD_OPTION or STORE_FAILED. */
+/** Returns the ids of the clusters that have an archive at `url`. Rejects with BAD_OPTION or STORE_FAILED. */
 export async function clustersAt(url: string): Promise<string[]> {
   const store = openStore(url);
   return await clustersIn(store).finally(() => store.close());
 }
 
-/** The archive of a known cluster, which may be empty. Does no I/O. Close the result. */
+/** Opens the archive of a known cluster without any I/O. The archive may be empty. The caller must close it. */
 export const openOwnArchive = (url: string, clusterId: string, key: ArchiveKey | null): Archive =>
   new Archive(withRetries(openStore(url)), clusterId, key);
 
@@ -73,7 +79,10 @@ async function choose(store: Store, found: readonly string[], wanted: string | u
   throw new ScriptoriumError('BAD_OPTION', `${several}; give one of these in its place: ${choices.join('; ')}`);
 }
 
-/** `folders` is the first request, and is not repeated: a wrong URL or credential is reported at once. */
+/**
+ * Wraps a store so that reads, writes and listings are retried. `folders` is not retried: it is the first request, and a
+ * wrong URL or wrong credentials should be reported at once.
+ */
 function withRetries(store: Store): Store {
   return {
     url: store.url,

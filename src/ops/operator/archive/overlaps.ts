@@ -1,6 +1,7 @@
 /**
- * Objects that overlap must agree. Two leaders of one cluster write the same entries; a cluster and a copy of it do not, and
- * nothing in the archive tells which of them is the real one.
+ * Finds objects in an archive that hold the same log index but disagree about the entry. Overlap alone is normal, since
+ * two leaders of one cluster may upload the same committed entries. Disagreement means that a copy of the cluster has
+ * written to the archive too. Nothing in the archive shows which history is the real one, so restores must stop there.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -12,13 +13,13 @@ import { orFault } from '../../archive/reading.ts';
 
 type Name = SegmentName | SnapshotName;
 
-/** `millis` is the earlier of the two times that the entry has. */
+/** The first entry on which two objects disagree. `millis` is the earlier of the two timestamps that they give it. */
 export interface Disagreement extends Point {
   readonly names: readonly [Name, Name];
   readonly error: ScriptoriumError;
 }
 
-/** What an object says of some entries. A snapshot tells only of its last one, and has no bytes. */
+/** One batch of an archived log segment, or the last entry that a snapshot covers. A snapshot has no `bytes`. */
 interface Entries {
   readonly first: number;
   readonly last: number;
@@ -29,14 +30,14 @@ interface Entries {
 
 const firstIn = (name: Name): number => ('index' in name ? name.index : name.firstIndex);
 
-/** Earliest first. Reads only the objects that overlap, and leaves damaged ones to whoever needs them. */
+/** Returns all disagreements, earliest first. Reads only the objects that overlap, and ignores unreadable objects. */
 export async function disagreementsIn(
   archive: Archive,
   { segments, snapshots }: Restorable,
   signal?: AbortSignal,
 ): Promise<Disagreement[]> {
   const found: Disagreement[] = [];
-  /** Of the objects so far, the one that reaches furthest. It overlaps the next wherever any of them does. */
+  // The object with the highest last index so far. Any overlap of the next object with earlier ones is also in this one.
   let furthest: { readonly name: Name; entries?: readonly Entries[] } | undefined;
   for (const name of [...segments, ...snapshots].sort((one, other) => firstIn(one) - firstIn(other))) {
     if (furthest === undefined || lastIn(furthest.name) < firstIn(name)) {
@@ -68,7 +69,9 @@ async function entriesOf(archive: Archive, name: Name, signal?: AbortSignal): Pr
 }
 
 function firstDifference(ones: readonly Entries[], others: readonly Entries[]): Point | null {
-  for (let [at, otherAt] = [0, 0]; at < ones.length && otherAt < others.length; ) {
+  let at = 0;
+  let otherAt = 0;
+  while (at < ones.length && otherAt < others.length) {
     const one = ones[at]!;
     const other = others[otherAt]!;
     const index = Math.max(one.first, other.first);

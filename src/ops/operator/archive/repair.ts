@@ -1,4 +1,7 @@
-/** Repairs a whole archive at once from the scribes of its running cluster. The leader does the same, but slowly. */
+/**
+ * Lets an operator repair a whole archive at full speed. Every object is read, and damaged or missing objects are
+ * rewritten from the scribes of the running cluster. The leader does the same in the background, but slowly.
+ */
 
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -12,8 +15,8 @@ import { isLockedBy } from '../../archive/service/writer-lock.ts';
 import { type Contacts, findLeader } from '../control/members.ts';
 
 /**
- * Resolves with what was wrong with each object that is good again. Rejects with NO_LEADER, STORE_FAILED, and with CHANGE_REFUSED
- * if the cluster does not write to the archive; what was repaired by then stays so.
+ * Resolves with one message for each repaired object, which says what was wrong. Rejects with CHANGE_REFUSED if the
+ * cluster does not write to this archive, and with NO_LEADER or STORE_FAILED. Repairs made before an error are kept.
  */
 export async function repairArchive(
   archive: Archive,

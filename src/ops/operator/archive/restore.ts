@@ -1,6 +1,14 @@
 /**
- * Makes the first scribes of a new cluster from an archive. Their log is the old one up to the chosen moment, with the new members
- * wherever it named members. Then the indexes jump.
+ * Restores a cluster: fills the directories of a new cluster's first scribes from an archive, before any server runs.
+ *
+ * The new log is a copy of the old one up to the chosen moment, except that every configuration names the new members.
+ * After that moment, the indexes jump ahead, so that no index of the old cluster is reused (../offline/index-jump.ts).
+ * If the scribes are on several hosts, the first host makes all decisions and records them in the cluster file. The
+ * other hosts restore with that file, and so produce an identical log.
+ *
+ * This folder holds the operator's tools for archives, built on src/ops/archive. route.ts chooses and reads the objects
+ * that lead to a moment, and overlaps.ts detects conflicting histories. verify.ts, repair.ts and export.ts implement
+ * the commands for those tasks. history.ts and restored-state.ts read an archive without making a cluster.
  */
 
 import { stat } from 'node:fs/promises';
@@ -39,43 +47,49 @@ import { NewScribes, type ScribeLocation } from '../offline/new-scribes.ts';
 import { Route } from './route.ts';
 
 export interface RestoreOptions {
-  /** Default: the end of the archive. If the cluster file says where its history ends, that holds. */
+  /** The moment to restore. Default: the end of the archive. It is ignored if the cluster file records an end. */
   readonly until?: Until | undefined;
-  /** Nothing expires and no timer fires in the new cluster until it is released. Only for the first host. */
+  /** If true, nothing expires and no timer fires until an operator releases the new cluster. First host only. */
   readonly hold?: boolean | undefined;
-  /** Goes on if data blobs are damaged or missing. Reads of their records may fail in the new cluster. */
+  /** If true, continues when data blobs are damaged or missing. Reads of their records may fail in the new cluster. */
   readonly withoutLostDataBlobs?: boolean | undefined;
   readonly format?: FormatOptions;
-  /** The archive that the new cluster begins with. With tiering, it takes the data blobs if the disks are too small. Only for the first host. */
+  /**
+   * The new cluster's own archive. With tiering, it receives the data blobs if the disks are too small for them. First
+   * host only.
+   */
   readonly own?: { readonly setting: ArchiveSetting; readonly archive: Archive } | undefined;
   /**
-   * Signs the bytes of a bundle for the new cluster, whose workers trust no signature of the old one. Only for the first host:
-   * the others find the signatures in the cluster file.
+   * Signs a bundle for the new cluster, whose workers do not trust the old cluster's signatures. First host only: the
+   * other hosts find the signatures in the cluster file.
    */
   readonly vouch?: ((code: Uint8Array) => Promise<string>) | undefined;
-  /** Told what is being done, and which share of that is done. */
+  /** Called with a description of the current step, and the fraction of that step that is done, from 0 to 1. */
   readonly progress?: (step: string, share: number) => void;
   readonly signal?: AbortSignal;
 }
 
 export interface Restored {
-  /** With a note of where its history ends, from which other hosts restore the very same log. */
+  /** The cluster file, which now records where the restored history ends. Other hosts restore with this file. */
   readonly cluster: ClusterFile;
   readonly reached: Point;
-  /** The last entry in the snapshot that the log begins with; 0 if it has entry 1. */
+  /** The index of the snapshot that the restored log starts from, or 0 if the log starts at entry 1. */
   readonly snapshotIndex: number;
   /** The code in the restored history, oldest first. */
   readonly codes: readonly MachineCode[];
   /** The ids of the data blobs that `withoutLostDataBlobs` has left out. */
   readonly lostDataBlobs: readonly number[];
-  /** Damaged or missing objects that the restore did without. */
+  /** Messages about damaged or missing objects that the restore could do without. */
   readonly warnings: readonly string[];
 }
 
 /**
- * After any error the directories are blank. If the moment cannot be had, it rejects with BAD_OPTION (outside the
- * archive), RANGE_GONE, CORRUPT or WRONG_KEY, and the message says which one can. Also rejects with STORE_FAILED,
- * NOT_EMPTY, NO_DIRECT_IO, READ_ONLY, NO_SPACE or IO_ERROR.
+ * Restores the scribes in `homes` from the archive. If a snapshot turns out to be unreadable, starts again from an older
+ * one. After any error, the directories are left blank.
+ *
+ * If the moment cannot be restored, rejects with BAD_OPTION (it is outside the archive), RANGE_GONE, CORRUPT or
+ * WRONG_KEY, and the message suggests a moment that can. May also reject with STORE_FAILED, NOT_EMPTY, NO_DIRECT_IO,
+ * READ_ONLY, NO_SPACE or IO_ERROR.
  */
 export async function restoreFromArchive(
   archive: Archive,
@@ -95,7 +109,7 @@ export async function restoreFromArchive(
   }
 }
 
-/** The snapshot or one of its data blobs cannot be read. An older one may do. */
+/** Thrown if the starting snapshot or one of its data blobs cannot be read. An older snapshot may still work. */
 class BadStart extends Error {
   readonly fault: ScriptoriumError;
 
@@ -115,10 +129,12 @@ interface Parts {
 }
 
 /**
- * Finds the orders to skip an entry that stand after the end of a restored log. Without them it would end the state
- * machines again. The entries up to `index` that later ones skip. Nobody gets past such an entry before the order, so
- * the search ends at the next snapshot. An order that cannot be read does no harm: the new cluster stops before the
- * entry, and asks for `skip`.
+ * Returns the indexes of the poison entries up to `index` that the old cluster skipped only after `index`.
+ *
+ * The command `skip` appends a skip entry, which tells workers to ignore an earlier poison entry. If the restored log
+ * had the poison entry without its skip entry, the new state machines would crash again. No worker gets past a poison
+ * entry before it is skipped, so the search can end at the next snapshot. An unreadable skip entry does no lasting harm:
+ * the new cluster stops before the poison entry, and asks the operator for `skip`.
  */
 async function lateSkips(
   archive: Archive,
@@ -128,7 +144,8 @@ async function lateSkips(
   signal?: AbortSignal,
 ): Promise<Index[]> {
   const end = snapshots.find((name) => name.index >= index)?.index ?? Number.POSITIVE_INFINITY;
-  // The segment after a snapshot is read too: an entry is skipped from its order on, which may follow the snapshot.
+  // Also read the log segment just after that snapshot. A skip entry takes effect before it is applied, so it may follow
+  // a snapshot that is already past the poison entry.
   const names = coverAfter(segments, index).filter(({ firstIndex }) => firstIndex <= end + 1);
   const skipped = new Set<Index>();
   let done = 0;
@@ -141,7 +158,10 @@ async function lateSkips(
   return [...skipped];
 }
 
-/** Points by which a jump clears the end of the archive. Of the last generation, only what follows a jump needs to be listed. */
+/**
+ * Returns points near the end of the archive, which the index jump must go beyond. The log after the newest snapshot is
+ * listed only where the old cluster itself has jumped, because any jump clears the entries before that.
+ */
 async function endsOf(
   archive: Archive,
   { segments, snapshots, next }: Generation,
@@ -155,7 +175,10 @@ async function endsOf(
   return [newest, last];
 }
 
-/** The bytes of a snapshot's data blobs, and of the later ones up to the id `end`. Years of dead ones may lie between the former. */
+/**
+ * Returns the total size of a snapshot's data blobs and of later data blobs up to the id `end`. The snapshot's data blobs
+ * are looked up one by one, because a listing might have to pass years of dead data blobs between them.
+ */
 async function dataBlobBytes(archive: Archive, { live, through }: SnapshotDataBlobs, end: Index, signal?: AbortSignal) {
   let sum = 0;
   const early = live.filter((id) => id <= through);
@@ -167,12 +190,13 @@ async function dataBlobBytes(archive: Archive, { live, through }: SnapshotDataBl
   return sum;
 }
 
-/** More would be evicted as soon as the cluster runs. */
+/** The share of a disk that data blobs may fill with tiering. The running cluster would at once evict any more. */
 const WARM_SHARE = 0.5;
 
 /**
- * Decides where a restore puts the data blobs of named logs, which may be more than the new disks hold. True if the data blobs go
- * to the new cluster's archive in place of its scribes. Rejects with NO_SPACE if they fit nowhere.
+ * Decides where a restore puts the data blobs of named logs, which may not fit on the new disks. Returns true if they go
+ * to the new cluster's archive, and false if they go to its scribes. Rejects with NO_SPACE if they do not fit on the
+ * disks and tiering is off.
  */
 export async function shouldRestoreCold(
   dataBlobBytes: number,
@@ -189,7 +213,7 @@ export async function shouldRestoreCold(
   );
 }
 
-/** Directories on one file system share it. */
+/** Returns the free bytes of the scribe with the least space. Directories on one file system split its space evenly. */
 async function spaceOfEach(homes: readonly ScribeLocation[]): Promise<number> {
   const disks = await Promise.all(
     homes.map(async ({ directory }) => ({ device: (await stat(directory)).dev, free: await freeBytes(directory) })),
@@ -198,7 +222,7 @@ async function spaceOfEach(homes: readonly ScribeLocation[]): Promise<number> {
   return Math.floor(Math.min(...disks.map(({ device, free }) => (free ?? Number.POSITIVE_INFINITY) / sharing(device))));
 }
 
-/** One attempt, from one start. */
+/** One attempt to copy the history into the new scribes, starting from one snapshot or from entry 1. */
 class Copy {
   readonly #parts: Parts;
   readonly #dataBlobs = new Set<number>();
@@ -208,7 +232,7 @@ class Copy {
   readonly #warnings: string[] = [];
   #isDead = (_id: number): boolean => false;
   #isCold = false;
-  /** The out-of-line values of the data blob that is open at this point of the log. */
+  /** In a cold restore, the out-of-line values collected so far for the data blob that the log is currently filling. */
   #open: { readonly id: number; readonly parts: Uint8Array[] } | null = null;
   #last: EntryId = ORIGIN;
   #millis = 0;
@@ -222,7 +246,7 @@ class Copy {
     if (start === null) await this.#placeDataBlobs({ through: 0, live: [] });
     else
       await this.#copySnapshot(start).catch((error: unknown) => {
-        // With a wrong key, older snapshots would only hide the reason.
+        // Do not try older snapshots after WRONG_KEY. They would fail too, and would obscure the cause.
         throw isFault(error) && error.code !== 'WRONG_KEY' ? new BadStart(error) : error;
       });
     await this.#copyLog(start);
@@ -235,7 +259,10 @@ class Copy {
       snapshotIndex: start?.index ?? 0,
       lostDataBlobs: [...this.#lostDataBlobs],
       codes: [...this.#codes.values()],
-      warnings: [...route.faults.map(({ message }) => `${message}; other objects had the same`), ...this.#warnings],
+      warnings: [
+        ...route.faults.map(({ message }) => `${message}; other objects had the same data`),
+        ...this.#warnings,
+      ],
     };
   }
 
@@ -280,11 +307,14 @@ class Copy {
     await this.#putOpenDataBlob();
   }
 
-  /** Scribes ignore the out-of-line values of cold data blobs, and the old archive has those of its last data blobs only in the log. */
+  /**
+   * Rebuilds data blobs from the out-of-line values in the log, for a cold restore. The old archive may have its newest
+   * values only in the log, and the new scribes will ignore those values because their data blobs are cold.
+   */
   async #gatherOutOfLineValue({ kind, place, bytes }: Batch): Promise<void> {
     if (kind !== 'outOfLineValue' || place === undefined || place.length === 0) return;
     if (place.dataBlob !== this.#open?.id) await this.#putOpenDataBlob();
-    // If the snapshot needs any out-of-line values before this one, the data blob has come with it.
+    // Fill the part before this value with zeros. If the snapshot needs that part, the whole data blob is already copied.
     this.#open ??= { id: place.dataBlob, parts: [Buffer.alloc(place.offset)] };
     this.#open.parts.push(Buffer.from(bytes.subarray(STUB_BYTES, STUB_BYTES + place.length)));
   }
@@ -294,13 +324,16 @@ class Copy {
     const { own, signal } = this.#parts.options;
     this.#open = null;
     if (open === null || this.#dataBlobs.has(open.id)) return;
-    // Zeros must not stand in for out-of-line values that were lost.
+    // If the data blob is lost and the log has only its later values, do not store zeros in place of the earlier values.
     if (this.#lostDataBlobs.has(open.id) && open.parts[0]!.length > 0) return;
     await own?.archive.putOnlyCopy(open.id, open.parts, signal);
     this.#dataBlobs.add(open.id);
   }
 
-  /** The first host decides for all. A data blob's id is the index of the entry that opened it. */
+  /**
+   * Decides whether this is a cold restore, which puts the data blobs in the new archive instead of on the scribes. Other
+   * hosts follow the first host's decision. A data blob's id is a log index, so `end` bounds the ids to count.
+   */
   async #placeDataBlobs(dataBlobs: SnapshotDataBlobs): Promise<void> {
     const { archive, route, cluster, homes, options } = this.#parts;
     const { snapshot, segments } = route.plan();
@@ -322,7 +355,7 @@ class Copy {
   async #copyDataBlob(id: number): Promise<undefined> {
     if (this.#dataBlobs.has(id) || this.#lostDataBlobs.has(id) || this.#isDead(id)) return;
     const { archive, scribes, options } = this.#parts;
-    if (this.#isCold && options.own === undefined) return; // the first host has done it
+    if (this.#isCold && options.own === undefined) return; // The first host has copied it to the new archive.
     const bytes = await orFault(archive.getDataBlob(id, options.signal));
     if (isFault(bytes)) {
       if (bytes.code !== 'CORRUPT' && bytes.code !== 'RANGE_GONE') throw bytes;
@@ -337,7 +370,7 @@ class Copy {
     this.#dataBlobs.add(id);
   }
 
-  /** Without its bundle the history is still whole, and a worker can bring the code. */
+  /** Copies a bundle. An unreadable bundle only causes a warning, because a worker can be started with that code. */
   async #copyBundle(code: MachineCode | null | undefined): Promise<void> {
     if (!hasBundle(code) || this.#codes.has(code.hash)) return;
     const { archive, cluster, scribes, options } = this.#parts;
@@ -352,7 +385,10 @@ class Copy {
     await scribes.storeBundle(signature === undefined ? bundle : withSignature(bundle, signature));
   }
 
-  /** The first host decides where the history ends. The others check that they have come to the same. */
+  /**
+   * Returns the cluster file's record of where the restored history ends. The first host creates the record. The other
+   * hosts check that they have reached the same entry.
+   */
   async #ending(): Promise<RestoredFrom> {
     const { archive, route, cluster, options } = this.#parts;
     const id = this.#last;
@@ -365,7 +401,7 @@ class Copy {
     }
     const progress = (share: number): void => options.progress?.('checking what came after it', share);
     const skipped = await lateSkips(archive, route.generation, id.index, progress, options.signal);
-    // The old cluster may have jumped itself after this entry, so the jump must also clear the end of its archive.
+    // The old cluster's indexes may have jumped after this entry, so the new jump must also pass the end of its archive.
     const known = [
       { index: id.index, millis: this.#millis },
       ...(await endsOf(archive, route.generation, options.signal)),
@@ -382,16 +418,19 @@ class Copy {
   }
 }
 
-/** An old configuration would send servers to the old members, and the new cluster's writes to the old archive. */
+/** Replaces a configuration entry. The old one would point servers at the old members and at the old archive. */
 const withMembers = (batch: Batch, cluster: ClusterFile): Batch =>
   batch.kind === 'configuration' ? encodeConfigurationBatch(batch, firstMembers(cluster)) : batch;
 
-/** The entries that the new cluster adds before it starts. They depend on nothing but its file and the old log. */
+/**
+ * Yields the entries that follow the restored history: the new configuration, the late skip entries, and the index jump.
+ * They depend only on the cluster file and the old log, so every host produces the same entries.
+ */
 function* opening(cluster: ClusterFile & { restored: RestoredFrom }, lastMillis: number): Generator<Batch, void> {
   const { id, skipped = [], archive, coldThrough } = cluster.restored;
   const { index, term } = firstEntry(cluster);
   let firstIndex = id.index + 1;
-  // It is for the new scribes to move the log's time: this machine's clock may be wrong.
+  // Keep the old log's time. This machine's clock may be wrong, so only the running cluster may advance the time.
   const next = () => ({ term, firstIndex: firstIndex++, timestampMillis: lastMillis });
   const own = archive ? { archive, ...(coldThrough && { coldThrough }) } : ({ wasRestored: true } as const);
   yield encodeConfigurationBatch(next(), { ...firstMembers(cluster), ...own });

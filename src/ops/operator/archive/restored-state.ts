@@ -1,4 +1,7 @@
-/** Builds the state that a restore has ended with, to ask it what only a state machine knows. It runs the archive's code. */
+/**
+ * Rebuilds the state at the end of a restore in a temporary state machine, so that the restoring command can query it.
+ * This replays the archived history, and therefore runs the code that is stored in the archive.
+ */
 
 import { lastIndex, type MachineCode } from '../../../core/types.ts';
 import { MachineHost, type MachineOptions } from '../../../node/machine/host.ts';
@@ -12,8 +15,9 @@ import { along } from './history.ts';
 import type { Restored } from './restore.ts';
 
 /**
- * `builtIn` is taken if the history has no code of its own. Rejects with CODE_MISSING, STATE_MACHINE_FAILED, or like the archive's
- * reads.
+ * Calls `use` with a function that queries the restored state, and stops the state machine afterwards. The state machine
+ * `builtIn` is used if the history has no bundle. Rejects with CODE_MISSING, STATE_MACHINE_FAILED, or an error from
+ * reading the archive.
  */
 export async function withRestoredState<T>(
   archive: Archive,

@@ -1,6 +1,7 @@
 /**
- * The restore path. The way through an archive to one moment: a snapshot, and the log after it. It goes around objects
- * that turn out to be damaged where others have the same, and fails where they do not. It never ends before the moment.
+ * A route is the sequence of objects that a restore reads to reach one moment: a snapshot, and then the segments (the
+ * archive's objects with log entries) after it. If an object turns out to be damaged, the route is planned again without
+ * that object. If no other objects have the same data, the route fails. It never silently ends before the moment.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -15,22 +16,25 @@ import { orFault, readAhead } from '../../archive/reading.ts';
 import { notRestorable } from './error-messages.ts';
 import { disagreementsIn } from './overlaps.ts';
 
-/** Gets the data blobs that some entries need. Resolves with the fault if one cannot be had. */
+/** Copies the data blobs that some entries need. Resolves with null, or with the error of an unreadable data blob. */
 type TakeDataBlobs = (ids: readonly number[]) => Promise<ScriptoriumError | null>;
 
 export class Route {
   readonly until: Until;
-  /** The names around the moment. */
+  /** The listing of the generation that contains the moment. */
   readonly generation: Generation;
-  /** What is wrong with the objects that were left out. */
+  /** The errors of the damaged or missing objects that the route has had to avoid. */
   readonly faults: ScriptoriumError[] = [];
   readonly #archive: Archive;
   readonly #signal: AbortSignal | undefined;
   #usable: Restorable;
-  /** Nothing before this snapshot has been listed. */
+  /** The snapshot at which the listing in `#usable` begins. Null if it begins at the start of the archive. */
   #earliest: SnapshotName | null;
 
-  /** Without `until`, the end of the archive: that stays the aim even if the objects at the end are damaged. */
+  /**
+   * Lists the archive and returns the route to `until`. The default is the last listed entry, even if the objects at the
+   * end are damaged. Such a route fails instead of restoring less.
+   */
   static async to(archive: Archive, until: Until | undefined, signal?: AbortSignal): Promise<Route> {
     return new Route(archive, await archive.lister(signal).generationAt(until), until, signal);
   }
@@ -48,14 +52,14 @@ export class Route {
       if (name.index !== generation.start?.index && isUntil(name, this.until)) this.faults.push(missingPart(name));
   }
 
-  /** Throws an error that says what can be had instead. */
+  /** Returns the objects to read. If the moment is unreachable, throws an error that suggests a reachable one. */
   plan(snapshots = this.#usable.snapshots): RestorePlan {
     const plan = planRestore({ segments: this.#usable.segments, snapshots }, this.until);
     if (plan.kind === 'plan') return plan;
     throw notRestorable(this.#archive.url, this.until, plan, this.faults);
   }
 
-  /** Does without a snapshot, and lists the generation before it if the route must now begin there. */
+  /** Excludes an unreadable snapshot. If no listed snapshot can replace it, also lists the previous generation. */
   async avoidStart(name: SnapshotName, fault: ScriptoriumError): Promise<void> {
     this.#avoid(name, fault);
     const { segments, snapshots } = this.#usable;
@@ -76,8 +80,8 @@ export class Route {
   }
 
   /**
-   * Yields the entries after the snapshot `start`, whose last one is `after`, a segment at a time. At a hole, at damage or where
-   * objects disagree, throws an error that says what can be had instead.
+   * Yields the batches that follow the entry `after`, one segment at a time. `start` is the snapshot that the caller began
+   * with, or null. If entries are missing or damaged, or objects disagree, throws an error that suggests another moment.
    */
   async *log(
     start: SnapshotName | null,
@@ -106,6 +110,7 @@ export class Route {
     }
   }
 
+  /** Returns a segment's batches between `last` and the moment, or the error that makes the segment unusable. */
   async #take(segment: Segment, last: EntryId, takeDataBlobs?: TakeDataBlobs): Promise<Batch[] | ScriptoriumError> {
     const { until } = this;
     const batches = segment.batches
@@ -115,7 +120,7 @@ export class Route {
     if (first === undefined) return batches;
     if (first.firstIndex !== last.index + 1 || first.term < last.term)
       return new ScriptoriumError('CORRUPT', `the batch at ${first.firstIndex} does not follow entry ${last.index}`);
-    // A data blob is named by the index of the entry that opens it.
+    // A data blob's id is the index of the entry that opened it, so these batches need no data blob beyond `end`.
     const end = lastIndex(batches.at(-1)!);
     return (await takeDataBlobs?.(segment.dataBlobs.filter((id) => id <= end))) ?? batches;
   }
@@ -128,6 +133,6 @@ export class Route {
 export const missingPart = (name: SnapshotName): ScriptoriumError =>
   new ScriptoriumError('CORRUPT', `a part of ${keyOf(name)} is missing from the archive`);
 
-/** The highest index of which a generation has any trace. */
+/** Returns the highest index in any name of a generation, including the names of incomplete snapshots. */
 export const lastListed = ({ segments, snapshots, incompleteSnapshots }: Generation): number =>
   Math.max(segments.at(-1)?.lastIndex ?? 0, snapshots.at(-1)?.index ?? 0, incompleteSnapshots.at(-1)?.index ?? 0);

@@ -1,4 +1,7 @@
-/** Reads and checks everything that a restore from an archive could need, and says what can be restored. */
+/**
+ * Implements `archive verify`: reads and checks every object that a restore could need, and reports which moments can be
+ * restored. It changes nothing. In this file a segment is an archive object that holds consecutive log entries.
+ */
 
 import { isScriptoriumError, type ScriptoriumError } from '../../../base/errors.ts';
 import type { MachineCode } from '../../../core/types.ts';
@@ -17,10 +20,11 @@ export interface Verified {
   readonly url: string;
   /** True if something can be restored, and there is no hole and no fault. */
   readonly isWhole: boolean;
-  /** By the objects that have passed. */
+  /** The ranges of entries that can be restored using only objects that passed their checks. */
   readonly spans: readonly Span[];
+  /** The ranges of entries that are missing or unusable. */
   readonly holes: readonly Hole[];
-  /** Each names a damaged or missing object, or two that disagree. */
+  /** Messages that each name a damaged or missing object, or two objects that disagree. */
   readonly faults: readonly string[];
   readonly checked: Readonly<Record<'segments' | 'snapshots' | 'dataBlobs' | 'bundles', number>>;
 }
@@ -29,14 +33,14 @@ export interface VerifyOptions {
   readonly progress?: (step: string, share: number) => void;
 }
 
-/** The archive may grow meanwhile, and retention may run. Rejects with WRONG_KEY and STORE_FAILED. */
+/** Verifies an archive. The cluster may upload and run retention meanwhile. Rejects with WRONG_KEY or STORE_FAILED. */
 export async function verifyArchive(archive: Archive, { progress }: VerifyOptions = {}): Promise<Verified> {
   const newest = await archive.lister().generationAt();
   await archive.checkKey(newest);
   const check = new Check(archive);
   const endMillis = newest.segments.at(-1)?.lastMillis ?? newest.start?.millis ?? 0;
   let startMillis: number | undefined;
-  // By time, since indexes jump.
+  // Progress is measured in log time and not in indexes, because indexes jump after a restore.
   const reached = (millis: number): void => {
     startMillis ??= millis - 1;
     progress?.('checking the archive', Math.min(1, (millis - startMillis) / Math.max(1, endMillis - startMillis)));
@@ -45,7 +49,10 @@ export async function verifyArchive(archive: Archive, { progress }: VerifyOption
   return await check.result();
 }
 
-/** The same spans and holes in few names: segments that touch are joined, and only the snapshots that begin a span are kept. */
+/**
+ * Shrinks a listing without changing its spans and holes. Adjacent or overlapping segments are merged, and only the
+ * snapshots that begin a span are kept.
+ */
 function condensed(names: Restorable): Restorable {
   const segments: SegmentName[] = [];
   for (const name of names.segments.toSorted((one, other) => one.firstIndex - other.firstIndex)) {
@@ -58,20 +65,20 @@ function condensed(names: Restorable): Restorable {
   return { segments, snapshots: names.snapshots.filter(({ index }) => starts.has(index)) };
 }
 
-/** Its memory grows with the faults that it finds, and not with the archive. */
+/** Checks an archive one generation at a time, so its memory grows with the number of faults, not with the archive. */
 class Check {
-  /** The objects that cannot be used, for a fault of their own or of one of their data blobs. */
+  /** The objects that cannot be used, because they or their data blobs are faulty, each with its error. */
   readonly failed = new Map<SegmentName | SnapshotName, ScriptoriumError>();
   readonly #archive: Archive;
   readonly #dataBlobs = new Map<number, Promise<void>>();
   readonly #bundles = new Map<string, Promise<unknown>>();
-  /** The oldest snapshot that has passed. */
+  /** The index and the data blobs of the oldest snapshot that passed its check. */
   #oldest: ({ readonly index: number } & SnapshotDataBlobs) | null = null;
   #hasFirstEntry = false;
-  /** The last snapshot that has passed. */
+  /** The data blobs of the newest snapshot that has passed its check so far. */
   #newest: SnapshotDataBlobs = { through: 0, live: [] };
   #passed: Restorable = { segments: [], snapshots: [] };
-  /** The names of the generation before. */
+  /** The names in the previous generation. Generations overlap, and an object should be checked only once. */
   #seen = new Set<SegmentName | SnapshotName>();
   #lastListed = 0;
   readonly #checked = { segments: 0, snapshots: 0, dataBlobs: 0 };
@@ -118,7 +125,8 @@ class Check {
   async segment(name: SegmentName): Promise<undefined> {
     this.#hasFirstEntry ||= name.firstIndex === 1;
     const { batches, dataBlobs } = await this.#archive.getSegment(name);
-    // Retention leaves the segment that holds the oldest snapshot's last entry, but not the data blobs that were dead by then.
+    // Retention keeps a segment that straddles the oldest snapshot, but deletes the data blobs that were dead at that
+    // snapshot. Their absence is not a fault.
     const isDead = this.#oldest === null || this.#hasFirstEntry ? () => false : deadBy(this.#oldest);
     for (const id of dataBlobs) if (!isDead(id)) await this.#dataBlob(id);
     for (const { codeUpgrade } of batches) await this.#bundle(codeUpgrade?.to);
@@ -143,7 +151,7 @@ class Check {
     return { clusterId, url, isWhole, spans, holes, faults, checked };
   }
 
-  /** Leaves out the objects that retention has deleted since they were listed: they are gone, and so is all before them. */
+  /** Returns the errors of the failed objects, except for objects that retention has deleted since they were listed. */
   async #errors(): Promise<ScriptoriumError[]> {
     if (this.failed.size === 0) return [];
     const lister = this.#archive.lister();
@@ -164,7 +172,7 @@ class Check {
     return checking;
   }
 
-  /** A restore does without a bundle, so its fault shortens no span. */
+  /** Checks a bundle. A faulty bundle is reported, but shortens no span, because a restore can succeed without it. */
   async #bundle(code: MachineCode | null | undefined): Promise<void> {
     if (!hasBundle(code) || this.#bundles.has(code.hash)) return;
     const checking = orFault(checkedBundle(this.#archive, code.hash).then(() => null));

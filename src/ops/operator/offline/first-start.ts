@@ -1,6 +1,6 @@
 /**
  * Prevents `init` from formatting a scribe again when its cluster already runs. The scribe would forget its votes, but
- * keep its identity, which comes from the cluster file. So it could vote twice in one term (R26).
+ * keep its identity, which comes from the cluster file. So it could vote twice in one term.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -10,8 +10,11 @@ import type { Access } from '../../../net/security.ts';
 import { type ClusterFile, contactsOf, firstEntry } from '../files/cluster-file.ts';
 
 /**
- * Rejects with CHANGE_REFUSED if a scribe reports a newer term or more log entries than a new cluster has, or refuses to
- * tell. One that is silent may have made a quorum with this one, so then it takes the operator's word: `neverStarted`.
+ * Asks the cluster's scribes whether the cluster has ever run. Rejects with CHANGE_REFUSED if a scribe reports a newer
+ * term or more entries than a new cluster has, or if a server refuses the question.
+ *
+ * A scribe that does not answer may have formed a quorum with this scribe in the past. So unless there are other scribes
+ * and they all answer, this also rejects, except if the operator asserts `neverStarted`.
  */
 export async function assertNotStarted(
   file: ClusterFile,

@@ -1,4 +1,7 @@
-/** Creates a cluster on one machine: first a directory for each scribe, then the cluster file. */
+/**
+ * Creates a cluster on one machine, either empty or from an archive: first a directory for each scribe, then the cluster
+ * file.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { cannotMake } from '../../../storage/file-errors.ts';
@@ -7,7 +10,10 @@ import { type Restored, type RestoreOptions, restoreFromArchive } from '../archi
 import { type ClusterFile, type FormatOptions, formatScribe, writeClusterFile } from '../files/cluster-file.ts';
 import { emptyDirectory, makeDirectory } from '../files/directories.ts';
 
-/** Rejects with NOT_EMPTY if a directory holds data. After any error, the directories formatted so far are emptied. */
+/**
+ * Creates an empty cluster. Rejects with NOT_EMPTY if a directory holds data. After any error, the directories that were
+ * already formatted are emptied again.
+ */
 export async function makeCluster(directory: string, cluster: ClusterFile, options: FormatOptions): Promise<void> {
   makeDirectory(directory);
   const formatted: string[] = [];
@@ -25,9 +31,9 @@ export async function makeCluster(directory: string, cluster: ClusterFile, optio
 }
 
 /**
- * The cluster begins with the history in an archive, which is read once for all scribes. Rejects with BAD_OPTION,
- * RANGE_GONE, CORRUPT, WRONG_KEY or STORE_FAILED if the archive does not yield it, and with NOT_EMPTY or an error of the
- * disk.
+ * Creates a cluster with the history in an archive, which is read once for all scribes. Rejects with BAD_OPTION,
+ * RANGE_GONE, CORRUPT, WRONG_KEY or STORE_FAILED if the archive cannot supply that history. May also reject with
+ * NOT_EMPTY or a disk error.
  */
 export async function restoreCluster(
   directory: string,
@@ -36,7 +42,8 @@ export async function restoreCluster(
   options: RestoreOptions,
 ): Promise<Restored> {
   const path = join(directory, 'cluster.json');
-  if (existsSync(path)) throw cannotMake(path, { code: 'EEXIST' }); // before hours of reading
+  // Check this first, so that the operator does not get the error after hours of reading.
+  if (existsSync(path)) throw cannotMake(path, { code: 'EEXIST' });
   makeDirectory(directory);
   const homes = cluster.scribes.map(({ scribeId }) => ({ scribeId, directory: join(directory, scribeId) }));
   const restored = await restoreFromArchive(archive, cluster, homes, options);

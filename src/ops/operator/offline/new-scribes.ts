@@ -1,4 +1,7 @@
-/** Fills the directories of a new cluster's first scribes with the history of another cluster. All get the same. */
+/**
+ * Writes the history of an old cluster into the directories of a new cluster's first scribes, before these scribes start.
+ * Every directory gets the same snapshot, log and blobs. Restores and unsafe recovery both use this.
+ */
 import type { Batch, ScribeId } from '../../../core/types.ts';
 import type { StoredBundle } from '../../../node/machine/programs/stored-bundle.ts';
 import { Journal } from '../../../storage/journal.ts';
@@ -11,10 +14,10 @@ import { emptyDirectory, makeDirectory } from '../files/directories.ts';
 import { OfflineJournal } from './offline-journal.ts';
 import { StoppedScribe } from './stopped-scribe.ts';
 
-/** Appends wait for the disks after so many bytes or batches, well before the journal would refuse more. */
+/** `append` waits for the disks after this many bytes or batches, well before a journal would refuse further writes. */
 const MAX_UNSYNCED = { bytes: 8 * 1024 * 1024, batches: 2048 };
 
-/** A first scribe of the cluster, and where its files go. */
+/** One of the new cluster's first scribes, and its data directory. */
 export interface ScribeLocation {
   readonly scribeId: ScribeId;
   readonly directory: string;
@@ -30,8 +33,9 @@ export class NewScribes {
   }
 
   /**
-   * Formats the directories and lets `fill` write to them. Resolves when all is durable. After any error they are blank, and
-   * if the process is killed, no scribe starts on them. Rejects with NOT_EMPTY, or with the error of `fill`.
+   * Formats the directories and calls `fill` to write to them. Resolves when everything is durable. After any error the
+   * directories are left blank. If the process is killed, a marker file keeps scribes from starting on them. Rejects with
+   * NOT_EMPTY, or with the error of `fill`.
    */
   static async make<T>(
     cluster: ClusterFile,
@@ -64,14 +68,14 @@ export class NewScribes {
     }
   }
 
-  /** Must come before the entries of that term. */
+  /** Saves `term` as each scribe's current term. Call this before appending entries of that term. */
   enterTerm(term: number): void {
     this.#writeSequences = this.#journals.map(({ journal }) =>
       journal.saveHardState(CLUSTER_SUBLOG, { term, votedFor: null }),
     );
   }
 
-  /** Reads `source` once: the other scribes copy from the first. */
+  /** Stores the snapshot that the log starts from. Only the first scribe reads `source`, and the others copy from it. */
   async beginWith(source: SnapshotSource): Promise<void> {
     const [first, ...others] = this.#journals;
     await first!.beginWith(source);

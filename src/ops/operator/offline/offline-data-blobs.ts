@@ -1,10 +1,10 @@
-/** Checks the blobs in the directory of a scribe. */
+/** Verifies the checksums of the blobs (data blobs, snapshots and bundles) in a scribe's directory. */
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import { ObjectStore } from '../../../storage/blobs/object-store.ts';
 import type { BlobId } from '../../../wire/blob.ts';
 
-/** Reads every blob. The scribe may be running. Resolves with their number, and the ids of the damaged ones. */
+/** Reads every blob, and resolves with the number of blobs and the ids of the damaged ones. The scribe may be running. */
 export async function verifyBlobs(directory: string, clusterId: string): Promise<{ held: number; damaged: BlobId[] }> {
   const damagedOf = async (files: BlobFiles, ids: readonly BlobId[]): Promise<BlobId[]> => {
     for (const id of ids)
@@ -15,6 +15,7 @@ export async function verifyBlobs(directory: string, clusterId: string): Promise
   };
   const files = await BlobFiles.open(directory, clusterId);
   const suspects = await damagedOf(files, files.ids);
-  const now = await ObjectStore.open(await BlobFiles.open(directory, clusterId)); // what was deleted or moved meanwhile is not damaged
+  // A running scribe may have deleted or moved a blob during the check. Reopen the directory, and check the suspects again.
+  const now = await ObjectStore.open(await BlobFiles.open(directory, clusterId));
   return { held: files.ids.length, damaged: [...(await damagedOf(now.files, suspects)), ...now.unknown] };
 }

@@ -40,6 +40,7 @@ export class OfflineJournal {
     return new OfflineJournal(journal, directory, progress);
   }
 
+  /** Opens the journals in all `directories`, calls `use` with them, and closes them afterwards. */
   static async withAll<T>(
     directories: readonly string[],
     allowBuffered: boolean,
@@ -54,12 +55,13 @@ export class OfflineJournal {
     }
   }
 
+  /** Resolves when all writes up to this write sequence number are durable. Rejects if the journal has failed. */
   durable(writeSequence: number): Promise<void> {
     return this.#progress.reach(writeSequence);
   }
 
   /**
-   * Stores a snapshot as verified, and lets the log begin after it. Resolves when both are durable. Rejects with
+   * Stores a snapshot as verified, and makes the log begin after it. Resolves when both are durable. Rejects with
    * BAD_SNAPSHOT, CORRUPT, NO_SPACE or JOURNAL_FAILED, and with the errors of `blocks`.
    */
   async beginWith({ snapshot, blocks }: SnapshotSource): Promise<void> {
@@ -80,7 +82,7 @@ export class OfflineJournal {
     }));
   }
 
-  /** Reads the blobs of the directory when it is first called. Rejects with UNSUPPORTED_FORMAT or IO_ERROR. */
+  /** Returns the directory's blobs, which are listed at the first call. Rejects with UNSUPPORTED_FORMAT or IO_ERROR. */
   objects(): Promise<ObjectStore> {
     this.#objects ??= BlobFiles.open(this.directory, this.journal.identity.clusterId).then(ObjectStore.open);
     return this.#objects;

@@ -1,6 +1,6 @@
 /**
- * The log and the snapshots of a scribe that does not run, as the scribe would find them at its next start. Writes
- * nothing. The entries before the start of the log are in a snapshot.
+ * A read-only view of the directory of a scribe that is not running. It shows the log, snapshots, bundles and data blobs
+ * as the scribe would find them at its next start. Unsafe recovery reads the surviving disks through this class.
  */
 
 import { isScriptoriumError } from '../../../base/errors.ts';
@@ -31,7 +31,7 @@ export class StoppedScribe {
     this.log = logAfter(opened.journal.sublog(CLUSTER_SUBLOG), this.snapshots[0]?.snapshot);
   }
 
-  /** Rejects with UNSUPPORTED_FORMAT if another version has written an object, and with IO_ERROR. */
+  /** Rejects with UNSUPPORTED_FORMAT if a stored object has a format that this version cannot read, or with IO_ERROR. */
   static async of(opened: OfflineJournal): Promise<StoppedScribe> {
     return new StoppedScribe(opened, await opened.objects());
   }
@@ -45,7 +45,7 @@ export class StoppedScribe {
     return this.#opened.journal.damage().filter(({ sublog }) => sublog === CLUSTER_SUBLOG);
   }
 
-  /** Verified snapshots that this disk can read as far as is known, the newest first. */
+  /** The verified snapshots on this disk that have no known damage, newest first. */
   get snapshots(): readonly SnapshotSource[] {
     return this.#sources(
       this.#objects.all.filter((object) => this.#objects.isWhole(object)),
@@ -53,12 +53,12 @@ export class StoppedScribe {
     );
   }
 
-  /** The same, and the damaged ones. A block that this disk cannot read is taken from `others`. */
+  /** Like `snapshots`, but includes damaged snapshots. Blocks that this disk cannot read are taken from `others`. */
   snapshotsWith(others: readonly StoppedScribe[]): readonly SnapshotSource[] {
     return this.#sources(this.#objects.all, others);
   }
 
-  /** Reads the bundles, as far as this disk or `others` have each of their blocks. */
+  /** Reads the bundles on this disk, taking unreadable blocks from `others`. Omits a bundle that is still incomplete. */
   async bundles(others: readonly StoppedScribe[] = []): Promise<{ meta: Uint8Array; bytes: Uint8Array }[]> {
     const bundles = [];
     for (const object of this.#objects.all.filter(({ snapshot }) => snapshot === null)) {
@@ -74,15 +74,17 @@ export class StoppedScribe {
   }
 
   /**
-   * Its data blobs, with the out-of-line values up to entry `through` that only its log knows of. They must be committed, or lead up to
-   * one of the entries `kept`.
+   * Returns this scribe's data blobs, extended by the out-of-line values up to entry `through` that are so far only in
+   * its log. A value is added only if its entry is known to survive: it is committed, or it is part of the history that
+   * leads to one of the entries in `kept`.
    */
   async dataBlobs(through: number, kept: readonly EntryId[]): Promise<BlobFiles> {
     const { files } = this.#objects;
     const entries = new JournalStore(this.#opened.journal, CLUSTER_SUBLOG);
     const own = entries.state();
     const known = [own.commitHint, ...this.snapshots.map(({ snapshot }) => snapshot.id), ...kept];
-    // One leader has written all entries of a term. So if one is kept, the earlier ones of that term are too, with all before them.
+    // Returns the last index up to which this log matches the history that leads to the given entry, or 0. One leader
+    // writes all entries of a term, so two logs that share an entry of that term agree on everything before it.
     const lastShared = ({ index, term }: EntryId): number => {
       const next = own.termRuns.find((run) => run.term > term)?.firstIndex ?? own.tail.index + 1;
       const shared = { index: Math.min(index, next - 1), term };
@@ -98,7 +100,10 @@ export class StoppedScribe {
     return files;
   }
 
-  /** Reads whole batches, of which the first holds the entry `index`. Rejects with RANGE_GONE, BEYOND_TAIL, CORRUPT or IO_ERROR. */
+  /**
+   * Reads whole batches, starting with the batch that holds the entry `index`. Rejects with RANGE_GONE, BEYOND_TAIL,
+   * CORRUPT or IO_ERROR.
+   */
   read(index: number, maxBytes: number): Promise<Uint8Array> {
     return this.#opened.journal.read(CLUSTER_SUBLOG, index, maxBytes);
   }
@@ -120,7 +125,11 @@ export class StoppedScribe {
   }
 }
 
-/** A wrong hash shows only at the last block, so each copy is tried first. Returns a sound one, or all that are not known to be wrong. */
+/**
+ * Chooses the disks to read an object from. A copy with the wrong content is detected only at its last block, so each
+ * copy is read in full first. Returns one disk with an intact copy if there is any. Otherwise returns the disks with
+ * damaged copies, whose readable blocks may add up to the object. If there are none of those either, returns all disks.
+ */
 async function trustedOf(
   disks: readonly BlobSource[],
   { id, descriptor }: StoredObject,
@@ -137,7 +146,7 @@ async function trustedOf(
   return damaged.length > 0 ? damaged : disks;
 }
 
-/** Term of the entry at `index`, or undefined if the log neither holds this entry nor begins after it. */
+/** Returns the term of the entry at `index`. Undefined unless the log holds the entry or starts directly after it. */
 export function termAt({ logStart, termRuns, tail }: SublogState, index: number): number | undefined {
   if (index === logStart.index) return logStart.term;
   return index > tail.index ? undefined : termRuns.findLast(({ firstIndex }) => firstIndex <= index)?.term;
@@ -145,7 +154,10 @@ export function termAt({ logStart, termRuns, tail }: SublogState, index: number)
 
 const holds = (log: SublogState, id: EntryId): boolean => termAt(log, id.index) === id.term;
 
-/** A scribe that was stopped between storing a snapshot and dropping a log that ends before it, drops it at its start. */
+/**
+ * Returns the log as it will be after the scribe's next start. A scribe may have stopped after storing a snapshot, but
+ * before dropping a log that does not reach that snapshot. It drops such a log when it starts.
+ */
 function logAfter(log: SublogState, newest: Snapshot | undefined): SublogState {
   if (newest === undefined || newest.id.index <= log.logStart.index || holds(log, newest.id)) return log;
   const { id } = newest;

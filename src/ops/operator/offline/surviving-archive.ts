@@ -1,4 +1,8 @@
-/** What the archive of a lost cluster adds to its disks. Unlike a restore, a recovery goes on without what is damaged or missing. */
+/**
+ * Reads the archive of a cluster that has lost its quorum, to supply data that the surviving disks lack (see
+ * unsafe-recovery.ts). Unlike a restore, a recovery skips damaged or missing objects and continues. In this file a
+ * segment is an archive object that holds consecutive log entries.
+ */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { Index } from '../../../core/types.ts';
@@ -13,13 +17,13 @@ import { disagreementsIn } from '../archive/overlaps.ts';
 
 export type Progress = (step: string, share: number) => void;
 
-/** All calls reject with STORE_FAILED, WRONG_KEY or UNSUPPORTED_FORMAT: none of these shows that anything is lost. */
+/** STORE_FAILED, WRONG_KEY and UNSUPPORTED_FORMAT are passed to the caller, since they do not mean that data is lost. */
 export class SurvivingArchive {
-  /** The newest that can be read to its end. */
+  /** The newest archived snapshot that can be read in full, or null. */
   snapshot: ArchivedSnapshot | null = null;
-  /** The last entry of which it has any trace. */
+  /** The last entry that any listed snapshot or segment covers, whether or not that object is readable. */
   end: Point = { index: 0, millis: 0 };
-  /** What is wrong with the snapshots and segments that were passed over. */
+  /** The error messages of the snapshots and segments that were skipped. */
   readonly faults = new Set<string>();
   readonly #archive: Archive;
   readonly #progress: Progress;
@@ -31,7 +35,10 @@ export class SurvivingArchive {
     this.#progress = progress;
   }
 
-  /** Rejects with RANGE_GONE if it is empty, as a share is that is not mounted, and with CORRUPT if it has two histories. */
+  /**
+   * Lists the archive and finds its newest readable snapshot. Rejects with RANGE_GONE if the archive is empty, which may
+   * just mean that a network share is not mounted. Rejects with CORRUPT if it holds two conflicting histories.
+   */
   static async of(archive: Archive, progress: Progress): Promise<SurvivingArchive> {
     const surviving = new SurvivingArchive(archive, progress);
     await surviving.#list();
@@ -42,10 +49,10 @@ export class SurvivingArchive {
     return this.#archive.url;
   }
 
-  /** Those that can be read, from the snapshot on, in the order of their first entries. They may overlap, and have holes. */
+  /** Yields the readable segments from the snapshot on, by first index. They may overlap, or leave entries out. */
   async *segments(): AsyncGenerator<Segment, void> {
     let done = 0;
-    // Faults are noted in order, and not as they are read ahead: a plan must come out the same each time.
+    // Record faults in segment order, not in the order that reads finish. The recovery plan is hashed and must not vary.
     for await (const [, read] of readAhead(this.#segments, (name) => orFault(this.#archive.getSegment(name)))) {
       this.#progress("reading the archive's log", ++done / this.#segments.length);
       const segment = unlessLost(read, this.faults);
@@ -55,7 +62,10 @@ export class SurvivingArchive {
     }
   }
 
-  /** The data blobs that its snapshot and the segments read so far name, and later ones up to `through`, whose segment it may lack. */
+  /**
+   * Returns the ids of the data blobs that the snapshot and the segments read so far refer to. Also includes newer data
+   * blobs up to the id `through`, because the segments that refer to them may be missing from the archive.
+   */
   async dataBlobIds(through: Index): Promise<number[]> {
     const { live = [], through: known = 0 } = this.snapshot?.dataBlobs ?? {};
     const ids = [...live, ...this.#namedDataBlobs];
@@ -66,12 +76,12 @@ export class SurvivingArchive {
     return ids;
   }
 
-  /** Null if it is damaged or missing. */
+  /** Reads a data blob. Returns null if it is damaged or missing. */
   async dataBlob(id: number): Promise<Uint8Array | null> {
     return unlessLost(await orFault(this.#archive.getDataBlob(id)));
   }
 
-  /** Null if it is damaged or missing. */
+  /** Reads a bundle. Returns null if it is damaged or missing. */
   async bundle(hash: string): Promise<StoredBundle | null> {
     return unlessLost(await orFault(checkedBundle(this.#archive, hash)));
   }

@@ -1,7 +1,10 @@
 /**
- * The longest history that the disks and the archive of a lost cluster yield together. It begins at the newest snapshot of either.
- * All in the archive is committed, so its entries come first. The disks fill its holes and go on after its end, but only from an
- * entry that they hold themselves: any other end of theirs was never committed.
+ * Merges the surviving disks and the archive of a cluster that has lost its quorum into the longest possible history.
+ * unsafe-recovery.ts copies this history into a new cluster.
+ *
+ * The history starts at the newest snapshot from either source. Every archived entry is committed, so the archive takes
+ * precedence. The disks supply the entries that the archive lacks, including those after its end. A disk's log is used
+ * only if it contains the last entry of the history so far. Otherwise it has diverged, and its rest was never committed.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -22,22 +25,24 @@ import type { SurvivingLog, SurvivingSnapshot } from './surviving-log.ts';
 const firstOf = ({ firstIndex, term }: Batch): EntryId => ({ index: firstIndex, term });
 
 export class SurvivingHistory {
-  /** Null if the log begins with entry 1. */
+  /** The snapshot that the history starts from. Null if the history starts at entry 1. */
   readonly start: SurvivingSnapshot | null;
   readonly archive: SurvivingArchive | null;
-  /** As far as `read` has come: the last entry, its time, and the newest configuration. */
+  /** The last entry that `read` has reached. */
   last: EntryId;
+  /** The timestamp of `last`. */
   millis: number;
+  /** The newest configuration up to `last`, or null if none has been read yet. */
   configuration: LoggedConfiguration | null;
-  /** The last entry that came from a snapshot or the archive. */
+  /** The last entry that came from a snapshot or the archive, and is therefore known to be committed. */
   committed: Index;
   readonly #logs: readonly SurvivingLog[];
-  /** The last entry of each term, from the start on. */
+  /** For each term in the history so far, the index of its last entry. */
   readonly #termEnds = new Map<number, Index>();
   /** The data blobs whose out-of-line values are all in the entries that were read. */
   readonly #loggedDataBlobs = new Set<number>();
 
-  /** `logs`: the best first. `onDisks`: the newest snapshot after which that one goes on. */
+  /** `logs` is ordered best first. `onDisks` is the newest snapshot on the disks that the best log continues from. */
   constructor(logs: readonly SurvivingLog[], onDisks: SurvivingSnapshot | null, archive: SurvivingArchive | null) {
     const archived = archive?.snapshot ? { directory: archive.url, ...archive.snapshot } : null;
     this.start = (archived?.snapshot.id.index ?? 0) > (onDisks?.snapshot.id.index ?? 0) ? archived : onDisks;
@@ -50,7 +55,10 @@ export class SurvivingHistory {
     this.#termEnds.set(this.last.term, this.last.index);
   }
 
-  /** Yields the entries after the start; only once. Throws WRONG_CLUSTER if a disk and the archive have different histories. */
+  /**
+   * Yields the entries after `start`. Call it only once. Throws WRONG_CLUSTER if a disk and the archive have different
+   * histories.
+   */
   async *read(): AsyncGenerator<readonly Batch[], void> {
     if (this.archive?.snapshot) this.#assertAgrees(this.archive.snapshot.snapshot.id);
     for await (const { batches } of this.archive?.segments() ?? []) {
@@ -65,7 +73,10 @@ export class SurvivingHistory {
     yield* this.#fromDisks(Number.POSITIVE_INFINITY);
   }
 
-  /** After `read`: the data blobs that the history may need, by their ids. Null: it is on none of the disks. */
+  /**
+   * Returns the data blobs that the history may need, by id, each with its copies on the disks, or null if no disk has
+   * it. Call this after `read` has finished.
+   */
   async dataBlobs(): Promise<ReadonlyMap<number, FoundDataBlob | null>> {
     const { index } = this.last;
     const committed = this.#logs.map(({ scribe }) => scribe.log.logStart);
@@ -88,7 +99,7 @@ export class SurvivingHistory {
     return new Map(ids.sort((one, other) => one - other).map((id) => [id, found.get(id) ?? null]));
   }
 
-  /** After `read`: true if a scribe finds this data blob in the log, and so needs no copy. */
+  /** Returns whether a scribe can rebuild this data blob from the recovered log alone. Call this after `read`. */
   hasInLog(dataBlob: number): boolean {
     return this.#loggedDataBlobs.has(dataBlob);
   }
@@ -102,7 +113,10 @@ export class SurvivingHistory {
     }
   }
 
-  /** Whether the history so far is the one before this committed entry. What a disk has put into a hole may be another. */
+  /**
+   * Returns whether the archived entry `next` continues the history so far. It may not, if the entries before it came
+   * from a disk and were never committed.
+   */
   #leadsTo(next: EntryId): boolean {
     const { last } = this;
     if (next.index !== last.index + 1 || next.term < last.term) return false;
@@ -122,7 +136,10 @@ export class SurvivingHistory {
     return batches;
   }
 
-  /** A copy of the cluster gives the same indexes and terms to other entries, so bytes are compared too. */
+  /**
+   * Throws if a disk contradicts these archived batches. Bytes are compared too, because a copy of the cluster can give
+   * the same index and term to a different entry.
+   */
   async #compare(archived: readonly Batch[]): Promise<void> {
     for (const batch of archived) this.#assertAgrees(firstOf(batch));
     for (const log of this.#logs) {

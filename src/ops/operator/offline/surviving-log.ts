@@ -1,4 +1,7 @@
-/** The log of one of several stopped scribes. What one disk cannot read is taken from another disk. */
+/**
+ * Reads the log of one stopped scribe for an unsafe recovery. If an entry or a snapshot is damaged on this scribe's disk,
+ * it is read from the disk of another surviving scribe.
+ */
 
 import { isScriptoriumError } from '../../../base/errors.ts';
 import type { Batch, Configuration, EntryId } from '../../../core/types.ts';
@@ -8,7 +11,7 @@ import { type StoppedScribe, termAt } from './stopped-scribe.ts';
 
 const READ_BYTES = 1024 * 1024;
 
-/** A snapshot, and the directory of the scribe that has it, or the URL of the archive. */
+/** A snapshot and its source. `directory` is the directory of a scribe, or the URL of the archive. */
 export interface SurvivingSnapshot extends SnapshotSource {
   readonly directory: string;
 }
@@ -26,25 +29,25 @@ export class SurvivingLog {
     return this.scribe.log.tail;
   }
 
-  /** The newest entry that this scribe knows to be committed. Dropped entries were. */
+  /** The newest entry that this scribe knows to be committed. Entries dropped from the log's start are committed. */
   get commit(): EntryId {
     const { commitHint, logStart } = this.scribe.log;
     return commitHint.index < logStart.index ? logStart : commitHint;
   }
 
-  /** True if the log has this entry, or begins after it. */
+  /** Returns whether the log has this entry, or starts directly after it. */
   has({ index, term }: EntryId): boolean {
     return termAt(this.scribe.log, index) === term;
   }
 
-  /** True if this committed entry is in the log, or was dropped from its start. */
+  /** Like `has`, but for an entry known to be committed. Also returns true if the log has already dropped that index. */
   holds(id: EntryId): boolean {
     return id.index < this.scribe.log.logStart.index || this.has(id);
   }
 
   /**
-   * Finds the newest snapshot after which the log goes on, on one disk or pieced together. Reads it to see that it is whole. Returns null
-   * if there is none.
+   * Returns the newest readable snapshot that this log continues from, or null if there is none. The snapshot may come
+   * from any disk, or be pieced together from several. It is read in full to check it.
    */
   async snapshot(): Promise<SurvivingSnapshot | null> {
     const { logStart } = this.scribe.log;
@@ -59,12 +62,13 @@ export class SurvivingLog {
     return null;
   }
 
-  /** Consecutive whole batches from entry `index` on; none if the log lacks it, or no disk can read it. */
+  /** Returns consecutive batches from entry `index` on. Returns none if the log lacks the entry or no disk can read it. */
   async read(index: number, maxBytes = READ_BYTES): Promise<readonly Batch[]> {
     const term = termAt(this.scribe.log, index);
     if (term === undefined) return [];
     for (const scribe of [this.scribe, ...this.#others]) {
-      // Entries with the same index and term are identical in every log. Later ones may differ, so another disk gives one batch.
+      // Entries with the same index and term are identical in every log. Later entries may differ, so only one batch is
+      // taken from another scribe's disk.
       if (termAt(scribe.log, index) !== term || index <= scribe.log.logStart.index) continue;
       try {
         return decodeBatches(await scribe.read(index, scribe === this.scribe ? maxBytes : 1));
@@ -75,7 +79,7 @@ export class SurvivingLog {
     return [];
   }
 
-  /** The newest configuration that can be read, in the log or else in a snapshot. */
+  /** Returns the newest readable configuration in the log, or else the configuration of the newest snapshot. */
   async configuration(): Promise<Configuration | undefined> {
     for (const index of this.scribe.log.configurations.toReversed()) {
       const [batch] = await this.read(index, 1);

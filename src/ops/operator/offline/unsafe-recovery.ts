@@ -1,7 +1,15 @@
 /**
- * Recovery after the permanent loss of a quorum: copies what the surviving disks and the archive have, without changing them, to
- * a new cluster with one scribe. Entries that only lost scribes held are gone. The new cluster has a new id, so that no old
- * server can join (R26), and a higher term than all survivors (R1). Its log ends before the first unreadable entry (R31).
+ * Implements `unsafe-recover`, the last resort after a quorum of scribes is lost for good. It copies what the surviving
+ * disks and the archive have into a new cluster with one scribe, and changes neither source. Entries that only the lost
+ * scribes held are gone. `planRecovery` first reports what would be lost, the operator confirms that plan, and `recover`
+ * carries it out.
+ *
+ * The new cluster has a new id, so that no old server can join it, and a higher term than all survivors. Its log ends
+ * before the first entry that cannot be read.
+ *
+ * This folder holds the tools that work on the directories of scribes that are not running. stopped-scribe.ts reads one
+ * directory, and the files surviving-*.ts merge several directories and the archive into one history. new-scribes.ts
+ * writes a history into new directories, and index-jump.ts keeps the new cluster from reusing old indexes.
  */
 
 import { createHash } from 'node:crypto';
@@ -59,11 +67,11 @@ interface Survivor {
 
 export interface RecoveryPlan {
   readonly survivors: readonly Survivor[];
-  /** Recovery uses this scribe's log: the most up-to-date log (R5) that has the newest entry known to be committed. */
+  /** The survivor with the best log: the most up-to-date log that has the newest entry known to be committed. */
   readonly chosen: Survivor;
-  /** Committed entries that the recovered log lacks, probably because a disk was restored from an old copy (R31). */
+  /** Committed entries that the chosen log lacks, probably because a disk was restored from an old copy. */
   readonly missing: readonly MissingEntry[];
-  /** The snapshot that stands for the start of the recovered log; null if the log has its first entry. */
+  /** The snapshot that the recovered log starts from. Null if the log starts at entry 1. */
   readonly snapshot: Omit<SurvivingSnapshot, 'blocks'> | null;
   /** The last log entry to keep. After this entry, the log ends or has an entry that nobody can read. */
   readonly through: EntryId;
@@ -71,14 +79,14 @@ export interface RecoveryPlan {
   readonly isBeyondChosen: boolean;
   /** The entries up to this index are known to be committed. */
   readonly committed: number;
-  /** Null if none is used. */
+  /** What the archive contributes. Null if the recovery uses no archive. */
   readonly archive: {
     readonly url: string;
-    /** The last entry of which it has any trace. */
+    /** The last entry that any object in the archive covers, whether or not that object is readable. */
     readonly lastIndex: number;
     /** Number of data blobs that only the archive has. */
     readonly dataBlobs: number;
-    /** Its damaged or missing snapshots and segments. */
+    /** Messages about the archive's damaged or missing snapshots and log segments. */
     readonly faults: readonly string[];
   } | null;
   /** The newest cluster configuration (scribes and quorum sizes) in the recovered part of the log. */
@@ -87,7 +95,7 @@ export interface RecoveryPlan {
   readonly address: string;
   /** Scribes that the recovery treats as lost, because the operator did not specify their data directories. */
   readonly lost: readonly ScribeMember[];
-  /** Numbers of data blobs that are copied, and of those that are known to be needed and are nowhere. */
+  /** `found` counts the data blobs that will be copied. `lost` counts those that are needed but exist nowhere. */
   readonly dataBlobs: { readonly found: number; readonly lost: number };
   readonly dataBlobBytes: number;
   /** Hash of all other fields of this plan. The operator confirms the hash, so a changed plan is never carried out. */
@@ -95,22 +103,25 @@ export interface RecoveryPlan {
 }
 
 export interface PlanOptions {
-  /** Where the archive of the lost cluster is; null to do without it. Default: where the surviving log says. */
+  /** The URL of the lost cluster's archive, or null to recover without it. Default: the URL in the surviving log. */
   readonly archiveUrl?: string | null | undefined;
   readonly keyFile?: string | undefined;
   readonly progress?: Progress;
 }
 
 export interface RecoverOptions extends Omit<PlanOptions, 'archiveUrl'> {
-  /** The archive that the new cluster begins with, under the same key. With tiering, it takes cold data blobs that the disk cannot. */
+  /**
+   * The new cluster's own archive, which uses the same encryption key. With tiering, it receives the cold data blobs if
+   * the disk is too small for them.
+   */
   readonly own?: ArchiveSetting | undefined;
-  /** Nothing expires and no timer fires in the new cluster until it is released. */
+  /** If true, nothing expires and no timer fires until an operator releases the new cluster. */
   readonly hold?: boolean | undefined;
 }
 
 /** What is left of a cluster, opened for reading. */
 interface Remains {
-  /** In the order of the directories. */
+  /** One log for each directory, in the same order. */
   readonly logs: readonly SurvivingLog[];
   readonly best: SurvivingLog;
   readonly history: SurvivingHistory;
@@ -206,7 +217,10 @@ async function withRemains<T>(
   });
 }
 
-/** The archive may have acknowledged entries that no disk has, so only the operator may decide to do without it. */
+/**
+ * Turns an error from the archive into a refusal to recover. The archive may have acknowledged entries that no disk has,
+ * so only the operator may decide to recover without it.
+ */
 function unusable(cause: unknown): never {
   if (!isScriptoriumError(cause)) throw cause;
   const remedy = 'if it has moved, give --from-archive; if it is lost for ever, --without-archive';
@@ -221,14 +235,17 @@ const noSnapshot = ({ scribe: { directory, log } }: SurvivingLog): ScriptoriumEr
       'of what was before; name a directory that has one, or the others without this one',
   );
 
-/** Whether the disks alone can read this log to its end. */
+/** Returns whether this log can be read to its end from the disks alone. */
 async function isWhole(log: SurvivingLog): Promise<boolean> {
   const history = new SurvivingHistory([log], await log.snapshot(), null);
   for await (const _ of history.read());
   return compareIds(history.last, log.tail) === 0;
 }
 
-/** Reads those that no disk has: the operator confirms what is lost, and a name in the archive does not show that the object can be read. */
+/**
+ * Counts the data blobs that can be recovered and those that are lost. A data blob that no disk has is read in full from
+ * the archive. A listing would not reveal damage, and the operator must confirm the true loss.
+ */
 async function countDataBlobs(history: SurvivingHistory, progress?: Progress) {
   const dataBlobs = await history.dataBlobs();
   const count = { found: 0, lost: 0, archived: 0, bytes: 0 };
@@ -249,7 +266,7 @@ function voterAddress({ identity, directory }: Survivor, configuration: Configur
   const voter = votersOf(configuration).find(({ storageUuid }) => storageUuid === identity.storageUuid);
   if (voter !== undefined) return voter.address;
   throw refusal(
-    `${directory} has the best log, but ${identity.scribeId} is no voter by it, so it is not to be gone on with: name the others without it`,
+    `${directory} has the best log, but ${identity.scribeId} is no voter by it, so recovery cannot use that log: name the others without it`,
   );
 }
 
@@ -290,7 +307,8 @@ export async function recover(
   };
   const home = { scribeId, directory: join(into, scribeId) };
   const path = join(into, 'cluster.json');
-  if (existsSync(path)) throw cannotMake(path, { code: 'EEXIST' }); // before hours of reading
+  // Check this first, so that the operator does not get the error after hours of reading.
+  if (existsSync(path)) throw cannotMake(path, { code: 'EEXIST' });
   makeDirectory(into);
   const sources = plan.survivors.map((survivor) => survivor.directory);
   let isMade = false;
@@ -310,7 +328,8 @@ export async function recover(
     await writeClusterFile(path, file);
   } catch (error) {
     if (isMade) await emptyDirectory(home.directory);
-    await rmdir(home.directory).catch(() => {}); // it may be a mount point, or hold somebody's data
+    // Removing may fail, because the directory may be a mount point or may have held data before.
+    await rmdir(home.directory).catch(() => {});
     throw error;
   }
   return file;
@@ -324,9 +343,9 @@ interface Copying extends Remains, RecoverOptions {
   readonly coldThrough: number;
 }
 
-const changed = (): ScriptoriumError => refusal('a directory or the archive has changed since it was looked at');
+const changed = (): ScriptoriumError => refusal('a directory or the archive has changed since the plan was made');
 
-/** Copies the snapshot, the old log and their code. Nothing in the copy names the old archive. */
+/** Copies the snapshot, the old log and their bundles. The old archive is removed from the snapshot's configuration. */
 async function copyLog({ logs, history, plan, target }: Copying): Promise<void> {
   const { start, archive } = history;
   const codes = [start?.snapshot.code];
@@ -341,7 +360,7 @@ async function copyLog({ logs, history, plan, target }: Copying): Promise<void> 
     codes.push(...batches.flatMap(({ codeUpgrade }) => codeUpgrade?.to ?? []));
   }
   if (compareIds(history.last, plan.through) !== 0) throw changed();
-  // A bundle that nobody can read may still come from a worker that is started with it.
+  // Unreadable bundles are left out. A worker that is started with that code can still supply it.
   const scribes = logs.map(({ scribe }) => scribe);
   for (const scribe of scribes) for (const bundle of await scribe.bundles(scribes)) await target.storeBundle(bundle);
   for (const hash of new Set(codes.filter(hasBundle).map((code) => code.hash))) {
@@ -350,7 +369,7 @@ async function copyLog({ logs, history, plan, target }: Copying): Promise<void> 
   }
 }
 
-/** The archive's copy comes first: it is whole or not there, while a disk may have only a part. */
+/** Copies the data blobs. The archive's copy is preferred, because it is always complete, while a disk's may not be. */
 async function copyDataBlobs({
   history,
   plan,
@@ -386,13 +405,16 @@ async function copyDataBlobs({
 const nextTerm = ({ through, survivors }: RecoveryPlan): number =>
   Math.max(through.term, ...survivors.map(({ term }) => term)) + 1;
 
-/** A configuration that makes the new scribe the only member, and no-ops that use up the indexes of all entries that may be lost. */
+/**
+ * Appends the new cluster's first entries: a configuration with the new scribe as the only member, and no-ops that use up
+ * the indexes of all entries that may have been lost.
+ */
 async function appendOpening({ history, plan, file, target, own, hold, coldThrough }: Copying): Promise<void> {
   const { last, millis, archive } = history;
   const place = {
     term: nextTerm(plan),
     firstIndex: last.index + 1,
-    timestampMillis: millis, // this machine's clock alone must not move the log's time
+    timestampMillis: millis, // Keep the old log's time, because this machine's clock may be wrong.
   };
   const configuration = {
     scribes: file.scribes,
@@ -411,7 +433,10 @@ function inspect({ scribe: { directory, identity, log, damage }, tail, commit }:
   return { directory, identity, term: log.hardState.term, tail, commit, damaged };
 }
 
-/** The best is the most up-to-date log with all known committed entries. A disk restored to an old state may lack some. */
+/**
+ * Sorts the logs, best first. The best is the most up-to-date log that has all entries known to be committed. A log may
+ * lack committed entries if its disk was restored from an old copy.
+ */
 function bestFirst(logs: readonly SurvivingLog[]): [SurvivingLog, ...SurvivingLog[]] {
   const byTail = logs.toSorted((left, right) => compareIds(right.tail, left.tail));
   const [first] = byTail;
