@@ -153,14 +153,15 @@ export class Archive {
   ): Promise<SnapshotName> {
     const name = nameOfSnapshot(head.snapshot);
     let part = 0;
-    let held: Uint8Array[] = [];
-    const putPart = (): Promise<void> => this.#put('part', partKey(uploadOf(name), part++), encodePart(held), signal);
+    let partBlocks: Uint8Array[] = [];
+    const putPart = (): Promise<void> =>
+      this.#put('part', partKey(uploadOf(name), part++), encodePart(partBlocks), signal);
     for await (const block of checkedBlocks(head.snapshot, 'the snapshot for the archive', blocks)) {
-      if (held.push(block) < PART_BLOCKS) continue;
+      if (partBlocks.push(block) < PART_BLOCKS) continue;
       await putPart();
-      held = [];
+      partBlocks = [];
     }
-    if (held.length > 0) await putPart();
+    if (partBlocks.length > 0) await putPart();
     await this.#put('snapshot', snapshotKey(name), encodeSnapshotHead(head), signal);
     for (const key of pointerKeys(name)) await this.#put('pointer', key, [], signal);
     return name;

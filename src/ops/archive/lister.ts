@@ -77,15 +77,15 @@ export class Lister {
     const wanted = ids.toSorted((one, other) => one - other);
     const sizes = new Map<number, number>();
     let dataBlobs = this.dataBlobs(wanted[0]);
-    let passed = 0;
+    let unwantedNames = 0;
     for (let position = 0; position < wanted.length; ) {
       const dataBlob = await firstOf(dataBlobs);
       if (dataBlob === undefined) break;
-      for (; position < wanted.length && wanted[position]! <= dataBlob.id; position++, passed = 0)
+      for (; position < wanted.length && wanted[position]! <= dataBlob.id; position++, unwantedNames = 0)
         if (wanted[position] === dataBlob.id) sizes.set(dataBlob.id, dataBlob.bytes);
-      if (++passed === PAGE_NAMES) {
+      if (++unwantedNames === PAGE_NAMES) {
         dataBlobs = this.dataBlobs(wanted[position]);
-        passed = 0;
+        unwantedNames = 0;
       }
     }
     return sizes;
@@ -118,18 +118,18 @@ export class Lister {
 
   /**
    * Returns the indexes of the pointers whose snapshot (for index 0, the segment with entry 1) is not listed. Each is a
-   * possible loss, which `Archive.checkStart` can confirm. `paged` is awaited after each page, to allow throttling.
+   * possible loss, which `Archive.checkStart` can confirm. `afterPage` is awaited after each page, to allow throttling.
    */
-  async strayPointers(paged?: () => Promise<void>): Promise<readonly number[]> {
+  async strayPointers(afterPage?: () => Promise<void>): Promise<readonly number[]> {
     const strays = new Set<number>();
     let names = 0;
     for await (const index of this.#parsed(FOLDERS.byIndex, undefined, parsePointerKey)) {
       if (strays.add(index).size === MAX_POINTERS) break;
-      if (++names % PAGE_NAMES === 0) await paged?.();
+      if (++names % PAGE_NAMES === 0) await afterPage?.();
     }
     for await (const { index } of this.snapshots()) {
       strays.delete(index);
-      if (++names % PAGE_NAMES === 0) await paged?.();
+      if (++names % PAGE_NAMES === 0) await afterPage?.();
     }
     if (strays.has(0) && (await this.hasStart(0))) strays.delete(0);
     return [...strays];
@@ -176,36 +176,36 @@ export class Lister {
    * added meanwhile. A name that belongs to two generations is the same JavaScript object in both.
    */
   async *generations(first: SnapshotName | null, until: Until = { index: 0 }): AsyncGenerator<Generation, void> {
-    const heads = new Cursor(this.objects, FOLDERS.snapshots, first?.index ?? 0, parseSnapshotKey);
+    const snapshotCursor = new Cursor(this.objects, FOLDERS.snapshots, first?.index ?? 0, parseSnapshotKey);
     const log = new Cursor(this.objects, FOLDERS.segments, first?.index ?? 0, parseSegmentKey);
-    let held: SegmentName[] = [];
+    let listed: SegmentName[] = [];
     for (let start = first; ; ) {
       const from = start?.index ?? 0;
-      const { next, ...snapshots } = await this.#snapshotsAfter(start, heads, until);
+      const { next, ...snapshots } = await this.#snapshotsAfter(start, snapshotCursor, until);
       const end = next?.index ?? Number.POSITIVE_INFINITY;
-      const readOn = async (beyond: number): Promise<void> => {
-        while ((held.at(-beyond)?.lastIndex ?? 0) <= end) {
+      const listAhead = async (beyond: number): Promise<void> => {
+        while ((listed.at(-beyond)?.lastIndex ?? 0) <= end) {
           const name = await log.next();
           if (name === undefined) return;
-          if (held.push(name) > MAX_SEGMENTS)
+          if (listed.push(name) > MAX_SEGMENTS)
             throw new ScriptoriumError('TOO_LARGE', `the archive has over ${MAX_SEGMENTS} segments without a snapshot`);
         }
       };
-      held = held.filter(({ lastIndex }) => lastIndex >= from);
+      listed = listed.filter(({ lastIndex }) => lastIndex >= from);
       // A snapshot is written after the log that it covers. Listing the log after the snapshot thus shows all that log.
       log.refresh();
-      await readOn(NAMES_AHEAD.usually);
-      if ((coverAfter(held, from).at(-1)?.lastIndex ?? from) < end) await readOn(NAMES_AHEAD.atHole);
-      yield { start, next, ...snapshots, segments: held.filter(({ firstIndex }) => firstIndex <= end + 1) };
+      await listAhead(NAMES_AHEAD.usually);
+      if ((coverAfter(listed, from).at(-1)?.lastIndex ?? from) < end) await listAhead(NAMES_AHEAD.atHole);
+      yield { start, next, ...snapshots, segments: listed.filter(({ firstIndex }) => firstIndex <= end + 1) };
       if (next === null) return;
       start = next;
     }
   }
 
   /** Collects the snapshots of the generation that begins at `start`, including `next`, which ends the generation. */
-  async #snapshotsAfter(start: SnapshotName | null, heads: Cursor<SnapshotName>, until: Until) {
+  async #snapshotsAfter(start: SnapshotName | null, snapshotCursor: Cursor<SnapshotName>, until: Until) {
     const found = { snapshots: start === null ? [] : [start], incompleteSnapshots: [] as SnapshotName[] };
-    for (let name = await heads.next(); name !== undefined; name = await heads.next()) {
+    for (let name = await snapshotCursor.next(); name !== undefined; name = await snapshotCursor.next()) {
       if (start !== null && uploadOf(name) === uploadOf(start)) continue;
       const isComplete = await this.hasAllParts(name);
       (isComplete ? found.snapshots : found.incompleteSnapshots).push(name);

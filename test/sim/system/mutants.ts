@@ -397,7 +397,9 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'unsharedFolder',
     caughtBy: 'record-lost',
     seed: 1,
-    patches: [{ file: 'ops/archive/service/access-check.js', find: 'if (apart.length === 0)', replace: 'if (true)' }],
+    patches: [
+      { file: 'ops/archive/service/access-check.js', find: 'if (withoutMark.length === 0)', replace: 'if (true)' },
+    ],
   },
   {
     name: 'data blobs leave for a store that lacks those that have left before',
@@ -439,7 +441,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'repairedDataBlobs',
     caughtBy: 'not-archived',
     seed: 1,
-    patches: [{ file: 'ops/archive/service/prerequisites.js', find: 'this.#unread.has(one)', replace: 'false' }],
+    patches: [{ file: 'ops/archive/service/prerequisites.js', find: 'this.#unread.has(id)', replace: 'false' }],
   },
   {
     name: 'a data blob that is damaged on all scribes stays so',

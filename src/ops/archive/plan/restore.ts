@@ -65,4 +65,7 @@ export function planRestore(listing: Restorable, until?: Until): RestorePlan | N
 }
 
 const newest = (snapshots: readonly SnapshotName[]): SnapshotName | null =>
-  snapshots.reduce<SnapshotName | null>((best, one) => (best === null || one.index > best.index ? one : best), null);
+  snapshots.reduce<SnapshotName | null>(
+    (best, snapshot) => (best === null || snapshot.index > best.index ? snapshot : best),
+    null,
+  );

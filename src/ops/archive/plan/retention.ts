@@ -63,19 +63,19 @@ export async function* replacedBy(
   for (const until of [{ index }, { millis }])
     yield* steps(list(...beforePointersUntil(until)), (key) => byIndex(parsePointerKey(key), 'keep'));
   yield* steps(list(FOLDERS.snapshots), (key) => byIndex(parseSnapshotKey(key)?.index, 'end'));
-  let beyond = 0;
-  let keepsOpening = false;
+  let keptSegments = 0;
+  let keepsFirstSegment = false;
   yield* steps(list(FOLDERS.segments), (key) => {
     const segment = parseSegmentKey(key);
     if (segment === null) return null;
     if (segment.lastIndex <= index) return segment.firstIndex === 1 ? 'first' : 'delete';
-    keepsOpening ||= segment.firstIndex === 1;
-    return ++beyond < STEP_KEYS ? 'keep' : 'end';
+    keepsFirstSegment ||= segment.firstIndex === 1;
+    return ++keptSegments < STEP_KEYS ? 'keep' : 'end';
   });
   yield* steps(list(FOLDERS.parts), (key) => byIndex(parsePartKey(key)?.index, 'end'));
   // A segment that holds entry 1 and ends after the base is kept. A restore may start from it, and then needs even the
   // data blobs that were dead at the base.
-  if (keepsOpening) return;
+  if (keepsFirstSegment) return;
   const isDead = deadBy(dataBlobs);
   yield* steps(list(FOLDERS.dataBlobs), (key) => {
     const id = parseDataBlobKey(key);

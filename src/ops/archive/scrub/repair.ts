@@ -36,8 +36,8 @@ export class ArchiveRepair {
   }
 
   /**
-   * Rewrites a data blob. `bytes` is the size that the state needs, if known. A shorter copy is refused, because a scribe
-   * that missed the end of a data blob does not know that its copy is incomplete.
+   * Rewrites a data blob. `bytes` is the size that the state needs, if known. A shorter copy is refused, because a
+   * scribe that missed the end of a data blob does not know that its copy is incomplete.
    */
   async dataBlob(id: number, bytes?: number): Promise<void> {
     const parts = await (await this.#scribes.dataBlobReader())(id, bytes === undefined);
@@ -53,7 +53,7 @@ export class ArchiveRepair {
 
   async snapshot(name: SnapshotName): Promise<void> {
     const held = await this.#scribes.snapshots();
-    const snapshot = held.find((one) => snapshotKey(nameOfSnapshot(one)) === snapshotKey(name));
+    const snapshot = held.find((stored) => snapshotKey(nameOfSnapshot(stored)) === snapshotKey(name));
     if (snapshot === undefined) throw gone('this snapshot any more');
     const dataBlobs = await this.#dataBlobsAt(name.index);
     await this.#archive.putSnapshot(

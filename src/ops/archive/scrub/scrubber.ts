@@ -102,9 +102,9 @@ export class Scrubber {
   }
 
   /**
-   * Examines the snapshots and segments from the snapshot `first` on (null means from the beginning), and the data blobs
-   * and bundles that they need. Stops at the first snapshot at or after the index `until`. Yields the time of each
-   * segment's last entry, as a measure of progress.
+   * Examines the snapshots and segments from the snapshot `first` on (null means from the beginning), and the data
+   * blobs and bundles that they need. Stops at the first snapshot at or after the index `until`. Yields the time of
+   * each segment's last entry, as a measure of progress.
    */
   async *pass(
     first: SnapshotName | null,
@@ -114,7 +114,11 @@ export class Scrubber {
     const { archive, signal, archivedIndex, liveDataBlobs } = this.#parts;
     const dataBlobs = new Set<number>();
     const bundles = new Set<string>();
-    const needs = async (at: Index, ids: readonly number[], codes: readonly (MachineCode | null | undefined)[]) => {
+    const examineNeeded = async (
+      at: Index,
+      ids: readonly number[],
+      codes: readonly (MachineCode | null | undefined)[],
+    ) => {
       for (const id of ids) {
         if (!dataBlobs.has(id) && !liveDataBlobs().has(id)) await this.dataBlob(id, effort, at);
         dataBlobs.add(id);
@@ -133,8 +137,8 @@ export class Scrubber {
       for (const name of [...generation.snapshots, ...generation.incompleteSnapshots]) {
         const head = name === next || name.index >= end ? null : await this.#snapshot(name, effort);
         if (head === null) continue;
-        this.#note(head.snapshot);
-        await needs(name.index, head.dataBlobs.live, [head.snapshot.code]);
+        this.#noteSnapshot(head.snapshot);
+        await examineNeeded(name.index, head.dataBlobs.live, [head.snapshot.code]);
         if (name === start) isDead = deadBy(head.dataBlobs);
       }
       for (const id of dataBlobs) if (isDead(id)) dataBlobs.delete(id);
@@ -146,7 +150,11 @@ export class Scrubber {
         }
         const segment = await this.segment(piece, effort);
         const codes = segment?.batches.map(({ codeUpgrade }) => codeUpgrade?.to) ?? [];
-        await needs(Math.max(from, piece.firstIndex - 1), segment?.dataBlobs.filter((id) => !isDead(id)) ?? [], codes);
+        await examineNeeded(
+          Math.max(from, piece.firstIndex - 1),
+          segment?.dataBlobs.filter((id) => !isDead(id)) ?? [],
+          codes,
+        );
         yield piece.lastMillis;
       }
       if (next === null) return;
@@ -173,7 +181,7 @@ export class Scrubber {
   /** Examines the bundle of a snapshot that is about to be archived. */
   async codeOf(snapshot: Snapshot): Promise<void> {
     if (hasBundle(snapshot.code)) await this.#bundle(snapshot.code.hash, AT_ONCE, snapshot.id.index);
-    this.#note(snapshot);
+    this.#noteSnapshot(snapshot);
   }
 
   /** Whether the bundle of the newest snapshot is damaged or missing. */
@@ -205,9 +213,9 @@ export class Scrubber {
    */
   async examine<Content>(item: Item<Content>, effort: Effort): Promise<Content | null> {
     const found = await this.#read(item, effort);
-    if (!isScriptoriumError(found)) return this.#settle(item, found);
+    if (!isScriptoriumError(found)) return this.#clearFault(item, found);
     await effort.spend(0);
-    if (await effort.retry(() => this.#isRetired(item))) return this.#settle(item, null);
+    if (await effort.retry(() => this.#isExpired(item))) return this.#clearFault(item, null);
     let { message } = found;
     // An object with another encryption key or format, or whose reads just fail, may be intact. Never overwrite it.
     if (found.code === 'CORRUPT' || found.code === 'RANGE_GONE') {
@@ -215,7 +223,7 @@ export class Scrubber {
         await item.repair();
         const content = await item.read(effort);
         this.#parts.repaired(message);
-        return this.#settle(item, content);
+        return this.#clearFault(item, content);
       } catch (error) {
         this.#parts.signal.throwIfAborted();
         message += `; it is not repaired: ${(error as Error).message}`;
@@ -233,11 +241,11 @@ export class Scrubber {
     return dataBlob !== undefined && this.#parts.liveDataBlobs().has(dataBlob);
   }
 
-  #note(snapshot: Snapshot): void {
+  #noteSnapshot(snapshot: Snapshot): void {
     if (snapshot.id.index >= (this.#newest?.id.index ?? 0)) this.#newest = snapshot;
   }
 
-  #settle<Content>({ key }: Item<unknown>, content: Content): Content {
+  #clearFault<Content>({ key }: Item<unknown>, content: Content): Content {
     this.faults.delete(key);
     if (content !== null) this.passed++;
     return content;
@@ -263,7 +271,7 @@ export class Scrubber {
    * Returns whether retention, which may run during a scrub, has made an item unnecessary. Retention first deletes the
    * objects from which a restore can start. So an item is obsolete if it precedes the oldest such object that remains.
    */
-  async #isRetired(item: Item<unknown>): Promise<boolean> {
+  async #isExpired(item: Item<unknown>): Promise<boolean> {
     if (this.isLive(item) || item.hasPointer) return false;
     const lister = this.#parts.archive.lister(this.#parts.signal);
     if ((await firstOf(lister.segments()))?.firstIndex === 1) return false;
@@ -293,7 +301,7 @@ export class Scrubber {
     return this.examine({ kind: 'log', key: rangeOf(name), neededAt: name.lastIndex - 1, read, repair }, effort);
   }
 
-  async #hole(hole: ToldHole, effort: Effort): Promise<void> {
+  async #hole(hole: ReportedHole, effort: Effort): Promise<void> {
     const key = rangeOf(hole);
     const read = async (): Promise<null> => {
       if (this.#parts.nowMillis() >= (hole.untilMillis ?? Infinity) || (await this.#isCovered(hole))) return null;
@@ -324,12 +332,12 @@ export class Scrubber {
 }
 
 /** A hole to report as a fault. If `untilMillis` (since 1970) is set, the hole is no longer reported from then on. */
-type ToldHole = Hole & { readonly untilMillis?: number };
+type ReportedHole = Hole & { readonly untilMillis?: number };
 
 const rangeOf = ({ firstIndex, lastIndex }: Hole): string => `the entries ${firstIndex} to ${lastIndex}`;
 
 /** Yields the segments of a generation and the holes between them, in order. */
-function* logOf({ start, next, segments }: Generation): Generator<SegmentName | ToldHole, void> {
+function* logOf({ start, next, segments }: Generation): Generator<SegmentName | ReportedHole, void> {
   const from = start?.index ?? 0;
   const until = next?.index ?? Number.POSITIVE_INFINITY;
   const own = segments.filter(({ firstIndex, lastIndex }) => lastIndex > from && firstIndex <= until);

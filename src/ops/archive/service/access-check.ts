@@ -31,39 +31,39 @@ export class ArchiveAccessCheck {
   readonly #open: (setting: ArchiveSetting) => Archive;
   readonly #task: PeriodicTask;
   /** The number of consecutive polls that have found a problem. */
-  #polls = 0;
+  #failedPolls = 0;
   /** The URL of the archive that this worker tests as a learner. Undefined while it leads, or without an archive. */
   #url: string | undefined;
   /** The clock time since which `check` has been failing, or Infinity if its last call succeeded. */
-  #doubtedSince = Infinity;
+  #failingSince = Infinity;
 
   constructor(worker: BuiltInContext, own: OwnArchive, open: (setting: ArchiveSetting) => Archive) {
     this.#worker = worker;
     this.#own = own;
     this.#open = open;
-    this.#task = periodicJob(worker.alarms, 'access to the archive cannot be checked', POLL_MILLIS, () =>
-      this.#poll(),
-    );
+    this.#task = periodicJob(worker.alarms, 'access to the archive cannot be checked', POLL_MILLIS, () => this.#poll());
   }
 
   /**
-   * Resolves with whether every worker that the scribes know of can read the leader's store. Only the leader calls this.
-   * A worker that does not answer counts as unable. Once the result has been false for the grace period, rejects with
-   * STORE_FAILED and the reason.
+   * Resolves with whether every worker that the scribes know of can read the leader's store. Only the leader calls
+   * this. A worker that does not answer counts as unable. Once the result has been false for the grace period, rejects
+   * with STORE_FAILED and the reason.
    */
   async check(setting: ArchiveSetting): Promise<boolean> {
     const { scribeStatuses, workerId } = this.#worker;
     const [scribes, learners] = await Promise.all([scribeStatuses(), this.#learners()]);
-    const answering = new Set([workerId, ...learners.map((one) => one.workerId)]);
-    const doubtful = [
-      ...learners.filter((one) => archiveStats(one)?.isReachable !== true),
-      ...scribes.flatMap(({ workers }) => workers).filter((one) => !answering.has(one.workerId)),
+    const answering = new Set([workerId, ...learners.map((peer) => peer.workerId)]);
+    const unconfirmed = [
+      ...learners.filter((peer) => archiveStats(peer)?.isReachable !== true),
+      ...scribes.flatMap(({ workers }) => workers).filter((peer) => !answering.has(peer.workerId)),
     ];
-    const names = [...new Set(doubtful.map((one) => one.workerId))].join(', ');
+    const names = [...new Set(unconfirmed.map((peer) => peer.workerId))].join(', ');
     const why =
-      names === '' ? await this.#whyApart(setting, learners) : `it is not known that ${names} can read the archive`;
-    this.#doubtedSince = why === null ? Infinity : Math.min(this.#doubtedSince, systemClock.now());
-    if (systemClock.now() - this.#doubtedSince < GRACE_POLLS * POLL_MILLIS) return why === null;
+      names === ''
+        ? await this.#describeUnsharedStore(setting, learners)
+        : `it is not known that ${names} can read the archive`;
+    this.#failingSince = why === null ? Infinity : Math.min(this.#failingSince, systemClock.now());
+    if (systemClock.now() - this.#failingSince < GRACE_POLLS * POLL_MILLIS) return why === null;
     throw new ScriptoriumError('STORE_FAILED', `no data blob leaves the scribes: ${why}`);
   }
 
@@ -88,15 +88,15 @@ export class ArchiveAccessCheck {
   }
 
   /** Returns a message that names the learners whose marks are not in this worker's store, or null if all marks are. */
-  async #whyApart(setting: ArchiveSetting, learners: readonly WorkerStatus[]): Promise<string | null> {
-    const apart: string[] = [];
+  async #describeUnsharedStore(setting: ArchiveSetting, learners: readonly WorkerStatus[]): Promise<string | null> {
+    const withoutMark: string[] = [];
     for (const { incarnation, workerId } of learners)
-      if (!(await this.#open(setting).has(markKey(incarnation), this.#worker.signal))) apart.push(workerId);
-    if (apart.length === 0) return null;
+      if (!(await this.#open(setting).has(markKey(incarnation), this.#worker.signal))) withoutMark.push(workerId);
+    if (withoutMark.length === 0) return null;
     const [other, remedy] = setting.url.startsWith('/')
       ? ['folder', 'mount one share on all workers, or use s3://']
       : ['bucket', 'give all workers the same endpoint'];
-    return `${setting.url} is another ${other} for ${apart.join(', ')}; ${remedy}`;
+    return `${setting.url} is another ${other} for ${withoutMark.join(', ')}; ${remedy}`;
   }
 
   async #poll(): Promise<void> {
@@ -107,17 +107,17 @@ export class ArchiveAccessCheck {
     let why: string | null = null;
     if (mayOpen && leads) {
       // A learner that cannot reach the store raises its own alarm. If the leader cannot, its uploader reports that.
-      const marking = (await this.#learners()).filter((one) => archiveStats(one)?.isReachable);
-      why = await this.#whyApart(setting, marking).catch(() => null);
+      const reachable = (await this.#learners()).filter((peer) => archiveStats(peer)?.isReachable);
+      why = await this.#describeUnsharedStore(setting, reachable).catch(() => null);
     } else if (mayOpen)
       why = await this.#tryStore(setting).then(
         () => null,
         (error: Error) => error.message,
       );
     this.isVerified = mayOpen && !leads && !this.#own.isReadOnly && why === null;
-    this.#polls = why === null ? 0 : this.#polls + 1;
+    this.#failedPolls = why === null ? 0 : this.#failedPolls + 1;
     const { alarms } = this.#worker;
-    const hasLasted = this.#polls >= GRACE_POLLS;
+    const hasLasted = this.#failedPolls >= GRACE_POLLS;
     if (hasLasted && leads) alarms.raise(FAILING_ARCHIVE, 'the workers do not share one store', { cause: why });
     else alarms.clear(FAILING_ARCHIVE);
     if (hasLasted && !leads)

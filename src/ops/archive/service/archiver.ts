@@ -35,7 +35,7 @@ import { isLockedBy } from './writer-lock.ts';
 
 const RETRY_MILLIS = 250;
 /** For this long after a start, a missing archive raises no alarm, since the first leader has yet to configure it. */
-const NAMING_MILLIS = 10_000;
+const CONFIGURING_MILLIS = 10_000;
 /** How long a planned stop waits for the last upload. It allows for a new leader's wait for the writer lock. */
 const FLUSH_MILLIS = 4000;
 /**
@@ -61,7 +61,7 @@ class Archiver implements BuiltInService {
   #failedReads: readonly { readonly dataBlob: number; readonly at: number }[] = [];
   /** The maintenance that a read-only leader runs in place of an uploader. See `#bringDataBlobsBack`. */
   #bringingBack: { readonly maintenance: ArchiveMaintenance; readonly ending: AbortController } | null = null;
-  #isNaming = false;
+  #isConfiguring = false;
   /** Why the last attempt to write this worker's archive into the configuration failed, or null. */
   #refusal: string | null = null;
   #cancelRetry = (): void => {};
@@ -74,11 +74,11 @@ class Archiver implements BuiltInService {
 
   checkAlarms(): void {
     const { archive, hadArchive } = this.#worker.configuration();
-    const awaitsName =
-      archive === undefined && hadArchive !== true && systemClock.now() - this.#startedAt < NAMING_MILLIS;
+    const awaitsConfiguration =
+      archive === undefined && hadArchive !== true && systemClock.now() - this.#startedAt < CONFIGURING_MILLIS;
     updateArchiveAlarms(
       this.#worker.alarms,
-      awaitsName ? undefined : this.#stats,
+      awaitsConfiguration ? undefined : this.#stats,
       this.#bringingBack?.maintenance.stats,
     );
   }
@@ -120,7 +120,7 @@ class Archiver implements BuiltInService {
     if (this.#own.isReadOnly) this.#bringDataBlobsBack(leads && configuration().coldThrough !== undefined);
     if (!leads || this.#own.isReadOnly) return;
     const { archive: setting } = configuration();
-    if (setting === undefined) void this.#name();
+    if (setting === undefined) void this.#configureArchive();
     else if (this.#uploader === null)
       this.#uploader = new Uploader(this.#worker, setting, this.#own, {
         mayEvict: () => this.#accessCheck.check(setting),
@@ -209,7 +209,7 @@ class Archiver implements BuiltInService {
   }
 
   #suspect(dataBlob: number): void {
-    const others = this.#failedReads.filter((one) => one.dataBlob !== dataBlob);
+    const others = this.#failedReads.filter((read) => read.dataBlob !== dataBlob);
     this.#failedReads = [...others, { dataBlob, at: systemClock.now() }].slice(-SUSPECTS.count);
   }
 
@@ -232,14 +232,14 @@ class Archiver implements BuiltInService {
   }
 
   /**
-   * Writes the archive from this worker's options into the configuration. Does nothing if the cluster has had an archive
-   * before, so an archive that an operator has turned off stays off.
+   * Writes the archive from this worker's options into the configuration. Does nothing if the cluster has had an
+   * archive before, so an archive that an operator has turned off stays off.
    */
-  async #name(): Promise<void> {
+  async #configureArchive(): Promise<void> {
     const { configuration, changeConfiguration, logger, signal } = this.#worker;
     const { wanted } = this.#own;
-    if (wanted === null || this.#isNaming || configuration().hadArchive === true) return;
-    this.#isNaming = true;
+    if (wanted === null || this.#isConfiguring || configuration().hadArchive === true) return;
+    this.#isConfiguring = true;
     this.#cancelRetry();
     try {
       await changeConfiguration({ kind: 'archive', archive: wanted });
@@ -248,7 +248,7 @@ class Archiver implements BuiltInService {
       this.#refusal = error instanceof Error ? error.message : String(error);
       if (!signal.aborted) this.#cancelRetry = systemClock.setTimer(RETRY_MILLIS, () => this.changed());
     } finally {
-      this.#isNaming = false;
+      this.#isConfiguring = false;
     }
   }
 }

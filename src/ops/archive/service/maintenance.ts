@@ -4,8 +4,9 @@
  * - If an object cannot be repaired, it orders a new snapshot, so that the latest state can be restored without it.
  * - It moves cold data blobs between the scribes and the archive (tiering.ts).
  *
- * A fault is a damaged or missing object that could not be repaired. Faults are kept only in memory, and the next leader
- * finds them again. A data blob is live while the state needs it, and the catalog is the list of live data blobs.
+ * A fault is a damaged or missing object that could not be repaired. Faults are kept only in memory, and the next
+ * leader finds them again. A data blob is live while the state needs it, and the catalog is the list of live data
+ * blobs.
  */
 
 import { systemClock } from '../../../base/clock.ts';
@@ -137,8 +138,8 @@ export class ArchiveMaintenance {
   }
 
   /**
-   * Checks and, if possible, repairs a snapshot's bundle. If the bundle is lost, the snapshot is still uploaded, because
-   * a worker can supply the code. But the snapshot does not count as archived until the bundle is back.
+   * Checks and, if possible, repairs a snapshot's bundle. If the bundle is lost, the snapshot is still uploaded,
+   * because a worker can supply the code. But the snapshot does not count as archived until the bundle is back.
    */
   examineCode(snapshot: Snapshot): Promise<void> {
     return this.#scrubber.codeOf(snapshot);
@@ -146,8 +147,8 @@ export class ArchiveMaintenance {
 
   /**
    * Rewrites one lost segment of the log, provided that the segment before it still exists. Resolves with whether the
-   * segment is back. The alternative is to upload everything after the loss again. That would leave a gap if the scribes
-   * have meanwhile deleted data blobs that those entries need.
+   * segment is back. The alternative is to upload everything after the loss again. That would leave a gap if the
+   * scribes have meanwhile deleted data blobs that those entries need.
    */
   async repairAlone(key: string): Promise<boolean> {
     const { archive, signal } = this.#parts;
@@ -233,8 +234,8 @@ export class ArchiveMaintenance {
     const scrubber = this.#scrubber;
     await this.#readCatalog();
     const learners = this.#hasCold ? await worker.learners() : [];
-    const told = learners.flatMap(({ status }) => archiveStats(status)?.suspects ?? []);
-    for (const id of new Set([...suspects(), ...told])) await this.#examineNew(id);
+    const reported = learners.flatMap(({ status }) => archiveStats(status)?.suspects ?? []);
+    for (const id of new Set([...suspects(), ...reported])) await this.#examineNew(id);
     await this.#forgetReturned(effort);
     const end = systemClock.now() + POLL_MILLIS.other;
     for (const fault of [...scrubber.faults.values()])
@@ -245,24 +246,24 @@ export class ArchiveMaintenance {
     const holders = live.length === 0 ? [] : await scribes.dataBlobHolders();
     this.#lost = live.filter((id) => wholeCopies(holders, id, this.#archived.get(id)) === 0);
     // A new snapshot does not help against a faulty live data blob or bundle, because it would need the same object.
-    const helps =
+    const snapshotHelps =
       live.length === 0 &&
       faults.some(
         ({ kind, neededAt }) => kind !== 'bundle' && this.#parts.archivedIndex() > 0 && neededAt >= snapshotIndex(),
       );
-    if (!helps || !worker.takesSnapshots() || systemClock.now() < this.#orderAt) return;
+    if (!snapshotHelps || !worker.takesSnapshots() || systemClock.now() < this.#orderAt) return;
     this.#orderAt = systemClock.now() + ORDER_MILLIS;
     await worker.takeSnapshot();
   }
 
   /**
-   * Clears the faults of missing data blobs that are listed again, without reading them. When a network share is mounted
-   * again, all data blobs return at once. Reading them could take weeks, and is left to the regular pass.
+   * Clears the faults of missing data blobs that are listed again, without reading them. When a network share is
+   * mounted again, all data blobs return at once. Reading them could take weeks, and is left to the regular pass.
    */
   async #forgetReturned({ spend }: Effort): Promise<void> {
     const { faults } = this.#scrubber;
     const ids = [...faults.values()]
-      .filter((one) => one.isMissing && this.#scrubber.isLive(one))
+      .filter((fault) => fault.isMissing && this.#scrubber.isLive(fault))
       .map(({ dataBlob }) => dataBlob!);
     if (ids.length < MANY_DATA_BLOBS) return;
     const absent = new Set(await this.#absentOrShort(ids));
@@ -292,7 +293,7 @@ export class ArchiveMaintenance {
    */
   async #noteUploaded({ live, open, sizes }: LiveDataBlobs): Promise<void> {
     const { archive, signal } = this.#parts;
-    for (const id of live.filter((one) => !this.#archived.has(one) && !open.includes(one))) {
+    for (const id of live.filter((id) => !this.#archived.has(id) && !open.includes(id))) {
       if (!(await archive.has(dataBlobKey(id), signal))) return;
       this.#archived.set(id, sizes?.get(id));
     }
@@ -306,7 +307,7 @@ export class ArchiveMaintenance {
     const { live, open, sizes } = catalog;
     const { coldThrough = 0 } = worker.configuration();
     const now = { index: worker.commitIndex(), ids: new Set(live.filter((id) => !open.includes(id))) };
-    const reached = [now, this.#awaited].find((one) => one !== null && one.index <= archivedIndex());
+    const reached = [now, this.#awaited].find((closed) => closed !== null && closed.index <= archivedIndex());
     if (reached !== undefined || this.#awaited === null) this.#awaited = now;
     const ids = live.filter((id) => id <= coldThrough || this.#archived.has(id) || reached?.ids.has(id));
     this.#archived = new Map(ids.map((id) => [id, sizes?.get(id)]));

@@ -16,10 +16,10 @@ import type { ArchiveStatus } from './status.ts';
 /** The option `archive` of a worker. */
 export interface ArchiveOptions {
   /**
-   * `s3://BUCKET/PREFIX`, or a folder that all workers share. The leader writes this URL into the log if the cluster has
-   * never had an archive. From then on the URL in the log applies, and `scriptorium archive set` changes it. A bucket
-   * needs the package `@aws-sdk/client-s3`.
-   * @defaultValue what the log says
+   * `s3://BUCKET/PREFIX`, or a folder that all workers share. The leader writes this URL into the log if the cluster
+   * has never had an archive. From then on the URL in the log applies, and `scriptorium archive set` changes it. A
+   * bucket needs the package `@aws-sdk/client-s3`.
+   * @defaultValue the URL in the log
    */
   readonly url?: string | undefined;
   /**

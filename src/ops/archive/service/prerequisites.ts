@@ -57,7 +57,7 @@ export class Prerequisites {
     await this.#learn(codeUpgrades.at(-1)?.firstIndex ?? first - 1, last);
     const needed = this.#table.committedIn(first, last);
     const { archive, signal } = this.#parts;
-    for (const id of needed.filter((one) => this.#unread.has(one))) {
+    for (const id of needed.filter((id) => this.#unread.has(id))) {
       if (isFault(await orFault(archive.getDataBlob(id, signal)))) this.#dataBlobs.delete(id);
       this.#unread.delete(id);
     }
@@ -149,9 +149,9 @@ interface DataBlob {
 }
 
 /**
- * Decides which data blobs a segment or a snapshot needs. The table sees the catalog only now and then, so it knows only
- * bounds for when a data blob was committed and when it died. An answer may include extra data blobs, but must never
- * omit a needed one.
+ * Decides which data blobs a segment or a snapshot needs. The table sees the catalog only now and then, so it knows
+ * only bounds for when a data blob was committed and when it died. An answer may include extra data blobs, but must
+ * never omit a needed one.
  */
 export class DataBlobTable {
   /** The known data blobs, sorted by id. */
@@ -159,7 +159,9 @@ export class DataBlobTable {
   #through = 0;
   #open: readonly number[] = [];
 
-  /** Each committed data blob up to this id is in the table, is open, or was already dead when the table was created. */
+  /**
+   * Each committed data blob up to this id is in the table, is open, or was already dead when the table was created.
+   */
   get through(): number {
     return this.#through;
   }
@@ -175,8 +177,8 @@ export class DataBlobTable {
   }
 
   /**
-   * Updates the table from a catalog. `found` has the ids of the existing data blobs, listed after the catalog was read.
-   * It may be empty if `hasUnnoted(catalog)` is false.
+   * Updates the table from a catalog. `found` has the ids of the existing data blobs, listed after the catalog was
+   * read. It may be empty if `hasUnnoted(catalog)` is false.
    */
   learn(catalog: DataBlobCatalog, found: Iterable<number>): void {
     const isNew = (id: number): boolean => (id > this.#through || this.#open.includes(id)) && id <= catalog.through;
@@ -207,8 +209,8 @@ export class DataBlobTable {
 
   /** Removes the data blobs that died before `index`, and returns their ids. Later queries must not go further back. */
   forgetBefore(index: Index): number[] {
-    const needless = this.#dataBlobs.filter(({ deadFrom }) => deadFrom < index);
+    const dead = this.#dataBlobs.filter(({ deadFrom }) => deadFrom < index);
     this.#dataBlobs = this.#dataBlobs.filter(({ deadFrom }) => deadFrom >= index);
-    return needless.map(({ id }) => id);
+    return dead.map(({ id }) => id);
   }
 }

@@ -85,7 +85,8 @@ export const UNREACHABLE_ARCHIVE: AlarmKind = {
   code: 'unreachable-archive',
   severity: 'warning',
   costs:
-    'the worker could not archive as leader and cannot read cold records, and the scribes move no more records to the archive',
+    'the worker could not archive as leader and cannot read cold records, ' +
+    'and the scribes move no more records to the archive',
   remedy: 'give the worker the same mount, or the same endpoint and credentials, as the leader',
 };
 
@@ -103,7 +104,8 @@ const LATE_ARCHIVE: AlarmKind = {
   severity: 'warning',
   scope: 'cluster',
   costs:
-    'unarchived writes are lost if all scribes are; scribes keep them up to a limit, beyond which the archive gets a gap',
+    'unarchived writes are lost if all scribes are; ' +
+    'scribes keep them up to a limit, beyond which the archive gets a gap',
   remedy: 'fix what the error names; if there is no error, the store or the network is too slow for the writes',
 };
 
@@ -121,7 +123,8 @@ const DAMAGED_ARCHIVE: AlarmKind = {
   scope: 'cluster',
   costs: 'moments that need these objects cannot be restored; later moments can, once a new snapshot is archived',
   remedy:
-    'put the objects back from a copy of the store, or wait until --archive-days expires them; `archive verify` lists them',
+    'put the objects back from a copy of the store, or wait until --archive-days expires them; ' +
+    '`archive verify` lists them',
 };
 
 const LOST_DATA_BLOB: AlarmKind = {
@@ -187,7 +190,8 @@ function checkScrub(
   alarms: Alarms,
   { damaged = 0, missing = 0, lostDataBlobs = 0, fault }: Partial<ScrubStats> = {},
 ): void {
-  const unrepaired = `objects of the archive cannot be repaired: ${formatCount(damaged)} damaged, ${formatCount(missing)} missing`;
+  const counts = `${formatCount(damaged)} damaged, ${formatCount(missing)} missing`;
+  const unrepaired = `objects of the archive cannot be repaired: ${counts}`;
   alarms.update(DAMAGED_ARCHIVE, damaged + missing > 0 ? unrepaired : null, { cause: fault });
   const lost = `neither the archive nor a scribe has a good copy of ${formatCounted(lostDataBlobs, 'data blob')}`;
   alarms.update(LOST_DATA_BLOB, lostDataBlobs > 0 ? lost : null, { cause: fault });

@@ -3,8 +3,8 @@
  * stores the log. This saves the uploader from reading the log back from the scribes. The batches are copied, because
  * the leader reuses their memory.
  *
- * The buffer never delays a client's write. When it is full, it drops its contents, and the uploader reads those entries
- * from the scribes instead.
+ * The buffer never delays a client's write. When it is full, it drops its contents, and the uploader reads those
+ * entries from the scribes instead.
  */
 import { BufferPool } from '../../../base/buffer-pool.ts';
 import type { Clock } from '../../../base/clock.ts';
@@ -41,8 +41,8 @@ export class Tail {
   }
 
   add(batch: Batch): void {
-    // A new leader may still hold stubs from its time as a learner. A stub lacks its content, so it is left out, and the
-    // uploader reads the complete batch from the scribes.
+    // A new leader may still hold stubs from its time as a learner. A stub lacks its content, so it is left out, and
+    // the uploader reads the complete batch from the scribes.
     if (isStub(batch)) return;
     const { length } = batch.bytes;
     const before = this.#waiting.at(-1);

@@ -2,13 +2,13 @@
  * The leader's part of tiering: moves data blobs between the scribes' disks and the archive.
  *
  * Each scribe reports how many bytes it wants to free, or how many it has room to take back. Scribes have neither the
- * store's credentials nor the encryption key, so the leader does the work. To evict a data blob, the leader verifies the
- * archive's copy, and then allows the scribe to delete its own. It verifies again for every deletion. The leader also
- * brings back data blobs that no scribe has.
+ * store's credentials nor the encryption key, so the leader does the work. To evict a data blob, the leader verifies
+ * the archive's copy, and then allows the scribe to delete its own. It verifies again for every deletion. The leader
+ * also brings back data blobs that no scribe has.
  *
- * The cold mark (`coldThrough` in the configuration) is the id up to which data blobs are cold, so that scribes may lack
- * them. Data blobs above the mark are warm. A data blob is live while the state needs it. Apart from the mark, which is
- * in the log, nothing here has to survive a change of leader.
+ * The cold mark (`coldThrough` in the configuration) is the id up to which data blobs are cold, so that scribes may
+ * lack them. Data blobs above the mark are warm. A data blob is live while the state needs it. Apart from the mark,
+ * which is in the log, nothing here has to survive a change of leader.
  */
 
 import { allEnded, Semaphore } from '../../../base/concurrency.ts';
@@ -27,7 +27,9 @@ import type { Archive } from '../archive.ts';
 import { dataBlobKey } from '../format/names.ts';
 import type { Scrubber } from '../scrub/scrubber.ts';
 
-/** The most data that one round moves. Small steps free space soon, and keep each verification close to its deletion. */
+/**
+ * The most data that one round moves. Small steps free space soon, and keep each verification close to its deletion.
+ */
 const STEP = { dataBlobs: 64, bytes: 256 * 1024 * 1024 };
 /** A verification holds two copies of a data blob in memory, so few run concurrently. */
 const VERIFICATIONS_AT_ONCE = 2;
@@ -42,8 +44,8 @@ export interface TieringParts {
   readonly scrubber: Scrubber;
   readonly signal: AbortSignal;
   /**
-   * Resolves with whether this leader writes to the archive. If a copy of the cluster writes there instead, the same ids
-   * may name different data blobs, and the copy's retention would delete the data blobs of this cluster.
+   * Resolves with whether this leader writes to the archive. If a copy of the cluster writes there instead, the same
+   * ids may name different data blobs, and the copy's retention would delete the data blobs of this cluster.
    */
   holdsWriterLock(): Promise<boolean>;
   /** Resolves with whether every worker can read the archive. In place of false, it may reject with the reason. */
@@ -91,13 +93,13 @@ export class TieringRound {
    * retry can skip it. Rejects at the first failure.
    */
   async verifyAll(ids: Set<number>): Promise<void> {
-    if (!(await this.#isStoreFit()))
+    if (!(await this.#isStoreTrusted()))
       throw new ScriptoriumError(
         'STORE_FAILED',
         'the leader does not write to that archive, or not every worker is known to read it',
       );
     const read = await this.#parts.scribes.dataBlobReader();
-    for (const id of this.#live.filter((one) => ids.has(one))) {
+    for (const id of this.#live.filter((id) => ids.has(id))) {
       await this.#verify(id, read);
       ids.delete(id);
     }
@@ -109,7 +111,7 @@ export class TieringRound {
    */
   async run(): Promise<boolean> {
     const crowded = this.#holders.filter(({ status }) => (status.dataBlobs.excessBytes ?? 0) > 0);
-    await this.#attempt(crowded.length > 0 ? this.#evict(crowded) : this.#lowerMark());
+    await this.#attempt(crowded.length > 0 ? this.#evict(crowded) : this.#lowerColdMark());
     await this.#bringBack();
     if (this.#errors.length > 0) throw this.#errors[0];
     return this.#hasMoved;
@@ -124,13 +126,13 @@ export class TieringRound {
       ...this.#catalog.open.filter(isWarm),
       this.#live.find((id) => !this.#archived.has(id)) ?? Infinity,
     );
-    const wishes = new Map(crowded.map((holder) => [holder, this.#oldestOn(holder, end)]));
-    const wished = new Set([...wishes.values()].flat());
-    if (wished.size === 0 || !(await this.#isStoreFit())) return;
-    const last = Math.max(...wished);
+    const evictions = new Map(crowded.map((holder) => [holder, this.#oldestOn(holder, end)]));
+    const evictedIds = new Set([...evictions.values()].flat());
+    if (evictedIds.size === 0 || !(await this.#isStoreTrusted())) return;
+    const last = Math.max(...evictedIds);
     // Raising the mark makes every data blob below it cold. So verify them all, even those that these scribes lack.
     const due = this.#live
-      .filter((id) => wished.has(id) || (isWarm(id) && id < last))
+      .filter((id) => evictedIds.has(id) || (isWarm(id) && id < last))
       .slice(0, crowded.length * STEP.dataBlobs);
     const verified = new Set<number>();
     const turns = new Semaphore(VERIFICATIONS_AT_ONCE);
@@ -140,13 +142,13 @@ export class TieringRound {
     );
     const unverified = due.find((id) => isWarm(id) && !verified.has(id)) ?? Infinity;
     const through = Math.max(this.#coldThrough, ...due.filter((id) => id < unverified));
-    if (!(await this.#mark(through))) return;
-    const mayGo = (id: number): boolean => id <= through && verified.has(id);
-    await allEnded([...wishes].map(([holder, ids]) => this.#attempt(holder.release(ids.filter(mayGo)))));
+    if (!(await this.#setColdMark(through))) return;
+    const mayDelete = (id: number): boolean => id <= through && verified.has(id);
+    await allEnded([...evictions].map(([holder, ids]) => this.#attempt(holder.release(ids.filter(mayDelete)))));
   }
 
   /** Returns whether the store can be trusted with the only copy of a data blob. May reject with the reason instead. */
-  async #isStoreFit(): Promise<boolean> {
+  async #isStoreTrusted(): Promise<boolean> {
     const { holdsWriterLock, mayEvict } = this.#parts;
     if (!(await holdsWriterLock()) || !(await mayEvict())) return false;
     await this.#checkSameStore();
@@ -166,7 +168,8 @@ export class TieringRound {
       if (await archive.has(dataBlobKey(left[at]!), signal)) return;
     throw new ScriptoriumError(
       'STORE_FAILED',
-      `no data blob leaves the scribes: ${archive.url} lacks those that have left before; bring back the store that has them, or trim the logs whose reads fail`,
+      `no data blob leaves the scribes: ${archive.url} lacks those that have left before; ` +
+        'bring back the store that has them, or trim the logs whose reads fail',
     );
   }
 
@@ -197,7 +200,8 @@ export class TieringRound {
       if (Buffer.compare(part.subarray(0, rest.length), rest.subarray(0, part.length)) !== 0)
         throw new ScriptoriumError(
           'CORRUPT',
-          `${dataBlobKey(id)} in the archive has other bytes than on the scribes; unless a copy of this cluster needs it, delete it there, and it is written again`,
+          `${dataBlobKey(id)} in the archive has other bytes than on the scribes; ` +
+            'unless a copy of this cluster needs it, delete it from the archive, and it is written again',
         );
       rest = rest.subarray(part.length);
     }
@@ -240,22 +244,22 @@ export class TieringRound {
    * Lowers the cold mark past the data blobs that are back on the scribes. With tiering on, they must be back on all
    * scribes, because every scribe must keep a warm data blob. With tiering off, a quorum is enough.
    */
-  async #lowerMark(): Promise<void> {
+  async #lowerColdMark(): Promise<void> {
     const configuration = this.#parts.worker.configuration();
     const votes = ({ status }: DataBlobHolder) =>
-      configuration.scribes.some((one) => one.storageUuid === status.storageUuid);
+      configuration.scribes.some((member) => member.storageUuid === status.storageUuid);
     if (!isStable(configuration) || !this.#holders.every(votes)) return;
     const needed = configuration.archive?.tiering ? configuration.scribes.length : storageOf(configuration).quorum;
     const cold = this.#live.filter((id) => id <= this.#coldThrough);
     const through = cold.findLast((id) => this.#copiesOf(id) < needed) ?? 0;
-    if (through !== cold.at(-1)) await this.#mark(through);
+    if (through !== cold.at(-1)) await this.#setColdMark(through);
   }
 
   /**
    * Commits a new cold mark. Resolves with false if nothing was committed, for example because another change of the
    * configuration is in progress. The next round then tries again.
    */
-  async #mark(through: number): Promise<boolean> {
+  async #setColdMark(through: number): Promise<boolean> {
     const { worker, setting, signal } = this.#parts;
     signal.throwIfAborted();
     if (through === 0 && this.#coldThrough === 0) return false;

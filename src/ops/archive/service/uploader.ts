@@ -1,14 +1,14 @@
 /**
- * Keeps the archive up to date while this worker leads. The archive service (archiver.ts) creates an `Uploader` when the
- * worker becomes the leader, and stops it when the worker steps down.
+ * Keeps the archive up to date while this worker leads. The archive service (archiver.ts) creates an `Uploader` when
+ * the worker becomes the leader, and stops it when the worker steps down.
  *
- * About once a second, the newly committed batches are uploaded as one object, called a segment. Segments are written in
- * order, and a snapshot only after the log up to it, so the archive can be restored at all times. The uploader has no
- * durable state of its own: the next leader finds the end of the archive in the store, and continues from there.
+ * About once a second, the newly committed batches are uploaded as one object, called a segment. Segments are written
+ * in order, and a snapshot only after the log up to it, so the archive can be restored at all times. The uploader has
+ * no durable state of its own: the next leader finds the end of the archive in the store, and continues from there.
  *
  * The work is divided into runs. A run starts at the current end of the archive. It ends if the store loses objects, or
- * if the scribes have dropped data that is not archived yet. In the latter case the next run starts at a newer snapshot,
- * which leaves a gap.
+ * if the scribes have dropped data that is not archived yet. In the latter case the next run starts at a newer
+ * snapshot, which leaves a gap.
  */
 
 import { NOTABLE_MILLIS } from '../../../base/alarms/kinds.ts';
@@ -86,7 +86,7 @@ export class Uploader {
   /** Timestamp of the newest snapshot, or of an early archived entry if there is no snapshot. */
   #snapshotMillis: number | null = null;
   #pruneAt = systemClock.now() + PRUNE_MILLIS.first;
-  #advanced: () => void = () => {};
+  #onAdvance: () => void = () => {};
 
   constructor(worker: BuiltInContext, setting: ArchiveSetting, own: OwnArchive, readers: Readers) {
     this.#readers = readers;
@@ -101,11 +101,11 @@ export class Uploader {
 
   get progress(): ArchiveProgress {
     const now = this.#worker.loggedMillis();
-    const isLevel = this.#index !== null && this.#index >= this.#worker.commitIndex();
+    const isCaughtUp = this.#index !== null && this.#index >= this.#worker.commitIndex();
     const errors = this.#worker.alarms.list(FAILING_ARCHIVE).map(({ detail }) => detail);
     return {
       index: this.#index,
-      lagMillis: isLevel ? 0 : Math.max(1, now - (this.#oldestMillis || now)),
+      lagMillis: isCaughtUp ? 0 : Math.max(1, now - (this.#oldestMillis || now)),
       snapshotIndex: this.#maintenance?.isSnapshotFaulty ? 0 : this.#snapshotIndex,
       gaps: this.#gaps.filter(({ millis }) => now - millis < DAY_MILLIS).map(({ from, to }) => ({ from, to })),
       lastError: errors.join('; ') || null,
@@ -113,7 +113,7 @@ export class Uploader {
     };
   }
 
-  /** Null until the archive is open. */
+  /** The background work on archived objects. Null until the archive is open. */
   get maintenance(): ArchiveMaintenance | null {
     return this.#maintenance;
   }
@@ -131,9 +131,9 @@ export class Uploader {
     const commit = this.#worker.commitIndex();
     return new Promise((resolve) => {
       const cancel = systemClock.setTimer(this.#attempts.isFailing ? 0 : millis, resolve);
-      this.#advanced = () => {
+      this.#onAdvance = () => {
         if ((this.#index ?? 0) < commit && !this.#stopping.signal.aborted) return this.#tail.hurry();
-        this.#advanced = () => {};
+        this.#onAdvance = () => {};
         const end = (): void => {
           this.stop();
           cancel();
@@ -141,7 +141,7 @@ export class Uploader {
         };
         Promise.resolve(this.#writerLock?.release()).then(end, end);
       };
-      this.#advanced();
+      this.#onAdvance();
     });
   }
 
@@ -149,7 +149,7 @@ export class Uploader {
     this.#stopping.abort(new ScriptoriumError('CLOSED', 'this worker no longer writes to this archive'));
     this.#tail.hurry();
     this.#archive?.close();
-    this.#advanced();
+    this.#onAdvance();
   }
 
   async #keepRunning(): Promise<void> {
@@ -286,8 +286,8 @@ export class Uploader {
         const firstMillis = firstMillisOf(batches);
         const last = batches.at(-1)!;
         this.#oldestMillis = Math.min(this.#oldestMillis || firstMillis, firstMillis);
-        const needing = () => prerequisites.ofSegment(batches);
-        const dataBlobs = await this.#attempts.repeat('data blobs and code', signal, needing, isGone);
+        const uploadPrerequisites = () => prerequisites.ofSegment(batches);
+        const dataBlobs = await this.#attempts.repeat('data blobs and code', signal, uploadPrerequisites, isGone);
         await putting;
         putting = this.#attempts
           .repeat('log', signal, () => archive.putSegment({ batches, dataBlobs }, signal))
@@ -315,13 +315,13 @@ export class Uploader {
 
   #advance(index: Index, millis: number): void {
     const { first } = this.#tail;
-    const isLevel = index >= this.#worker.commitIndex();
-    this.#oldestMillis = isLevel ? null : first?.firstIndex === index + 1 ? first.timestampMillis : millis;
+    const isCaughtUp = index >= this.#worker.commitIndex();
+    this.#oldestMillis = isCaughtUp ? null : first?.firstIndex === index + 1 ? first.timestampMillis : millis;
     this.#index = index;
     this.#lastMillis = millis;
     this.#snapshotMillis ??= millis;
     this.#tail.release(index);
-    this.#advanced();
+    this.#onAdvance();
   }
 
   /** Sends the archived index to the scribes. It is repeated even if unchanged, because a scribe may have restarted. */

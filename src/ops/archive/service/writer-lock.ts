@@ -1,14 +1,14 @@
 /**
  * Prevents two clusters from writing different histories to one archive. A cluster that is started from a copy of the
- * disks has the same id and the same archive URL as the original. Not all stores support conditional writes, so the lock
- * is built from plain reads, plain writes and waiting:
+ * disks has the same id and the same archive URL as the original. Not all stores support conditional writes, so the
+ * lock is built from plain reads, plain writes and waiting:
  *
  * 1. A leader writes only if the newest objects in the archive match its own log. It checks that by a scan, which lists
  *    new segments (objects with log entries) and snapshots, and compares their last entries with the log.
  * 2. A leader writes only while one object, the writer lock, holds its incarnation. It rereads the lock every second.
  * 3. A leader that overwrites another leader's lock waits before it writes anything else. If the other leader is still
- *    running, it restores its lock and archives a new random entry. A copy's log can never contain that entry, so rule 1
- *    keeps the copy out from then on.
+ *    running, it restores its lock and archives a new random entry. A copy's log can never contain that entry, so rule
+ *    1 keeps the copy out from then on.
  *
  * Timing decides only which cluster wins. If both ever write, both detect it, and readers refuse objects that disagree.
  */
@@ -30,8 +30,8 @@ import {
 import { sleep } from './attempts.ts';
 
 /**
- * The holder rereads the lock every `read` ms, and relies on a reading for `trust` ms. A leader that takes over the lock
- * waits `wait` ms, which is longer than `trust`, so the previous holder has noticed the takeover by then.
+ * The holder rereads the lock every `read` ms, and relies on a reading for `trust` ms. A leader that takes over the
+ * lock waits `wait` ms, which is longer than `trust`, so the previous holder has noticed the takeover by then.
  */
 export const WRITER_LOCK_MILLIS = { read: 1000, trust: 2000, wait: 3000 };
 /** The pause after a refusal. It is longer than the wait after a takeover, so that one of two rivals can succeed. */
@@ -95,7 +95,7 @@ export class WriterLock {
     this.#scanFrom = [end, end];
     await this.#scan();
     // Try twice. A delayed write by the previous leader can look as if a running rival had taken the lock back.
-    this.#isHeld ||= (await this.#ask()) || (await this.#askAgain());
+    this.#isHeld ||= (await this.#tryTake()) || (await this.#tryTakeAgain());
     if (!this.#isHeld) throw this.#refusal('another cluster with this id writes to the archive');
     await this.confirm();
     this.#wasRefused = false;
@@ -109,7 +109,9 @@ export class WriterLock {
     if (name !== null) this.#known.set(keyOf(name), lastIn(name));
   }
 
-  /** Rereads the lock, and restores it if it was overwritten. The holder calls this every second. Rejects like `take`. */
+  /**
+   * Rereads the lock, and restores it if it was overwritten. The holder calls this every second. Rejects like `take`.
+   */
   confirm(): Promise<void> {
     this.#confirming ??= this.#confirm().finally(() => {
       this.#confirming = null;
@@ -130,7 +132,7 @@ export class WriterLock {
   }
 
   /** Writes this leader's incarnation into the lock. Returns false if a rival takes the lock back during the wait. */
-  async #ask(): Promise<boolean> {
+  async #tryTake(): Promise<boolean> {
     const { incarnation } = this.#worker;
     const holder = await holderOf(this.#archive);
     await this.#archive.putWriterLock(incarnation);
@@ -140,10 +142,10 @@ export class WriterLock {
     return [incarnation, ''].includes(await holderOf(this.#archive));
   }
 
-  async #askAgain(): Promise<boolean> {
+  async #tryTakeAgain(): Promise<boolean> {
     await sleep(WRITER_LOCK_MILLIS.wait, this.#signal);
     await this.#scan();
-    return await this.#ask();
+    return await this.#tryTake();
   }
 
   async #confirm(): Promise<void> {
@@ -214,8 +216,8 @@ export class WriterLock {
   }
 
   /**
-   * Returns whether an archived entry is in this cluster's log. Times and bytes are compared as well as terms, because a
-   * clone of a running virtual machine continues in the same term.
+   * Returns whether an archived entry is in this cluster's log. Times and bytes are compared as well as terms, because
+   * a clone of a running virtual machine continues in the same term.
    */
   async #isOwn({ index, term, millis, bytes }: Entry): Promise<boolean> {
     if (index > this.#worker.tailIndex()) return false;

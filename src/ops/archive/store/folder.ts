@@ -1,6 +1,6 @@
 /**
- * Implements an archive's `Store` on a local folder or a network share, with one file for each object. A file is written
- * under a temporary name and renamed after its fsync, so readers never see a partly written object.
+ * Implements an archive's `Store` on a local folder or a network share, with one file for each object. A file is
+ * written under a temporary name and renamed after its fsync, so readers never see a partly written object.
  */
 
 import { mkdir, open, opendir, readdir, rename, rm, stat } from 'node:fs/promises';
@@ -38,13 +38,13 @@ export class FolderStore implements Store {
       const bytes = parts.length === 1 ? parts[0]! : Buffer.concat(parts);
       deadline.allow(bytes.length);
       const path = join(this.url, key);
-      const beside = `${path}.${randomHex(8)}${UNFINISHED}`;
+      const temporary = `${path}.${randomHex(8)}${UNFINISHED}`;
       await this.#makeDirectory(dirname(path));
       try {
-        await this.#files.write(beside, bytes, deadline.signal);
-        await rename(beside, path);
+        await this.#files.write(temporary, bytes, deadline.signal);
+        await rename(temporary, path);
       } catch (error) {
-        await rm(beside, { force: true }).catch(() => {});
+        await rm(temporary, { force: true }).catch(() => {});
         throw error;
       }
       await syncFolderIfSupported(dirname(path));
@@ -74,7 +74,7 @@ export class FolderStore implements Store {
   async *list(folder: string, startAfter = '', signal?: AbortSignal): AsyncGenerator<StoredObject, void> {
     for (let after: string | undefined = startAfter; after !== undefined; ) {
       const keys = await this.#lowestKeys(folder, after, signal);
-      yield* this.#described(folder, keys, signal);
+      yield* this.#statAll(folder, keys, signal);
       after = keys[PASS_KEYS - 1];
     }
   }
@@ -92,7 +92,7 @@ export class FolderStore implements Store {
     });
   }
 
-  async *#described(folder: string, keys: readonly string[], signal?: AbortSignal): AsyncGenerator<StoredObject, void> {
+  async *#statAll(folder: string, keys: readonly string[], signal?: AbortSignal): AsyncGenerator<StoredObject, void> {
     for (let start = 0; start < keys.length; start += PAGE_KEYS) {
       yield* await this.#run('list', folder, signal, async () => {
         const page: StoredObject[] = [];
@@ -131,7 +131,9 @@ export class FolderStore implements Store {
     );
   }
 
-  /** Creates a directory durably. It fsyncs the parents even if the directory exists, since its creator may not have. */
+  /**
+   * Creates a directory durably. It fsyncs the parents even if the directory exists, since its creator may not have.
+   */
   async #makeDirectory(path: string): Promise<void> {
     // Fail if a directory that existed before is gone. The network share is then probably unmounted, and creating the
     // directory again would put objects on the local disk under the mount point.
@@ -153,12 +155,15 @@ function nullIfMissing(error: NodeJS.ErrnoException): null {
 
 /**
  * The most concurrent file operations on one folder. A call to a hung network share cannot be cancelled, and blocks one
- * of the four pool threads that Node.js also needs for DNS lookups. Without a limit, a few retries would block them all.
+ * of the four pool threads that Node.js also needs for DNS lookups. Without a limit, a few retries would block them
+ * all.
  */
 const MAX_CALLS = 2;
 const semaphores = new Map<string, Semaphore>();
 
-/** Returns the semaphore that all stores on a folder share. Closing a store does not free the threads that it blocks. */
+/**
+ * Returns the semaphore that all stores on a folder share. Closing a store does not free the threads that it blocks.
+ */
 function semaphoreOf(folder: string): Semaphore {
   if (!semaphores.has(folder)) semaphores.set(folder, new Semaphore(MAX_CALLS));
   return semaphores.get(folder)!;

@@ -1,6 +1,6 @@
 /**
- * Validates the URL of an archive and opens its store: an S3 bucket or a folder. The URL appears in the log, in statuses
- * and in messages, so it must never contain a secret.
+ * Validates the URL of an archive and opens its store: an S3 bucket or a folder. The URL appears in the log, in
+ * statuses and in messages, so it must never contain a secret.
  */
 import { resolve } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';

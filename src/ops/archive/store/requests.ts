@@ -31,8 +31,8 @@ export class Requests {
   }
 
   /**
-   * Runs `work` as one request. Rejects with STORE_FAILED if it fails or times out, with ABORTED if `signal` is aborted,
-   * and with CLOSED after `close`. `verb` and `key` describe the request in the error message.
+   * Runs `work` as one request. Rejects with STORE_FAILED if it fails or times out, with ABORTED if `signal` is
+   * aborted, and with CLOSED after `close`. `verb` and `key` describe the request in the error message.
    */
   run<T>(verb: Verb, key: string, signal: AbortSignal | undefined, work: (deadline: Deadline) => Promise<T>) {
     const { promise, resolve, reject } = resolvers<T>();

@@ -43,7 +43,7 @@ export class S3Store implements Store {
 
   put(key: string, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void> {
     const body = parts.length === 1 ? parts[0]! : Buffer.concat(parts);
-    return this.#ask('write', key, signal, async ({ sdk, client }, deadline) => {
+    return this.#request('write', key, signal, async ({ sdk, client }, deadline) => {
       deadline.allow(body.length);
       const command = new sdk.PutObjectCommand({ ...this.#address(key), Body: body });
       const { ETag } = await client.send(command, { abortSignal: deadline.signal });
@@ -79,7 +79,7 @@ export class S3Store implements Store {
 
   async delete(keys: readonly string[], signal?: AbortSignal): Promise<void> {
     const remove = (key: string): Promise<unknown> =>
-      this.#ask('delete', key, signal, ({ sdk, client }, deadline) =>
+      this.#request('delete', key, signal, ({ sdk, client }, deadline) =>
         client.send(new sdk.DeleteObjectCommand(this.#address(key)), { abortSignal: deadline.signal }),
       );
     for (let start = 0; start < keys.length; start += DELETES_AT_ONCE)
@@ -95,7 +95,7 @@ export class S3Store implements Store {
   }
 
   #get(key: string, range: ByteRange, signal?: AbortSignal): Promise<{ bytes: Uint8Array; size: number } | null> {
-    return this.#ask('read', key, signal, async ({ sdk, client }, deadline) => {
+    return this.#request('read', key, signal, async ({ sdk, client }, deadline) => {
       const Range = `bytes=${range.offset}-${range.offset + range.length - 1}`;
       try {
         const command = new sdk.GetObjectCommand({ ...this.#address(key), Range });
@@ -115,7 +115,7 @@ export class S3Store implements Store {
     const tokens = new Set(['']);
     let token: string | undefined;
     do {
-      const page = await this.#ask('list', folder, signal, async ({ sdk, client }, deadline) => {
+      const page = await this.#request('list', folder, signal, async ({ sdk, client }, deadline) => {
         const command = new sdk.ListObjectsV2Command({
           Bucket: this.#bucket,
           Prefix: this.#prefix + folder,
@@ -124,7 +124,8 @@ export class S3Store implements Store {
           StartAfter: token === undefined && startAfter !== '' ? this.#prefix + startAfter : undefined,
         });
         const answer = await client.send(command, { abortSignal: deadline.signal });
-        // The client parses any response with status 200, even an empty one, as an empty listing. Refuse such responses.
+        // The client parses any response with status 200, even an empty one, as an empty listing. Refuse such
+        // responses.
         if (answer.IsTruncated === undefined) throw new Error('the answer is no listing');
         if (answer.IsTruncated && tokens.has(answer.NextContinuationToken ?? ''))
           throw new Error('the listing does not go on');
@@ -140,7 +141,7 @@ export class S3Store implements Store {
     return { Bucket: this.#bucket, Key: this.#prefix + key };
   }
 
-  #ask<T>(verb: Verb, key: string, signal: AbortSignal | undefined, attempt: Attempt<T>): Promise<T> {
+  #request<T>(verb: Verb, key: string, signal: AbortSignal | undefined, attempt: Attempt<T>): Promise<T> {
     return this.#requests.run(verb, key, signal, (deadline) => this.#withRetries(deadline, attempt));
   }
 
@@ -187,7 +188,7 @@ async function connect(): Promise<Connection> {
     region,
     maxAttempts: 1,
     followRegionRedirects: true,
-    // Servers other than Amazon's seldom have a host name for each bucket.
+    // Put the bucket in the URL's path, because other servers than Amazon's seldom have a host name for each bucket.
     ...(endpoint !== undefined && { endpoint, forcePathStyle: true }),
     // Archive objects have their own checksums, and many servers do not support the client's newer checksum headers.
     requestChecksumCalculation: 'WHEN_REQUIRED',

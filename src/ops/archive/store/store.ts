@@ -26,15 +26,17 @@ export interface Store {
   /** The store's URL or path, for use in messages. */
   readonly url: string;
   /**
-   * Stores the concatenation of `parts` under `key`, atomically: a reader sees the whole new object or the previous one.
-   * Resolves when the object is durable. The caller may then reuse the memory of `parts`.
+   * Stores the concatenation of `parts` under `key`, atomically: a reader sees the whole new object or the previous
+   * one. Resolves when the object is durable. The caller may then reuse the memory of `parts`.
    */
   put(key: string, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void>;
   /** Reads a range of an object. The result is shorter if the object ends early, and null if the object is missing. */
   get(key: string, range: ByteRange, signal?: AbortSignal): Promise<Uint8Array | null>;
   /** Returns the size of an object in bytes, or null if the object is missing. */
   size(key: string, signal?: AbortSignal): Promise<number | null>;
-  /** Yields the objects directly in `folder` whose keys sort after `startAfter`, in order. `folder` ends with a slash. */
+  /**
+   * Yields the objects directly in `folder` whose keys sort after `startAfter`, in order. `folder` ends with a slash.
+   */
   list(folder: string, startAfter?: string, signal?: AbortSignal): AsyncIterable<StoredObject>;
   /** Returns the names of the top-level folders. */
   folders(signal?: AbortSignal): Promise<string[]>;

@@ -24,8 +24,8 @@ const describeUntil = (until: Until): string =>
   'index' in until ? `entry ${until.index}` : describeTime(until.millis);
 
 /**
- * Returns the error for a moment that cannot be restored. Its message suggests the nearest moment that can. `faults` are
- * the errors of the damaged or missing objects that the restore had to leave out.
+ * Returns the error for a moment that cannot be restored. Its message suggests the nearest moment that can. `faults`
+ * are the errors of the damaged or missing objects that the restore had to leave out.
  */
 export function notRestorable(
   url: string,

@@ -47,9 +47,9 @@ export interface Exported extends Snapshot {
  * Writes the scribes' newest snapshot to `url`, and verifies the export by reading it back. If the scribes may already
  * have deleted data blobs that this snapshot needs, a new snapshot is taken and exported instead.
  *
- * Rejects with NOT_EMPTY if there is an archive at `url`, and with SNAPSHOT_REFUSED if no scribe has a snapshot. Rejects
- * with RANGE_GONE, CORRUPT or WRONG_KEY if a data blob cannot be read. May also reject with STORE_FAILED, NO_LEADER,
- * UNREACHABLE or an error from a server.
+ * Rejects with NOT_EMPTY if there is an archive at `url`, and with SNAPSHOT_REFUSED if no scribe has a snapshot.
+ * Rejects with RANGE_GONE, CORRUPT or WRONG_KEY if a data blob cannot be read. May also reject with STORE_FAILED,
+ * NO_LEADER, UNREACHABLE or an error from a server.
  */
 export async function exportSnapshot(contacts: Contacts, url: string, options: ExportOptions = {}): Promise<Exported> {
   const { keyFile, progress = () => {} } = options;
@@ -98,7 +98,9 @@ export async function exportSnapshot(contacts: Contacts, url: string, options: E
   }
 }
 
-/** Rejects with NOT_EMPTY if `url` holds an archive. Leftovers of an interrupted export of this cluster do not count. */
+/**
+ * Rejects with NOT_EMPTY if `url` holds an archive. Leftovers of an interrupted export of this cluster do not count.
+ */
 async function assertUnused(url: string, target: Archive, setting: ArchiveSetting | undefined): Promise<void> {
   const isUsed =
     url === setting?.url ||
@@ -131,7 +133,8 @@ async function chooseSnapshot(
  *
  * A cold data blob is read from the archive first. The scribes with complete copies may have deleted them, and a scribe
  * that missed the end does not know that its copy is incomplete. The scribes are a safe fallback only if every quorum
- * includes a scribe with a copy. For other data blobs, the archive is a safe fallback only if this cluster writes to it.
+ * includes a scribe with a copy. For other data blobs, the archive is a safe fallback only if this cluster writes to
+ * it.
  */
 async function readDataBlob(
   id: number,
@@ -154,13 +157,13 @@ async function readDataBlob(
   const fromArchive = async (): Promise<Uint8Array[]> => [await archive.getDataBlob(id)];
   const { scribes, quorum } = storageOf(configuration);
   const isCold = id <= (configuration.coldThrough ?? 0);
-  const mayStandIn = async (): Promise<boolean> =>
+  const mayFallBack = async (): Promise<boolean> =>
     isCold
       ? (found?.sources.length ?? 0) > scribes.length - quorum
       : await isLockedBy(archive, (await findLeader(contacts)).status.incarnation);
   const [first, second] = isCold ? [fromArchive, fromScribes] : [fromScribes, fromArchive];
   return await first().catch(async (error: unknown) => {
-    if (!(await mayStandIn().catch(() => false))) throw error;
+    if (!(await mayFallBack().catch(() => false))) throw error;
     return await second().catch(() => Promise.reject(error));
   });
 }

@@ -20,9 +20,9 @@ export interface ArchivedHistory extends History {
 
 /**
  * Returns a history that includes the entries from `index` on, except for entries older than the time `millis`. It
- * starts at the newest snapshot before those entries, or at entry 1, and ends at the first entry that the archive lacks.
- * Rejects with RANGE_GONE if the archive lacks the first wanted entry. May also reject with STORE_FAILED, CORRUPT,
- * WRONG_KEY or UNSUPPORTED_FORMAT.
+ * starts at the newest snapshot before those entries, or at entry 1, and ends at the first entry that the archive
+ * lacks. Rejects with RANGE_GONE if the archive lacks the first wanted entry. May also reject with STORE_FAILED,
+ * CORRUPT, WRONG_KEY or UNSUPPORTED_FORMAT.
  */
 export async function historyFrom(
   archive: Archive,
@@ -33,7 +33,7 @@ export async function historyFrom(
   const lister = archive.lister(signal);
   const byTime = millis > 0 ? await lister.startFor({ millis: millis - 1 }) : null;
   const generation = await lister.generationAt({ index: Math.max(index - 1, byTime?.index ?? 0) });
-  const reach = reachOf(generation);
+  const reach = lastReachableIndex(generation);
   if (reach >= Math.max(1, index)) return await along(archive, generation.start, Number.POSITIVE_INFINITY, signal);
   const [span] = spansOf(generation);
   const why = reach === 0 && span ? `it begins at ${describePoint(span.first)}` : `it lacks entry ${reach + 1}`;
@@ -54,16 +54,18 @@ export async function historyOfOneCode(
 ): Promise<ArchivedHistory> {
   const route = await Route.to(archive, until);
   let start = route.plan().snapshot;
-  const read = (along: Route, from: SnapshotName | null) => findChange(archive, along, from, progress);
+  const read = (along: Route, from: SnapshotName | null) => findCodeUpgrade(archive, along, from, progress);
   const { last, changedAt } = await read(route, start);
   if (changedAt !== null) {
-    const why = `entry ${changedAt} replaced the state machine, and the archive has no snapshot between it and entry ${last}`;
+    const why =
+      `entry ${changedAt} replaced the state machine, ` +
+      `and the archive has no snapshot between it and entry ${last}`;
     throw new ScriptoriumError('SNAPSHOT_REFUSED', why);
   }
   while (start !== null) {
     const { index } = start;
     const earlier = await archive.lister().generationAt({ index: index - 1 });
-    if (reachOf(earlier) < index) break;
+    if (lastReachableIndex(earlier) < index) break;
     if ((await read(new Route(archive, earlier, { index }), earlier.start)).changedAt !== null) break;
     start = earlier.start;
   }
@@ -71,7 +73,7 @@ export async function historyOfOneCode(
 }
 
 /** Reads a route's log. Returns the index of its last entry, and of its last code upgrade (null if there is none). */
-async function findChange(
+async function findCodeUpgrade(
   archive: Archive,
   route: Route,
   start: SnapshotName | null,
@@ -92,12 +94,12 @@ async function findChange(
 }
 
 /** Returns the last index up to which a generation has every entry since its start. */
-const reachOf = ({ start, segments }: Generation): number =>
+const lastReachableIndex = ({ start, segments }: Generation): number =>
   coverAfter(segments, start?.index ?? 0).at(-1)?.lastIndex ?? start?.index ?? 0;
 
 /**
- * Returns the history from the snapshot `name` (or from entry 1, if null) through the entry `end`. If `end` is Infinity,
- * the history stops at the first missing entry. Only one generation's listing is in memory at a time.
+ * Returns the history from the snapshot `name` (or from entry 1, if null) through the entry `end`. If `end` is
+ * Infinity, the history stops at the first missing entry. Only one generation's listing is in memory at a time.
  */
 export async function along(
   archive: Archive,
@@ -110,7 +112,7 @@ export async function along(
     let last = start?.snapshot.id ?? ORIGIN;
     for await (const generation of archive.lister(signal).generations(name)) {
       const next = generation.next?.index ?? Number.POSITIVE_INFINITY;
-      const index = Math.min(next, Number.isFinite(end) ? end : reachOf(generation));
+      const index = Math.min(next, Number.isFinite(end) ? end : lastReachableIndex(generation));
       for await (const some of new Route(archive, generation, { index }, signal).log(generation.start, last)) {
         yield* some;
         last = { index: lastIndex(some.at(-1)!), term: some.at(-1)!.term };

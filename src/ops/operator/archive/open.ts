@@ -25,8 +25,8 @@ export interface ArchivePlace {
 }
 
 /**
- * Opens an archive, which the caller must close. Rejects with BAD_OPTION unless the arguments select exactly one cluster,
- * with WRONG_CLUSTER if the URL holds only other clusters' archives, and with STORE_FAILED.
+ * Opens an archive, which the caller must close. Rejects with BAD_OPTION unless the arguments select exactly one
+ * cluster, with WRONG_CLUSTER if the URL holds only other clusters' archives, and with STORE_FAILED.
  */
 export async function openArchive({ url, keyFile, clusterId }: ArchivePlace): Promise<Archive> {
   const key = keyFile === undefined ? null : await readKeyFile(keyFile);
@@ -80,8 +80,8 @@ async function choose(store: Store, found: readonly string[], wanted: string | u
 }
 
 /**
- * Wraps a store so that reads, writes and listings are retried. `folders` is not retried: it is the first request, and a
- * wrong URL or wrong credentials should be reported at once.
+ * Wraps a store so that reads, writes and listings are retried. `folders` is not retried: it is the first request, and
+ * a wrong URL or wrong credentials should be reported at once.
  */
 function withRetries(store: Store): Store {
   return {

@@ -37,7 +37,8 @@ export async function disagreementsIn(
   signal?: AbortSignal,
 ): Promise<Disagreement[]> {
   const found: Disagreement[] = [];
-  // The object with the highest last index so far. Any overlap of the next object with earlier ones is also in this one.
+  // The object with the highest last index so far. Any overlap of the next object with earlier ones is also in this
+  // one.
   let furthest: { readonly name: Name; entries?: readonly Entries[] } | undefined;
   for (const name of [...segments, ...snapshots].sort((one, other) => firstIn(one) - firstIn(other))) {
     if (furthest === undefined || lastIn(furthest.name) < firstIn(name)) {
@@ -90,8 +91,9 @@ const agree = (one: Entries, other: Entries): boolean =>
 
 function disagreement(point: Point, one: Name, other: Name): Disagreement {
   const message =
-    `the archive has two histories: ${keyOf(one)} and ${keyOf(other)} differ at entry ${point.index}, as if a copy of ` +
-    `the cluster had written there; move the copy's objects away, or restore with \`--until ${point.index - 1}\``;
+    `the archive has two histories: ${keyOf(one)} and ${keyOf(other)} differ at entry ${point.index}, ` +
+    'as if a copy of the cluster had written there; ' +
+    `move the copy's objects away, or restore with \`--until ${point.index - 1}\``;
   return {
     ...point,
     names: [one, other],

@@ -75,7 +75,7 @@ export interface Restored {
   readonly reached: Point;
   /** The index of the snapshot that the restored log starts from, or 0 if the log starts at entry 1. */
   readonly snapshotIndex: number;
-  /** The code in the restored history, oldest first. */
+  /** The versions of the state machine's code that the restored history uses, oldest first. */
   readonly codes: readonly MachineCode[];
   /** The ids of the data blobs that `withoutLostDataBlobs` has left out. */
   readonly lostDataBlobs: readonly number[];
@@ -84,8 +84,8 @@ export interface Restored {
 }
 
 /**
- * Restores the scribes in `homes` from the archive. If a snapshot turns out to be unreadable, starts again from an older
- * one. After any error, the directories are left blank.
+ * Restores the scribes in `locations` from the archive. If a snapshot turns out to be unreadable, starts again from an
+ * older one. After any error, the directories are left blank.
  *
  * If the moment cannot be restored, rejects with BAD_OPTION (it is outside the archive), RANGE_GONE, CORRUPT or
  * WRONG_KEY, and the message suggests a moment that can. May also reject with STORE_FAILED, NOT_EMPTY, NO_DIRECT_IO,
@@ -94,23 +94,23 @@ export interface Restored {
 export async function restoreFromArchive(
   archive: Archive,
   cluster: ClusterFile,
-  homes: readonly ScribeLocation[],
+  locations: readonly ScribeLocation[],
   options: RestoreOptions = {},
 ): Promise<Restored> {
   const { format = {}, signal } = options;
   const route = await Route.to(archive, cluster.restored?.id ?? options.until, signal);
   for (;;) {
     const { snapshot } = route.plan();
-    const outcome = await NewScribes.make(cluster, homes, format, (scribes) =>
-      new Copy({ archive, route, cluster, homes, scribes, options }).run(snapshot),
-    ).catch((error: unknown) => (error instanceof BadStart ? error : Promise.reject(error)));
-    if (!(outcome instanceof BadStart)) return outcome;
+    const outcome = await NewScribes.make(cluster, locations, format, (scribes) =>
+      new RestoreAttempt({ archive, route, cluster, locations, scribes, options }).run(snapshot),
+    ).catch((error: unknown) => (error instanceof UnreadableStart ? error : Promise.reject(error)));
+    if (!(outcome instanceof UnreadableStart)) return outcome;
     await route.avoidStart(snapshot!, outcome.fault);
   }
 }
 
 /** Thrown if the starting snapshot or one of its data blobs cannot be read. An older snapshot may still work. */
-class BadStart extends Error {
+class UnreadableStart extends Error {
   readonly fault: ScriptoriumError;
 
   constructor(fault: ScriptoriumError) {
@@ -123,7 +123,7 @@ interface Parts {
   readonly archive: Archive;
   readonly route: Route;
   readonly cluster: ClusterFile;
-  readonly homes: readonly ScribeLocation[];
+  readonly locations: readonly ScribeLocation[];
   readonly scribes: NewScribes;
   readonly options: RestoreOptions;
 }
@@ -133,8 +133,8 @@ interface Parts {
  *
  * The command `skip` appends a skip entry, which tells workers to ignore an earlier poison entry. If the restored log
  * had the poison entry without its skip entry, the new state machines would crash again. No worker gets past a poison
- * entry before it is skipped, so the search can end at the next snapshot. An unreadable skip entry does no lasting harm:
- * the new cluster stops before the poison entry, and asks the operator for `skip`.
+ * entry before it is skipped, so the search can end at the next snapshot. An unreadable skip entry does no lasting
+ * harm: the new cluster stops before the poison entry, and asks the operator for `skip`.
  */
 async function lateSkips(
   archive: Archive,
@@ -144,8 +144,8 @@ async function lateSkips(
   signal?: AbortSignal,
 ): Promise<Index[]> {
   const end = snapshots.find((name) => name.index >= index)?.index ?? Number.POSITIVE_INFINITY;
-  // Also read the log segment just after that snapshot. A skip entry takes effect before it is applied, so it may follow
-  // a snapshot that is already past the poison entry.
+  // Also read the log segment just after that snapshot. A skip entry takes effect before it is applied, so it may
+  // follow a snapshot that is already past the poison entry.
   const names = coverAfter(segments, index).filter(({ firstIndex }) => firstIndex <= end + 1);
   const skipped = new Set<Index>();
   let done = 0;
@@ -176,8 +176,8 @@ async function endsOf(
 }
 
 /**
- * Returns the total size of a snapshot's data blobs and of later data blobs up to the id `end`. The snapshot's data blobs
- * are looked up one by one, because a listing might have to pass years of dead data blobs between them.
+ * Returns the total size of a snapshot's data blobs and of later data blobs up to the id `end`. The snapshot's data
+ * blobs are looked up one by one, because a listing might have to pass years of dead data blobs between them.
  */
 async function dataBlobBytes(archive: Archive, { live, through }: SnapshotDataBlobs, end: Index, signal?: AbortSignal) {
   let sum = 0;
@@ -194,36 +194,37 @@ async function dataBlobBytes(archive: Archive, { live, through }: SnapshotDataBl
 const WARM_SHARE = 0.5;
 
 /**
- * Decides where a restore puts the data blobs of named logs, which may not fit on the new disks. Returns true if they go
- * to the new cluster's archive, and false if they go to its scribes. Rejects with NO_SPACE if they do not fit on the
+ * Decides where a restore puts the data blobs of named logs, which may not fit on the new disks. Returns true if they
+ * go to the new cluster's archive, and false if they go to its scribes. Rejects with NO_SPACE if they do not fit on the
  * disks and tiering is off.
  */
 export async function shouldRestoreCold(
   dataBlobBytes: number,
-  homes: readonly ScribeLocation[],
+  locations: readonly ScribeLocation[],
   hasTiering: boolean,
 ): Promise<boolean> {
   if (dataBlobBytes === 0) return false;
-  const spaceBytes = await spaceOfEach(homes);
+  const spaceBytes = await spaceOfEach(locations);
   if (hasTiering) return dataBlobBytes > WARM_SHARE * spaceBytes;
   if (dataBlobBytes <= spaceBytes) return false;
   throw new ScriptoriumError(
     'NO_SPACE',
-    `the named logs need ${formatBytes(dataBlobBytes)}, and a scribe has ${formatBytes(spaceBytes)}; make the cluster with --archive URL --archive-tiering on, and they go to its own archive`,
+    `the named logs need ${formatBytes(dataBlobBytes)}, and a scribe has ${formatBytes(spaceBytes)}; ` +
+      'make the cluster with --archive URL --archive-tiering on, and they go to its own archive',
   );
 }
 
 /** Returns the free bytes of the scribe with the least space. Directories on one file system split its space evenly. */
-async function spaceOfEach(homes: readonly ScribeLocation[]): Promise<number> {
+async function spaceOfEach(locations: readonly ScribeLocation[]): Promise<number> {
   const disks = await Promise.all(
-    homes.map(async ({ directory }) => ({ device: (await stat(directory)).dev, free: await freeBytes(directory) })),
+    locations.map(async ({ directory }) => ({ device: (await stat(directory)).dev, free: await freeBytes(directory) })),
   );
   const sharing = (device: number): number => disks.filter((disk) => disk.device === device).length;
   return Math.floor(Math.min(...disks.map(({ device, free }) => (free ?? Number.POSITIVE_INFINITY) / sharing(device))));
 }
 
 /** One attempt to copy the history into the new scribes, starting from one snapshot or from entry 1. */
-class Copy {
+class RestoreAttempt {
   readonly #parts: Parts;
   readonly #dataBlobs = new Set<number>();
   readonly #lostDataBlobs = new Set<number>();
@@ -247,12 +248,12 @@ class Copy {
     else
       await this.#copySnapshot(start).catch((error: unknown) => {
         // Do not try older snapshots after WRONG_KEY. They would fail too, and would obscure the cause.
-        throw isFault(error) && error.code !== 'WRONG_KEY' ? new BadStart(error) : error;
+        throw isFault(error) && error.code !== 'WRONG_KEY' ? new UnreadableStart(error) : error;
       });
     await this.#copyLog(start);
-    const cluster = { ...this.#parts.cluster, restored: await this.#ending() };
+    const cluster = { ...this.#parts.cluster, restored: await this.#restoredFrom() };
     scribes.enterTerm(firstEntry(cluster).term);
-    await scribes.append(opening(cluster, this.#millis));
+    await scribes.append(openingEntries(cluster, this.#millis));
     return {
       cluster,
       reached: { index: this.#last.index, millis: this.#millis },
@@ -314,7 +315,8 @@ class Copy {
   async #gatherOutOfLineValue({ kind, place, bytes }: Batch): Promise<void> {
     if (kind !== 'outOfLineValue' || place === undefined || place.length === 0) return;
     if (place.dataBlob !== this.#open?.id) await this.#putOpenDataBlob();
-    // Fill the part before this value with zeros. If the snapshot needs that part, the whole data blob is already copied.
+    // Fill the part before this value with zeros. If the snapshot needs that part, the whole data blob is already
+    // copied.
     this.#open ??= { id: place.dataBlob, parts: [Buffer.alloc(place.offset)] };
     this.#open.parts.push(Buffer.from(bytes.subarray(STUB_BYTES, STUB_BYTES + place.length)));
   }
@@ -324,24 +326,25 @@ class Copy {
     const { own, signal } = this.#parts.options;
     this.#open = null;
     if (open === null || this.#dataBlobs.has(open.id)) return;
-    // If the data blob is lost and the log has only its later values, do not store zeros in place of the earlier values.
+    // If the data blob is lost and the log has only its later values, do not store zeros in place of the earlier
+    // values.
     if (this.#lostDataBlobs.has(open.id) && open.parts[0]!.length > 0) return;
     await own?.archive.putOnlyCopy(open.id, open.parts, signal);
     this.#dataBlobs.add(open.id);
   }
 
   /**
-   * Decides whether this is a cold restore, which puts the data blobs in the new archive instead of on the scribes. Other
-   * hosts follow the first host's decision. A data blob's id is a log index, so `end` bounds the ids to count.
+   * Decides whether this is a cold restore, which puts the data blobs in the new archive instead of on the scribes.
+   * Other hosts follow the first host's decision. A data blob's id is a log index, so `end` bounds the ids to count.
    */
   async #placeDataBlobs(dataBlobs: SnapshotDataBlobs): Promise<void> {
-    const { archive, route, cluster, homes, options } = this.#parts;
+    const { archive, route, cluster, locations, options } = this.#parts;
     const { snapshot, segments } = route.plan();
     const end = segments.at(-1)?.lastIndex ?? snapshot?.index ?? 0;
     const bytes = await dataBlobBytes(archive, dataBlobs, end, options.signal);
     this.#isCold =
       cluster.restored?.coldThrough !== undefined ||
-      (await shouldRestoreCold(bytes, homes, options.own?.setting.tiering === true));
+      (await shouldRestoreCold(bytes, locations, options.own?.setting.tiering === true));
   }
 
   async #copyDataBlobs(ids: readonly number[]): Promise<ScriptoriumError | null> {
@@ -389,7 +392,7 @@ class Copy {
    * Returns the cluster file's record of where the restored history ends. The first host creates the record. The other
    * hosts check that they have reached the same entry.
    */
-  async #ending(): Promise<RestoredFrom> {
+  async #restoredFrom(): Promise<RestoredFrom> {
     const { archive, route, cluster, options } = this.#parts;
     const id = this.#last;
     if (cluster.restored !== undefined) {
@@ -401,7 +404,8 @@ class Copy {
     }
     const progress = (share: number): void => options.progress?.('checking what came after it', share);
     const skipped = await lateSkips(archive, route.generation, id.index, progress, options.signal);
-    // The old cluster's indexes may have jumped after this entry, so the new jump must also pass the end of its archive.
+    // The old cluster's indexes may have jumped after this entry, so the new jump must also pass the end of its
+    // archive.
     const known = [
       { index: id.index, millis: this.#millis },
       ...(await endsOf(archive, route.generation, options.signal)),
@@ -423,10 +427,13 @@ const withMembers = (batch: Batch, cluster: ClusterFile): Batch =>
   batch.kind === 'configuration' ? encodeConfigurationBatch(batch, firstMembers(cluster)) : batch;
 
 /**
- * Yields the entries that follow the restored history: the new configuration, the late skip entries, and the index jump.
- * They depend only on the cluster file and the old log, so every host produces the same entries.
+ * Yields the entries that follow the restored history: the new configuration, the late skip entries, and the index
+ * jump. They depend only on the cluster file and the old log, so every host produces the same entries.
  */
-function* opening(cluster: ClusterFile & { restored: RestoredFrom }, lastMillis: number): Generator<Batch, void> {
+function* openingEntries(
+  cluster: ClusterFile & { restored: RestoredFrom },
+  lastMillis: number,
+): Generator<Batch, void> {
   const { id, skipped = [], archive, coldThrough } = cluster.restored;
   const { index, term } = firstEntry(cluster);
   let firstIndex = id.index + 1;

@@ -1,7 +1,8 @@
 /**
  * A route is the sequence of objects that a restore reads to reach one moment: a snapshot, and then the segments (the
- * archive's objects with log entries) after it. If an object turns out to be damaged, the route is planned again without
- * that object. If no other objects have the same data, the route fails. It never silently ends before the moment.
+ * archive's objects with log entries) after it. If an object turns out to be damaged, the route is planned again
+ * without that object. If no other objects have the same data, the route fails. It never silently ends before the
+ * moment.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -32,8 +33,8 @@ export class Route {
   #earliest: SnapshotName | null;
 
   /**
-   * Lists the archive and returns the route to `until`. The default is the last listed entry, even if the objects at the
-   * end are damaged. Such a route fails instead of restoring less.
+   * Lists the archive and returns the route to `until`. The default is the last listed entry, even if the objects at
+   * the end are damaged. Such a route fails instead of restoring less.
    */
   static async to(archive: Archive, until: Until | undefined, signal?: AbortSignal): Promise<Route> {
     return new Route(archive, await archive.lister(signal).generationAt(until), until, signal);
@@ -75,13 +76,17 @@ export class Route {
 
   #avoid(name: SnapshotName | SegmentName, fault: ScriptoriumError): void {
     const { segments, snapshots } = this.#usable;
-    this.#usable = { segments: segments.filter((it) => it !== name), snapshots: snapshots.filter((it) => it !== name) };
+    this.#usable = {
+      segments: segments.filter((other) => other !== name),
+      snapshots: snapshots.filter((other) => other !== name),
+    };
     if (!this.faults.some(({ message }) => message === fault.message)) this.faults.push(fault);
   }
 
   /**
-   * Yields the batches that follow the entry `after`, one segment at a time. `start` is the snapshot that the caller began
-   * with, or null. If entries are missing or damaged, or objects disagree, throws an error that suggests another moment.
+   * Yields the batches that follow the entry `after`, one segment at a time. `start` is the snapshot that the caller
+   * began with, or null. If entries are missing or damaged, or objects disagree, throws an error that suggests another
+   * moment.
    */
   async *log(
     start: SnapshotName | null,

@@ -1,6 +1,6 @@
 /**
- * Implements `archive verify`: reads and checks every object that a restore could need, and reports which moments can be
- * restored. It changes nothing. In this file a segment is an archive object that holds consecutive log entries.
+ * Implements `archive verify`: reads and checks every object that a restore could need, and reports which moments can
+ * be restored. It changes nothing. In this file a segment is an archive object that holds consecutive log entries.
  */
 
 import { isScriptoriumError, type ScriptoriumError } from '../../../base/errors.ts';
@@ -37,7 +37,7 @@ export interface VerifyOptions {
 export async function verifyArchive(archive: Archive, { progress }: VerifyOptions = {}): Promise<Verified> {
   const newest = await archive.lister().generationAt();
   await archive.checkKey(newest);
-  const check = new Check(archive);
+  const check = new ArchiveCheck(archive);
   const endMillis = newest.segments.at(-1)?.lastMillis ?? newest.start?.millis ?? 0;
   let startMillis: number | undefined;
   // Progress is measured in log time and not in indexes, because indexes jump after a restore.
@@ -66,7 +66,7 @@ function condensed(names: Restorable): Restorable {
 }
 
 /** Checks an archive one generation at a time, so its memory grows with the number of faults, not with the archive. */
-class Check {
+class ArchiveCheck {
   /** The objects that cannot be used, because they or their data blobs are faulty, each with its error. */
   readonly failed = new Map<SegmentName | SnapshotName, ScriptoriumError>();
   readonly #archive: Archive;

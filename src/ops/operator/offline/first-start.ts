@@ -13,8 +13,8 @@ import { type ClusterFile, contactsOf, firstEntry } from '../files/cluster-file.
  * Asks the cluster's scribes whether the cluster has ever run. Rejects with CHANGE_REFUSED if a scribe reports a newer
  * term or more entries than a new cluster has, or if a server refuses the question.
  *
- * A scribe that does not answer may have formed a quorum with this scribe in the past. So unless there are other scribes
- * and they all answer, this also rejects, except if the operator asserts `neverStarted`.
+ * A scribe that does not answer may have formed a quorum with this scribe in the past. So unless there are other
+ * scribes and they all answer, this also rejects, except if the operator asserts `neverStarted`.
  */
 export async function assertNotStarted(
   file: ClusterFile,
@@ -24,32 +24,34 @@ export async function assertNotStarted(
 ): Promise<void> {
   const asked = await askEach(contactsOf(file), access);
   const { index, term } = firstEntry(file);
-  const living = asked
+  const used = asked
     .map(scribeIn)
     .find((status) => status !== null && (status.term > term || status.tail.index > index));
-  if (living === undefined || living === null) {
+  if (used === undefined || used === null) {
     const refusal = refusalAmong(asked);
     const others = file.scribes.filter((member) => member.scribeId !== scribeId);
     const allAnswer = others.every(({ storageUuid }) =>
-      asked.some((one) => scribeIn(one)?.storageUuid === storageUuid),
+      asked.some((answer) => scribeIn(answer)?.storageUuid === storageUuid),
     );
     if (refusal === null && (neverStarted || (others.length > 0 && allAnswer))) return;
     if (refusal === null)
       throw new ScriptoriumError(
         'CHANGE_REFUSED',
-        `too few scribes answer to tell that the cluster is new; nothing was formatted. If ${scribeId} has never run, add ` +
-          `--never-started. If its disk was lost, that would lose writes: use scribe --join and members replace --id ${scribeId}`,
+        'too few scribes answer to tell that the cluster is new; nothing was formatted. ' +
+          `If ${scribeId} has never run, add --never-started. If its disk was lost, that would lose writes: ` +
+          `use scribe --join and members replace --id ${scribeId}`,
       );
     throw new ScriptoriumError(
       'CHANGE_REFUSED',
-      `a server runs, but does not tell whether the cluster has been in use (${refusal.message}); nothing was formatted; ` +
-        '--tls names the directory with a certificate of this cluster',
+      `a server runs, but does not tell whether the cluster has been in use (${refusal.message}); ` +
+        'nothing was formatted; --tls names the directory with a certificate of this cluster',
       { cause: refusal },
     );
   }
   throw new ScriptoriumError(
     'CHANGE_REFUSED',
-    `the cluster lives (${living.scribeId} at ${living.address} is in term ${living.term}), and ${scribeId} on a blank disk would ` +
-      `have forgotten what it promised; start it as a non-voter, scribe --join, and then members replace --id ${scribeId}`,
+    `the cluster has been in use (${used.scribeId} at ${used.address} is in term ${used.term}), ` +
+      `and ${scribeId} on a blank disk would have forgotten its votes and entries; ` +
+      `start it as a non-voter with scribe --join, and then run members replace --id ${scribeId}`,
   );
 }

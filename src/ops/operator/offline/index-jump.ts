@@ -34,8 +34,8 @@ export function indexJump(writtenMillis: number, nowMillis: number): number {
 const MAX_COUNT = 2 ** 32 - 1;
 
 /**
- * Yields no-op batches that use up the indexes from `place` through `end`. The entry at `end` is the restore mark, which
- * notifies the state machine of the restore.
+ * Yields no-op batches that use up the indexes from `place` through `end`. The entry at `end` is the restore mark,
+ * which notifies the state machine of the restore.
  */
 export function* jumpBatches(place: BatchPlace, end: Index, mark: RestoreMark): Generator<Batch, void> {
   for (let { firstIndex } = place; firstIndex < end; firstIndex += MAX_COUNT)

@@ -1,6 +1,6 @@
 /**
- * Creates a cluster on one machine, either empty or from an archive: first a directory for each scribe, then the cluster
- * file.
+ * Creates a cluster on one machine, either empty or from an archive: first a directory for each scribe, then the
+ * cluster file.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,8 +11,8 @@ import { type ClusterFile, type FormatOptions, formatScribe, writeClusterFile } 
 import { emptyDirectory, makeDirectory } from '../files/directories.ts';
 
 /**
- * Creates an empty cluster. Rejects with NOT_EMPTY if a directory holds data. After any error, the directories that were
- * already formatted are emptied again.
+ * Creates an empty cluster. Rejects with NOT_EMPTY if a directory holds data. After any error, the directories that
+ * were already formatted are emptied again.
  */
 export async function makeCluster(directory: string, cluster: ClusterFile, options: FormatOptions): Promise<void> {
   makeDirectory(directory);
@@ -45,12 +45,12 @@ export async function restoreCluster(
   // Check this first, so that the operator does not get the error after hours of reading.
   if (existsSync(path)) throw cannotMake(path, { code: 'EEXIST' });
   makeDirectory(directory);
-  const homes = cluster.scribes.map(({ scribeId }) => ({ scribeId, directory: join(directory, scribeId) }));
-  const restored = await restoreFromArchive(archive, cluster, homes, options);
+  const locations = cluster.scribes.map(({ scribeId }) => ({ scribeId, directory: join(directory, scribeId) }));
+  const restored = await restoreFromArchive(archive, cluster, locations, options);
   try {
     await writeClusterFile(path, restored.cluster);
   } catch (error) {
-    for (const home of homes) await emptyDirectory(home.directory);
+    for (const home of locations) await emptyDirectory(home.directory);
     throw error;
   }
   return restored;

@@ -1,6 +1,6 @@
 /**
- * Writes the history of an old cluster into the directories of a new cluster's first scribes, before these scribes start.
- * Every directory gets the same snapshot, log and blobs. Restores and unsafe recovery both use this.
+ * Writes the history of an old cluster into the directories of a new cluster's first scribes, before these scribes
+ * start. Every directory gets the same snapshot, log and blobs. Restores and unsafe recovery both use this.
  */
 import type { Batch, ScribeId } from '../../../core/types.ts';
 import type { StoredBundle } from '../../../node/machine/programs/stored-bundle.ts';
@@ -34,19 +34,19 @@ export class NewScribes {
 
   /**
    * Formats the directories and calls `fill` to write to them. Resolves when everything is durable. After any error the
-   * directories are left blank. If the process is killed, a marker file keeps scribes from starting on them. Rejects with
-   * NOT_EMPTY, or with the error of `fill`.
+   * directories are left blank. If the process is killed, a marker file keeps scribes from starting on them. Rejects
+   * with NOT_EMPTY, or with the error of `fill`.
    */
   static async make<T>(
     cluster: ClusterFile,
-    homes: readonly ScribeLocation[],
+    locations: readonly ScribeLocation[],
     options: FormatOptions,
     fill: (scribes: NewScribes) => Promise<T>,
   ): Promise<T> {
     const { clusterId } = cluster;
     const formatted: string[] = [];
     try {
-      for (const { scribeId, directory } of homes) {
+      for (const { scribeId, directory } of locations) {
         const { storageUuid } = memberOf(cluster, scribeId);
         makeDirectory(directory);
         assertFinished(directory);
@@ -75,7 +75,9 @@ export class NewScribes {
     );
   }
 
-  /** Stores the snapshot that the log starts from. Only the first scribe reads `source`, and the others copy from it. */
+  /**
+   * Stores the snapshot that the log starts from. Only the first scribe reads `source`, and the others copy from it.
+   */
   async beginWith(source: SnapshotSource): Promise<void> {
     const [first, ...others] = this.#journals;
     await first!.beginWith(source);

@@ -4,7 +4,9 @@ import { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import { ObjectStore } from '../../../storage/blobs/object-store.ts';
 import type { BlobId } from '../../../wire/blob.ts';
 
-/** Reads every blob, and resolves with the number of blobs and the ids of the damaged ones. The scribe may be running. */
+/**
+ * Reads every blob, and resolves with the number of blobs and the ids of the damaged ones. The scribe may be running.
+ */
 export async function verifyBlobs(directory: string, clusterId: string): Promise<{ held: number; damaged: BlobId[] }> {
   const damagedOf = async (files: BlobFiles, ids: readonly BlobId[]): Promise<BlobId[]> => {
     for (const id of ids)
@@ -15,7 +17,8 @@ export async function verifyBlobs(directory: string, clusterId: string): Promise
   };
   const files = await BlobFiles.open(directory, clusterId);
   const suspects = await damagedOf(files, files.ids);
-  // A running scribe may have deleted or moved a blob during the check. Reopen the directory, and check the suspects again.
+  // A running scribe may have deleted or moved a blob during the check. Reopen the directory, and check the suspects
+  // again.
   const now = await ObjectStore.open(await BlobFiles.open(directory, clusterId));
   return { held: files.ids.length, damaged: [...(await damagedOf(now.files, suspects)), ...now.unknown] };
 }

@@ -1,6 +1,6 @@
 /**
- * A read-only view of the directory of a scribe that is not running. It shows the log, snapshots, bundles and data blobs
- * as the scribe would find them at its next start. Unsafe recovery reads the surviving disks through this class.
+ * A read-only view of the directory of a scribe that is not running. It shows the log, snapshots, bundles and data
+ * blobs as the scribe would find them at its next start. Unsafe recovery reads the surviving disks through this class.
  */
 
 import { isScriptoriumError } from '../../../base/errors.ts';
@@ -31,7 +31,9 @@ export class StoppedScribe {
     this.log = logAfter(opened.journal.sublog(CLUSTER_SUBLOG), this.snapshots[0]?.snapshot);
   }
 
-  /** Rejects with UNSUPPORTED_FORMAT if a stored object has a format that this version cannot read, or with IO_ERROR. */
+  /**
+   * Rejects with UNSUPPORTED_FORMAT if a stored object has a format that this version cannot read, or with IO_ERROR.
+   */
   static async of(opened: OfflineJournal): Promise<StoppedScribe> {
     return new StoppedScribe(opened, await opened.objects());
   }
@@ -58,7 +60,9 @@ export class StoppedScribe {
     return this.#sources(this.#objects.all, others);
   }
 
-  /** Reads the bundles on this disk, taking unreadable blocks from `others`. Omits a bundle that is still incomplete. */
+  /**
+   * Reads the bundles on this disk, taking unreadable blocks from `others`. Omits a bundle that is still incomplete.
+   */
   async bundles(others: readonly StoppedScribe[] = []): Promise<{ meta: Uint8Array; bytes: Uint8Array }[]> {
     const bundles = [];
     for (const object of this.#objects.all.filter(({ snapshot }) => snapshot === null)) {

@@ -17,7 +17,9 @@ import { disagreementsIn } from '../archive/overlaps.ts';
 
 export type Progress = (step: string, share: number) => void;
 
-/** STORE_FAILED, WRONG_KEY and UNSUPPORTED_FORMAT are passed to the caller, since they do not mean that data is lost. */
+/**
+ * STORE_FAILED, WRONG_KEY and UNSUPPORTED_FORMAT are passed to the caller, since they do not mean that data is lost.
+ */
 export class SurvivingArchive {
   /** The newest archived snapshot that can be read in full, or null. */
   snapshot: ArchivedSnapshot | null = null;
@@ -36,8 +38,8 @@ export class SurvivingArchive {
   }
 
   /**
-   * Lists the archive and finds its newest readable snapshot. Rejects with RANGE_GONE if the archive is empty, which may
-   * just mean that a network share is not mounted. Rejects with CORRUPT if it holds two conflicting histories.
+   * Lists the archive and finds its newest readable snapshot. Rejects with RANGE_GONE if the archive is empty, which
+   * may just mean that a network share is not mounted. Rejects with CORRUPT if it holds two conflicting histories.
    */
   static async of(archive: Archive, progress: Progress): Promise<SurvivingArchive> {
     const surviving = new SurvivingArchive(archive, progress);
@@ -52,7 +54,8 @@ export class SurvivingArchive {
   /** Yields the readable segments from the snapshot on, by first index. They may overlap, or leave entries out. */
   async *segments(): AsyncGenerator<Segment, void> {
     let done = 0;
-    // Record faults in segment order, not in the order that reads finish. The recovery plan is hashed and must not vary.
+    // Record faults in segment order, not in the order that reads finish. The recovery plan is hashed and must not
+    // vary.
     for await (const [, read] of readAhead(this.#segments, (name) => orFault(this.#archive.getSegment(name)))) {
       this.#progress("reading the archive's log", ++done / this.#segments.length);
       const segment = unlessLost(read, this.faults);

@@ -4,7 +4,8 @@
  *
  * The history starts at the newest snapshot from either source. Every archived entry is committed, so the archive takes
  * precedence. The disks supply the entries that the archive lacks, including those after its end. A disk's log is used
- * only if it contains the last entry of the history so far. Otherwise it has diverged, and its rest was never committed.
+ * only if it contains the last entry of the history so far. Otherwise it has diverged, and its rest was never
+ * committed.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -67,7 +68,7 @@ export class SurvivingHistory {
       const fresh = batches.filter((batch) => lastIndex(batch) > this.last.index);
       if (fresh.length === 0) continue;
       if (!this.#leadsTo(firstOf(fresh[0]!))) break;
-      yield this.#taken(fresh);
+      yield this.#advance(fresh);
       this.committed = this.last.index;
     }
     yield* this.#fromDisks(Number.POSITIVE_INFINITY);
@@ -96,7 +97,7 @@ export class SurvivingHistory {
     const found = new Map(findDataBlobs(lists, catalog).found.map((dataBlob) => [dataBlob.id, dataBlob]));
     const named = [...lists.flatMap((list) => list.catalog.live), ...((await this.archive?.dataBlobIds(index)) ?? [])];
     const ids = [...found.keys(), ...named].filter((id) => id <= index && !isDead(id) && !isDeadInArchive(id));
-    return new Map(ids.sort((one, other) => one - other).map((id) => [id, found.get(id) ?? null]));
+    return new Map(ids.sort((candidate, other) => candidate - other).map((id) => [id, found.get(id) ?? null]));
   }
 
   /** Returns whether a scribe can rebuild this data blob from the recovered log alone. Call this after `read`. */
@@ -106,10 +107,10 @@ export class SurvivingHistory {
 
   async *#fromDisks(through: Index): AsyncGenerator<readonly Batch[], void> {
     while (this.last.index < through) {
-      const log = this.#logs.find((one) => one.has(this.last));
+      const log = this.#logs.find((candidate) => candidate.has(this.last));
       const batches = (await log?.read(this.last.index + 1))?.filter((batch) => lastIndex(batch) <= through) ?? [];
       if (batches.length === 0) return;
-      yield this.#taken(batches);
+      yield this.#advance(batches);
     }
   }
 
@@ -124,7 +125,7 @@ export class SurvivingHistory {
     return this.#logs.some((log) => log.has(last) && (log.has(next) || log.commit.index >= last.index));
   }
 
-  #taken(batches: readonly Batch[]): readonly Batch[] {
+  #advance(batches: readonly Batch[]): readonly Batch[] {
     for (const batch of batches) {
       const { term, configuration, kind, place } = batch;
       this.last = { index: lastIndex(batch), term };
@@ -159,7 +160,8 @@ export class SurvivingHistory {
   #differs({ scribe }: SurvivingLog, index: Index): ScriptoriumError {
     return new ScriptoriumError(
       'WRONG_CLUSTER',
-      `${scribe.directory} and ${this.archive?.url} differ at entry ${index}, as if one were of a copy of the cluster; ` +
+      `${scribe.directory} and ${this.archive?.url} differ at entry ${index}, ` +
+        'as if one of them belonged to a copy of the cluster; ' +
         'nothing was made; leave out that directory, or add --without-archive, or restore with `init --from`',
     );
   }

@@ -1,6 +1,6 @@
 /**
- * Reads the log of one stopped scribe for an unsafe recovery. If an entry or a snapshot is damaged on this scribe's disk,
- * it is read from the disk of another surviving scribe.
+ * Reads the log of one stopped scribe for an unsafe recovery. If an entry or a snapshot is damaged on this scribe's
+ * disk, it is read from the disk of another surviving scribe.
  */
 
 import { isScriptoriumError } from '../../../base/errors.ts';
@@ -40,7 +40,9 @@ export class SurvivingLog {
     return termAt(this.scribe.log, index) === term;
   }
 
-  /** Like `has`, but for an entry known to be committed. Also returns true if the log has already dropped that index. */
+  /**
+   * Like `has`, but for an entry known to be committed. Also returns true if the log has already dropped that index.
+   */
   holds(id: EntryId): boolean {
     return id.index < this.scribe.log.logStart.index || this.has(id);
   }
@@ -54,7 +56,7 @@ export class SurvivingLog {
     const all = [this.scribe, ...this.#others];
     const candidates = [
       ...all.flatMap(({ directory, snapshots }) => snapshots.map((source) => ({ directory, source }))),
-      ...all.flatMap((one) => one.snapshotsWith(all).map((source) => ({ directory: one.directory, source }))),
+      ...all.flatMap((scribe) => scribe.snapshotsWith(all).map((source) => ({ directory: scribe.directory, source }))),
     ]
       .filter(({ source: { snapshot } }) => snapshot.id.index >= logStart.index && this.holds(snapshot.id))
       .toSorted((left, right) => right.source.snapshot.id.index - left.source.snapshot.id.index);
@@ -62,7 +64,9 @@ export class SurvivingLog {
     return null;
   }
 
-  /** Returns consecutive batches from entry `index` on. Returns none if the log lacks the entry or no disk can read it. */
+  /**
+   * Returns consecutive batches from entry `index` on. Returns none if the log lacks the entry or no disk can read it.
+   */
   async read(index: number, maxBytes = READ_BYTES): Promise<readonly Batch[]> {
     const term = termAt(this.scribe.log, index);
     if (term === undefined) return [];

@@ -1,8 +1,8 @@
 /**
  * Implements `unsafe-recover`, the last resort after a quorum of scribes is lost for good. It copies what the surviving
  * disks and the archive have into a new cluster with one scribe, and changes neither source. Entries that only the lost
- * scribes held are gone. `planRecovery` first reports what would be lost, the operator confirms that plan, and `recover`
- * carries it out.
+ * scribes held are gone. `planRecovery` first reports what would be lost, the operator confirms that plan, and
+ * `recover` carries it out.
  *
  * The new cluster has a new id, so that no old server can join it, and a higher term than all survivors. Its log ends
  * before the first entry that cannot be read.
@@ -53,7 +53,7 @@ import { type Progress, SurvivingArchive } from './surviving-archive.ts';
 import { SurvivingHistory } from './surviving-history.ts';
 import { SurvivingLog, type SurvivingSnapshot } from './surviving-log.ts';
 
-/** What the directory of a stopped scribe contains. */
+/** A summary of the directory of one surviving scribe. */
 interface Survivor {
   readonly directory: string;
   readonly identity: JournalIdentity;
@@ -151,16 +151,16 @@ export function planRecovery(
     if (configuration === null)
       throw new ScriptoriumError('NOT_FORMATTED', `${chosen.directory} holds no members of a cluster that can be read`);
     const isHere = (uuid: StorageUuid): boolean => survivors.some(({ identity }) => identity.storageUuid === uuid);
-    const { configuration: numbers } = configuration;
+    const { configuration: quorums } = configuration;
     const isBeyondChosen = !best.has(through);
     const canStart = (uuid: StorageUuid): boolean =>
       survivors.some(({ identity, directory }) => identity.storageUuid === uuid && !wasCut(directory));
-    const isQuorum = isVoteQuorum(numbers, canStart) && isCommitQuorum(numbers, canStart);
+    const isQuorum = isVoteQuorum(quorums, canStart) && isCommitQuorum(quorums, canStart);
     if (isQuorum && missing.length === 0 && !isBeyondChosen && (await isWhole(best)))
       throw refusal('these directories are a quorum: nothing is lost, start their scribes');
-    // The scribe may have been removed by an entry that only the archive has.
-    const address = voterAddress(chosen, (isBeyondChosen && (await best.configuration())) || numbers);
-    await refuseRunning(membersOf(numbers), chosen.identity.clusterId);
+    // An entry that only the archive has may have removed the chosen scribe. Then use the scribe's own configuration.
+    const address = voterAddress(chosen, (isBeyondChosen && (await best.configuration())) || quorums);
+    await refuseRunning(membersOf(quorums), chosen.identity.clusterId);
     const { archived, bytes, ...dataBlobs } = await countDataBlobs(history, options.progress);
     const found = {
       survivors,
@@ -178,7 +178,7 @@ export function planRecovery(
       },
       configuration,
       address,
-      lost: membersOf(numbers).filter(({ storageUuid }) => !isHere(storageUuid)),
+      lost: membersOf(quorums).filter(({ storageUuid }) => !isHere(storageUuid)),
       dataBlobs,
       dataBlobBytes: bytes,
     };
@@ -218,8 +218,8 @@ async function withRemains<T>(
 }
 
 /**
- * Turns an error from the archive into a refusal to recover. The archive may have acknowledged entries that no disk has,
- * so only the operator may decide to recover without it.
+ * Turns an error from the archive into a refusal to recover. The archive may have acknowledged entries that no disk
+ * has, so only the operator may decide to recover without it.
  */
 function unusable(cause: unknown): never {
   if (!isScriptoriumError(cause)) throw cause;
@@ -243,8 +243,8 @@ async function isWhole(log: SurvivingLog): Promise<boolean> {
 }
 
 /**
- * Counts the data blobs that can be recovered and those that are lost. A data blob that no disk has is read in full from
- * the archive. A listing would not reveal damage, and the operator must confirm the true loss.
+ * Counts the data blobs that can be recovered and those that are lost. A data blob that no disk has is read in full
+ * from the archive. A listing would not reveal damage, and the operator must confirm the true loss.
  */
 async function countDataBlobs(history: SurvivingHistory, progress?: Progress) {
   const dataBlobs = await history.dataBlobs();
@@ -266,7 +266,8 @@ function voterAddress({ identity, directory }: Survivor, configuration: Configur
   const voter = votersOf(configuration).find(({ storageUuid }) => storageUuid === identity.storageUuid);
   if (voter !== undefined) return voter.address;
   throw refusal(
-    `${directory} has the best log, but ${identity.scribeId} is no voter by it, so recovery cannot use that log: name the others without it`,
+    `${directory} has the best log, but ${identity.scribeId} is no voter by it, ` +
+      'so recovery cannot use that log: name the others without it',
   );
 }
 
@@ -286,8 +287,8 @@ async function refuseRunning(members: readonly ScribeMember[], clusterId: string
 }
 
 /**
- * Creates a new cluster with one scribe in the empty or missing directory `into`. Copies the recovered log to it. If the
- * process is killed meanwhile, `into` holds no cluster file: remove it and try again.
+ * Creates a new cluster with one scribe in the empty or missing directory `into`. Copies the recovered log to it. If
+ * the process is killed meanwhile, `into` holds no cluster file: remove it and try again.
  */
 export async function recover(
   plan: RecoveryPlan,
@@ -305,7 +306,7 @@ export async function recover(
     scribes: [member],
     recovered: { clusterId: identity.clusterId, storageUuid: identity.storageUuid, tail: plan.through },
   };
-  const home = { scribeId, directory: join(into, scribeId) };
+  const location = { scribeId, directory: join(into, scribeId) };
   const path = join(into, 'cluster.json');
   // Check this first, so that the operator does not get the error after hours of reading.
   if (existsSync(path)) throw cannotMake(path, { code: 'EEXIST' });
@@ -314,8 +315,8 @@ export async function recover(
   let isMade = false;
   try {
     await withRemains(sources, allowBuffered, { ...options, archiveUrl: plan.archive?.url ?? null }, (remains) =>
-      NewScribes.make(file, [home], { allowBuffered }, async (target) => {
-        const isCold = await shouldRestoreCold(plan.dataBlobBytes, [home], options.own?.tiering === true);
+      NewScribes.make(file, [location], { allowBuffered }, async (target) => {
+        const isCold = await shouldRestoreCold(plan.dataBlobBytes, [location], options.own?.tiering === true);
         const coldThrough = isCold ? (plan.configuration.configuration.coldThrough ?? 0) : 0;
         const copying = { ...remains, ...options, plan, file, target, coldThrough };
         await copyLog(copying);
@@ -327,9 +328,9 @@ export async function recover(
     // Write the cluster file last, so that it exists only if the whole log was copied.
     await writeClusterFile(path, file);
   } catch (error) {
-    if (isMade) await emptyDirectory(home.directory);
+    if (isMade) await emptyDirectory(location.directory);
     // Removing may fail, because the directory may be a mount point or may have held data before.
-    await rmdir(home.directory).catch(() => {});
+    await rmdir(location.directory).catch(() => {});
     throw error;
   }
   return file;
@@ -345,7 +346,7 @@ interface Copying extends Remains, RecoverOptions {
 
 const changed = (): ScriptoriumError => refusal('a directory or the archive has changed since the plan was made');
 
-/** Copies the snapshot, the old log and their bundles. The old archive is removed from the snapshot's configuration. */
+/** Copies the snapshot, the old log and their bundles. The old archive is removed from every configuration. */
 async function copyLog({ logs, history, plan, target }: Copying): Promise<void> {
   const { start, archive } = history;
   const codes = [start?.snapshot.code];
@@ -406,8 +407,8 @@ const nextTerm = ({ through, survivors }: RecoveryPlan): number =>
   Math.max(through.term, ...survivors.map(({ term }) => term)) + 1;
 
 /**
- * Appends the new cluster's first entries: a configuration with the new scribe as the only member, and no-ops that use up
- * the indexes of all entries that may have been lost.
+ * Appends the new cluster's first entries: a configuration with the new scribe as the only member, and no-ops that use
+ * up the indexes of all entries that may have been lost.
  */
 async function appendOpening({ history, plan, file, target, own, hold, coldThrough }: Copying): Promise<void> {
   const { last, millis, archive } = history;
@@ -441,9 +442,9 @@ function bestFirst(logs: readonly SurvivingLog[]): [SurvivingLog, ...SurvivingLo
   const byTail = logs.toSorted((left, right) => compareIds(right.tail, left.tail));
   const [first] = byTail;
   if (first === undefined) throw new ScriptoriumError('BAD_OPTION', 'at least one directory is needed');
-  const { commit } = byTail.reduce((furthest, it) => (it.commit.index > furthest.commit.index ? it : furthest));
-  const best = byTail.find((it) => it.holds(commit)) ?? first;
-  return [best, ...byTail.filter((it) => it !== best)];
+  const { commit } = byTail.reduce((furthest, log) => (log.commit.index > furthest.commit.index ? log : furthest));
+  const best = byTail.find((log) => log.holds(commit)) ?? first;
+  return [best, ...byTail.filter((log) => log !== best)];
 }
 
 const refusal = (why: string): ScriptoriumError => new ScriptoriumError('CHANGE_REFUSED', why);
