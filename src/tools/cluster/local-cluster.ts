@@ -62,7 +62,7 @@ export interface ServerOptions extends Pick<ProcessOptions, 'program' | 'descrip
 
 export interface Layout {
   readonly clusterId: string;
-  /** Holds the cluster file. */
+  /** The directory that holds the cluster file. */
   readonly directory: string;
   readonly scribes: LocalScribe[];
   readonly workers: readonly LocalWorker[];
@@ -274,6 +274,6 @@ async function openOrCreate(options: LocalClusterOptions): Promise<ClusterFile> 
   return cluster;
 }
 
-/** The flags that hand the settings of its state machine to a worker's process. */
+/** Returns the flags that pass the state machine's settings to a worker. */
 export const settingsFlags = (settings: object | undefined): string[] =>
   settings === undefined ? [] : ['--machine-settings', JSON.stringify(settings)];

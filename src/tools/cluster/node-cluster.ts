@@ -23,7 +23,7 @@ interface NodeClusterOptions extends Pick<ClusterOptions, 'machine' | 'lazyDisk'
 }
 
 const NODES = 3;
-/** A blank node copies the log and the data blobs while clients write more, so late in a run it takes minutes. */
+/** How long a blank node may take to rejoin. Late in a run, copying the log and data blobs under load takes minutes. */
 const JOIN_MILLIS = 600_000;
 const program = join(import.meta.dirname, 'node-main.js');
 

@@ -89,13 +89,13 @@ export async function runExperiment(name: ExperimentName, options: ExperimentOpt
     ...shape,
     initFlags: ['--segment-mebibytes', '16', '--allow-buffered'],
     scribeFlags: ['--allow-buffered'],
-    workerFlags: ['--snapshot-log-mib', '0'], // the log is read from its beginning when everything is over
+    workerFlags: ['--snapshot-log-mib', '0'], // no snapshots, because the final check reads the whole log
   });
   try {
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
     const acknowledgements = new Acknowledgements();
     const command = keyValueWorkload(VALUE_BYTES);
-    let isLoaded = true; // calls that end later, while the logs are read, do not count
+    let isLoaded = true; // false during the final check, when late acknowledgements are ignored
     const onAcknowledged = (...acknowledged: Parameters<Acknowledgements['add']>): void => {
       if (isLoaded) acknowledgements.add(...acknowledged);
     };

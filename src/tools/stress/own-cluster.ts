@@ -22,7 +22,7 @@ import { writeBase, writeMachine, writeRelease, writeTypedBase } from './release
 import type { Target } from './target.ts';
 
 export interface OwnClusterOptions {
-  /** Decides which faults come, and in which order. */
+  /** Seeds the order of the faults and their random choices. */
   readonly seed: number;
   readonly faults: readonly FaultName[];
   /** The workers run named logs, and not the key-value store. */

@@ -215,7 +215,7 @@ export function storedReportOf({ stats, ...rest }: StressResult, seed: number): 
   return { seed, ...rest, figures: Object.fromEntries(entries) };
 }
 
-/** `seed` and `command` let a reader repeat the run. */
+/** Returns the HTML of the report. It shows `seed` and `command`, so that a reader can repeat the run. */
 export function stressPage(result: StressResult, seed: number, command: string): string {
   const { recorded, faults, verdict, report, calls } = result;
   const { p50, p99 } = recorded.latencyMicros;

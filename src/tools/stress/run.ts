@@ -41,7 +41,7 @@ export interface StressOptions {
 }
 
 interface ServerEvent {
-  /** Since the run began. */
+  /** The time of the event, in seconds since the run began. */
   readonly seconds: number;
   readonly kind: string;
   /** A short name of the event. `text` is its full description. */
@@ -68,7 +68,7 @@ async function askServerEvents(
 }
 
 export interface StressResult extends Readonly<HostWatch['found']> {
-  /** `unknown`: the run could not be checked. */
+  /** `invalid` if the cluster broke a guarantee, `unknown` if the run could not be checked. */
   readonly verdict: 'valid' | 'invalid' | 'unknown';
   /** Explains why the verdict is not `valid`. Empty if it is. */
   readonly report: string;

@@ -10,6 +10,7 @@ const askLeader = async (cluster: Cluster) => await cluster.workerStatus((await 
 export const leaderStatus = (cluster: Cluster): Promise<WorkerStatus> =>
   until('the status of the leader', () => askLeader(cluster));
 
+/** Resolves when the leader reports that the archive holds all entries up to `index`. */
 export async function archivedThrough(cluster: Cluster, index: Index): Promise<void> {
   await until(`the archive to have entry ${index}`, async () =>
     (archiveStats(await askLeader(cluster))?.progress?.index ?? 0) >= index ? true : undefined,

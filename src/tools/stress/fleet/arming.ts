@@ -13,7 +13,7 @@ import { quote } from '../../fleet/shell.ts';
 /** The watchdog undoes a fault after this time. No fault is meant to last more than 4 s. */
 const DEADLINE_SECONDS = 20;
 
-/** The tools for networks and disks are not on the PATH of every user. */
+/** A shell line that extends PATH, because not every user has the network and disk tools on it. */
 export const WITH_SYSTEM_TOOLS = 'PATH="$PATH:/usr/sbin:/sbin"';
 
 /** A line for an undo script. It skips the rest of the script if the fleet is being removed. */

@@ -20,7 +20,7 @@ import { FLEET_FAULTS, RECOVERY_MILLIS } from './faults.ts';
 import { type Inventory, obstacleOf, takeInventory, tool } from './inventory.ts';
 
 export interface FleetOptions {
-  /** Decides which faults come, and in which order. */
+  /** Seeds the order of the faults and their random choices. */
   readonly seed: number;
   /** The faults to inject. If the list is empty, the run uses all faults that the hosts support. */
   readonly faults: readonly FaultName[];
@@ -39,7 +39,7 @@ const refusal = (code: 'BAD_OPTION' | 'NOT_EMPTY' | 'UNREACHABLE', reason: strin
 /** Returns the reason why a fault cannot be injected on these hosts, or null if it can. */
 function whyNot(name: FaultName, inventories: readonly Inventory[], allowReboot: boolean): string | null {
   const fault = FLEET_FAULTS[name];
-  if (fault === undefined) return 'it works only in a local cluster that this command starts';
+  if (fault === undefined) return 'only a cluster that this command starts itself supports this fault';
   if (name === 'power-loss' && !allowReboot) return 'it forces all hosts to reboot, which needs --allow-reboot';
   if (inventories.length < (fault.minHosts ?? 1)) return `it needs ${fault.minHosts} hosts`;
   for (const inventory of inventories) {

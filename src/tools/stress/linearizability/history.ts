@@ -3,7 +3,7 @@
  * values of one event counter (see recorder.ts). They are not clock readings, because a clock may stall or step back.
  */
 
-/** One call on one key. `undefined` as `expected` means "only if the key is absent". */
+/** One call on one key. A `compareAndSet` whose `expected` is undefined succeeds only if the key is absent. */
 export type Action =
   | { readonly kind: 'get' }
   | { readonly kind: 'set'; readonly value: string }

@@ -32,7 +32,7 @@ const REST_MILLIS = 40;
 const STATUS_REST_MILLIS = 250;
 /** The producer waits while the group is more than this many jobs behind. */
 const MAX_LAG = 500;
-/** Jobs that stay in the log after the group is done with them. */
+/** The number of finished jobs that a trim leaves in the log. */
 const KEPT_JOBS = 1_000;
 /** The number of jobs that must be acknowledged between two faults. */
 const JOBS_BETWEEN = 50;

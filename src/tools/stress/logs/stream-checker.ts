@@ -18,11 +18,11 @@ export const START: Bookmark = { position: 0, offset: '-1' };
 
 export class StreamChecker {
   readonly name: string;
-  /** For each producer, the number of its last message that was sent, acknowledged and read. */
+  /** These three arrays hold, for each producer, the number of its last sent, acknowledged and read message. */
   readonly #sent: number[];
   readonly #acknowledged: number[];
   readonly #read: number[];
-  /** The messages from position `#forgotten` on. */
+  /** The messages that readers have seen, in stream order. The first `#forgotten` of them have been dropped. */
   readonly #order: Omit<Message, 'text'>[] = [];
   #forgotten = 0;
   #mayBeTrimmed = 0;
