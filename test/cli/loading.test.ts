@@ -45,7 +45,7 @@ const CASES = [
   {
     name: '--help loads no network code',
     args: [PROGRAM, '--help'],
-    prints: /unsafe-recover +go on/,
+    prints: /unsafe-recover +make a new cluster/,
     unwanted: /src\/net\//,
   },
   {

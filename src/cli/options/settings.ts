@@ -1,4 +1,4 @@
-/** Finds the value of each option. Tried in this order: flag, environment variable, settings file, default. */
+/** Finds the value of each option: from its flag, else its variable, else the settings file, else its default. */
 
 import { existsSync, readFileSync } from 'node:fs';
 import { parse, TomlError } from 'smol-toml';

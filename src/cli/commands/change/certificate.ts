@@ -254,7 +254,7 @@ const renewCertificates = defineCommand({
       if (['ends soon', 'former authority'].includes(stateOf(issued)))
         note(
           `${holderOf(issued.name)} ends on ${dayOf(issued.certificate)} and is not below ${root}: ` +
-            `make a new certificate for it`,
+            'make a new certificate where it is kept',
         );
     if (endsWithin(authority.certificate, YEAR_MILLIS))
       note(`the authority ends on ${dayOf(authority.certificate)}: replace it with \`certificate replace-ca\``);

@@ -38,7 +38,7 @@ export const allowLogGrowth = toggle({
     "Allow load that stays for good: in the cluster's archive, or in its log if the cluster takes no snapshots.",
 });
 
-/** What a measurement needs from the place where it runs. */
+/** Connects a measurement to its user, whether it runs locally or over ssh: the stop signal, and the output. */
 export interface RunContext {
   readonly signal: AbortSignal;
   /** Maps the address of each host to its name, for the report. Empty unless the cluster is a fleet. */
