@@ -84,8 +84,8 @@ export class Prerequisites {
   }
 
   /**
-   * Updates the table with the data blobs that were committed up to `index`. Calls run one at a time. The catalog must
-   * come from the code that runs from the entry `upgradedAt` on, because earlier code may not use data blobs at all.
+   * Updates the table with the data blobs that were committed up to `index`. Calls run one at a time. No code upgrade
+   * may lie between the entry `upgradedAt` and `index`, because the running code decides whether data blobs are used.
    */
   #learn(upgradedAt: Index, index: Index): Promise<void> {
     const { worker, scribes, since } = this.#parts;

@@ -10,8 +10,9 @@ export type Sdk = typeof import('@aws-sdk/client-s3');
 
 export const S3_SDK = '@aws-sdk/client-s3';
 
-export const MISSING_SDK =
-  `s3:// needs Amazon's client: run \`npm install ${S3_SDK}\` where scriptorium is installed, ` + 'and start again';
+const SDK_REMEDY = `run \`npm install ${S3_SDK}\` where scriptorium is installed, and start again`;
+
+export const MISSING_SDK = `s3:// needs Amazon's client: ${SDK_REMEDY}`;
 
 /**
  * Imports the client, and rejects with `code` if it is not installed. The import takes much time and memory, so only a
