@@ -6,7 +6,7 @@
  * entries. The hidden log's value names the last piece of the valid snapshot, so writing that value switches to a new
  * snapshot atomically. Any entries after that piece belong to an unfinished snapshot.
  */
-import { types } from 'node:util';
+import { isBytes } from '../base/bytes.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import { integer } from '../base/options.ts';
 import { MAX_ENTRY_BYTES } from '../core/limits.ts';
@@ -94,10 +94,13 @@ export async function writePieces(
     stage.clear();
   };
   for await (const piece of pieces) {
-    if (!types.isUint8Array(piece))
-      throw new ScriptoriumError('BAD_OPTION', 'each piece of a snapshot must be a Uint8Array');
-    bytes += piece.length;
-    for (let at = 0; at === 0 || at < piece.length; at += MAX_ENTRY_BYTES) {
+    if (!isBytes(piece))
+      throw new ScriptoriumError('BAD_OPTION', 'each piece of a snapshot must be a Uint8Array that is not detached');
+    const { length } = piece;
+    bytes += length;
+    for (let at = 0; at === 0 || at < length; at += MAX_ENTRY_BYTES) {
+      if (piece.length !== length)
+        throw new ScriptoriumError('BAD_OPTION', 'a piece of the snapshot was detached or resized while it was saved');
       lastPiece += 1;
       if (stage.byteLength === 0) stage.begin(hidden, TERM, lastPiece);
       stage.add(piece.length > MAX_ENTRY_BYTES ? piece.subarray(at, at + MAX_ENTRY_BYTES) : piece);

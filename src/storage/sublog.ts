@@ -4,6 +4,7 @@
  * only once it is durable, but they see a truncation at once.
  */
 import { types } from 'node:util';
+import { isBytes } from '../base/bytes.ts';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, INDEX, integer, optionsCheck, rule, SIGNAL } from '../base/options.ts';
 import { assert } from '../core/assert.ts';
@@ -68,7 +69,7 @@ export interface FollowOptions {
   readonly signal?: AbortSignal;
 }
 
-const BYTES = rule('a Uint8Array', types.isUint8Array);
+const BYTES = rule('a Uint8Array that is not detached', isBytes);
 const PIECES = rule(
   'an iterable or a stream of Uint8Arrays, such as [bytes]',
   (value) =>
@@ -82,6 +83,16 @@ const checkValueOptions = optionsCheck<ValueOptions>({ value: BYTES });
 const checkSnapshotOptions = optionsCheck<SnapshotOptions>({ skipAhead: BOOLEAN });
 const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, signal: SIGNAL });
 const LAST_DROPPED = integer(0);
+
+/**
+ * A copy of `AppendOptions`. Reading a caller's options or array may run the caller's code, such as a getter. So an
+ * append copies both first: nothing may throw or change between the check of its entries and their staging.
+ */
+interface Conditions {
+  readonly at: number | undefined;
+  readonly signal: AbortSignal | undefined;
+  readonly attached: AttachedValue | undefined;
+}
 
 /** Maximum number of logs in one directory; must equal `kMaxSublogs` in native/index/log_index.h. */
 const MAX_LOGS = 65_536;
@@ -205,15 +216,17 @@ export class Sublog extends LogReader {
    * BAD_OPTION, CLOSED. The error's `outcome` says whether the entry may still become durable.
    */
   append(bytes: Uint8Array, options?: AppendOptions): Promise<number> {
+    let conditions: Conditions | undefined;
     try {
+      conditions = this.#readOptions(options);
       if (Array.isArray(bytes)) throw new ScriptoriumError('BAD_OPTION', 'append takes one entry; use appendBatch');
       checkEntry(bytes);
-      this.#checkConditions(options);
+      this.#checkConditions(conditions);
       this.#countTowardsLimit();
     } catch (refusal) {
       return Promise.reject(refusal); // This method is not `async`, because that would cost a second promise.
     }
-    return orAborted(this.#commit.append(this.#appender, bytes, this.#attach(options)), options?.signal);
+    return orAborted(this.#commit.append(this.#appender, bytes, conditions?.attached), conditions?.signal);
   }
 
   /**
@@ -224,18 +237,21 @@ export class Sublog extends LogReader {
    * DEADLINE_BEFORE_SEND, ABORTED, CLOSED.
    */
   async appendBatch(entries: readonly Uint8Array[], options?: AppendOptions): Promise<number> {
-    if (!Array.isArray(entries) || entries.length === 0)
-      throw new ScriptoriumError('BAD_OPTION', 'a batch must be an array of at least one entry');
-    for (const entry of entries) checkEntry(entry);
-    this.#checkConditions(options);
+    const conditions = this.#readOptions(options);
+    const batch: readonly Uint8Array[] = Array.isArray(entries) ? [...entries] : [];
+    const count = batch.length;
+    if (count === 0) throw new ScriptoriumError('BAD_OPTION', 'a batch must be an array of at least one entry');
     let bytes = 0;
-    for (const entry of entries) bytes += ENTRY_HEADER_BYTES + entry.length;
+    for (const entry of batch) {
+      checkEntry(entry);
+      bytes += ENTRY_HEADER_BYTES + entry.length;
+    }
+    this.#checkConditions(conditions);
     if (bytes > MAX_BATCH_BYTES - BATCH_HEADER_BYTES) throw tooLarge('a batch', bytes, MAX_BATCH_BYTES);
     this.#countTowardsLimit();
-    const count = entries.length; // The caller may reuse the array at once.
     const last = await orAborted(
-      this.#commit.appendBatch(this.#appender, entries, bytes, this.#attach(options)),
-      options?.signal,
+      this.#commit.appendBatch(this.#appender, batch, bytes, conditions?.attached),
+      conditions?.signal,
     );
     return last - count + 1;
   }
@@ -248,13 +264,14 @@ export class Sublog extends LogReader {
    * OVERLOADED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, DEADLINE_BEFORE_SEND, ABORTED, CLOSED.
    */
   async appendEncoded(records: Uint8Array, options?: AppendOptions): Promise<number> {
+    const conditions = this.#readOptions(options);
     checkEncodedSize(records, MAX_BATCH_BYTES - BATCH_HEADER_BYTES);
     const count = countEncoded(records);
-    this.#checkConditions(options);
+    this.#checkConditions(conditions);
     this.#countTowardsLimit();
     const last = await orAborted(
-      this.#commit.appendSection(this.#appender, records, count, this.#attach(options)),
-      options?.signal,
+      this.#commit.appendSection(this.#appender, records, count, conditions?.attached),
+      conditions?.signal,
     );
     return last - count + 1;
   }
@@ -318,11 +335,11 @@ export class Sublog extends LogReader {
   async truncateSuffix(index: number, options: ValueOptions = {}): Promise<void> {
     checkArgument('index', index, INDEX);
     checkValueOptions(options);
+    const attached = this.#attach(options);
     this.#commit.submit();
     const { sublog, nextIndex } = this.#appender;
     if (index > nextIndex) throw beyondTail(index, nextIndex - 1);
     this.#countTowardsLimit();
-    const attached = this.#attach(options);
     const kept = this.#keptByCuts;
     const durable = this.#commit.apply([{ sublog, truncateFrom: index, value: attached?.value }], () => {
       assert(kept.length > 0, 'a truncation that becomes durable was recorded as pending');
@@ -433,14 +450,20 @@ export class Sublog extends LogReader {
     return { value, onDurable };
   }
 
-  /** Validates the options of an append, and throws if `at` does not match or the signal is aborted. */
-  #checkConditions(options: AppendOptions | undefined): void {
-    if (options === undefined) return;
+  /** Validates and copies the options of an append. */
+  #readOptions(options: AppendOptions | undefined): Conditions | undefined {
+    if (options === undefined) return undefined;
     checkAppendOptions(options);
+    return { at: options.at, signal: options.signal, attached: this.#attach(options) };
+  }
+
+  /** Throws if `at` does not match or the signal is aborted. */
+  #checkConditions(conditions: Conditions | undefined): void {
+    if (conditions === undefined) return;
     // An append with a value needs a batch of its own, so submit the appends that are already collected.
-    if (options.value !== undefined) this.#commit.submit();
+    if (conditions.attached !== undefined) this.#commit.submit();
     const { nextIndex } = this.#appender;
-    const { at = nextIndex, signal } = options;
+    const { at = nextIndex, signal } = conditions;
     if (at !== nextIndex)
       throw new ScriptoriumError('INDEX_TAKEN', `the next entry gets index ${nextIndex}, not ${at}`, { nextIndex });
     if (signal?.aborted === true)
@@ -483,6 +506,6 @@ const tooLarge = (what: string, bytes: number, limit: number): ScriptoriumError 
   new ScriptoriumError('TOO_LARGE', `${what} of ${bytes} bytes; the limit is ${limit}`);
 
 function checkEntry(entry: unknown): void {
-  if (!types.isUint8Array(entry)) throw new ScriptoriumError('BAD_OPTION', 'an entry must be a Uint8Array');
+  if (!isBytes(entry)) throw new ScriptoriumError('BAD_OPTION', 'an entry must be a Uint8Array that is not detached');
   if (entry.length > MAX_ENTRY_BYTES) throw tooLarge('an entry', entry.length, MAX_ENTRY_BYTES);
 }

@@ -359,6 +359,7 @@ export class TickCommit {
   /** Accounts for `count` entries that were just staged, and returns the promise of their append. */
   #added(appender: Appender, count: number, bytes: number, attached: AttachedValue | undefined): Promise<number> {
     appender.nextIndex += count;
+    assert(appender.nextIndex === this.#stage.nextIndex, 'staged entries have the indexes that their appends report');
     this.#pendingBytes += bytes;
     this.#stagedBytes += bytes;
     const promise = this.#pending.add(appender, appender.nextIndex - 1);

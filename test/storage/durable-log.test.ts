@@ -11,6 +11,7 @@ import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { DurableQueue } from '../../examples/durable-queue.ts';
 import { DurableLog, type LogEntry } from '../../src/journal.ts';
+import { detached } from '../harness/detached.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { freshJournal, SEGMENT_BYTES } from './temporary.ts';
 
@@ -338,4 +339,46 @@ test('the example is a program: it works on what was put before, and ends', () =
   for (const task of ['feed the cat', 'let it out']) assert.equal(queue('put', ...task.split(' ')), '');
   assert.equal(queue('work'), 'feed the cat\nlet it out\n');
   assert.equal(queue('work'), '');
+});
+
+test('a detached buffer is refused, and the refused call leaves no entry behind', async (context) => {
+  const { log } = await freshLog(context);
+  const refused = [
+    log.appendBatch([bytes('refused'), detached()]),
+    log.append(detached()),
+    log.append(bytes('refused'), { value: detached() }),
+    log.setValue(detached()),
+  ].map((call) => assert.rejects(call, { code: 'BAD_OPTION', outcome: 'not-executed' }));
+  assert.equal(await log.append(bytes('stored')), 1);
+  await Promise.all(refused);
+  assert.deepEqual(await collect(log.read()), [[1, 'stored']]);
+});
+
+test('getters and iterators among the arguments of an append cannot make an index wrong', async (context) => {
+  const { log } = await freshLog(context);
+  const once = [bytes('a'), bytes('b')].values();
+  const first = log.appendBatch(Object.assign([bytes('a'), bytes('b')], { [Symbol.iterator]: () => once }));
+  const victim = new Uint8Array(4);
+  const detaching = {
+    get at(): number {
+      if (victim.length > 0) detached(victim);
+      return 3;
+    },
+  };
+  const refused = assert.rejects(log.appendBatch([bytes('refused'), victim], detaching), { code: 'BAD_OPTION' });
+  assert.deepEqual(await Promise.all([first, log.append(bytes('c')), refused]), [1, 3, undefined]);
+  assert.equal((await collect(log.read())).join(' '), '1,a 2,b 3,c');
+});
+
+test('a snapshot is refused if a piece is detached before or while it is written', async (context) => {
+  const { log } = await freshLog(context);
+  await log.append(bytes('kept'));
+  await assert.rejects(log.saveSnapshot(1, [detached()]), { code: 'BAD_OPTION' });
+  const piece = new Uint8Array(2 ** 20 + 1);
+  const subarray = (start: number, end: number): Uint8Array => {
+    queueMicrotask(() => detached(piece)); // runs while the first part is being written
+    return new Uint8Array(piece.buffer, start, end - start);
+  };
+  await assert.rejects(log.saveSnapshot(1, [Object.assign(piece, { subarray })]), { code: 'BAD_OPTION' });
+  assert.deepEqual(await collect(log.read()), [[1, 'kept']]);
 });

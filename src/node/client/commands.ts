@@ -1,6 +1,7 @@
 /** Validates commands, queries and membership changes in the caller's process, before they are queued for sending. */
 
 import { types } from 'node:util';
+import { isBytes } from '../../base/bytes.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { ANYTHING, optionsCheck } from '../../base/options.ts';
 import { MAX_ENTRY_BYTES, MAX_OUT_OF_LINE_BYTES } from '../../core/limits.ts';
@@ -78,7 +79,8 @@ export function checkChange(change: MembershipChange): void {
 
 /** Throws BAD_OPTION if the value is not a Uint8Array. Without this check, a string would be stored as zeros. */
 export function checkBytes(what: string, value: unknown): void {
-  if (types.isUint8Array(value)) return;
+  if (isBytes(value)) return;
+  if (types.isUint8Array(value)) throw new ScriptoriumError('BAD_OPTION', `the buffer of ${what} is detached`);
   throw new ScriptoriumError(
     'BAD_OPTION',
     `${what} is a Uint8Array, such as Buffer.from(text); it was given as ${kindOf(value)}`,

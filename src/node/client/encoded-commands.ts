@@ -45,7 +45,9 @@ export class EncodedCommands {
   }
 
   /** Checks and copies `commands`. Throws BAD_OPTION or TOO_LARGE. */
-  static of(commands: readonly Uint8Array[]): EncodedCommands {
+  static of(given: readonly Uint8Array[]): EncodedCommands {
+    // Read the caller's array only once. With a getter or an iterator of its own, it could differ the second time.
+    const commands: readonly Uint8Array[] = Array.isArray(given) ? [...given] : [];
     const encoded = new EncodedCommands(checkCommands(commands) - SESSION_HEADER_BYTES);
     for (const command of commands) encoded.add(command);
     return encoded;

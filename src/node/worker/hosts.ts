@@ -14,6 +14,7 @@ import type { CodeUpgrade, Index, MachineCode, SnapshotBase } from '../../core/t
 import { RateLimitedLog } from '../../net/links/rate-limited-log.ts';
 import { ENTRY_HEADER_BYTES, iterateEntries } from '../../wire/batch/entries.ts';
 import { encodeResults } from '../../wire/results.ts';
+import { checkBytes } from '../client/commands.ts';
 import { hashOf, namedOn, namingCommand, type Program, plainName } from '../machine/code.ts';
 import type { CrashHistory } from '../machine/crash-history.ts';
 import { MachineHost, type MachineHostOptions } from '../machine/host.ts';
@@ -317,6 +318,7 @@ function engineLog(
     },
     hearsLeader: () => driver.clusterView.leader !== null,
     append: (term, entry) => {
+      checkBytes('an entry', entry);
       if (entry.length > MAX_ENTRY_BYTES)
         throw new ScriptoriumError('TOO_LARGE', `an entry has ${entry.length} bytes; split it at ${MAX_ENTRY_BYTES}`);
       return driver.appendIn(term, {
@@ -328,7 +330,10 @@ function engineLog(
         settle,
       });
     },
-    appendStateHash: (term, hashes) => stateHashes.append(term, hashes),
+    appendStateHash: (term, hashes) => {
+      checkBytes('a state hash', hashes);
+      return stateHashes.append(term, hashes);
+    },
     requestStateHashes: () => stateHashes.request(),
     catchUp: () =>
       new Promise((resolve, reject) => driver.read(BARRIER, CATCH_UP_MILLIS, { resolve: () => resolve(), reject })),

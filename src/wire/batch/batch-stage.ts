@@ -37,6 +37,11 @@ export class BatchStage {
     return this.#end - this.#start;
   }
 
+  /** The index that the next entry of the open batch gets. */
+  get nextIndex(): number {
+    return this.#firstIndex + this.#count;
+  }
+
   /** Closes the open batch, if any, and opens a new batch. */
   begin(sublog: number, term: number, firstIndex: number): void {
     this.close();

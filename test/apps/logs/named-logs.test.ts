@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NamedLog, ReadOptions } from '../../../src/apps/logs/client/named-log.ts';
+import { detached } from '../../harness/detached.ts';
 import { LocalLogs } from './local-logs.ts';
 
 const MEBIBYTE = 1024 * 1024;
@@ -183,4 +184,16 @@ test("M15: when the leader's memory is full, appends are refused, and what is ca
   const append = () => assert.rejects(log.append(Buffer.from('c')), { code: 'MEMORY_FULL', outcome: 'not-executed' });
   await Promise.all([append(), log.truncatePrefix(1), append()]);
   assert.equal(await textsOf(log), '2:b');
+});
+
+test('an append with a detached or missing record is refused, and does not harm the appends beside it', async () => {
+  const log = new LocalLogs().logs.log('orders');
+  const large = Buffer.alloc(20_000, 'x');
+  const sparse = Object.assign([large], { length: 2 });
+  const refused = [log.appendBatch([large, detached()]), log.append(detached()), log.appendBatch(sparse)].map((call) =>
+    assert.rejects(call, { code: 'BAD_OPTION', outcome: 'not-executed' }),
+  );
+  const [index] = await Promise.all([log.append(large), ...refused]);
+  assert.equal(index, 1);
+  assert.equal(await textsOf(log), `1:${large}`);
 });

@@ -12,6 +12,7 @@ import type { Proposed } from '../../../src/node/client/results.ts';
 import { countEntries, EntryWriter, encodeEntry, iterateEntries } from '../../../src/wire/batch/entries.ts';
 import { type CommandResult, encodeResults } from '../../../src/wire/results.ts';
 import { encodeThrown } from '../../../src/wire/thrown-error.ts';
+import { detached } from '../../harness/detached.ts';
 
 const text = (bytes: unknown): string => Buffer.from(bytes as Uint8Array).toString();
 const ok = (result: string): CommandResult => ({ failed: false, bytes: Buffer.from(result) });
@@ -211,4 +212,22 @@ it('a batcher ends a batch at each limit, and loses no item that is added while 
   for (const item of ['a', 'b', 'c', 'def', 'g', 'large', 'last']) add(item);
   await setImmediate();
   assert.deepEqual(sent, ['a,b', 'c,def', 'g', 'large', '+', 'last', '+']);
+});
+
+describe('arguments that lose their content', () => {
+  it('a detached buffer is refused, and is not sent as an empty command', async () => {
+    using test = await open();
+    const calls = [test.proposer.propose(detached()), test.proposer.proposeBatch([Buffer.from('a'), detached()])];
+    for (const call of calls) ignore(call);
+    await setImmediate();
+    assert.equal(test.sent.length, 0);
+    for (const call of calls) await assert.rejects(call, { code: 'BAD_OPTION', outcome: 'not-executed' });
+  });
+
+  it('the commands of a batch are iterated only once', async () => {
+    using test = await open();
+    const once = [Buffer.from('a')].values();
+    ignore(test.proposer.proposeBatch(Object.assign([Buffer.from('a')], { [Symbol.iterator]: () => once })));
+    assert.deepEqual(test.sent[0]?.commands, ['a']);
+  });
 });

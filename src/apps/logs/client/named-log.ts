@@ -3,7 +3,7 @@
  * arguments and builds operations and queries. sender.ts sends the operations, and page-fetcher.ts fetches the records.
  */
 
-import { types } from 'node:util';
+import { isBytes } from '../../../base/bytes.ts';
 import type { Semaphore } from '../../../base/concurrency.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import {
@@ -159,7 +159,7 @@ export class NamedLog<Value = Uint8Array> {
    */
   append(bytes: Uint8Array, options?: AppendOptions): Promise<number> {
     if (Array.isArray(bytes)) return Promise.reject(badOption('append takes one record; use appendBatch'));
-    return this.appendBatch([bytes], options);
+    return this.#append([bytes], options);
   }
 
   /**
@@ -169,14 +169,22 @@ export class NamedLog<Value = Uint8Array> {
    * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, LOG_DELETED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM,
    * HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
-  appendBatch(records: readonly Uint8Array[], options: AppendOptions = {}): Promise<number> {
-    // This method is not `async`, because a second promise for each append measurably lowers throughput.
+  appendBatch(records: readonly Uint8Array[], options?: AppendOptions): Promise<number> {
     try {
       if (!Array.isArray(records)) throw badOption('a batch must be an array of records');
-      if (!records.every(types.isUint8Array))
-        throw badOption('a record must be a Uint8Array, such as Buffer.from(text)');
+      return this.#append([...records], options); // The copy has no holes, and cannot change after it is checked.
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  #append(records: readonly Uint8Array[], options: AppendOptions = {}): Promise<number> {
+    // This method is not `async`, because a second promise for each append measurably lowers throughput.
+    try {
       checkAppendOptions(options);
       const { at = 0, fence = 0, cursor = null, basedOn } = options;
+      if (!records.every(isBytes))
+        throw badOption('a record must be a Uint8Array, such as Buffer.from(text), and must not be detached');
       const append = { kind: OPERATION.append, log: this.name, at, fence, cursor, records };
       return this.#access.sender.ask(
         basedOn === undefined ? append : { basedOn: recordIdOf(basedOn, this.name), ...append },
