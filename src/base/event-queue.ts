@@ -11,6 +11,11 @@ export class EventQueue<Event> {
     this.#handle = handle;
   }
 
+  /** True if no event waits. The event that is being handled does not count. */
+  get isEmpty(): boolean {
+    return this.#events.length === 0;
+  }
+
   /** Adds an event and handles all waiting events. Returns false if an earlier call is already handling them. */
   push(event: Event): boolean {
     if (this.#handling) {

@@ -177,6 +177,13 @@ export class WorkerDriver {
   get isServing(): boolean {
     return !this.#stopped && this.applier.unavailableReason === null;
   }
+  /**
+   * True if the core will accept a batch at `nextPlace`. That is not certain during a step while other events wait:
+   * they reach the core first, and may take that place or end the leadership.
+   */
+  get canPropose(): boolean {
+    return !this.#stopped && this.#core.canPropose && this.#events.isEmpty;
+  }
   get holdsLease(): boolean {
     return this.#core.holdsLease(this.#clock.now());
   }
@@ -256,7 +263,7 @@ export class WorkerDriver {
    */
   appendPlan(dataBlob: number, plan: Uint8Array): Promise<EntryId> {
     return new Promise((resolve, reject) => {
-      if (!this.isServing || !this.#core.canPropose) throw this.notLeader();
+      if (!this.isServing || !this.canPropose) throw this.notLeader();
       const at = this.nextPlace();
       const settle = (settlement: Settlement): void =>
         settlement.kind === 'failed' ? reject(settlement.error) : resolve({ index: at.firstIndex, term: at.term });
@@ -441,11 +448,11 @@ export class WorkerDriver {
   }
 
   get #mayAppend(): boolean {
-    return !this.#stopped && this.#core.canPropose && this.#options.isHeld?.() !== true && this.throttle.mayAppend;
+    return this.canPropose && this.#options.isHeld?.() !== true && this.throttle.mayAppend;
   }
 
   #appendOldest(): void {
-    assert(!this.#stopped && this.#core.canPropose, 'proposals are appended only while the core accepts them');
+    assert(this.canPropose, 'proposals are appended only while the core accepts them');
     const now = this.#clock.now();
     const { term, firstIndex, timestampMillis } = this.nextPlace();
     const { batch, queuedSince } = this.#proposals.seal(term, firstIndex, timestampMillis, now);

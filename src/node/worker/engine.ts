@@ -144,8 +144,8 @@ export interface EngineLog {
   hearsLeader(): boolean;
   /**
    * Appends an entry at once, in `term`. Returns false, and appends nothing, if this worker does not lead in that term
-   * or has no room now. Entries of one term are committed in order and without a gap, and then reach `apply`. Throws
-   * TOO_LARGE for more than 1 MiB.
+   * or has no room now. Entries of one term are committed in order and without a gap, and then reach `apply`. Inside
+   * a call of `apply`, there may be room for only one entry. Throws BAD_OPTION, or TOO_LARGE for more than 1 MiB.
    */
   append(term: Term, entry: Uint8Array): boolean;
   /**

@@ -1,11 +1,12 @@
 /** Engines of a user's own, on the public interface alone. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Dice } from '../../../examples/dice-engine.ts';
+import { Dice, DiceServer } from '../../../examples/dice-engine.ts';
 import { MAX_ENTRY_BYTES } from '../../../src/core/limits.ts';
 import type { EngineContext, EngineServer } from '../../../src/service.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { startRig } from '../../harness/cluster.ts';
+import { detached } from '../../harness/detached.ts';
 
 const TIMEOUT = { deadlineMillis: 600_000 };
 
@@ -52,4 +53,27 @@ test('a server that is malformed, or fails at every start, ends its worker and i
   await sound.takeSnapshot({ compact: true });
   machine.parts = { restore: bug };
   assert.match(`${await (await rig.startWorker('w', { machine })).failed}`, /my bug/);
+});
+
+test('every append that an engine makes inside `apply` is either committed or refused', async (context) => {
+  const machine = new Broken();
+  const accepted: number[] = [];
+  let isArmed = false;
+  machine.parts = {
+    apply(batches) {
+      const applied = DiceServer.prototype.apply.call(this, batches);
+      if (isArmed) for (let count = 0; count < 3; count++) accepted.push(machine.server.throwDie() ?? 0);
+      isArmed = false;
+      return applied;
+    },
+  };
+  await (await startRig(context)).startWorker('w1', { machine });
+  const first = await until('the lead', async () => machine.server.throwDie());
+  isArmed = true;
+  await until('the appends', async () => accepted[0]);
+  const log = machine.server.log!;
+  assert.throws(() => log.append(log.leadingTerm()!, detached()), { code: 'BAD_OPTION' });
+  await until('room', async () => log.append(log.leadingTerm()!, Uint8Array.of(7)) || undefined);
+  await until('the commit', async () => machine.server.throws.find((pips) => pips === 7));
+  assert.deepEqual(machine.server.throws, [first, ...accepted.filter((pips) => pips > 0), 7]);
 });

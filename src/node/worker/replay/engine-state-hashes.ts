@@ -74,7 +74,7 @@ export class EngineStateHashes implements DriverObserver {
       const message = `a state hash has ${hashes.length} bytes, and at most ${MAX_STATE_HASH_BYTES} are allowed; hash smaller parts`;
       throw new ScriptoriumError('TOO_LARGE', message);
     }
-    if (!this.#leadsIn(term) || !driver.core.canPropose) return false;
+    if (!this.#leadsIn(term) || !driver.canPropose) return false;
     this.#appendedTerm = term;
     driver.step({ kind: 'propose', batch: encodeNoteBatch(driver.nextPlace(), { kind: 'engine', hashes }) });
     return true;
