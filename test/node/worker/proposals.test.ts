@@ -320,3 +320,10 @@ test('the memory of a batch is reused once it is applied, has left the log, and 
   for (const reader of [{ isApplied: false }, { base: 0 }, { isAllSent: false }, { linkEnds: true }])
     assert.equal(isReused(reader), false, JSON.stringify(reader));
 });
+
+test('a proposal that writes fewer bytes than it declares leaves no bytes counted as queued', () => {
+  const proposals = new Proposals(LIMITS);
+  proposals.add({ ...SMALL, bytes: SMALL.bytes + 20, settle() {} }, CLOCK);
+  proposals.committed(seal(proposals, 3, 10), 0);
+  assert.equal(proposals.pendingBytes, 0);
+});

@@ -50,7 +50,7 @@ export type Settlement =
 export interface Proposal {
   /** Number of entries. */
   readonly count: number;
-  /** Size of the encoded entries, in bytes. */
+  /** Size of the encoded entries, in bytes. It may include a session header that is not written. */
   readonly bytes: number;
   /** True if the leader appends the entries even when the state machine's memory is full. */
   readonly evenIfFull: boolean;
@@ -230,7 +230,7 @@ export class Proposals {
     assert(forming.writer.count === countBefore + proposal.count, 'a proposal writes as many entries as it declares');
     if (outOfLineValue !== undefined) this.#addOutOfLineValue(forming, outOfLineValue, forming.writer.addPlace(offset));
     forming.proposals.push(proposal);
-    this.#queuedBytes += bytes;
+    this.#queuedBytes += forming.writer.byteLength - offset; // `seal` subtracts the bytes that were written
     this.#lastBytes = bytes;
   }
 
