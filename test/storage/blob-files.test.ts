@@ -211,3 +211,16 @@ test('a directory with the data blobs of an earlier build is refused, and not ta
   mkdirSync(join(files.folder.directory, 'packs'));
   await assert.rejects(open(), { code: 'UNSUPPORTED_FORMAT' });
 });
+
+test('an index file that has the name of another segment counts as damaged', async () => {
+  const { files, open } = await stored();
+  await addRun(files, 5, 0);
+  await files.kept.save();
+  renameSync(...files.kept.pathsOf(5));
+  renameSync(files.folder.pathOf('0000000000000005.index'), files.folder.pathOf('0000000000000006.index'));
+  const again = await open();
+  await again.store(60, piecesOf(valuesFrom(0, 3)));
+  await again.kept.sweep();
+  assert.ok(existsSync(again.kept.pathsOf(5)[1]));
+  assert.deepEqual(await read(again, 60, 0, 3), valuesFrom(0, 3));
+});

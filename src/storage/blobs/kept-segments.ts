@@ -93,7 +93,8 @@ export class KeptSegments {
   async load(names: readonly string[], takes: (run: Run) => boolean): Promise<void> {
     for (const segment of numbersIn(names, /^([\da-f]{16})\.index$/)) {
       const runs = await this.#folder.readMetadata(`${digitsOf(segment)}.index`, INDEX);
-      if (runs === null) this.#unknown.add(segment);
+      // A file whose runs lie in another segment has the wrong name, and says nothing about this segment.
+      if (runs === null || runs.some((run) => run.segment !== segment)) this.#unknown.add(segment);
       else this.#segments.set(segment, { runs: runs.filter(takes), isSaved: true, keptBytes: 0 });
     }
     for (const segment of numbersIn(names, KEPT))
