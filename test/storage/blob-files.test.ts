@@ -224,3 +224,14 @@ test('an index file that has the name of another segment counts as damaged', asy
   assert.ok(existsSync(again.kept.pathsOf(5)[1]));
   assert.deepEqual(await read(again, 60, 0, 3), valuesFrom(0, 3));
 });
+
+test('S27: an unrelated error in resizing the reserve does not hide that the disk is full', async (context) => {
+  const { folder } = (await stored()).files;
+  let code: string | null = null;
+  context.mock.method(addon(), 'allocate', async () => {
+    if (code !== null) throw Object.assign(new Error(code), { code });
+  });
+  const answers: boolean[] = [];
+  for (code of ['IO_ERROR', 'NO_SPACE', 'IO_ERROR', null]) answers.push(await folder.reserve(4096));
+  assert.deepEqual(answers, [true, false, false, true]);
+});

@@ -40,6 +40,8 @@ export class BlobFolder {
   readonly #reserving = new Semaphore(1);
   #isMade = false;
   #newFiles = 0;
+  /** False if the disk had no room for the reserve, and no resize has succeeded since. */
+  #hasRoom = true;
 
   constructor(directory: string, clusterId: string) {
     this.directory = directory;
@@ -96,7 +98,10 @@ export class BlobFolder {
     return new NewFile(path, isReserved);
   }
 
-  /** Resizes the reserve. Resolves with false if the disk has no room for that size. Other errors are ignored. */
+  /**
+   * Resizes the reserve. Resolves with false if the disk has no room for that size. Any other error says nothing about
+   * the free space, so the call then repeats its previous answer. `reservedBytes` shows whether the resize succeeded.
+   */
   reserve(bytes: number): Promise<boolean> {
     const resize = async (): Promise<void> => {
       await this.#make();
@@ -109,10 +114,15 @@ export class BlobFolder {
         await file.truncate(this.reservedBytes).finally(() => file.close());
       }
     };
-    return this.#reserving.run(1, resize).then(
-      () => true,
-      (error: unknown) => !['NO_SPACE', 'ENOSPC'].includes(codeOf(error)),
-    );
+    return this.#reserving.run(1, async () => {
+      try {
+        await resize();
+        this.#hasRoom = true;
+      } catch (error) {
+        if (['NO_SPACE', 'ENOSPC'].includes(codeOf(error))) this.#hasRoom = false;
+      }
+      return this.#hasRoom;
+    });
   }
 
   /** Resolves when all queued removals, metadata writes and changes of the reserve have ended. */
