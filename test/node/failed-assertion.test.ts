@@ -1,8 +1,9 @@
 /** What a failed assertion does to a real scribe and a real worker in the same thread. */
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { connect } from 'node:net';
 import { type TestContext, test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { silentLogger } from '../../src/base/log.ts';
 import { assert as assertInvariant } from '../../src/core/assert.ts';
 import { splitAddress } from '../../src/net/address.ts';
@@ -61,4 +62,29 @@ test('servers that are started again after a failed assertion have every acknowl
   await rig.startScribe(0);
   const worker = await rig.startWorker('w1', { machine });
   assert.match(Buffer.from(await worker.read(Buffer.from(''), TIMEOUT)).toString(), /:one$/);
+});
+
+test('a failed assertion ends a planned stop at once, without waiting for the services to flush', async (context) => {
+  const rig = await createRig(context);
+  await rig.format();
+  await rig.startScribe(0);
+  const events = new EventEmitter();
+  let isServiceStopped = false;
+  const slow = () => ({
+    flush: () => new Promise<void>((resolve) => events.once('release', resolve).emit('flushing')),
+    stop: () => {
+      isServiceStopped = true;
+    },
+  });
+  const worker = await rig.startWorker('w1', { machine, services: { slow } });
+  await worker.propose(Buffer.from('one'), TIMEOUT);
+  const flushing = once(events, 'flushing');
+  const stopped = worker.stop();
+  await flushing;
+  failAnAssertion();
+  await setImmediate();
+  const wasStopped = isServiceStopped;
+  events.emit('release');
+  await stopped;
+  assert.ok(wasStopped);
 });

@@ -173,6 +173,9 @@ export class WorkerNode implements LogService {
   #cancelRestart: () => void = () => {};
   #removeAssertionHandler: () => void = () => {};
   #stopping: Promise<void> | null = null;
+  /** Ends the wait of a planned stop for the services or for the transfer of leadership. */
+  #interruptStop: () => void = () => {};
+  #isKilled = false;
   /** True once calls are refused. That is only after the services have flushed, because flushing makes calls too. */
   #isClosed = false;
   /** The next incarnation must start from a snapshot that covers this index; 0 if any start will do. */
@@ -438,29 +441,35 @@ export class WorkerNode implements LogService {
    */
   stop(): Promise<void> {
     this.#proposer.flush();
-    this.#stopping ??= this.#stop(true);
+    this.#stopping ??= this.#stop();
     return this.#stopping;
   }
 
   /**
-   * For tests of a failover: stops without transferring leadership, as a crash would. The port is free when this
-   * resolves.
+   * For tests of a failover: stops without transferring leadership, as a crash would. It also cuts short a `stop` that
+   * is under way. The port is free when this resolves.
    * @example await worker.kill();
    */
   kill(): Promise<void> {
-    this.#stopping ??= this.#stop(false);
+    this.#isKilled = true;
+    this.#isClosed = true;
+    this.#interruptStop();
+    this.#stopping ??= this.#stop();
     return this.#stopping;
   }
 
-  async #stop(isPlanned: boolean): Promise<void> {
+  async #stop(): Promise<void> {
     this.#cancelRestart();
     this.#readiness.stop();
     this.metrics.history.stop();
-    const flushing = isPlanned ? this.#current?.jobs?.flush() : null;
-    if (flushing) await flushing;
+    const killed = new Promise<void>((resolve) => {
+      this.#interruptStop = resolve;
+    });
+    const flushing = this.#isKilled ? null : this.#current?.jobs?.flush();
+    if (flushing) await Promise.race([flushing, killed]);
     this.#isClosed = true;
     await this.#restart;
-    if (isPlanned) await this.#current?.transferLeadership();
+    if (!this.#isKilled) await Promise.race([this.#current?.transferLeadership(), killed]);
     this.#removeAssertionHandler();
     await this.#current?.stop();
     this.#settings.stop();
