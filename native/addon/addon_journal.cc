@@ -383,6 +383,15 @@ Napi::Value NativeJournal::SaveHardState(const Napi::CallbackInfo& info) {
   return WriteSequence(info.Env(), journal_->SaveHardState(sublog.value(), state.value()));
 }
 
+Napi::Value NativeJournal::CanTruncateFrom(const Napi::CallbackInfo& info) {
+  if (!CheckOpen(info.Env())) return info.Env().Undefined();
+  Result<uint64_t> sublog = ToInteger(info[0], "sublog");
+  if (!sublog.ok()) return Throw(info.Env(), sublog.status());
+  Result<uint64_t> from = ToInteger(info[1], "fromIndex");
+  if (!from.ok()) return Throw(info.Env(), from.status());
+  return Napi::Boolean::New(info.Env(), journal_->CanTruncateFrom(sublog.value(), from.value()));
+}
+
 Napi::Value NativeJournal::TruncateSuffix(const Napi::CallbackInfo& info) {
   if (!CheckOpen(info.Env())) return info.Env().Undefined();
   Result<uint64_t> sublog = ToInteger(info[0], "sublog");

@@ -54,6 +54,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
                         InstanceMethod<&NativeJournal::ReadThrough>("readThrough"),
                         InstanceMethod<&NativeJournal::SublogState>("sublog"),
                         InstanceMethod<&NativeJournal::Sublogs>("sublogs"),
+                        InstanceMethod<&NativeJournal::CanTruncateFrom>("canTruncateFrom"),
                         InstanceMethod<&NativeJournal::FindBulk>("findBulk"),
                         InstanceMethod<&NativeJournal::GiveUpFreeSegments>("giveUpFreeSegments"),
                         InstanceMethod<&NativeJournal::Reclaim>("reclaim"),
@@ -152,6 +153,8 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Napi::Value Flush(const Napi::CallbackInfo& info);
   Napi::Value SaveHardState(const Napi::CallbackInfo& info);
   Napi::Value TruncateSuffix(const Napi::CallbackInfo& info);
+  // JavaScript: canTruncateFrom(sublog, fromIndex). Returns whether truncateSuffix accepts that index.
+  Napi::Value CanTruncateFrom(const Napi::CallbackInfo& info);
   Napi::Value TruncatePrefix(const Napi::CallbackInfo& info);
   Napi::Value SaveCommitHint(const Napi::CallbackInfo& info);
   using IndexTermCall = Result<uint64_t> (Journal::*)(uint64_t, IndexTerm);

@@ -298,6 +298,11 @@ Result<ReadPlan> Journal::PlanReadThrough(uint64_t sublog, uint64_t last_index, 
   return PlanThrough(index_, durable_end, sublog, last_index, max_bytes);
 }
 
+bool Journal::CanTruncateFrom(uint64_t sublog, uint64_t from_index) const {
+  std::lock_guard lock(mutex_);
+  return index_.Find(sublog).CheckTruncateSuffix(from_index).ok();
+}
+
 std::optional<BatchEntry> Journal::FindBulk(uint64_t sublog, uint64_t from_index, uint64_t to_index) const {
   std::lock_guard lock(mutex_);
   const Sublog& log = index_.Find(sublog);

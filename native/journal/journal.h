@@ -150,6 +150,8 @@ class Journal {
   // read_plan.h). ReadRecent() or Read() then fetches the bytes.
   Result<ReadPlan> PlanRead(uint64_t sublog, uint64_t from_index, size_t max_bytes, bool as_stubs = false) const;
   Result<ReadPlan> PlanReadThrough(uint64_t sublog, uint64_t last_index, size_t max_bytes) const;
+  // Returns true if TruncateSuffix() accepts `from_index`. It refuses an index inside a batch.
+  bool CanTruncateFrom(uint64_t sublog, uint64_t from_index) const;
   // Returns the place of the first bulk batch (BatchEntry::is_bulk) that has an index from `from_index` to `to_index`.
   // The batch need not be durable yet.
   std::optional<BatchEntry> FindBulk(uint64_t sublog, uint64_t from_index, uint64_t to_index) const;

@@ -179,6 +179,11 @@ export class Journal {
     return this.#written(translateErrors(() => this.#native.truncateSuffix(sublog, fromIndex)));
   }
 
+  /** True if `truncateSuffix` accepts `fromIndex`. It refuses an index inside a batch. */
+  canTruncateFrom(sublog: number, fromIndex: number): boolean {
+    return translateErrors(() => this.#native.canTruncateFrom(sublog, fromIndex));
+  }
+
   /** Drops the log entries up to `index`. The journal keeps the index and term of the last dropped entry (R24). */
   truncatePrefix(sublog: number, index: number, term: number): number {
     return this.#written(translateErrors(() => this.#native.truncatePrefix(sublog, index, term)));

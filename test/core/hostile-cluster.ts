@@ -138,7 +138,11 @@ export class HostileCluster {
       ),
     };
     const options = { electionTimeoutMinMillis: 150, maxLeaseMillis: this.#leaseMillis, presumedLeaseMillis: 0 };
-    return new ScribeCore(start, options, this.#now);
+    const canTruncateFrom = (index: number): boolean => {
+      const { disk: current } = this.#scribes.find((scribe) => scribe.peer.storageUuid === storageUuid)!;
+      return current.batches.some(({ firstIndex }) => firstIndex === index);
+    };
+    return new ScribeCore(start, options, this.#now, canTruncateFrom);
   }
 
   #restart(scribe: Scribe, disk: Disk): void {

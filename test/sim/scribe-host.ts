@@ -251,6 +251,11 @@ export class ScribeHost extends Host implements LogStore {
       .map(({ firstIndex, lastIndex }) => ({ from: firstIndex, to: lastIndex }));
   }
 
+  /** The simulated peers are not faulty, so they never ask for a truncation inside a batch. */
+  canTruncateFrom(): boolean {
+    return true;
+  }
+
   admits(batches: number, bytes: number): boolean {
     return this.#disk.admits(batches, bytes);
   }

@@ -73,6 +73,7 @@ export interface NativeJournal {
   ): Promise<Uint8Array>;
   readThrough(sublog: number, lastIndex: number, maxBytes: number): Promise<Uint8Array>;
   apply(...changes: Change[]): number;
+  canTruncateFrom(sublog: number, fromIndex: number): boolean;
   findBulk(sublog: number, fromIndex: number, toIndex: number): BatchLocation | undefined;
   giveUpFreeSegments(): void;
   reclaim(): void;

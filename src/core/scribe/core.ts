@@ -82,6 +82,7 @@ export class ScribeCore {
   readonly #hardState: OwnHardState;
   readonly #heard: CurrentLeader;
   readonly #maxLeaseMillis: number;
+  readonly #canTruncateFrom: (index: Index) => boolean;
   /**
    * The highest entry known to be committed. Its index never decreases and is never before the start of the log. It
    * lies beyond the end of the log only if the disk has lost entries.
@@ -99,7 +100,9 @@ export class ScribeCore {
   #repairs: readonly Batch[] = [];
   #now: number;
 
-  constructor(start: ScribeStart, options: ScribeOptions, now: number) {
+  /** `canTruncateFrom` returns false for an index inside a stored batch. The core does not know where batches begin. */
+  constructor(start: ScribeStart, options: ScribeOptions, now: number, canTruncateFrom = (_index: Index) => true) {
+    this.#canTruncateFrom = canTruncateFrom;
     this.#log = new ScribeLog(start);
     this.#membership = new OwnMembership(start.storageUuid, this.#log);
     this.#repair = new ScribeRepair(this.#log, options);
@@ -478,6 +481,8 @@ export class ScribeCore {
         this.#reportCommitConflict(leader);
         return 0;
       }
+      // Two logs that share an entry share its whole batch, so only a faulty peer replaces a part of a batch.
+      if (!this.#canTruncateFrom(match.truncateFrom)) return 0;
       this.#log.truncateFrom(match.truncateFrom);
       this.#repair.forgetDropped();
     }

@@ -99,7 +99,7 @@ export class ScribeDriver {
     this.#options = options;
     this.#store = store;
     this.#space = new SpaceQueue(store, (persist) => this.#persist(persist));
-    this.#core = new ScribeCore(start, timing, clock.now());
+    this.#core = new ScribeCore(start, timing, clock.now(), (index) => store.canTruncateFrom(index));
     this.#timer = new WakeTimer(clock, () => this.step({ kind: 'tick' }));
   }
 

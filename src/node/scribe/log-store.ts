@@ -32,6 +32,8 @@ export interface LogStore extends FreeSpace {
    * NO_SPACE, JOURNAL_FAILED or CLOSED.
    */
   write(persist: Persist): number;
+  /** False if the entry `index` lies inside a batch. The log can be truncated only where a batch begins. */
+  canTruncateFrom(index: Index): boolean;
   /**
    * Write a good copy of a damaged log batch and return the copy's record number. Throws BAD_OPTION if the batch is not
    * damaged; BAD_BATCH, OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED.
@@ -52,6 +54,7 @@ export type SharedJournal = Pick<
   | 'saveHardState'
   | 'saveCommitHint'
   | 'truncateSuffix'
+  | 'canTruncateFrom'
   | 'truncatePrefix'
   | 'repair'
   | 'read'
@@ -187,6 +190,10 @@ export class JournalStore implements LogStore {
       this.startWriteSequence = writeSequence;
     }
     return writeSequence;
+  }
+
+  canTruncateFrom(index: Index): boolean {
+    return this.#journal.canTruncateFrom(this.#sublog, index);
   }
 
   #write(persist: Persist): number {

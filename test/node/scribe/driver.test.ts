@@ -7,10 +7,14 @@ import type { Persist, ReadLog } from '../../../src/core/effects.ts';
 import type { Append, Message, PeerKey } from '../../../src/core/messages.ts';
 import type { Batch } from '../../../src/core/types.ts';
 import { ScribeDriver } from '../../../src/node/scribe/driver.ts';
-import type { IndexRange, LogStore } from '../../../src/node/scribe/log-store.ts';
+import { type IndexRange, JournalStore, type LogStore } from '../../../src/node/scribe/log-store.ts';
 import { type FreeSpace, SpaceQueue } from '../../../src/node/scribe/space-queue.ts';
+import { encodeBatch, encodeConfigurationBatch } from '../../../src/wire/batch/batch.ts';
+import { encodeEntry } from '../../../src/wire/batch/entries.ts';
 import { appendOf, at, batch, configuration } from '../../core/worker/bench.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
+import { temporaryDirectory } from '../../harness/temporary.ts';
+import { freshJournal, IDENTITY } from '../../storage/temporary.ts';
 
 const LEADER: PeerKey = 'worker:v1';
 const OTHER: PeerKey = 'scribe:b';
@@ -23,6 +27,9 @@ class Store implements LogStore {
 
   write(_persist: Persist): number {
     return this.#take();
+  }
+  canTruncateFrom(): boolean {
+    return true;
   }
   repair(_batch: Batch): number {
     return this.#take();
@@ -233,4 +240,35 @@ describe('S27: a scribe with a full disk', () => {
     assert.deepEqual(written, ['term 1', 'vote 1', 'vote 2', 'vote 3']);
     assert.equal(space.classify(append(1)), 'whole');
   });
+});
+
+test('N20: a scribe ignores an append that would truncate its log inside a batch', async (context) => {
+  const { scribeId, storageUuid } = IDENTITY;
+  const members = { scribes: [{ scribeId, storageUuid, address: 's:1' }] };
+  const genesis = [encodeConfigurationBatch({ term: 1, firstIndex: 1, timestampMillis: 0 }, members).bytes];
+  const { journal } = await freshJournal(temporaryDirectory(), { genesis, hardState: { sublog: 0, term: 1 } });
+  context.after(() => journal.close());
+  const store = new JournalStore(journal, 0);
+  const driver = new ScribeDriver({
+    store,
+    start: await store.recover(null),
+    timing: { electionTimeoutMinMillis: 150, maxLeaseMillis: 0, presumedLeaseMillis: 0 },
+    clock: new ManualClock(),
+    send: () => true,
+    want: () => undefined,
+    failed: (error) => assert.fail(error as Error),
+    repaired: () => undefined,
+  });
+  const identity = { workerId: 'v', incarnation: 'v1', address: 'v:1' };
+  driver.step({ kind: 'linkUp', from: LEADER, peer: { role: 'worker', identity } });
+  const section = Buffer.concat([encodeEntry(Buffer.from('a')), encodeEntry(Buffer.from('b'))]);
+  const appendTwo = (term: number, firstIndex: number, prevTerm: number): void => {
+    const batches = [encodeBatch({ kind: 'command', term, firstIndex, timestampMillis: 0, count: 2, section })];
+    driver.step({ kind: 'message', from: LEADER, message: appendOf(term, at(firstIndex - 1, prevTerm), { batches }) });
+  };
+  appendTwo(2, 2, 1);
+  appendTwo(3, 3, 2);
+  assert.deepEqual(driver.core.tail, at(3, 2));
+  appendTwo(3, 2, 1);
+  assert.deepEqual(driver.core.tail, at(3, 3), 'a whole batch is still replaced');
 });

@@ -204,6 +204,10 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
     return this.#take({ sublog, batch: null, change: (log) => log.truncateSuffix(from) });
   }
 
+  canTruncateFrom(sublog: number, from: number): boolean {
+    return this.#logs.get(sublog)?.batches.some((batch) => batch.from === from) === true;
+  }
+
   truncatePrefix(sublog: number, index: number, term: number): number {
     return this.#take({ sublog, batch: null, change: (log) => log.truncatePrefix({ index, term }) });
   }
