@@ -74,7 +74,7 @@ describe('settings', () => {
 
   test('a lease has the bounds that it has for a node which a program starts', () => {
     const option = lease('A lease');
-    assert.match(option.description, new RegExp(`from ${MIN_LEASE_MILLIS}\\. \\(0 to ${MAX_LEASE_MILLIS} `));
+    assert.match(option.description, new RegExp(`at least ${MIN_LEASE_MILLIS}\\. \\(0 to ${MAX_LEASE_MILLIS} `));
     const { leaseMillis } = workerTiming({ leaseMillis: MAX_LEASE_MILLIS });
     assert.equal(option.parse(`${leaseMillis}`), MAX_LEASE_MILLIS);
     assert.throws(() => option.parse(`${MAX_LEASE_MILLIS + 1}`), /whole number/);
