@@ -1,4 +1,4 @@
-/** The key-value store as a state machine: commands as words in, replies out. */
+/** Tests the key-value store's state machine directly: each test applies commands and compares the RESP replies. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
@@ -28,7 +28,7 @@ function newStore() {
   };
 }
 
-/** What happened before, the command, and Redis' reply to it (`\n` stands for a line end). */
+/** The commands that run first, the command under test, and Redis's reply to it (`\n` stands for CRLF). */
 type Row = readonly [before: string, command: string, reply: string];
 
 const WRONG = (name: string): string => `-ERR wrong number of arguments for '${name}' command`;
@@ -74,44 +74,49 @@ const ROWS: readonly Row[] = [
 ];
 
 for (const [before, command, reply] of ROWS) {
-  test(`${before === '' ? '' : `${before}; `}${command} is answered ${reply.replaceAll('\n', ' ')}`, () => {
+  test(`${before === '' ? '' : `${before}; `}${command} gets the reply ${reply.replaceAll('\n', ' ')}`, () => {
     const store = newStore();
     for (const line of before.split(';').filter((line) => line !== '')) store.line(line);
     assert.equal(store.line(command), `${reply.replaceAll('\n', '\r\n')}\r\n`);
   });
 }
 
-test('what only Redis has is refused with a word on --engine, and changes nothing', () => {
+test('a command that only Redis has is refused with a hint at --engine, and changes nothing', () => {
   const store = newStore();
   for (const line of ['LPUSH a 1', 'constructor', 'SET a 1 EX 10', 'SET a 1 NX EX 10', 'SET a 1 IFEQ', 'SET a 1 NX 1'])
     assert.match(store.line(line), /^-ERR .* --engine /, line);
   assert.equal(store.line('DBSIZE'), ':0\r\n');
 });
 
-test('keys and values have limits', () => {
+test('a key longer than 64 KiB is refused', () => {
   const store = newStore();
   const key = 'k'.repeat(65_536);
   assert.equal(store.line(`SET ${key}k 1`), '-ERR key is longer than 65536 bytes\r\n');
+});
+
+test('APPEND is refused when the value would exceed 1 MiB', () => {
+  const store = newStore();
+  const key = 'k'.repeat(65_536);
   store.line(`SET ${key} ${'x'.repeat(1024 * 1024 - 1)}`);
   assert.equal(store.line(`APPEND ${key} y`), ':1048576\r\n');
   assert.match(store.line(`APPEND ${key} y`), /^-ERR string exceeds maximum allowed size/);
   assert.equal(store.line(`STRLEN ${key}`), ':1048576\r\n');
 });
 
-test('a value of many appended parts is what was appended', () => {
+test('GET returns all the parts of a value that was built by many APPENDs', () => {
   const store = newStore();
   for (let part = 0; part < 5000; part++) store.line(`APPEND a ${part % 10}\xff`);
   assert.equal(store.line('GET a'), `$10000\r\n${'0123456789'.replace(/./g, '$&\xff').repeat(500)}\r\n`);
 });
 
-test('M04 a transaction whose reply is too large is executed, and says so', () => {
+test('M04 a transaction whose reply is too large is executed, and its error says so', () => {
   const store = newStore();
   store.line(`SET a ${'x'.repeat(1024 * 1024)}`);
   assert.match(store.transaction(...Array(4000).fill('GET a'), 'SET b 1'), /^-ERR the transaction was executed, but/);
   assert.equal(store.line('GET b'), '$1\r\n1\r\n');
 });
 
-test('M04 a pipeline stops when its replies are large, and has executed just what it has answered', () => {
+test('M04 a pipeline that stops at large replies has executed only the commands that it answered', () => {
   const store = newStore();
   const keys = [...'abcdefghij'];
   for (const key of keys) store.line(`SET ${key} ${'x'.repeat(600_000)}`);
@@ -120,7 +125,7 @@ test('M04 a pipeline stops when its replies are large, and has executed just wha
   assert.equal(store.line('DBSIZE'), ':8\r\n');
 });
 
-test('bytes that are no entry or no query are refused, and change nothing', () => {
+test('malformed entries and queries are refused without changing the store', () => {
   const store = newStore();
   const words = wordsOf('INCR a');
   const step = { kind: 'command', words } as const;
@@ -136,7 +141,7 @@ test('bytes that are no entry or no query are refused, and change nothing', () =
   assert.equal(store.line('DBSIZE'), ':0\r\n');
 });
 
-test('pages of keys have every key that exists throughout, whatever is deleted meanwhile', () => {
+test('paging through the keys returns every remaining key while other keys are deleted', () => {
   const store = newStore();
   const unseen = new Set(Array.from({ length: 25_000 }, (_, number) => `${number}`));
   for (const key of ['gone0', 'gone1', 'gone2', ...unseen]) store.line(`SET ${key} v`);
@@ -150,7 +155,7 @@ test('pages of keys have every key that exists throughout, whatever is deleted m
   assert.deepEqual([pages, unseen.size], [3, 0]);
 });
 
-test('C01 M10: a store from a snapshot of several pieces answers as the old one, and makes the same snapshots', () => {
+test('C01 M10: a store restored from a snapshot of several pieces equals the original store', () => {
   const old = newStore();
   const restored = newStore();
   const keys = Array.from({ length: 1000 }, (_, number) => `\xff${number}`);

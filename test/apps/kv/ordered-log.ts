@@ -1,6 +1,6 @@
 /**
- * A worker without a cluster: it orders commands and applies them to the real key-value store, in this process. Answers come
- * in later turns, so that callers have to wait for them.
+ * A stand-in for a worker, without a cluster. It orders commands and applies them to the real key-value store in this
+ * process. It answers in a later turn of the event loop, so that callers have to wait as they would for a real log.
  */
 
 import { setImmediate } from 'node:timers/promises';
@@ -17,11 +17,11 @@ export class OrderedLog {
   readonly alarms = new Alarms(silentLogger);
   readonly #machine = createKeyValueStore();
   #index = 0;
-  /** What the next calls fail with, before they take effect. */
+  /** While this is set, every call fails with this error before it takes effect. */
   failure: ScriptoriumError | null = null;
   /** Whether the leader's memory is full. */
   isFull = false;
-  /** Sizes of the batches proposed, and queries asked, in order. */
+  /** The calls so far, in order: the size of each proposed batch, and 'read' for each query. */
   readonly calls: (number | 'read')[] = [];
   /** Every entry, in log order. */
   readonly entries: Uint8Array[] = [];

@@ -1,3 +1,4 @@
+/** Tests the key-value store's RESP server over real sockets, with `OrderedLog` in place of a cluster. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -46,7 +47,7 @@ async function open(server: RespServer): Promise<Socket> {
   return socket;
 }
 
-/** Sends `input` and reads until `length` bytes have come or the other side ended. */
+/** Sends `input`, and reads until `length` bytes have arrived or the server has ended the connection. */
 async function talk(socket: Socket, input: string | Buffer, length: number): Promise<string> {
   if (input.length > 0) socket.write(input, 'latin1');
   let text = '';
@@ -62,16 +63,23 @@ async function talk(socket: Socket, input: string | Buffer, length: number): Pro
 const expectTalk = async (socket: Socket, input: string | Buffer, output: string): Promise<void> =>
   assert.equal(await talk(socket, input, output.length), output);
 
-/** Everything up to the end of the connection. */
+/** Sends `input`, and reads until the server ends the connection. */
 const untilEnd = (socket: Socket, input: string | Buffer): Promise<string> => talk(socket, input, Number.MAX_VALUE);
 
 const request = (...words: string[]): string =>
   `*${words.length}\r\n${words.map((word) => `$${Buffer.byteLength(word, 'latin1')}\r\n${word}\r\n`).join('')}`;
 
-test('inline requests and arrays are answered, also when they come byte by byte', async () => {
+const code = (expected: string) => (error: unknown) => isScriptoriumError(error) && error.code === expected;
+
+test('inline requests are answered', async () => {
   const { server } = await start();
   const socket = await open(server);
   await expectTalk(socket, 'PING\r\nset k "a b\\x41\\n"\n\r\nget k\r\n', '+PONG\r\n+OK\r\n$5\r\na bA\n\r\n');
+});
+
+test('a request in array form is answered when it arrives byte by byte', async () => {
+  const { server } = await start();
+  const socket = await open(server);
   for (const byte of request('PING', 'slow')) {
     socket.write(byte);
     await new Promise((resolve) => setImmediate(resolve));
@@ -87,7 +95,7 @@ test('keys and values are binary-safe', async () => {
   await expectTalk(socket, request('GET', every), `$256\r\n${every}\r\n`);
 });
 
-test('pipelined reads see the writes before them and not those after them, and replies keep their order', async () => {
+test('pipelined commands take effect and are answered in the order in which they were sent', async () => {
   const { server, log } = await start();
   const socket = await open(server);
   const input = [
@@ -130,7 +138,7 @@ test('C05 pipelined reads behind writes are answered in order however large thei
   assert.ok(log.calls.length < 10, `${log.calls.length} rounds`);
 });
 
-test('a transaction is one entry; a read inside it sees its writes', async () => {
+test('a transaction is one log entry if it is executed, and has no effect if it is aborted', async () => {
   const { server, log } = await start();
   const socket = await open(server);
   await expectTalk(
@@ -139,7 +147,7 @@ test('a transaction is one entry; a read inside it sees its writes', async () =>
     "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n-ERR wrong number of arguments for 'incr' command\r\n" +
       '-EXECABORT Transaction discarded because of previous errors.\r\n',
   );
-  await expectTalk(socket, 'PING\r\nGET a\r\n', '+PONG\r\n$-1\r\n'); // a read behind a known reply needs no entry
+  await expectTalk(socket, 'PING\r\nGET a\r\n', '+PONG\r\n$-1\r\n'); // a read after a PING needs no entry
   assert.equal(log.entries.length, 0);
   await expectTalk(
     socket,
@@ -151,7 +159,7 @@ test('a transaction is one entry; a read inside it sees its writes', async () =>
   await expectTalk(socket, 'MULTI\r\nSET a 9\r\nDISCARD\r\nGET a\r\n', '+OK\r\n+QUEUED\r\n+OK\r\n$1\r\n2\r\n');
 });
 
-/** Each row is sent on a connection of its own. */
+/** The lines that one connection sends, and their replies. `|` stands for CRLF, and `…` for omitted text. */
 const SESSIONS: readonly (readonly [lines: string, replies: string])[] = [
   ['HELLO 4', '-NOPROTO unsupported protocol version|'],
   ['HELLO 3 AUTH default x|AUTH x|GET a', '-ERR …--engine|-ERR …--engine redis-server|$-1|'],
@@ -174,7 +182,7 @@ for (const [lines, replies] of SESSIONS) {
   });
 }
 
-test('C04: a command that is too large for the log is refused alone, and not with those it came with', async () => {
+test('C04: a command that is too large for the log is refused without affecting other commands', async () => {
   const { server, log } = await start();
   const socket = await open(server);
   const large = 'x'.repeat(1024 * 1024);
@@ -189,7 +197,7 @@ test('C04: a command that is too large for the log is refused alone, and not wit
   );
 });
 
-test('C12 failures of the log say whether the command took effect', async () => {
+test('C12 the reply to a failure of the log says whether the command took effect', async () => {
   const { server, log } = await start();
   const socket = await open(server);
   const fail = (code: 'NO_LEADER' | 'OVERLOADED' | 'LEADERSHIP_LOST' | 'TOO_LARGE'): void => {
@@ -223,7 +231,7 @@ test('C12 failures of the log say whether the command took effect', async () => 
   await expectTalk(socket, 'SET a 1\r\n', '+OK\r\n');
 });
 
-test('INFO replication tells role, term and leader, and that any worker takes writes', async () => {
+test('INFO replication reports the term and the leader, and calls every worker a master', async () => {
   const { server, log } = await start();
   const socket = await open(server);
   assert.match(
@@ -258,14 +266,14 @@ const REFUSED: readonly (readonly [name: string, input: string, output: string])
 ];
 
 for (const [name, input, output] of REFUSED) {
-  test(`${name} is a protocol error, after the requests before it were answered`, async () => {
+  test(`${name} causes a protocol error after the earlier requests are answered`, async () => {
     const { server } = await start();
     assert.equal(await untilEnd(await open(server), `SET a 1\r\n${input}`), `+OK\r\n${output}`);
     await expectTalk(await open(server), 'GET a\r\n', '$1\r\n1\r\n');
   });
 }
 
-test('N01 a request beyond a limit is refused with the bound, and the connection goes on', async () => {
+test('N01 a request beyond a limit gets an error that names the limit, and the connection stays open', async () => {
   const { server } = await start();
   const socket = await open(server);
   const large = 'x'.repeat(5_000_000);
@@ -292,11 +300,11 @@ test('N01 a request beyond a limit is refused with the bound, and the connection
   );
 });
 
-test('N05 replies reach a client that goes on sending after its connection was ended', async () => {
+test('N05 replies reach a client that keeps sending after the server has ended its connection', async () => {
   const { server } = await start();
   for (const last of ['QUIT\r\n', '*1\r\n:1\r\n']) {
     const socket = await open(server);
-    socket.pause(); // it reads only when all is sent, as a busy program does
+    socket.pause(); // like a busy program, the client reads only after it has sent everything
     const value = 'v'.repeat(100_000);
     socket.write(request('SET', 'a', value) + request('GET', 'a').repeat(5) + last);
     for (let sent = 0; sent < 100; sent++) if (!socket.write(value)) await once(socket, 'drain');
@@ -306,7 +314,7 @@ test('N05 replies reach a client that goes on sending after its connection was e
   }
 });
 
-test('C05 a client that never reads is not read from any more, and others are served', async () => {
+test('C05 the server stops reading from a client that never reads, and still serves others', async () => {
   const { server, log } = await start();
   const deaf = await open(server);
   deaf.pause();
@@ -326,7 +334,7 @@ test('C05 a client that never reads is not read from any more, and others are se
   assert.ok(reads < sent);
 });
 
-test('C05 large replies are asked of the log as the client reads them, and not all at once', async () => {
+test('C05 the server fetches large replies from the log only as fast as the client reads them', async () => {
   const { server, log } = await start();
   const deaf = await open(server);
   deaf.pause();
@@ -342,7 +350,7 @@ test('C05 large replies are asked of the log as the client reads them, and not a
   assert.equal((await talk(deaf, '', 100 * reply.length)).length, 100 * reply.length);
 });
 
-test('C05 a pipeline that stops at large replies does not put its rest into the log again and again', async () => {
+test('C05 a pipeline that stops at large replies does not propose its remainder repeatedly', async () => {
   const { server, log } = await start();
   const socket = await open(server);
   const value = 'v'.repeat(17_000);
@@ -354,7 +362,7 @@ test('C05 a pipeline that stops at large replies does not put its rest into the 
   assert.ok(log.entries.length < 120, 'the rounds grow again');
 });
 
-test('C05 a flood of requests that need no data leaves turns to others, and is answered to its end', async (context) => {
+test('C05 a flood of INFO requests is answered without blocking the event loop', async (context) => {
   const { server, log } = await start();
   const status = context.mock.method(log, 'status');
   const interpret = context.mock.method(Session.prototype, 'interpret').mock;
@@ -372,11 +380,11 @@ test('C05 a flood of requests that need no data leaves turns to others, and is a
   assert.ok(status.mock.callCount() <= turns);
 });
 
-test('N05 commands that wait, in a transaction or for the log, keep nothing alive that came with them', async (context) => {
+test('N05 a waiting command does not keep its network buffers in memory', async (context) => {
   setFlagsFromString('--expose-gc');
   const collect: () => void = runInNewContext('gc');
   const usedBytes = (): number => {
-    for (let round = 0; round < 2; round++) collect(); // the second one waits until the first has freed its buffers
+    for (let round = 0; round < 2; round++) collect(); // the second collection waits for the first to free its buffers
     return process.memoryUsage().arrayBuffers + process.memoryUsage().heapUsed;
   };
   const padded = Buffer.from(`${request('DBSIZE')}${' '.repeat(65_000)}\r\n`.repeat(300));
@@ -403,7 +411,7 @@ test('N05 commands that wait, in a transaction or for the log, keep nothing aliv
   }
 });
 
-test('N12 more connections than the cap are refused with an error', async () => {
+test('N12 a connection beyond the limit is refused with an error', async () => {
   const { server, log } = await start({ maxConnections: 2 });
   const clients = [await open(server), await open(server)];
   for (const client of clients) await expectTalk(client, 'PING\r\n', '+PONG\r\n');
@@ -412,7 +420,7 @@ test('N12 more connections than the cap are refused with an error', async () => 
   for (const client of clients) await expectTalk(client, 'PING\r\n', '+PONG\r\n');
 });
 
-test('N12 whoever has asked nothing yet makes way for the next when all places are taken', async () => {
+test('N12 a connection without a complete request is closed to admit a new one at the limit', async () => {
   const { server } = await start({ maxConnections: 2 });
   const client = await open(server);
   await expectTalk(client, 'PING\r\n', '+PONG\r\n');
@@ -435,7 +443,7 @@ test('a client that closes its side after its last request gets all replies', as
   assert.equal(await untilEnd(socket, ''), '+OK\r\n$1\r\n1\r\n+OK\r\n');
 });
 
-test('close answers what is being answered and closes', async () => {
+test('closing the server ends its connections after their pending replies', async () => {
   const { server } = await start();
   const busy = await open(server);
   const idle = await open(server);
@@ -447,7 +455,7 @@ test('close answers what is being answered and closes', async () => {
   assert.deepEqual(await ended, ['+OK\r\n', '']);
 });
 
-test('close waits for a reply that takes long', async (context) => {
+test('closing the server waits for a slow reply', async (context) => {
   const { server, log } = await start();
   const proposeBatch = log.proposeBatch.bind(log);
   context.mock.method(log, 'proposeBatch', async (commands: readonly Uint8Array[]) => {
@@ -458,15 +466,17 @@ test('close waits for a reply that takes long', async (context) => {
   assert.equal(await untilEnd(await open(server), 'INCR a\r\n'), ':1\r\n');
 });
 
-test('a port in use and a host that is not loopback are refused', async () => {
+test('the server refuses to start on a port in use', async () => {
   const { server } = await start();
-  const code = (expected: string) => (error: unknown) => isScriptoriumError(error) && error.code === expected;
   await assert.rejects(start(splitAddress(server.address)), code('PORT_IN_USE'));
+});
+
+test('the server refuses to start without TLS on a host that is not loopback', async () => {
   for (const host of ['0.0.0.0', '::', '10.0.0.1', 'example.org'])
     await assert.rejects(start({ host }), code('BAD_OPTION'));
 });
 
-test("M15: when the leader's memory is full, only commands that need more are refused, also within a pipeline", async () => {
+test("M15: only commands that need more memory are refused when the leader's memory is full", async () => {
   const { server, log } = await start();
   const socket = await open(server);
   await expectTalk(socket, 'SET a 1\r\nSET b 2\r\nSET c 3\r\n', '+OK\r\n'.repeat(3));
@@ -478,7 +488,7 @@ test("M15: when the leader's memory is full, only commands that need more are re
   await expectTalk(socket, 'MULTI\r\nDEL b\r\nEXEC\r\nDBSIZE\r\n', '+OK\r\n+QUEUED\r\n*1\r\n:1\r\n:1\r\n');
 });
 
-test('over TLS, node-redis is let in with a certificate of a client, and not without', async (context) => {
+test('the server admits node-redis over TLS only with a client certificate', async (context) => {
   const authority = await newAuthority();
   const credentials = await Credentials.open(await certified(authority, { role: 'worker', id: 'w1' }), silentLogger);
   context.after(() => credentials.close());

@@ -1,4 +1,8 @@
-/** A state machine of named logs with a flusher and a reader, on a clock that jumps to the next timer. */
+/**
+ * Named logs with a flusher and a page reader, in one process and in simulated time. `FlushedLogs` replaces the system
+ * clock, and `pass` jumps from one timer to the next. Commands are applied at once, and `MemoryDataBlobs` stands in for
+ * the scribes.
+ */
 import type { TestContext } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
@@ -65,7 +69,7 @@ export class FlushedLogs {
     return this.#timers.size === 0;
   }
 
-  /** Lets time pass, and runs what is due meanwhile. */
+  /** Advances the clock by `millis`, and runs each timer that becomes due. */
   async pass(millis: number): Promise<void> {
     const end = this.now + millis;
     for (;;) {
@@ -83,7 +87,7 @@ export class FlushedLogs {
     return Array.from(this.#machine.snapshot?.() ?? [], (piece) => new Uint8Array(piece));
   }
 
-  /** Another worker takes over from a snapshot. What the old flusher has begun goes on. */
+  /** Simulates a new leader that starts from a snapshot. Calls that the old flusher has begun still continue. */
   failOver(): void {
     const pieces = this.snapshot();
     this.#machine = createNamedLogs();

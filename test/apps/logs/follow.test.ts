@@ -1,4 +1,4 @@
-/** Readers that wait, against a state machine and its server in this process. */
+/** Tests reads that wait for new records, and the followers built on them. `LocalLogs` stands in for a cluster. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
@@ -43,7 +43,7 @@ async function next<Item>(items: AsyncGenerator<Item, void>): Promise<Item> {
 
 const placeOf = ({ log, index }: NamedRecord): string => `${log}:${index}`;
 
-test('readers of one page are woken by a record only, and share one question', async () => {
+test('waiting readers of one page wake only for a new record, and share one query', async () => {
   const local = new LocalLogs();
   const log = local.logs.log('a');
   await log.append(BYTE);
@@ -57,7 +57,7 @@ test('readers of one page are woken by a record only, and share one question', a
   assert.equal(local.asked - before, 1);
 });
 
-test('a wait ends when the log is made or deleted, when its time is up, and before the deadline', async () => {
+test('a waiting read ends when its log is created or deleted', async () => {
   const local = new LocalLogs();
   const made = waitingRead(local, 'a', 1);
   await turn();
@@ -67,11 +67,15 @@ test('a wait ends when the log is made or deleted, when its time is up, and befo
   await turn();
   await local.logs.log('a').delete();
   assert.equal((await deleted).id, 0);
+});
+
+test('a waiting read returns no records when its wait or its deadline runs out', async () => {
+  const local = new LocalLogs();
   assert.deepEqual((await waitingRead(local, 'a', 1, 1)).records, []);
   assert.deepEqual((await waitingRead(local, 'a', 1, FOR_EVER, 2)).records, []);
 });
 
-test('a change during an attempt is not missed', async () => {
+test('a waiter tries again if its log changes during an attempt', async () => {
   const waiters = new Waiters();
   let attempts = 0;
   const attempt = async (): Promise<number> => {
@@ -82,7 +86,7 @@ test('a change during an attempt is not missed', async () => {
   assert.equal(await waiters.until({ logs: ['a', 'b'], millis: FOR_EVER, caller, attempt, isFinal: (n) => n > 1 }), 2);
 });
 
-test('waiters are bounded in number, and are freed when their caller is gone', async () => {
+test('waiters are limited in number, and are removed when their caller disconnects', async () => {
   const waiters = new Waiters(20);
   const link = new AbortController();
   const caller = { timeoutMillis: FOR_EVER, signal: link.signal };
@@ -95,7 +99,7 @@ test('waiters are bounded in number, and are freed when their caller is gone', a
   assert.equal(waiters.size, 0);
 });
 
-test('recent changes name each log once, and say when they have forgotten one', () => {
+test('RecentChanges lists each changed log once, or returns undefined if it has forgotten a change', () => {
   const recent = new RecentChanges(3);
   const since = (sequence: number) => recent.since(sequence)?.map(({ log }) => log);
   for (const log of 'abaac') recent.add(log);
@@ -104,7 +108,7 @@ test('recent changes name each log once, and say when they have forgotten one', 
   assert.deepEqual([since(1), since(2)], [undefined, ['a', 'c', 'd']]);
 });
 
-test('500 followers need few requests, ask nothing while idle, outlive a restart, and end at an abort', async () => {
+test('500 followers of one client get their records through few requests, even across a restart', async () => {
   const local = new LocalLogs();
   const { count, logs } = countedClient(local);
   const stop = new AbortController();
@@ -131,7 +135,7 @@ test('500 followers need few requests, ask nothing while idle, outlive a restart
   local.server.stop();
 });
 
-test('followers get the last record of a log that is closed, and end, whichever way they wait', async () => {
+test('followers end after the last record of a log that is closed while they wait', async () => {
   const local = new LocalLogs();
   const stream = { log: 'a', records: [BYTE], mediaType: 'text/plain' };
   const settings = { contentType: 'text/plain', expiry: EXPIRY.never, expiryValue: 0 };
@@ -157,7 +161,7 @@ const MISHAPS = {
 } as const;
 
 for (const [mishap, code] of Object.entries(MISHAPS))
-  test(`every kind of reader gets ${code} if its log is ${mishap} under it`, async () => {
+  test(`every kind of reader gets ${code} if its log is ${mishap} while it reads`, async () => {
     const { logs } = new LocalLogs();
     const log = logs.log('a');
     const fill = async (): Promise<void> => {
@@ -174,7 +178,7 @@ for (const [mishap, code] of Object.entries(MISHAPS))
     for (const reader of readers) await assert.rejects(beyondReadAhead(reader), { code, outcome: 'not-executed' });
   });
 
-test('a follower that waits for a log misses no record that is trimmed at once', async () => {
+test('a waiting follower gets RANGE_GONE if a record is trimmed as soon as it is appended', async () => {
   const local = new LocalLogs();
   const follows = [local.logs.log('a').follow(), local.logs.follow()];
   const failures = follows.map((follow) => assert.rejects(follow.next(), { code: 'RANGE_GONE' }));
@@ -185,36 +189,44 @@ test('a follower that waits for a log misses no record that is trimmed at once',
   await Promise.all(failures);
 });
 
-test('a follower of a prefix gets old and new logs, reads only what has changed, and resumes', async () => {
+test('a follower of a prefix', async (context) => {
   const local = new LocalLogs();
   const { logs } = local;
   const names = Array.from({ length: 5000 }, (_, at) => `order-${at}`);
   const appendToAll = () => Promise.all([...names, 'other'].map((name) => logs.log(name).append(BYTE)));
   const follow = logs.follow({ prefix: 'order-' });
   const last = new Map<string, NamedRecord>();
-  for (const index of [1, 2]) {
-    await appendToAll();
-    for (const _ of names) {
-      const record = await next(follow);
-      last.set(record.log, record);
+  await context.test('gets the records of all the logs with that prefix', async () => {
+    for (const index of [1, 2]) {
+      await appendToAll();
+      for (const _ of names) {
+        const record = await next(follow);
+        last.set(record.log, record);
+      }
+      assert.deepEqual([...last.values()].map(placeOf).sort(), names.map((name) => `${name}:${index}`).sort());
     }
-    assert.deepEqual([...last.values()].map(placeOf).sort(), names.map((name) => `${name}:${index}`).sort());
-  }
-  const made = next(follow);
-  await turn();
-  const before = local.asked;
-  await logs.log('other').append(BYTE);
-  await logs.log('order-new').append(BYTE);
-  last.set('order-new', await made);
-  assert.deepEqual([placeOf(await made), local.asked - before], ['order-new:1', 1]);
+  });
+  await context.test('gets the record of a new log with a single query', async () => {
+    const made = next(follow);
+    await turn();
+    const before = local.asked;
+    await logs.log('other').append(BYTE);
+    await logs.log('order-new').append(BYTE);
+    last.set('order-new', await made);
+    assert.deepEqual([placeOf(await made), local.asked - before], ['order-new:1', 1]);
+  });
 
-  local.restart();
-  await logs.log('order-7').append(BYTE);
-  assert.equal(placeOf(await next(follow)), 'order-7:3');
-  assert.equal(placeOf(await next(logs.follow({ prefix: 'order-', after: last.values() }))), 'order-7:3');
+  await context.test('continues after a restart of the state machine', async () => {
+    local.restart();
+    await logs.log('order-7').append(BYTE);
+    assert.equal(placeOf(await next(follow)), 'order-7:3');
+  });
+  await context.test('can be replaced by a follower that starts after the same records', async () => {
+    assert.equal(placeOf(await next(logs.follow({ prefix: 'order-', after: last.values() }))), 'order-7:3');
+  });
 });
 
-test('with onGap, a follower of a prefix hears of a log that was made again while it was away, and goes on', async () => {
+test('a follower of a prefix resumes in a recreated log only if onGap is given', async () => {
   const { logs } = new LocalLogs();
   await logs.log('a').append(BYTE);
   const after = [await next(logs.follow())];
@@ -224,12 +236,16 @@ test('with onGap, a follower of a prefix hears of a log that was made again whil
   const gaps: string[] = [];
   const record = await next(logs.follow({ after, onGap: (log, { code }) => gaps.push(`${log} ${code}`) }));
   assert.deepEqual([gaps, placeOf(record)], [['a LOG_DELETED'], 'a:1']);
+});
+
+test('a follower of a prefix refuses a malformed position in `after`', async () => {
+  const { logs } = new LocalLogs();
   await assert.rejects(logs.follow({ after: [{ log: 'a' }] as never }).next(), { code: 'BAD_OPTION' });
 });
 
-test('waiting followers of a log and of a prefix get a record that is too long for a page', async (context) => {
+test('waiting followers get a record that is too long for a page', async (context) => {
   const { logs, service, server } = new LocalLogs();
-  // The followers of this client are too many for a waiting read each.
+  // This client has too many followers to give each one a waiting read of its own.
   const crowded = new NamedLogs(service);
   const stop = new AbortController();
   context.after(() => {

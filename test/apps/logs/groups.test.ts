@@ -1,4 +1,4 @@
-/** Consumer groups over one state machine and its server, with a clock that the tests move. */
+/** Tests consumer groups on `LocalLogs`, which stands in for a cluster and has a clock that the tests advance. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -13,6 +13,7 @@ import { groupSummary } from '../../../src/apps/logs/server/summary.ts';
 import { LocalLogs } from './local-logs.ts';
 
 const job = (number: number): Buffer => Buffer.from(`job ${number}`);
+/** Formats each message as `index×deliveries`. */
 const shown = (messages: readonly Message[]): string =>
   messages.map(({ index, deliveries }) => `${index}×${deliveries}`).join(' ');
 const valueIn = (local: LocalLogs, operation: Operation): number =>
@@ -40,21 +41,29 @@ async function withJobs(count: number, options: GroupOptions = {}) {
   return { local, log, group, take, letters };
 }
 
-test('consumers share records, and each group gets all', async () => {
+test('consumer groups', async (context) => {
   const { log, group, take } = await withJobs(3);
   const [one, two] = await take(2);
   assert.deepEqual([Buffer.from(one.bytes), Buffer.from(two.bytes)], [job(1), job(2)]);
-  assert.equal(shown(await log.group('mail').receive({ max: 9 })), '3×1');
-  assert.equal(shown(await log.group('bill', { from: 2 }).receive({ max: 9 })), '2×1 3×1');
-  assert.equal(shown(await log.group('late', { from: 'end' }).receive()), '');
-  assert.equal(await two.ack(), true);
-  assert.deepEqual(await group.status(), { floor: 0, lag: 2, pending: 2, trimmed: 0, refused: 0, deadLetters: 0 });
-  await one.ack();
-  assert.equal((await group.status())?.floor, 2);
-  assert.equal(await log.group('none').status(), null);
+  await context.test('consumers of one group share the records', async () => {
+    assert.equal(shown(await log.group('mail').receive({ max: 9 })), '3×1');
+  });
+  await context.test('each group gets all records from its own starting point', async () => {
+    assert.equal(shown(await log.group('bill', { from: 2 }).receive({ max: 9 })), '2×1 3×1');
+    assert.equal(shown(await log.group('late', { from: 'end' }).receive()), '');
+  });
+  await context.test('the floor of a group rises only when all earlier records are acknowledged', async () => {
+    assert.equal(await two.ack(), true);
+    assert.deepEqual(await group.status(), { floor: 0, lag: 2, pending: 2, trimmed: 0, refused: 0, deadLetters: 0 });
+    await one.ack();
+    assert.equal((await group.status())?.floor, 2);
+  });
+  await context.test('a group that does not exist has no status', async () => {
+    assert.equal(await log.group('none').status(), null);
+  });
 });
 
-test('a record comes again at its deadline, and the earlier delivery is then stale', async () => {
+test('a record is redelivered at its deadline, which makes the earlier delivery stale', async () => {
   const { local, take } = await withJobs(3);
   const [one, two, three] = await take(3);
   assert.equal(await two.extend(500), true);
@@ -71,7 +80,7 @@ test('a record comes again at its deadline, and the earlier delivery is then sta
   assert.equal(shown(await take(3)), '2×2');
 });
 
-test('a record that is given back waits for its delay, and maxPending holds back new ones', async () => {
+test('a released record waits for its delay, and counts towards maxPending meanwhile', async () => {
   const { local, take } = await withJobs(3, { maxPending: 2 });
   const [one, two] = await take(3);
   await one.release({ delayMillis: 5000 });
@@ -84,14 +93,14 @@ test('a record that is given back waits for its delay, and maxPending holds back
   assert.equal(shown(await take(3)), '1×2 3×1');
 });
 
-test('records whose answer was lost come again, and have used up no delivery', async () => {
+test('records whose receive answer was lost are redelivered without counting a delivery', async () => {
   const { local, take } = await withJobs(2);
   valueIn(local, { kind: GROUP_OPERATION.receive, log: 'jobs', id: valueIn(local, OPEN), max: 2 });
   local.now += 100;
   assert.equal(shown(await take(2)), '1×1 2×1');
 });
 
-test('an exhausted record is a dead letter once, however many consumers find it', async () => {
+test('a record without deliveries left becomes one dead letter, however many consumers find it', async () => {
   const { local, group, take, letters } = await withJobs(2, { maxDeliveries: 2, deadLetter: 'failed' });
   await take(2);
   local.now += 100;
@@ -99,7 +108,7 @@ test('an exhausted record is a dead letter once, however many consumers find it'
   const [two] = await take(2);
   await two.ack();
   const early = { kind: GROUP_OPERATION.deadLetter, log: 'jobs', id: valueIn(local, OPEN), index: 1, record: job(1) };
-  assert.equal(valueIn(local, early), 0, 'the last delivery has its time');
+  assert.equal(valueIn(local, early), 0, 'the deadline of the last delivery has not passed');
   local.now += 100;
   assert.deepEqual(await Promise.all([take(1), take(1), take(1)]), [[], [], []]);
   assert.deepEqual(await letters(), [{ log: 'jobs', group: 'mail', index: 1, deliveries: 2, bytes: job(1) }]);
@@ -107,23 +116,29 @@ test('an exhausted record is a dead letter once, however many consumers find it'
   assert.deepEqual(await group.status(), { floor: 2, lag: 0, pending: 0, trimmed: 0, refused: 0, deadLetters: 1 });
 });
 
-test('a dead letter that is refused stays, shows, and holds nothing up', async () => {
+test('a record whose dead letter is refused', async (context) => {
   const { local, group, take, letters } = await withJobs(2, { maxDeliveries: 1, deadLetter: 'failed' });
   const fence = await local.logs.log('failed').acquire();
   await (await take(1))[0].release();
-  const [two] = await take(2);
-  await two.ack();
-  assert.deepEqual(await group.status(), { floor: 0, lag: 1, pending: 1, trimmed: 0, refused: 1, deadLetters: 0 });
-  for (let count = 0; count < 30; count++) await local.logs.log('jobs').group(`slow-${count}`).create();
-  const { groups } = await groupSummary(async (query) => local.ask(query))();
-  assert.equal(groups?.lagging[0]?.name, 'mail', 'groups that lag more do not hide it');
-  await local.logs.log('failed').delete({ fence });
-  local.now += 100;
-  await take(1);
-  assert.equal((await letters()).length, 1);
+  await context.test('stays pending without blocking later records', async () => {
+    const [two] = await take(2);
+    await two.ack();
+    assert.deepEqual(await group.status(), { floor: 0, lag: 1, pending: 1, trimmed: 0, refused: 1, deadLetters: 0 });
+  });
+  await context.test('puts its group first in the summary', async () => {
+    for (let count = 0; count < 30; count++) await local.logs.log('jobs').group(`slow-${count}`).create();
+    const { groups } = await groupSummary(async (query) => local.ask(query))();
+    assert.equal(groups?.lagging[0]?.name, 'mail', 'groups that lag more do not hide it');
+  });
+  await context.test('becomes a dead letter once the dead-letter log accepts it', async () => {
+    await local.logs.log('failed').delete({ fence });
+    local.now += 100;
+    await take(1);
+    assert.equal((await letters()).length, 1);
+  });
 });
 
-test('large records are received whole, and the largest can be a dead letter', async () => {
+test('records of almost 1 MiB stay whole as messages and as dead letters', async () => {
   const { log, take, letters } = await withJobs(0, { maxDeliveries: 1, deadLetter: 'failed' });
   const records = [1, 2, 3, 4].map((fill) => Buffer.alloc(1024 * 1024 - 64, fill));
   for (const record of records) await log.append(record);
@@ -134,7 +149,7 @@ test('large records are received whole, and the largest can be a dead letter', a
   assert.ok(Buffer.concat((await letters()).map(({ bytes }) => bytes)).equals(Buffer.concat(records)));
 });
 
-test('records that are trimmed under a group are an error until they are skipped', async () => {
+test('a group fails with RANGE_GONE until it skips unacknowledged records that were trimmed', async () => {
   const { log, group, take } = await withJobs(5);
   await (await take(2))[0].ack();
   await log.truncatePrefix(1);
@@ -146,7 +161,7 @@ test('records that are trimmed under a group are an error until they are skipped
   assert.equal(shown(await take(9)), '5×1');
 });
 
-test('consumers of what was deleted are told, even if it was made again', async () => {
+test('consumers get GROUP_GONE after their log or group is deleted, even if it is recreated', async () => {
   for (const what of ['log', 'group'] as const) {
     const made = await withJobs(1);
     const [message] = await made.take(1);
@@ -161,25 +176,29 @@ test('consumers of what was deleted are told, even if it was made again', async 
   }
 });
 
-test('waiting consumers write nothing, and one record wakes one of them', async () => {
+test('200 waiting consumers', async (context) => {
   const { local, log, group } = await withJobs(0);
   const stop = new AbortController();
   const before = local.index;
   assert.deepEqual([await group.receive(), await group.receive({ waitMillis: 1 })], [[], []]);
   const waiting = Array.from({ length: 200 }, () => group.receive({ waitMillis: 60_000, signal: stop.signal }));
   await turn();
-  assert.equal(local.index, before);
-  const asked = local.asked;
-  await log.append(job(1));
-  assert.equal(shown(await Promise.race(waiting)), '1×1');
-  await turn();
-  assert.equal(local.index, before + 3);
-  assert.ok(local.asked - asked < 10, `${local.asked - asked} queries`);
-  stop.abort();
-  assert.equal((await Promise.all(waiting)).flat().length, 1);
+  await context.test('write nothing to the log', () => {
+    assert.equal(local.index, before);
+  });
+  await context.test('get a new record once, with few commands and queries', async () => {
+    const asked = local.asked;
+    await log.append(job(1));
+    assert.equal(shown(await Promise.race(waiting)), '1×1');
+    await turn();
+    assert.equal(local.index, before + 3);
+    assert.ok(local.asked - asked < 10, `${local.asked - asked} queries`);
+    stop.abort();
+    assert.equal((await Promise.all(waiting)).flat().length, 1);
+  });
 });
 
-test('a waiting consumer is woken by a deadline, and by an acknowledgement that makes space', async () => {
+test('a waiting consumer wakes when a deadline passes or an acknowledgement frees a place', async () => {
   const { local, group, take } = await withJobs(2, { maxPending: 1, ackMillis: 10 });
   await take(1);
   const first = group.receive({ waitMillis: 9000 });
@@ -194,7 +213,7 @@ test('a waiting consumer is woken by a deadline, and by an acknowledgement that 
   assert.equal(shown(await second), '2×1');
 });
 
-test('consumers that are woken and never come use up no delivery', async () => {
+test('consumers that are woken but never receive do not count as a delivery', async () => {
   const { local, log, group } = await withJobs(0);
   const query = OFFER_QUERY.encode({ log: 'jobs', id: valueIn(local, OPEN), nowMillis: 0, max: 1, waitMillis: 9000 });
   const alive = group.receive({ waitMillis: 9000 });
@@ -206,7 +225,7 @@ test('consumers that are woken and never come use up no delivery', async () => {
   assert.equal(shown(await alive), '1×1');
 });
 
-test('a loop that is left gives back what it has not yielded', async () => {
+test('leaving a consume loop releases the records that it has not yielded', async () => {
   const { group, take } = await withJobs(3);
   for await (const message of group.consume({ max: 3 })) if (await message.ack()) break;
   assert.equal(shown(await take(3)), '2×1 3×1');
@@ -229,7 +248,7 @@ test('a snapshot keeps groups, deliveries, deadlines and tokens', async () => {
   assert.equal((await letters())[0]?.index, 3);
 });
 
-test('groups are bounded, deleting makes space, and options that could lose records are refused', async () => {
+test('a group beyond the limits is refused until other groups shrink or are deleted', async () => {
   const { logs } = new LocalLogs();
   const log = logs.log('jobs');
   for (let number = 0; number < 100; number++) await log.group(`g${number}`, { maxPending: 10_000 }).create();
@@ -238,12 +257,19 @@ test('groups are bounded, deleting makes space, and options that could lose reco
   await assert.rejects(log.group('more').create(), { code: 'FULL', message: /100 groups/ });
   await log.delete();
   await log.group('more', { maxPending: 10_000 }).create();
+});
+
+test('a group refuses dead-letter options that could lose records', () => {
+  const log = new LocalLogs().logs.log('jobs');
   for (const options of [{ maxDeliveries: 3 }, { deadLetter: 'x' }, { maxDeliveries: 3, deadLetter: 'jobs' }])
     assert.throws(() => log.group('g', options), { code: 'BAD_OPTION' });
+});
+
+test('parseDeadLetter refuses a record that is not a dead letter', () => {
   assert.throws(() => parseDeadLetter(job(1)), { code: 'BAD_OPTION' });
 });
 
-test('the status names the groups that have stopped, and then those that lag most', async () => {
+test('the status lists stopped groups first, and then the groups that lag most', async () => {
   const { local, log, take } = await withJobs(30);
   await take(2);
   for (let from = 2; from <= 25; from++) await log.group(`from-${from}`, { from }).create();
@@ -260,7 +286,7 @@ test('the status names the groups that have stopped, and then those that lag mos
   ]);
 });
 
-test('a consumer may wait for a log, and does not create it', async () => {
+test('a consumer can wait for a log that does not exist, without creating it', async () => {
   const { logs } = new LocalLogs();
   const waiting = logs.log('jobs').group('mail').receive({ waitMillis: 9000 });
   await turn();

@@ -1,4 +1,8 @@
-/** Named logs without a cluster: one state machine in this process, with a clock that the test moves. */
+/**
+ * Named logs without a cluster. The real client, server and state machine run in this process, and each command is
+ * applied as soon as it is proposed. The log's time is `now`, which the test advances. Nothing is flushed, because the
+ * server never leads.
+ */
 
 import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
 import { Sender } from '../../../src/apps/logs/client/sender.ts';
@@ -22,11 +26,11 @@ export class LocalLogs {
   readonly #create: StateMachineFactory;
   #machine: BuiltInStateMachine;
   now = 1000;
-  /** Number of commands so far. */
+  /** The index of the last entry. */
   index = 0;
   /** Whether the leader's memory is full. */
   isFull = false;
-  /** Number of queries that the state machine has answered, but for those of the summary. */
+  /** The number of queries that the state machine has answered, without those for the summary and the catalog. */
   asked = 0;
   readonly dataBlobs = new MemoryDataBlobs();
   readonly logs: NamedLogs;
@@ -99,7 +103,7 @@ export class LocalLogs {
     return Buffer.concat([...this.#pieces()].flatMap((piece) => [Buffer.from(`${piece.length} `), piece]));
   }
 
-  /** Goes on with a new state machine from a snapshot of the old one. */
+  /** Replaces the state machine by a new one that is restored from a snapshot, and restarts the server. */
   restart(pieces = this.#pieces()): void {
     this.#machine = this.#create(undefined);
     this.#machine.restore?.(pieces);
@@ -107,7 +111,7 @@ export class LocalLogs {
     this.server = this.#serve();
   }
 
-  /** Returns a function that restores the cluster to the present moment. */
+  /** Takes a backup, and returns a function that simulates a restore of the cluster from that backup. */
   backUp(): (holds?: boolean) => void {
     const pieces = this.#pieces();
     const lastIndex = this.index;

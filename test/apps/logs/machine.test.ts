@@ -1,7 +1,4 @@
-/**
- * The state machine of named logs: compared with simple lists, replaced by one from its snapshot, and fed with any
- * bytes.
- */
+/** Tests the state machine of named logs: against a model made of lists, across snapshots, and with malformed input. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -11,7 +8,7 @@ import { LocalLogs } from './local-logs.ts';
 
 const NAMES = ['a', 'b', 'c'] as const;
 
-/** What a log should have. */
+/** The model of one log. */
 interface Expected {
   firstIndex: number;
   records: { readonly size: number; readonly timestampMillis: number }[];
@@ -50,7 +47,7 @@ const step = fc.record({
   number: fc.nat(12),
 });
 
-test('logs from a snapshot answer like those that made it, and both like simple lists', async () => {
+test('logs match a model under random operations, whether or not they restart from snapshots', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 60 }), async (steps) => {
       const sites = [new LocalLogs(), new LocalLogs()] as const;
@@ -92,7 +89,7 @@ test('logs from a snapshot answer like those that made it, and both like simple 
   );
 });
 
-test('a malformed command or query changes nothing', () => {
+test('a malformed command changes nothing', () => {
   const operation = (log: string): Uint8Array =>
     encodeOperation({ kind: OPERATION.append, log, at: 0, fence: 0, cursor: null, records: [Buffer.from('record')] });
   const whole = Buffer.concat([operation('a'), operation('b')]);
@@ -116,7 +113,7 @@ test('a malformed command or query changes nothing', () => {
   );
 });
 
-test('the extents that an out-of-line value makes of a tail do not depend on when the state was restored', async () => {
+test('a restart does not change the extents into which an out-of-line value turns a tail', async () => {
   const stateOf = async (isRestored: boolean): Promise<Buffer> => {
     const local = new LocalLogs();
     const log = local.logs.log('a');
@@ -131,7 +128,7 @@ test('the extents that an out-of-line value makes of a tail do not depend on whe
   assert.ok((await stateOf(true)).equals(await stateOf(false)));
 });
 
-test('an out-of-line value is refused unless it has just the records that its append says', () => {
+test('an out-of-line value is refused unless it holds exactly the records that its append declares', () => {
   const record = Buffer.concat([Buffer.of(1), Buffer.alloc(11), Buffer.from('x')]);
   const append = (outOfLineValue: Uint8Array, isJson = false, count = 1) => {
     const records = { offset: 0, isJson, runs: [{ count, bytes: 13 * count }] };

@@ -1,4 +1,7 @@
-/** The scribes' data blobs, in this process. They delete what a catalog lets them delete, and at once. */
+/**
+ * An in-memory stand-in for the data blobs on the scribes. It deletes a data blob as soon as `retain` allows that, so
+ * that code which still needs the data blob fails.
+ */
 import assert from 'node:assert/strict';
 import { crc32c } from '../../../src/base/addon/addon.ts';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
@@ -13,11 +16,11 @@ export class MemoryDataBlobs implements DataBlobStore {
   readonly stored = new Map<number, Buffer>();
   /** The commands that the scribes' log still has, by their index. */
   readonly log = new Map<number, Buffer>();
-  /** Bytes of data blobs and plans that the scribes were sent. */
+  /** The total size of the data blobs and plans that were sent to the scribes. */
   sentBytes = 0;
   calls = 0;
   readTokensUsed = 0;
-  /** Awaited before each call, and also after a write. It may throw, or take its time. */
+  /** Injects faults by throwing or by delaying. It is awaited before each call, and also after a write. */
   disturb: (call: 'write' | 'read' | 'retain') => Promise<void> | void = () => {};
   #retain = (): void => {};
   #index = 0;
@@ -27,7 +30,7 @@ export class MemoryDataBlobs implements DataBlobStore {
     return [...this.stored.values()].reduce((sum, { length }) => sum + length, 0);
   }
 
-  /** Gives an out-of-line value its place as a leader does, at the entry `index`. */
+  /** Appends an out-of-line value to the open data blob, as a leader does at the entry `index`. */
   place(machine: BuiltInStateMachine, index: number, value: Uint8Array): DataBlobRange {
     if (this.#open === 0 || this.stored.get(this.#open)!.length > 100_000) this.open(machine, index, index);
     const before = this.stored.get(this.#open)!;
@@ -89,7 +92,7 @@ export class MemoryDataBlobs implements DataBlobStore {
     return RANGES.encode(ranges);
   }
 
-  /** The client's end of a read token. */
+  /** Reads the ranges of a read token, as a client does from the scribes. */
   readonly readRanges = (readToken: Uint8Array): Promise<Uint8Array[]> => {
     this.readTokensUsed++;
     return Promise.all(

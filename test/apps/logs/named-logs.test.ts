@@ -1,3 +1,4 @@
+/** Tests the client of named logs: appends, fences, cursors, reads and listing. `LocalLogs` stands in for a cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NamedLog, ReadOptions } from '../../../src/apps/logs/client/named-log.ts';
@@ -7,14 +8,14 @@ import { LocalLogs } from './local-logs.ts';
 const MEBIBYTE = 1024 * 1024;
 const bytes = (...texts: readonly string[]): Buffer[] => texts.map((text) => Buffer.from(text));
 
-/** What a log has, as `index:text`. */
+/** Reads a log, and formats each record as `index:text`. */
 async function textsOf(log: NamedLog, options?: ReadOptions): Promise<string> {
   const texts: string[] = [];
   for await (const record of log.read(options)) texts.push(`${record.index}:${Buffer.from(record.bytes)}`);
   return texts.join(' ');
 }
 
-test('an append for an index that another writer has taken is refused, and learns the next one', async () => {
+test('an append at an index that another writer has taken is refused with the next free index', async () => {
   const { logs } = new LocalLogs();
   const log = logs.log('order-17');
   const appends = ['a', 'b', 'c'].map((text) => log.append(Buffer.from(text), { at: 1 }));
@@ -31,7 +32,7 @@ test('an append for an index that another writer has taken is refused, and learn
   assert.deepEqual([await textsOf(log), await textsOf(logs.log('order-18'))], ['1:a 2:d', '1:x 2:y']);
 });
 
-test('appends that wait at the same time travel in one command, as many as fit', async () => {
+test('concurrent appends share one command, up to the limits of a command', async () => {
   const local = new LocalLogs();
   const appendTo = (count: number, size: number): Promise<number[]> =>
     Promise.all(Array.from({ length: count }, (_, at) => local.logs.log(`log-${at}`).append(Buffer.alloc(size))));
@@ -40,12 +41,12 @@ test('appends that wait at the same time travel in one command, as many as fit',
   await appendTo(4097, 0);
   assert.equal(local.index, 3, 'one command has at most 4096 operations');
   await appendTo(2500, 1000);
-  assert.equal(local.index, 6, 'and 1 MiB');
+  assert.equal(local.index, 6, 'one command has at most 1 MiB');
   await appendTo(5, 0.4 * MEBIBYTE);
-  assert.equal(local.index, 6 + 2 * 3, 'also with its out-of-line value, which has an entry of its own');
+  assert.equal(local.index, 6 + 2 * 3, '1 MiB includes the out-of-line value, a separate entry');
 });
 
-test('only who acquired a log last can change it, also after it was deleted', async () => {
+test('only the writer that acquired a log last can change it, even after the log is deleted', async () => {
   const { logs } = new LocalLogs();
   const log = logs.log('order-17');
   const [old, fence] = await Promise.all([log.acquire(), log.acquire()]);
@@ -68,7 +69,7 @@ test('only who acquired a log last can change it, also after it was deleted', as
   assert.equal(await textsOf(log), '');
 });
 
-test('after the indexes of the cluster have jumped, fences are above all that were lost with them', async () => {
+test('a fence issued after an index jump is higher than every fence that was lost', async () => {
   const lost = new LocalLogs();
   const restored = new LocalLogs();
   const fences = await Promise.all(Array.from({ length: 100 }, () => lost.logs.log('a').acquire()));
@@ -76,7 +77,7 @@ test('after the indexes of the cluster have jumped, fences are above all that we
   assert.ok((await restored.logs.log('a').acquire()) > Math.max(...fences));
 });
 
-test('an append is refused if its cursor has moved, so a late one does no work twice', async () => {
+test('an append is refused if its cursor has moved, so that a late append repeats no work', async () => {
   const log = new LocalLogs().logs.log('invoices');
   const append = (text: string, cursor: { from?: number; position: number }): Promise<number> =>
     log.append(Buffer.from(text), { cursor: { name: 'orders', ...cursor } });
@@ -89,48 +90,66 @@ test('an append is refused if its cursor has moved, so a late one does no work t
   assert.equal(await append('f', { position: 2 }), 3);
 });
 
-test('a cursor moves with an append or not at all', async () => {
+test('cursors', async (context) => {
   const { logs } = new LocalLogs();
   const log = logs.log('invoices');
-  await log.append(Buffer.from('a'), { cursor: { name: 'orders', position: 7 } });
-  await assert.rejects(log.append(Buffer.from('b'), { at: 1, cursor: { name: 'orders', position: 8 } }));
-  await log.setCursor('mailer', 1);
-  assert.deepEqual(
-    (await log.status()).cursors,
-    new Map([
-      ['orders', 7],
-      ['mailer', 1],
-    ]),
-  );
-  await log.setCursor('orders', 0);
-  assert.deepEqual((await log.status()).cursors, new Map([['mailer', 1]]));
+  await context.test('a cursor moves only if its append succeeds', async () => {
+    await log.append(Buffer.from('a'), { cursor: { name: 'orders', position: 7 } });
+    await assert.rejects(log.append(Buffer.from('b'), { at: 1, cursor: { name: 'orders', position: 8 } }));
+    await log.setCursor('mailer', 1);
+    assert.deepEqual(
+      (await log.status()).cursors,
+      new Map([
+        ['orders', 7],
+        ['mailer', 1],
+      ]),
+    );
+  });
+  await context.test('a cursor that is set to 0 is removed', async () => {
+    await log.setCursor('orders', 0);
+    assert.deepEqual((await log.status()).cursors, new Map([['mailer', 1]]));
+  });
   await Promise.all(Array.from({ length: 999 }, (_, at) => log.setCursor(`reader-${at}`, 1)));
-  await assert.rejects(log.setCursor('one more', 1), { code: 'BAD_OPTION' });
-  await assert.rejects(log.setCursor('one-more', 1), { code: 'FULL', outcome: 'not-executed' });
+  await context.test('a cursor with a space in its name is refused', async () => {
+    await assert.rejects(log.setCursor('one more', 1), { code: 'BAD_OPTION' });
+  });
+  await context.test('a log refuses more than 1000 cursors', async () => {
+    await assert.rejects(log.setCursor('one-more', 1), { code: 'FULL', outcome: 'not-executed' });
+  });
 });
 
-test('records are read from an index or from a time, and a reader is told what is not there', async () => {
+test('a log of eight records', async (context) => {
   const local = new LocalLogs();
   const log = local.logs.log('order-17');
   for (const text of ['a', 'b', 'c', 'd']) {
     await log.appendBatch(bytes(text, text.toUpperCase()));
     local.now += 10;
   }
-  assert.equal(await textsOf(log, { from: 3, limit: 2 }), '3:b 4:B');
-  assert.equal(await textsOf(log, { since: 1011 }), '5:c 6:C 7:d 8:D');
-  assert.equal(await textsOf(log, { since: new Date(1030), from: 8 }), '8:D');
-  assert.equal(await textsOf(log, { since: 1031 }), '');
-  assert.equal(await textsOf(log, { from: 9 }), '');
-  await assert.rejects(textsOf(log, { from: 10 }), { code: 'BEYOND_TAIL' });
-  await log.truncatePrefix(2);
-  await assert.rejects(textsOf(log, { from: 2 }), { code: 'RANGE_GONE' });
-  assert.equal(await textsOf(log, { limit: 1 }), '3:b');
-  await log.truncatePrefix(100);
-  const { firstIndex, lastIndex, bytes: left } = await log.status();
-  assert.deepEqual([firstIndex, lastIndex, left], [9, 8, 0]);
+  await context.test('can be read from a given index', async () => {
+    assert.equal(await textsOf(log, { from: 3, limit: 2 }), '3:b 4:B');
+  });
+  await context.test('can be read from a given time', async () => {
+    assert.equal(await textsOf(log, { since: 1011 }), '5:c 6:C 7:d 8:D');
+    assert.equal(await textsOf(log, { since: new Date(1030), from: 8 }), '8:D');
+    assert.equal(await textsOf(log, { since: 1031 }), '');
+  });
+  await context.test('refuses a read beyond its next index with BEYOND_TAIL', async () => {
+    assert.equal(await textsOf(log, { from: 9 }), '');
+    await assert.rejects(textsOf(log, { from: 10 }), { code: 'BEYOND_TAIL' });
+  });
+  await context.test('refuses a read of a trimmed record with RANGE_GONE', async () => {
+    await log.truncatePrefix(2);
+    await assert.rejects(textsOf(log, { from: 2 }), { code: 'RANGE_GONE' });
+    assert.equal(await textsOf(log, { limit: 1 }), '3:b');
+  });
+  await context.test('keeps its next index when all its records are trimmed', async () => {
+    await log.truncatePrefix(100);
+    const { firstIndex, lastIndex, bytes: left } = await log.status();
+    assert.deepEqual([firstIndex, lastIndex, left], [9, 8, 0]);
+  });
 });
 
-test('a long log is read in pages', async () => {
+test('a read returns all records of a log that spans several pages', async () => {
   const { logs } = new LocalLogs();
   const log = logs.log('films');
   const sizes = [0.9, 0.9, 0.1, 0, 0.9, 0.5, 0.6].map((share) => Math.floor(share * MEBIBYTE));
@@ -143,7 +162,7 @@ test('a long log is read in pages', async () => {
   assert.deepEqual(found, sizes);
 });
 
-test('a follower gets what was there and what comes later, until it is told to stop', async () => {
+test('a follower gets existing and new records until it is aborted', async () => {
   const { logs } = new LocalLogs();
   const log = logs.log('order-17');
   await log.append(Buffer.from('a'));
@@ -157,7 +176,7 @@ test('a follower gets what was there and what comes later, until it is told to s
   assert.deepEqual(found, ['1:a', '2:after 1', '3:after 2']);
 });
 
-test('logs are listed in order and in pages', async () => {
+test('listing returns the names of logs in order, across several pages', async () => {
   const { logs } = new LocalLogs();
   const names = Array.from({ length: 2500 }, (_, at) => `order-${at}`);
   await Promise.all([...names, 'order', 'p', 'a'].map((name) => logs.log(name).appendBatch([])));
@@ -176,7 +195,7 @@ test('logs are listed in order and in pages', async () => {
   );
 });
 
-test("M15: when the leader's memory is full, appends are refused, and what is called beside them is done", async () => {
+test("M15: only the appends among concurrent calls are refused when the leader's memory is full", async () => {
   const local = new LocalLogs();
   const log = local.logs.log('events');
   await log.appendBatch(bytes('a', 'b'));

@@ -1,4 +1,4 @@
-/** The summary of the named logs: that it comes true, and what it costs. */
+/** Tests that the summary of the named logs becomes accurate with few queries. The tests advance a manual clock. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -33,7 +33,7 @@ function watched(local: LocalLogs) {
   return { summary, machine, refresh, settle, append };
 }
 
-test('the largest logs are found among more than one slice, also after the largest is deleted', async () => {
+test('the summary finds the largest logs across several slices, even after a deletion', async () => {
   const local = new LocalLogs();
   const count = 2 * SLICE_LOGS + 7;
   const sizes = Array.from({ length: count }, (_, at) => (at % 800 === 0 ? 100 + at : 1));
@@ -42,7 +42,7 @@ test('the largest logs are found among more than one slice, also after the large
   const largestFrom = (top: number): string[] => Array.from({ length: 10 }, (_, at) => `log-${top - 800 * at}`);
   const shown = (): string[] => summary.status.largest.map(({ name }) => name);
   await settle();
-  assert.equal(machine.asked, 3, 'one question for each slice');
+  assert.equal(machine.asked, 3, 'one query for each slice');
   assert.deepEqual(
     [summary.status.count, summary.status.bytes],
     [count, sizes.reduce((sum, size) => sum + 12 + size, 0)],
@@ -54,7 +54,7 @@ test('the largest logs are found among more than one slice, also after the large
   assert.deepEqual([summary.status.count, shown()], [count - 1, largestFrom(8800)]);
 });
 
-test('the busiest logs are shown with their rates, and no longer when they rest', async () => {
+test('the summary shows the busiest logs with their rates until they become idle', async () => {
   const { summary, refresh, settle, append } = watched(new LocalLogs());
   await settle();
   for (let second = 0; second < 3; second++) {
@@ -70,7 +70,7 @@ test('the busiest logs are shown with their rates, and no longer when they rest'
   assert.deepEqual(summary.status.busiest, []);
 });
 
-test('a refresh that fails is repeated, but not after the stop', async () => {
+test('the summary retries a failed refresh until it is stopped', async () => {
   const { summary, machine, refresh, settle, append } = watched(new LocalLogs());
   await append('one', 1);
   machine.isDown = true;

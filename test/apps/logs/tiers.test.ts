@@ -1,4 +1,7 @@
-/** Records move to data blobs and between them, and readers never notice. */
+/**
+ * Tests flushing, compaction, retention and reads of data blobs. Readers must never notice that records move. Most
+ * tests use `FlushedLogs`, which runs in simulated time.
+ */
 import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import fc from 'fast-check';
@@ -49,10 +52,10 @@ const step = fc.oneof(
   fc.record({ kind: fc.constant('failOver') }),
   fc.record({ kind: fc.constant('dropLog') }),
 );
-/** What happens to the calls to the scribes, in turn: an error, or so many milliseconds of delay. */
+/** The faults of successive calls to the scribes: an error, or a delay in milliseconds. */
 const faults = fc.array(fc.constantFrom(0, 0, 0, 2, 30, 400, 'error'), { minLength: 1, maxLength: 23 });
 
-test('whatever fails, logs read as they were written, and in the end only their bytes are kept', async (context) => {
+test('logs keep their records and free unused data blobs under random faults', async (context) => {
   const steps = fc.array(step, { minLength: 60, maxLength: 150 });
   await fc.assert(
     fc.asyncProperty(steps, faults, (steps, faults) =>
@@ -90,7 +93,7 @@ test('whatever fails, logs read as they were written, and in the end only their 
             const wanted = expected.records[step.at % expected.records.length]!;
             const all = expected.records;
             const read = readAll(log, { from: wanted.index, limit: 1 }).then(
-              // A read that had to ask again may see a log that was deleted and made anew.
+              // A read that was retried may see a log that was deleted and recreated.
               (found) => void (expected.records === all && assert.deepEqual(found, [wanted])),
               ({ code }) => assert.ok(code === 'UNREACHABLE' || !expected.records.includes(wanted), code),
             );
@@ -121,7 +124,7 @@ test('whatever fails, logs read as they were written, and in the end only their 
   );
 });
 
-/** Returns the name of the fork. */
+/** Forks the log `source` at `lastIndex`, and returns the name of the fork. */
 async function fork(world: FlushedLogs, source: string, lastIndex: number): Promise<string> {
   const log = `${source}-${world.index}`;
   const { id } = decodePage(
@@ -134,7 +137,7 @@ async function fork(world: FlushedLogs, source: string, lastIndex: number): Prom
   return log;
 }
 
-/** Gives the clock back before the next world takes it. */
+/** Calls `run` with a new `FlushedLogs`, and restores the system clock right afterwards instead of after the test. */
 async function inOwnWorld(context: TestContext, flushBytes: number, run: (world: FlushedLogs) => Promise<void>) {
   let restore = (): void => {};
   const world = new FlushedLogs(
@@ -144,7 +147,7 @@ async function inOwnWorld(context: TestContext, flushBytes: number, run: (world:
   await run(world).finally(restore);
 }
 
-test('logs that are written in turn keep few extents, in few data blobs', async (context) => {
+test('logs with interleaved appends end up with few extents in few data blobs', async (context) => {
   const world = new FlushedLogs(context, 64 * 1024);
   for (let round = 0; round < 200; round++) {
     await Promise.all(NAMES.map((name) => world.logs.log(name).append(Buffer.from(`${round}`))));
@@ -163,7 +166,7 @@ describe('appends of a few KiB', () => {
       await Promise.all(Array.from({ length }, (_, log) => logs.log(`${log}`).append(recordOf(log, round))));
   };
 
-  test('pass the tails by while a busy client scatters them, and are merged on the scribes', async (context) => {
+  test('bypass the tails when spread over many logs, and are merged on the scribes', async (context) => {
     const world = new FlushedLogs(context, 8 * 2 ** 20);
     await appendTo(world, 750, 9);
     assert.ok(world.catalog.tailBytes < world.catalog.storedBytes / 8);
@@ -179,13 +182,13 @@ describe('appends of a few KiB', () => {
     assert.ok(world.catalog.tailBytes > 0);
   });
 
-  test('to fewer logs stay in memory for their followers', async (context) => {
+  test('stay in memory for followers when they go to few logs', async (context) => {
     const world = new FlushedLogs(context, 8 * 2 ** 20);
     await appendTo(world, 100, 10);
     assert.equal(world.catalog.tailBytes, world.catalog.storedBytes);
   });
 
-  test('wait while merging is far behind, but only for a few data blobs', async (context) => {
+  test('are held back while merging is far behind, but only for a few data blobs', async (context) => {
     const world = new FlushedLogs(context, 2 ** 20);
     await appendTo(world, 750, 1);
     await world.pass(5000);
@@ -201,7 +204,7 @@ describe('appends of a few KiB', () => {
   });
 });
 
-test('a log with very many extents is restored, and has them moved', async (context) => {
+test('a log with very many extents is flushed after a restore from a snapshot', async (context) => {
   const world = new FlushedLogs(context, 8 * 2 ** 20);
   const texts = Array.from({ length: 500 }, (_, at) => `${at}`.padEnd(at % 2 === 0 ? 9 : 17_000));
   await Promise.all(texts.map((text) => world.logs.log('a').append(Buffer.from(text))));
@@ -214,7 +217,7 @@ test('a log with very many extents is restored, and has them moved', async (cont
   );
 });
 
-test('a quiet log does not keep the data blobs of a busy one', async (context) => {
+test('compaction frees the space of a deleted log that shared data blobs with another', async (context) => {
   const world = new FlushedLogs(context, 16 * 1024);
   const quiet = world.logs.log('quiet');
   const busy = world.logs.log('busy');
@@ -228,7 +231,7 @@ test('a quiet log does not keep the data blobs of a busy one', async (context) =
   assert.equal((await readAll(quiet)).length, 6);
 });
 
-test('retention by size and by age drops exactly what is too much, flushed or not', async (context) => {
+test('retention by size or age drops exactly the excess records, flushed or not', async (context) => {
   const world = new FlushedLogs(context, 16 * 1024);
   const log = world.logs.log('a');
   const range = async (): Promise<number[]> => log.status().then(({ firstIndex, bytes }) => [firstIndex, bytes]);
@@ -256,7 +259,7 @@ test('retention by size and by age drops exactly what is too much, flushed or no
   assert.deepEqual([await range(), world.dataBlobs.bytes, world.isAsleep], [[103, 0], 0, true]);
 });
 
-test("a jump of the leader's clock, which the log's clock ignores, drops nothing", async (context) => {
+test("retention by age ignores a jump of the leader's wall clock", async (context) => {
   const world = new FlushedLogs(context, 16 * 1024);
   const log = world.logs.log('a');
   await log.append(Buffer.alloc(88));
@@ -279,7 +282,7 @@ test('a retention that is lifted while the leader reads a data blob drops nothin
   assert.equal((await log.status()).firstIndex, 1);
 });
 
-test('a move that does not agree with the log, or comes in an outdated data blob, drops no bytes', async (context) => {
+test('a move is ignored if it contradicts the log or its data blob is outdated', async (context) => {
   const world = new FlushedLogs(context, 16 * 1024);
   await world.logs.log('a').appendBatch(Array(3).fill(Buffer.alloc(8)));
   const open = async (): Promise<number> => await world.sender.ask({ kind: TIER_OPERATION.openDataBlob });
@@ -305,7 +308,7 @@ test('a move that does not agree with the log, or comes in an outdated data blob
   assert.deepEqual([world.catalog.tailBytes, world.catalog.live], [20, [newest]]);
 });
 
-test('a fork shares extents, ends where it was made, and outlives its origin', () => {
+test('a fork keeps the extents that it shares after its origin is trimmed', () => {
   const ledger = new Ledger();
   const origin = new Records(ledger);
   for (let count = 0; count < 6; count++) origin.append(Buffer.alloc(8), 5);
@@ -327,7 +330,7 @@ test('a fork shares extents, ends where it was made, and outlives its origin', (
   assert.deepEqual([inExtent.byteLength, live()], [40, [own]]);
 });
 
-test('a flusher whose worker stops warns of nothing', async (context) => {
+test('the flusher logs no warning when it fails because its worker stops', async (context) => {
   const warn = context.mock.method(silentLogger, 'warn');
   const world = new FlushedLogs(context, 1024);
   world.dataBlobs.disturb = () => {
@@ -339,25 +342,31 @@ test('a flusher whose worker stops warns of nothing', async (context) => {
   assert.equal(warn.mock.callCount(), 0);
 });
 
-test('a flusher that fails says why, a lost data blob is no gap, and both recover', async (context) => {
+test('failures of data blobs', async (context) => {
   const world = new FlushedLogs(context, 1024);
   const log = world.logs.log('a');
-  world.dataBlobs.disturb = (call) => assert.notEqual(call, 'write', 'the disks are full');
-  await log.append(Buffer.alloc(4000));
-  await world.pass(500);
-  assert.match(String(world.flusher.error), /^flushing: the disks are full/);
-  assert.match(String(world.flusher.admit(1)), /the disks are full/);
-  world.dataBlobs.disturb = () => {};
-  await world.pass(500);
-  assert.deepEqual([world.flusher.error, world.flusher.admit(1)], [null, null]);
-  const [id, dataBlob] = [...world.dataBlobs.stored][0]!;
-  world.dataBlobs.stored.clear();
-  await assert.rejects(readAll(log), { code: 'CORRUPT' });
-  world.dataBlobs.stored.set(id, dataBlob);
-  assert.equal((await readAll(log)).length, 1);
+  await context.test('a flusher that cannot write reports the cause', async () => {
+    world.dataBlobs.disturb = (call) => assert.notEqual(call, 'write', 'the disks are full');
+    await log.append(Buffer.alloc(4000));
+    await world.pass(500);
+    assert.match(String(world.flusher.error), /^flushing: the disks are full/);
+    assert.match(String(world.flusher.admit(1)), /the disks are full/);
+  });
+  await context.test('the flusher recovers when writes succeed again', async () => {
+    world.dataBlobs.disturb = () => {};
+    await world.pass(500);
+    assert.deepEqual([world.flusher.error, world.flusher.admit(1)], [null, null]);
+  });
+  await context.test('a read fails with CORRUPT for as long as its data blob is missing', async () => {
+    const [id, dataBlob] = [...world.dataBlobs.stored][0]!;
+    world.dataBlobs.stored.clear();
+    await assert.rejects(readAll(log), { code: 'CORRUPT' });
+    world.dataBlobs.stored.set(id, dataBlob);
+    assert.equal((await readAll(log)).length, 1);
+  });
 });
 
-// Data blobs that are only in the archive: what readers and the flusher do without them.
+// Cold data blobs, which may exist only in the archive.
 
 const FLUSH_BYTES = 4096;
 const flushing = { flushBytes: FLUSH_BYTES, flushMillis: 1000 };
@@ -378,7 +387,7 @@ class MemoryArchive implements ColdTier {
 const away = (): never => assert.fail('the store is away');
 const forEver = (): Promise<void> => new Promise(() => {});
 
-/** A log in so many data blobs. */
+/** Appends to the log `old` until there are `dataBlobs` data blobs. */
 async function filled(context: TestContext, dataBlobs: number): Promise<FlushedLogs> {
   const it = new FlushedLogs(context, FLUSH_BYTES);
   while (it.catalog.dataBlobs.length < dataBlobs) {
@@ -389,7 +398,7 @@ async function filled(context: TestContext, dataBlobs: number): Promise<FlushedL
 }
 
 describe('eviction', () => {
-  test('a cold data blob is emptied only when little of it is used', () => {
+  test('a cold data blob is compacted only when little of it is used', () => {
     const dataBlobs = [0.5, 0.2, 0.5].map((share, at) => ({
       id: at + 1,
       bytes: 4000,
@@ -429,7 +438,7 @@ describe('a read of a data blob', () => {
     return { scribes, archive, dataBlobs: new TieredDataBlobs(scribes, () => archive) };
   };
 
-  test('finds it in the archive, also before this worker knows that it has left the scribes', async () => {
+  test('finds the data blob in the archive, even before the worker knows that it is cold', async () => {
     const { scribes, dataBlobs } = setUp();
     assert.equal(String(await dataBlobs.read(1, 1, 3)), 'old');
     assert.equal(scribes.calls, 0);
@@ -437,7 +446,7 @@ describe('a read of a data blob', () => {
     await assert.rejects(dataBlobs.read(3, 0, 1), { code: 'RANGE_GONE' });
   });
 
-  test('may be retried if the store is away or looks empty', async () => {
+  test('fails with a retryable error if the store is unreachable or looks empty', async () => {
     const { archive, dataBlobs } = setUp();
     const retryable = { code: 'UNREACHABLE', outcome: 'not-executed', message: /s3:\/\/bucket/ };
     archive.stored.clear();
@@ -468,7 +477,7 @@ describe('a reader with read tokens', () => {
     ['in commands', 15_000],
     ['as out-of-line values', 20_000],
   ] as const)
-    test(`gets just the records that it wants, also of a fork and of a trimmed log, if they came ${how}`, async (context) => {
+    test(`gets the right records of a fork or a trimmed log if they came ${how}`, async (context) => {
       const { world, log, records } = await written(context, bytes);
       for (const from of [1, 2, 5, 30, 59, 60, 61])
         for (const limit of [1, 4, 7, 33, 100])
@@ -486,7 +495,7 @@ describe('a reader with read tokens', () => {
       assert.ok(world.dataBlobs.readTokensUsed >= before + 2);
     });
 
-  test('gets no larger a first page than a worker would send', async (context) => {
+  test('fetches a first page that is no larger than a page from a worker', async (context) => {
     const { world, log } = await written(context);
     const read = context.mock.method(world.dataBlobs, 'read');
     await log.read().next();
@@ -494,13 +503,13 @@ describe('a reader with read tokens', () => {
     assert.ok(world.dataBlobs.readTokensUsed > 0 && bytes <= 2 ** 20, `${bytes} bytes`);
   });
 
-  test('is not sent to the scribes for a part of an extent', async (context) => {
+  test('gets no read token for only a part of an extent', async (context) => {
     const { world, log } = await written(context, 15_000);
     for (const from of [1, 2, 3, 4]) await readAll(log, { from, limit: 1 });
     assert.equal(world.dataBlobs.readTokensUsed, 0);
   });
 
-  test('asks the worker when the scribes fail, and the scribes again after a while', async (context) => {
+  test('falls back to the worker for a while when the scribes fail', async (context) => {
     const { world, log, records } = await written(context);
     world.dataBlobs.disturb = () => {
       world.dataBlobs.disturb = () => {};
@@ -514,7 +523,7 @@ describe('a reader with read tokens', () => {
     assert.ok(world.dataBlobs.readTokensUsed > tried);
   });
 
-  test('is told of a trim that has deleted the data blobs of its read token', async (context) => {
+  test('gets RANGE_GONE if a trim deletes the data blobs of its read token', async (context) => {
     const { world, log } = await written(context);
     world.dataBlobs.disturb = (call) => (call === 'read' ? pause(5000) : undefined);
     const refused = assert.rejects(readAll(log, { from: 1 }), { code: 'RANGE_GONE', message: /the first one is 61/ });
@@ -525,10 +534,10 @@ describe('a reader with read tokens', () => {
   });
 });
 
-describe('what the scribes are sent for a data blob', () => {
+describe('the request that makes the scribes write a data blob', () => {
   const RECORD = Buffer.alloc(4096, 'record');
 
-  test('is no record, whether it is flushed, merged or moved after a trim', async (context) => {
+  test('contains no records, whether it flushes, merges or compacts', async (context) => {
     const world = new FlushedLogs(context, 512 * 1024);
     for (let round = 0; round < 40; round++) {
       await Promise.all(NAMES.map((name) => world.logs.log(name).append(RECORD)));
@@ -542,13 +551,13 @@ describe('what the scribes are sent for a data blob', () => {
   });
 
   for (const [loss, lose] of Object.entries({
-    'they have dropped the log': (world: FlushedLogs) => world.dataBlobs.log.clear(),
-    'one is full, and the others have dropped the log': (world: FlushedLogs) => {
+    'the scribes have dropped the log': (world: FlushedLogs) => world.dataBlobs.log.clear(),
+    'one scribe is full and the others have dropped the log': (world: FlushedLogs) => {
       world.dataBlobs.assemble = () => Promise.reject(new ScriptoriumError('NO_SPACE', 'a: full; b: gone; c: gone'));
     },
-    'the leader has them from a snapshot': (world: FlushedLogs) => world.failOver(),
+    'the leader got them from a snapshot': (world: FlushedLogs) => world.failOver(),
   }))
-    test(`is the records if ${loss}, and that is no error`, async (context) => {
+    test(`falls back to sending the records if ${loss}`, async (context) => {
       const world = new FlushedLogs(context, 512 * 1024);
       await world.logs.log('a').append(RECORD);
       lose(world);
@@ -565,7 +574,7 @@ describe('what the scribes are sent for a data blob', () => {
     });
 
   for (const name of ['a', 'z'])
-    test(`fits a frame with a large record in log ${name}, and 9 MB of tiny ones in log m`, async (context) => {
+    test(`fits a frame with a large record in log ${name} and 9 MB of tiny ones in m`, async (context) => {
       const world = new FlushedLogs(context, 16 * 2 ** 20);
       await world.logs.log(name).append(RECORD);
       for (let count = 0; count < 10; count++)

@@ -1,6 +1,6 @@
 /**
- * Consumers run `work` in simulated time, over a network that delays and loses. They are stopped and started, the state machine
- * restarts from snapshots, and what is done is trimmed. A seed decides everything.
+ * A randomized test of `work` in simulated time. Consumers are stopped and started, their network delays and loses
+ * messages, the state machine restarts from snapshots, and finished records are trimmed. A seed determines each run.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -17,7 +17,7 @@ const JOBS = 15;
 const ACK_MILLIS = 30_000;
 const LONGEST_RUN_MILLIS = 1000 * ACK_MILLIS;
 
-/** Each has the faults of those before it. */
+/** The levels of faults. Each level includes the faults of the levels before it. */
 const FAULTS = ['clean stops', 'jobs that kill', 'crashes and long outages'] as const;
 
 interface Job {
@@ -60,7 +60,7 @@ class Run {
     }
   }
 
-  /** Resolves with the dead letters. */
+  /** Runs two consumers until the group has no lag, checks every job, and returns the jobs that are dead letters. */
   async #workOff(): Promise<Job[]> {
     this.#isDone = false;
     const consumer = async (): Promise<void> => {
@@ -136,7 +136,7 @@ class Run {
   }
 }
 
-/** Whenever nothing else is left to do, the time jumps to the next timer. */
+/** Performs a run in simulated time: whenever the event loop is idle, the clock jumps to the next timer. */
 async function simulate(create: () => Run): Promise<void> {
   const real = { ...systemClock };
   const timers = new Set<{ at: number; callback: () => void }>();
@@ -169,7 +169,7 @@ async function simulate(create: () => Run): Promise<void> {
 }
 
 for (const faults of FAULTS)
-  test(`work loses no job and keeps count through ${faults}`, async () => {
+  test(`work loses no job and counts deliveries correctly despite ${faults}`, async () => {
     for (let seed = 1; seed <= SEEDS; seed++)
       await simulate(() => new Run(seed, faults)).catch((cause) => {
         throw new Error(`seed ${seed}: ${cause}`, { cause });

@@ -1,4 +1,7 @@
-/** `work`, what counts as a delivery, and dead letters that are sent back. */
+/**
+ * Tests `work`, the counting of deliveries, and the retrying of dead letters. The tests run on `LocalLogs`, and inject
+ * faults between the client and the log.
+ */
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { test } from 'node:test';
@@ -12,6 +15,7 @@ import { type ErrorCode, ScriptoriumError } from '../../../src/base/errors.ts';
 import { LocalLogs } from './local-logs.ts';
 
 const ACK_MILLIS = 30_000;
+/** Formats a message as `index×deliveries`. */
 const shown = ({ index, deliveries }: Pick<Message, 'index' | 'deliveries'>): string => `${index}×${deliveries}`;
 
 function fail(code: ErrorCode): never {
@@ -23,7 +27,7 @@ async function until(holds: () => boolean | Promise<boolean>): Promise<void> {
   for (; !(await holds()); await turn()) signal.throwIfAborted();
 }
 
-/** Called with the kind of a query or of a command's first operation. */
+/** Hooks that inject faults. Each hook gets the kind of the query, or of the command's first operation. */
 type Faults = Partial<Record<'beforeRead' | 'beforeWrite' | 'afterWrite', (kind?: number) => unknown>>;
 
 async function withJobs(count: number, options: GroupOptions = {}) {
@@ -51,7 +55,7 @@ async function withJobs(count: number, options: GroupOptions = {}) {
 
 const isDone = async (group: ConsumerGroup): Promise<boolean> => (await group.status())?.lag === 0;
 
-/** Works until the group is done, and resolves with the deliveries. */
+/** Runs `work` until the group has no lag, and returns the deliveries that the handler got. */
 async function workOff(group: ConsumerGroup, handler: (message: Message) => unknown = () => {}, concurrency = 4) {
   const stop = new AbortController();
   const seen: string[] = [];
@@ -67,7 +71,7 @@ async function lettersOf(group: ConsumerGroup): Promise<string> {
   return found.join(' ');
 }
 
-test('clean stops use up no delivery', async () => {
+test('a clean stop counts no delivery for the records that were not handled', async () => {
   const { group } = await withJobs(5);
   for (let deploy = 0; deploy < 3; deploy++) {
     const stop = new AbortController();
@@ -76,7 +80,7 @@ test('clean stops use up no delivery', async () => {
   assert.equal(await workOff(group), '4×1 5×1');
 });
 
-test('a stop at any step before the handler uses up no delivery', async () => {
+test('a stop at any step before the handler counts no delivery', async () => {
   for (const step of [GROUP_OPERATION.receive, GROUP_OPERATION.deliverShared]) {
     const { group, connect } = await withJobs(2);
     const stop = new AbortController();
@@ -87,7 +91,7 @@ test('a stop at any step before the handler uses up no delivery', async () => {
 });
 
 for (const code of ['STORE_FAILED', 'CORRUPT'] as const)
-  test(`records that cannot be read (${code}) use up no delivery`, async () => {
+  test(`a failure to read records (${code}) counts no delivery`, async () => {
     const { connect } = await withJobs(2);
     let failures = 3;
     const group = connect({ beforeRead: (kind) => kind === QUERY.read && failures-- > 0 && fail(code) }).group('mail');
@@ -95,7 +99,7 @@ for (const code of ['STORE_FAILED', 'CORRUPT'] as const)
     assert.equal(await workOff(group), '1×1 2×1');
   });
 
-test('lost answers use up no delivery, and a lost acknowledgement is repeated', async () => {
+test('a job is delivered once despite lost answers and a lost acknowledgement', async () => {
   const { connect } = await withJobs(1);
   const answers = new Set<unknown>([GROUP_OPERATION.deliver, GROUP_OPERATION.deliverShared]);
   const commands = new Set<unknown>([GROUP_OPERATION.ack]);
@@ -107,7 +111,7 @@ test('lost answers use up no delivery, and a lost acknowledgement is repeated', 
   assert.equal(await workOff(group), '1×1');
 });
 
-test('consume yields a record with its whole deadline, and none that another has got', async () => {
+test('consume yields a record with a fresh deadline, and skips a record that another consumer took', async () => {
   const { local, group } = await withJobs(3);
   const slow = group.consume({ max: 3 });
   await (await slow.next()).value?.ack();
@@ -118,7 +122,7 @@ test('consume yields a record with its whole deadline, and none that another has
   assert.deepEqual([await group.receive(), await lettersOf(group)], [[], '']);
 });
 
-test('work runs so many handlers at once, and a stop waits for them', async () => {
+test('work limits its handlers to the concurrency, and waits for them when it stops', async () => {
   const { group } = await withJobs(5);
   const stop = new AbortController();
   const ends: ((value?: unknown) => void)[] = [];
@@ -135,7 +139,7 @@ test('work runs so many handlers at once, and a stop waits for them', async () =
   assert.equal(await workOff(group), '5×1');
 });
 
-test('work keeps a record while it is read and while its handler runs', async () => {
+test('work renews the deadline of a record while it is read and while its handler runs', async () => {
   const { local, group, connect } = await withJobs(1, { ackMillis: 30 });
   const writes = new EventEmitter();
   const stolen: Message[] = [];
@@ -153,7 +157,7 @@ test('work keeps a record while it is read and while its handler runs', async ()
   assert.deepEqual([await workOff(slow.group('mail'), takeLong), stolen], ['1×1', []]);
 });
 
-test('a handler that outlasts an outage is acknowledged, although its own loop has taken the record again', async () => {
+test('work acknowledges a job that outlasts an outage, although it has received the job again', async () => {
   const { local, log, connect } = await withJobs(1);
   const writes = new EventEmitter();
   const group = connect({ afterWrite: (kind) => writes.emit(`${kind}`) }).group('mail');
@@ -164,7 +168,7 @@ test('a handler that outlasts an outage is acknowledged, although its own loop h
   assert.equal(await workOff(group, outlast), '1×1');
 });
 
-test('a job that throws comes again after a pause that doubles, and is a dead letter at once in the end', async () => {
+test('a job that throws is retried after doubling pauses until it becomes a dead letter', async () => {
   const { local, group } = await withJobs(1, { maxDeliveries: 4 });
   const failOnce = () =>
     assert.rejects(
@@ -185,7 +189,7 @@ for (const [maxDeliveries, letter] of [
   [1, '3×2'],
   [3, '3×3'],
 ] as const)
-  test(`a job that kills its consumer is the only dead letter, also among groups (maxDeliveries ${maxDeliveries})`, async () => {
+  test(`only the job that kills its consumer becomes a dead letter (maxDeliveries ${maxDeliveries})`, async () => {
     const { local, log, group, connect } = await withJobs(4, { maxDeliveries });
     const other = log.group('bill', { maxDeliveries, deadLetter: 'failed' });
     await other.create();
@@ -210,7 +214,7 @@ for (const [maxDeliveries, letter] of [
     assert.deepEqual([await lettersOf(group), await lettersOf(other)], [letter, '']);
   });
 
-test('a suspect waits for the handlers that run, and none begins beside it', async () => {
+test('work handles a suspect record alone, with no other handler running', async () => {
   const { local, group } = await withJobs(4, { maxDeliveries: 3 });
   await (await group.receive({ max: 2 }))[0]?.release();
   local.now += ACK_MILLIS;
@@ -223,7 +227,7 @@ test('a suspect waits for the handlers that run, and none begins beside it', asy
   assert.deepEqual(steps, [1, -1, 2, -2, 3, 4, -3, -4]);
 });
 
-test('silence over a last delivery brings no further one, unless that was also the first', async () => {
+test('a record becomes a dead letter if its consumer falls silent during the last of two deliveries', async () => {
   const { local, group } = await withJobs(2, { maxDeliveries: 2 });
   for (const message of await group.receive({ max: 2 })) await message.release();
   await group.receive({ max: 2 });
@@ -231,7 +235,7 @@ test('silence over a last delivery brings no further one, unless that was also t
   assert.deepEqual([(await group.receive()).map(shown), await lettersOf(group)], [[], '1×2 2×2']);
 });
 
-test('a stop during an election takes back the count of a record that no handler has got', async () => {
+test('a stop during an election undoes the delivery count of a record that no handler got', async () => {
   const { group, connect } = await withJobs(1);
   const stop = new AbortController();
   let failures = 2;
@@ -243,7 +247,7 @@ test('a stop during an election takes back the count of a record that no handler
   assert.deepEqual((await group.receive()).map(shown), ['1×1']);
 });
 
-test('a long handler that has outlasted an outage does not keep the others from beginning', async () => {
+test('a long handler that has outlasted an outage does not block other handlers', async () => {
   const { local, log, connect } = await withJobs(1, { ackMillis: 30 });
   const seen = new Set<number>();
   let isAway = false;
@@ -261,7 +265,7 @@ test('a long handler that has outlasted an outage does not keep the others from 
   assert.deepEqual([await workOff(group, handle), await lettersOf(group)], ['1×1 2×1', '']);
 });
 
-test('work tells of an outcome that came too late, but not if the handler has recorded its own', async () => {
+test('work reports an outcome that missed its deadline, unless the handler recorded its own', async () => {
   const { local, group } = await withJobs(3);
   const stop = new AbortController();
   const told: string[] = [];
@@ -283,26 +287,34 @@ test('work rejects when its group is deleted', async () => {
   );
 });
 
-test('dead letters go back once, to their group alone, also if their log has dropped them', async () => {
+test('retryDeadLetters', async (context) => {
   const { local, log, group } = await withJobs(3, { maxPending: 1 });
   const other = log.group('bill', { maxDeliveries: 1, deadLetter: 'failed' });
   await Promise.all([group, other].map((it) => workOff(it, () => fail('IO_ERROR'))));
   await log.truncatePrefix(2);
   assert.equal(await lettersOf(group), '1×1 2×1 3×1');
-  const [one, two] = await Promise.all([group.retryDeadLetters(), group.retryDeadLetters()]);
-  assert.deepEqual([one.count + two.count, await lettersOf(group), await isDone(other)], [3, '', true]);
-  await (await group.receive({ max: 3 }))[0]?.release();
-  local.restart();
-  assert.deepEqual(await group.status(), { floor: 3, lag: 3, pending: 1, trimmed: 0, refused: 0, deadLetters: 3 });
-  const { logId } = await log.status();
-  const check = (it: Message) => assert.deepEqual([it.logId, `${Buffer.from(it.bytes)}`], [logId, `job ${it.index}`]);
-  assert.deepEqual([await workOff(group, check), await lettersOf(group)], ['2×1 3×1', '1×1']);
-  await group.retryDeadLetters();
-  assert.deepEqual([await workOff(group, check), await lettersOf(group)], ['1×1', '']);
-  await assert.rejects(log.group('mial').retryDeadLetters(), { code: 'GROUP_GONE' });
+  await context.test('returns each dead letter once, and only to its own group', async () => {
+    const [one, two] = await Promise.all([group.retryDeadLetters(), group.retryDeadLetters()]);
+    assert.deepEqual([one.count + two.count, await lettersOf(group), await isDone(other)], [3, '', true]);
+  });
+  await context.test('leaves a state that survives a restart', async () => {
+    await (await group.receive({ max: 3 }))[0]?.release();
+    local.restart();
+    assert.deepEqual(await group.status(), { floor: 3, lag: 3, pending: 1, trimmed: 0, refused: 0, deadLetters: 3 });
+  });
+  await context.test('delivers the original records, even if their log has dropped them', async () => {
+    const { logId } = await log.status();
+    const check = (it: Message) => assert.deepEqual([it.logId, `${Buffer.from(it.bytes)}`], [logId, `job ${it.index}`]);
+    assert.deepEqual([await workOff(group, check), await lettersOf(group)], ['2×1 3×1', '1×1']);
+    await group.retryDeadLetters();
+    assert.deepEqual([await workOff(group, check), await lettersOf(group)], ['1×1', '']);
+  });
+  await context.test('fails with GROUP_GONE for an unknown group', async () => {
+    await assert.rejects(log.group('mial').retryDeadLetters(), { code: 'GROUP_GONE' });
+  });
 });
 
-test('a record that was sent back and that both logs have dropped is an error until it is skipped', async () => {
+test('a retried dead letter that both logs have dropped causes RANGE_GONE until it is skipped', async () => {
   const { local, log, group } = await withJobs(2);
   await workOff(group, () => fail('IO_ERROR'));
   await group.retryDeadLetters();
@@ -311,7 +323,7 @@ test('a record that was sent back and that both logs have dropped is an error un
   assert.deepEqual([await group.skipTrimmed(), await workOff(group)], [1, '2×1']);
 });
 
-test('dead letters beyond the bound stay for the next call', async () => {
+test('retryDeadLetters leaves dead letters beyond its limit for the next call', async () => {
   const { group } = await withJobs(10_001);
   while (!(await isDone(group))) await Promise.all((await group.receive({ max: 1000 })).map((it) => it.release()));
   assert.deepEqual(
@@ -322,7 +334,7 @@ test('dead letters beyond the bound stay for the next call', async () => {
   assert.deepEqual(await group.retryDeadLetters(), { count: 1, hasMore: false });
 });
 
-test('a log that was given dead letters by mistake takes appends again once they are gone', async () => {
+test('a log that got dead letters by mistake accepts appends again once they are removed', async () => {
   for (const isDeleted of [false, true]) {
     const { local, log, group } = await withJobs(1, { deadLetter: 'sales' });
     await workOff(group, () => fail('IO_ERROR'));

@@ -1,3 +1,4 @@
+/** Tests the comparison that decides whether a Redis server has the capabilities that a log needs. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { covers } from '../../../src/apps/redis/process/capabilities.ts';
@@ -16,6 +17,7 @@ const CASES: readonly (readonly [own: string, needed: string, isCovered: boolean
   ['redis=8.0', '', false],
 ];
 
-test('a server covers the abilities of one that is not newer, and of no other', () => {
-  for (const [own, needed, isCovered] of CASES) assert.equal(covers(own, needed), isCovered, `${own} for ${needed}`);
-});
+for (const [own, needed, isCovered] of CASES)
+  test(`a server with "${own}" ${isCovered ? 'covers' : 'does not cover'} the capabilities "${needed}"`, () => {
+    assert.equal(covers(own, needed), isCovered, `${own} for ${needed}`);
+  });

@@ -1,4 +1,7 @@
-/** Rounds between a made-up server and a made-up log, with all their steps in random order. */
+/**
+ * Tests `CommitBarrier`, which holds back the replies of Redis until their effects are committed. A simulated server
+ * and a simulated log take their steps in random order.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as settled } from 'node:timers/promises';
@@ -10,7 +13,7 @@ import { ManualClock } from '../../harness/manual-clock.ts';
 
 const START = 1000;
 
-/** Knows by itself what is committed, and checks each release against that. */
+/** The simulated server and log. It tracks what is committed, and checks each released reply against that. */
 class World {
   readonly clock = new ManualClock();
   readonly barrier: CommitBarrier;
@@ -52,7 +55,7 @@ class World {
     });
   }
 
-  /** The server executes a command with so many bytes of effects, and its reply arrives before them. */
+  /** The server executes a command with `bytes` bytes of effects. The reply arrives before the effects. */
   command(bytes: number): void {
     const effects = Buffer.alloc(bytes, `${this.replies} `);
     this.executed.push(effects);
@@ -139,10 +142,10 @@ const STEPS: readonly ((world: World, size: number) => void)[] = [
   },
 ];
 
-/** The steps by which everything comes to an end. */
+/** The steps that, when repeated, finish all pending work. */
 const PROGRESS = STEPS.slice(4, 10);
 
-test('R11, R19: a reply leaves after all that it shows is committed, and every reply leaves', async () => {
+test('R11, R19: every reply is released, but only after the effects that it shows are committed', async () => {
   const step = fc.tuple(fc.nat(STEPS.length - 1), fc.integer({ min: 1, max: 50 }));
   const property = fc.asyncProperty(fc.array(step, { maxLength: 150, size: 'max' }), async (steps) => {
     const world = new World();
@@ -166,7 +169,7 @@ test('R11, R19: a reply leaves after all that it shows is committed, and every r
   await fc.assert(property, { numRuns: 300 });
 });
 
-test('rounds that have ended release nothing', async () => {
+test('a barrier that has ended releases no reply', async () => {
   const world = new World();
   world.command(10);
   for (const progress of [...PROGRESS, ...PROGRESS].slice(0, 9)) {

@@ -1,3 +1,4 @@
+/** Tests how the replication stream of Redis is split into log entries and joined again. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -21,7 +22,7 @@ test('entries have the bytes that docs/guides/redis-engine.md describes', () => 
   assert.deepEqual(replicationEntries([]), []);
 });
 
-test('effects of any size come out whole, and only with their last entry', () => {
+test('the joiner returns effects of any size whole, and only at their last entry', () => {
   const length = fc.oneof(
     fc.integer({ min: 1, max: 100 }),
     fc.integer({ min: MAX_ENTRY_BYTES - 3, max: MAX_ENTRY_BYTES + 1 }),
@@ -38,7 +39,7 @@ test('effects of any size come out whole, and only with their last entry', () =>
   fc.assert(property, { numRuns: 40 });
 });
 
-test('effects that a leader has left unfinished are dropped when the next one begins', () => {
+test("the joiner drops a leader's unfinished effects when the next term begins", () => {
   const joiner = new ReplicationJoiner();
   joiner.enter(1);
   joiner.add(replicationEntries([Buffer.alloc(2 * MAX_ENTRY_BYTES)])[0]!);

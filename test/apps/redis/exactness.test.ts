@@ -1,3 +1,4 @@
+/** Tests the parts that keep Redis replicas exactly equal to the primary, by feeding them bytes without a server. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,7 +13,7 @@ import { explainRefusals } from '../../../src/apps/redis/primary.ts';
 import { command } from '../../../src/apps/resp/encode.ts';
 import { ROOT } from '../../harness/root.ts';
 
-test('the reference shows the table of write commands', () => {
+test('docs/reference/redis-commands.md matches the table of write commands', () => {
   type Row = (typeof EXACT)[number];
   const names = (row: Row): string =>
     namesIn(row)
@@ -40,7 +41,7 @@ test('a write command is refused unless the table knows it for this server, or t
   assert.deepEqual(refused('redis=7.2 valkey=9.1'), ['json.set', 'vadd', 'xackdel']);
 });
 
-test('a refusal gets its reason, and a value that resembles one stays as it is, wherever the replies are cut', () => {
+test('a reason is added to a refusal but not to a value that resembles one, however replies are split', () => {
   const refusal = "-NOPERM User default has no permissions to run the 'VADD' command\r\n";
   const before = `*2\r\n$-1\r\n$${refusal.length + 2}\r\n\r\n${refusal}\r\n=${refusal.length}\r\n${refusal}\r\n:-1\r\n`;
   for (let cut = 0; cut <= before.length; cut++) {
@@ -52,7 +53,7 @@ test('a refusal gets its reason, and a value that resembles one stays as it is, 
   }
 });
 
-test('effects are rewritten wherever they are cut, but not values that resemble them', () => {
+test('the rewriter changes effects but not values that resemble them, however the bytes are split', () => {
   const duplicate = command('xAdD', 'orders', 'IDMP', 'shop', '1', '*', 'item', 'tea');
   const kept = Buffer.concat([command('SET', 'key', duplicate), command('XADD', 'idmp', '1-1', 'idmp', '*')]);
   const effects = Buffer.concat([duplicate, kept, duplicate]);
@@ -61,13 +62,13 @@ test('effects are rewritten wherever they are cut, but not values that resemble 
     assert.deepEqual(Buffer.concat(rewriter.rewrite([effects.subarray(0, cut), effects.subarray(cut)])), kept);
 });
 
-test('a stream whose new consumer is not replicated yet is named, so that checks leave it out', () => {
+test('ConsumerWatch lists the streams whose new consumer may not be replicated yet', () => {
   const consumers = new ConsumerWatch();
   consumers.watch()(command('XREADGROUP', 'GROUP', 'all', 'ann', 'STREAMS', 'jobs', 'mails', '>', '>'));
   assert.deepEqual(consumers.streams, ['jobs', 'mails']);
 });
 
-test('an inexact value is followed if it is renamed just before it is repaired, but not afterwards', () => {
+test('SuspectKeys follows an inexact value to a new key only until the value is repaired', () => {
   const keys = new SuspectKeys(new Set(['sort']));
   const see = (line: string): void => keys.see(new EffectScan(SuspectKeys.NAMES).find(command(...line.split(' ')))[0]!);
   see('SORT ids BY weight:* STORE new');
@@ -78,14 +79,14 @@ test('an inexact value is followed if it is renamed just before it is repaired, 
   assert.deepEqual(keys.differing, ['ranking']);
 });
 
-test('values that pose as requests cause fewer guesses than they have bytes', (context) => {
+test('ConsumerWatch makes fewer guesses than there are bytes when values look like requests', (context) => {
   const requests = Buffer.from('$21\r\n*999\r\n$10\r\nxreadgroup\r\n$7\r\nstreams\r\n'.repeat(600));
   const guesses = context.mock.method(JSON, 'stringify').mock;
   new ConsumerWatch().watch()(requests);
   assert.ok(guesses.callCount() > 0 && guesses.callCount() < requests.length, `${guesses.callCount()} guesses`);
 });
 
-test('only requests that may hide a consumer need the monitor, wherever they are cut', () => {
+test('ConsumerWatch asks for the monitor only for requests that may hide a consumer', () => {
   const other = command('SET', 'exclaim', 'x'.repeat(1100));
   for (const [request, hides] of [
     [command('XCLAIM', 'jobs', 'all', 'ann', '0', '1-1'), false],

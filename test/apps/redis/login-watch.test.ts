@@ -1,3 +1,4 @@
+/** Tests how the engine recognizes from the replies of Redis that a client has logged in. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { watchForLogin } from '../../../src/apps/redis/engine.ts';
@@ -12,7 +13,7 @@ function timesKnown(replies: string, cut: number): number {
   return times;
 }
 
-test('N12: a client is known from its first reply that a stranger cannot get, wherever the replies are cut', () => {
+test('N12: a client counts as logged in at the first reply that needs a login, however replies are split', () => {
   for (let cut = 0; cut <= BEFORE_LOGIN.length + 5; cut++) {
     assert.equal(timesKnown(BEFORE_LOGIN, cut), 0);
     for (const reply of ['+OK\r\n', '%7\r\n', ':1\r\n']) assert.equal(timesKnown(BEFORE_LOGIN + reply + reply, cut), 1);

@@ -1,3 +1,4 @@
+/** Tests the matching of Redis's glob patterns against a table of examples. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { matchesGlob } from '../../../src/apps/resp/glob.ts';
@@ -20,12 +21,12 @@ const ROWS: readonly (readonly [pattern: string, matching: readonly string[], ot
 ];
 
 for (const [pattern, matching, others] of ROWS) {
-  test(`glob ${JSON.stringify(pattern)}`, () => {
+  test(`the glob ${JSON.stringify(pattern)} matches only the expected texts`, () => {
     for (const text of matching) assert.ok(matchesGlob(pattern, text), text);
     for (const text of others) assert.ok(!matchesGlob(pattern, text), text);
   });
 }
 
-test('many stars do not take exponential steps', () => {
+test('a pattern with many stars does not take exponential time', () => {
   assert.ok(!matchesGlob(`${'a*'.repeat(200)}b`, 'a'.repeat(5000)));
 });

@@ -1,3 +1,4 @@
+/** Tests the parser of RESP requests with valid, malformed and oversized input that is split at arbitrary points. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -11,7 +12,9 @@ const encode = (request: readonly Buffer[]): Buffer =>
     ...request.flatMap((word) => [Buffer.from(`$${word.length}\r\n`), word, Buffer.from('\r\n')]),
   ]);
 
-/** What comes out when `bytes` come in pieces that end at `cuts`; a protocol error is the last thing to come. */
+/**
+ * Parses `bytes` in pieces that end at `cuts`. Returns the requests, followed by the protocol error if there is one.
+ */
 function parsed(bytes: Buffer, cuts: readonly number[]): string[] {
   const parser = new RequestParser();
   const found: string[] = [];
@@ -35,7 +38,7 @@ function parsed(bytes: Buffer, cuts: readonly number[]): string[] {
 
 const cuts = fc.array(fc.nat(), { maxLength: 20 });
 
-test('N02 requests come out whole and in order however their bytes are cut', () => {
+test('N02 the parser returns requests whole and in order, however their bytes are split', () => {
   fc.assert(
     fc.property(fc.array(words, { maxLength: 8 }), cuts, (requests, at) => {
       const expected = requests.map((request) => request.map((word) => word.toString('hex')).join(' '));
@@ -44,7 +47,7 @@ test('N02 requests come out whole and in order however their bytes are cut', () 
   );
 });
 
-test('N02 every single cut of a long request', () => {
+test('N02 the parser gives the same result for every single split of a request', () => {
   const bytes = encode([Buffer.from('SET'), Buffer.alloc(0), Buffer.from('a\r\n$3\r\n*1')]);
   const whole = parsed(Buffer.concat([bytes, Buffer.from('PING\r\n')]), []);
   assert.equal(whole.length, 2);
@@ -52,7 +55,7 @@ test('N02 every single cut of a long request', () => {
     assert.deepEqual(parsed(Buffer.concat([bytes, Buffer.from('PING\r\n')]), [cut]), whole, `cut at ${cut}`);
 });
 
-test('N03 N05 whatever comes, it is requests or a protocol error, and the same however it is cut', () => {
+test('N03 N05 arbitrary input gives the same requests or protocol error, however it is split', () => {
   const fragments = fc.constantFrom(
     '*',
     '$',
@@ -80,7 +83,7 @@ test('N03 N05 whatever comes, it is requests or a protocol error, and the same h
   );
 });
 
-test('N01 a request beyond a limit is refused once and passed over, however its bytes are cut', () => {
+test('N01 a request beyond a limit is refused once and skipped, however its bytes are split', () => {
   const word = (length: number): string => `$${length}\r\n${'x'.repeat(length)}\r\n`;
   const rows: readonly (readonly [too: string, reason: RegExp])[] = [
     [`*3\r\n${word(3)}${word(1_048_577)}${word(2_000_000)}`, /a word of a request has at most 1048576 bytes/],
@@ -99,7 +102,7 @@ test('N01 a request beyond a limit is refused once and passed over, however its 
   }
 });
 
-test('N01 a declared length makes nothing grow before its bytes come', () => {
+test('N01 the parser allocates no memory for a declared length before the bytes arrive', () => {
   const parsers = Array.from({ length: 2000 }, () => new RequestParser());
   const before = process.memoryUsage().rss;
   for (const parser of parsers) parser.push(Buffer.from('*65536\r\n$1048576\r\n'), () => assert.fail('no request'));

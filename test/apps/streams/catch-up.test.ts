@@ -1,4 +1,4 @@
-/** A read that is not live gets all that the stream has, however many pages that takes. */
+/** Tests over HTTP that a read which is not live returns the whole stream, however many pages that takes. */
 import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import type { HttpPortOptions } from '../../../src/apps/streams/http/port.ts';
@@ -8,10 +8,10 @@ import { LIBRARIES, send } from './http/ports.ts';
 import { JSON_TYPE, localStreams, TEXT } from './local-streams.ts';
 
 const MIB = 1024 * 1024;
-/** More than the buffers of a connection hold. */
+/** These records are larger in total than the buffers of a connection. */
 const RECORDS = Array.from({ length: 40 }, (_, position) => `${position}`.padEnd(MIB / 2, '.'));
 
-/** A long stream, and an answer of which the client has read only the head. */
+/** Creates a long stream, and starts a read whose client has taken only the headers of the response. */
 async function stalledRead(context: TestContext, options: Partial<HttpPortOptions>) {
   const streams = await localStreams(context, options);
   await streams.ask('PUT', 's', TEXT);
@@ -22,8 +22,8 @@ async function stalledRead(context: TestContext, options: Partial<HttpPortOption
 }
 
 for (const { library, transport, skip } of LIBRARIES)
-  describe(`a long answer through ${library}`, { skip }, () => {
-    test('waits for its client, and ends at the offset in its head', async (context) => {
+  describe(`a long response through ${library}`, { skip }, () => {
+    test('waits for a slow client, and ends at the offset in its headers', async (context) => {
       const { ask, port, response } = await stalledRead(context, { transport });
       await ask('POST', 's', TEXT, 'later');
       assert.ok(port.status().unsentBytes < 2 * MIB);
@@ -32,13 +32,13 @@ for (const { library, transport, skip } of LIBRARIES)
       assert.equal((await ask('GET', `s?offset=${response.headers.get('stream-next-offset')}`)).text, 'later');
     });
 
-    test('breaks off if its records are trimmed', async (context) => {
+    test('is aborted if its records are trimmed', async (context) => {
       const { local, response } = await stalledRead(context, { transport });
       await local.logs.log('s').truncatePrefix(RECORDS.length - 1);
       await assert.rejects(response.text(), /terminated/);
     });
 
-    test('is one JSON array, with closure and ETag', async (context) => {
+    test('is one JSON array with the Stream-Closed and ETag headers', async (context) => {
       const { ask } = await localStreams(context, { transport });
       const json = JSON.stringify(RECORDS.slice(0, 7));
       await ask('PUT', 's', { ...JSON_TYPE, 'stream-closed': 'true' }, json);
@@ -49,7 +49,7 @@ for (const { library, transport, skip } of LIBRARIES)
     });
   });
 
-test('HTTP/1.0 gets a part, and is told so, if measuring the whole takes too long', async (context) => {
+test('HTTP/1.0 gets a partial response if measuring the whole takes too long', async (context) => {
   const { ask, port } = await localStreams(context);
   const messages = RECORDS.slice(0, 9);
   await ask('PUT', 's', { ...JSON_TYPE, 'stream-closed': 'true' }, JSON.stringify(messages));

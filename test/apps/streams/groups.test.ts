@@ -1,4 +1,4 @@
-/** Where streams, forks and consumer groups meet. */
+/** Tests how HTTP streams and forks interact with consumer groups, on a real port without a cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -23,7 +23,7 @@ async function originals({ logs }: LocalLogs): Promise<string[]> {
   return found.map(String);
 }
 
-test('consumers end when the stream is closed and its last record is acknowledged', async (context) => {
+test('consumers end when the stream is closed and all its records are acknowledged', async (context) => {
   const { local, ask } = await localStreams(context);
   await ask('PUT', 'jobs', { ...JSON_TYPE, 'stream-closed': 'true' }, '[1,2]');
   const group = local.logs.log('jobs').group('mail');
@@ -37,14 +37,17 @@ test('consumers end when the stream is closed and its last record is acknowledge
   await consuming;
   assert.deepEqual(seen, [2, 1]);
   await assert.rejects(group.receive(), { code: 'LOG_CLOSED' });
+});
 
+test('a waiting consumer ends when its empty stream is closed', async (context) => {
+  const { local, ask } = await localStreams(context);
   await ask('PUT', 'quiet', TEXT);
   const waiting = local.logs.log('quiet').group('mail').consume().next();
   await ask('POST', 'quiet', { 'stream-closed': 'true' });
   assert.equal((await waiting).done, true);
 });
 
-test('a JSON stream takes dead letters, whatever the originals are', async (context) => {
+test('a JSON stream accepts dead letters even if the original records are not JSON', async (context) => {
   const { local, ask } = await localStreams(context);
   await ask('PUT', 'failed', JSON_TYPE);
   const log = local.logs.log('"deliveries":1,"json":');
@@ -56,19 +59,23 @@ test('a JSON stream takes dead letters, whatever the originals are', async (cont
   assert.deepEqual(first, { log: log.name, group: 'mail', index: 1, deliveries: 1, json: { a: 1 } });
 });
 
-test('the longest records of HTTP become dead letters, and one that cannot stops no group', async (context) => {
+test('dead letters of the longest record', async (context) => {
   const { local, ask } = await localStreams(context);
   const name = 'n'.repeat(200);
   const body = 'x'.repeat(16 * MIB);
   await ask('PUT', name, TEXT, body);
-  assert.equal((await failAll(local.logs.log(name).group('g'.repeat(200), ONCE)))?.deadLetters, 1);
-  assert.ok((await originals(local)).join('') === body);
-  // Each letter of a letter is longer by the names of log and group.
-  const worse = 'w'.repeat(200);
-  const worst = 'x'.repeat(200);
-  await failAll(local.logs.log('failed').group('g'.repeat(200), { ...ONCE, deadLetter: worse }));
-  const status = await failAll(local.logs.log(worse).group('g'.repeat(200), { ...ONCE, deadLetter: worst }));
-  assert.deepEqual([status?.deadLetters, status?.refused], [0, 1]);
+  await context.test('a record of 16 MiB becomes a dead letter', async () => {
+    assert.equal((await failAll(local.logs.log(name).group('g'.repeat(200), ONCE)))?.deadLetters, 1);
+    assert.ok((await originals(local)).join('') === body);
+  });
+  await context.test('a dead letter that would be too long is refused without failing its group', async () => {
+    // A dead letter of a dead letter is longer by the names of the log and the group.
+    const worse = 'w'.repeat(200);
+    const worst = 'x'.repeat(200);
+    await failAll(local.logs.log('failed').group('g'.repeat(200), { ...ONCE, deadLetter: worse }));
+    const status = await failAll(local.logs.log(worse).group('g'.repeat(200), { ...ONCE, deadLetter: worst }));
+    assert.deepEqual([status?.deadLetters, status?.refused], [0, 1]);
+  });
 });
 
 test('forks and dead letters wait while too many records are in memory', async (context) => {

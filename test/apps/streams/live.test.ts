@@ -1,4 +1,4 @@
-/** Readers that wait. */
+/** Tests live reads of streams, by server-sent events and by long polling, without a cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { stream } from '@durable-streams/client';
@@ -8,7 +8,7 @@ import { systemClock } from '../../../src/base/clock.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { localStreams, TEXT } from './local-streams.ts';
 
-/** A reader of events without a socket, which takes what it is given only while `isFlowing`. */
+/** Starts a reader of server-sent events without a socket. It signals backpressure unless `isFlowing` is set. */
 function listen(handler: Handler, name: string, isFlowing = true) {
   const written: (Uint8Array | string)[] = [];
   const exchange: Exchange = {
@@ -31,7 +31,7 @@ function listen(handler: Handler, name: string, isFlowing = true) {
 const reach = (readers: readonly { written: unknown[] }[], count: number) =>
   until(`${count} writes`, () => (readers.every(({ written }) => written.length >= count) ? true : undefined));
 
-test('5,000 readers share each read and its encoding, and a stalled one catches up by itself', async (context) => {
+test('5,000 live readers of one stream', async (context) => {
   const { local, handler, ask } = await localStreams(context);
   await ask('PUT', 's', TEXT);
   const readers = Array.from({ length: 5000 }, () => listen(handler, 's'));
@@ -41,17 +41,21 @@ test('5,000 readers share each read and its encoding, and a stalled one catches 
   for (let count = 0; count < 10; count++) await ask('POST', 's', TEXT, `${count}`);
   await ask('POST', 's', { 'stream-closed': 'true' });
   await Promise.all(readers.map(({ ended }) => ended));
-  assert.ok(local.asked - before < 100, `${local.asked - before} queries`);
-  for (const reader of readers) assert.equal(reader.data(), '0123456789');
-  assert.equal(new Set(readers.map(({ written }) => written[1])).size, 1);
-  assert.equal(stalled.written.length, 1);
-  stalled.isFlowing = true;
-  stalled.exchange.onDrain?.();
-  await stalled.ended;
-  assert.equal(stalled.data(), '0123456789');
+  await context.test('share each read and its encoding', () => {
+    assert.ok(local.asked - before < 100, `${local.asked - before} queries`);
+    for (const reader of readers) assert.equal(reader.data(), '0123456789');
+    assert.equal(new Set(readers.map(({ written }) => written[1])).size, 1);
+  });
+  await context.test('leave a stalled reader to catch up by itself', async () => {
+    assert.equal(stalled.written.length, 1);
+    stalled.isFlowing = true;
+    stalled.exchange.onDrain?.();
+    await stalled.ended;
+    assert.equal(stalled.data(), '0123456789');
+  });
 });
 
-test('events end with an error, not with a gap, if the log is trimmed or replaced under its reader', async (context) => {
+test('server-sent events end with an error if the log is trimmed or replaced', async (context) => {
   const { local, handler, ask } = await localStreams(context);
   for (const name of ['trimmed', 'replaced']) await ask('PUT', name, TEXT, 'a');
   const readers = [listen(handler, 'trimmed', false), listen(handler, 'replaced', false)];
@@ -69,7 +73,7 @@ test('events end with an error, not with a gap, if the log is trimmed or replace
   ]);
 });
 
-test('the stock client reads leading spaces from events', async (context) => {
+test('the official client gets leading spaces in server-sent events', async (context) => {
   const { url, ask } = await localStreams(context);
   await ask('PUT', 's', TEXT, 'The');
   const words = [' log', '  is\n', ' durable.'];
@@ -83,7 +87,7 @@ test('the stock client reads leading spaces from events', async (context) => {
   assert.equal(text, 'The log  is\n durable.');
 });
 
-test('an EventSource that reconnects goes on after its last event', async (context) => {
+test('an EventSource that reconnects resumes after its last event', async (context) => {
   const { ask } = await localStreams(context);
   const { offset } = await ask('PUT', 's', TEXT, 'seen');
   const last = await ask('POST', 's', { ...TEXT, 'stream-closed': 'true' }, 'unseen');
@@ -91,7 +95,7 @@ test('an EventSource that reconnects goes on after its last event', async (conte
   assert.ok(text.startsWith(`event: data\ndata:unseen\nid:${last.offset}\n\n`), text);
 });
 
-test('a long poll waits as long as the reference server does', async (context) => {
+test('a long poll waits for 30 s, like the reference server', async (context) => {
   const { ask } = await localStreams(context);
   await ask('PUT', 's', TEXT);
   const { mock } = context.mock.method(systemClock, 'setTimer');
@@ -101,7 +105,7 @@ test('a long poll waits as long as the reference server does', async (context) =
   assert.equal((await poll).status, 204);
 });
 
-test('a port that stops ends the events, and answers the long polls', async (context) => {
+test('closing the handler ends server-sent events and long polls', async (context) => {
   const { handler, ask } = await localStreams(context);
   await ask('PUT', 's', TEXT);
   const poll = ask('GET', 's?offset=now&live=long-poll&timeout=60');

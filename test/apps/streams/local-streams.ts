@@ -1,4 +1,4 @@
-/** Durable Streams without a cluster: a real port and the real handlers, over named logs in this process. */
+/** Durable Streams without a cluster: a real HTTP port and the real handler, on top of `LocalLogs`. */
 import type { TestContext } from 'node:test';
 import type { Handler } from '../../../src/apps/streams/http/exchange.ts';
 import type { HttpPortOptions } from '../../../src/apps/streams/http/port.ts';

@@ -1,4 +1,4 @@
-/** The port behind nginx, which by default speaks HTTP/1.0 and sends the name of its upstream as `Host`. */
+/** Tests streams behind a real nginx, which by default speaks HTTP/1.0 and sends its upstream's name as `Host`. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,7 +11,7 @@ import { missing } from '../../harness/missing.ts';
 import { writeTree } from '../../harness/temporary.ts';
 import { localStreams, TEXT } from './local-streams.ts';
 
-/** Resolves with its origin. */
+/** Starts nginx as a proxy for `upstream`, and returns the origin at which nginx listens. */
 async function startNginx(context: TestContext, upstream: string, setting: string): Promise<string> {
   const [port] = await freePorts(1);
   const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((kind) => `${kind}_temp_path ${kind};`);
@@ -53,7 +53,7 @@ for (const setting of ['', 'proxy_http_version 1.1;'])
       await until('the reader has left', () => port.status().requests === 0 || undefined);
     }
 
-    // Once the head has left, the records go. nginx must not take what it got for the whole body.
+    // The records are trimmed once the headers are sent. nginx must not pass off the partial body as complete.
     const { read } = local.service;
     const answered = port.status().responses[200];
     local.service.read = async (...query) => {

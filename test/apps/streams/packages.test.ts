@@ -1,4 +1,4 @@
-/** The protocol's own packages, which expect more of a server than the conformance suite does. */
+/** Tests streams with the protocol's own npm packages, which expect more of a server than the conformance suite. */
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
@@ -16,7 +16,7 @@ import { Doc } from 'yjs';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { localStreams } from './local-streams.ts';
 
-test('the client and the TanStack transport load all of a long chat, and get the next answer', async (context) => {
+test('the TanStack transport loads all of a long chat and gets the next answer', async (context) => {
   const url = (await localStreams(context)).url('chat');
   const chat = await ensureDurableChatSessionStream({ writeUrl: url });
   for (let count = 0; count < 30; count++) {
@@ -42,7 +42,7 @@ test('the client and the TanStack transport load all of a long chat, and get the
   }
 });
 
-test('a Yjs document opens whole after each compaction, and gets the next edit', async (context) => {
+test('a Yjs document opens whole and gets the next edit after each compaction', async (context) => {
   const { port } = await localStreams(context);
   const server = new YjsServer({ port: 0, dsServerUrl: `http://${port.address}`, compactionThreshold: 1000 });
   const baseUrl = `${await server.start()}/v1/yjs/app`;

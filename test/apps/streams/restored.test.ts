@@ -1,11 +1,14 @@
-/** What readers and writers are told after a restore. The whole-system simulation has chains of real restores. */
+/**
+ * Tests what readers and writers of streams see after a restore that lost records. `LocalLogs` simulates the restore;
+ * the whole-system simulation covers chains of real restores.
+ */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { encodeOperation } from '../../../src/apps/logs/format/operations.ts';
 import { TIER_OPERATION } from '../../../src/apps/logs/format/tiers.ts';
 import { localStreams, TEXT } from './local-streams.ts';
 
-/** The stream `s` had `abc`, and is restored to `ab`. */
+/** Creates the stream `s` with the records a, b and c, and restores it from a backup that has only a and b. */
 async function restored(context: TestContext, holds = false) {
   const { local, ask } = await localStreams(context);
   const log = local.logs.log('s');
@@ -22,7 +25,7 @@ async function restored(context: TestContext, holds = false) {
   return { local, ask, log, post, kept, lost };
 }
 
-test('an offset holds up to the restored end, and one beyond it is told where that is', async (context) => {
+test('an offset is valid after a restore only up to the restored end', async (context) => {
   const { ask, kept, lost } = await restored(context);
   assert.equal((await ask('HEAD', 's')).offset, kept.offset);
   assert.equal((await ask('GET', `s?offset=${lost.offset}&live=long-poll`)).status, 410);
@@ -34,7 +37,7 @@ test('an offset holds up to the restored end, and one beyond it is told where th
   assert.equal((await ask('POST', 's', { ...TEXT, 'if-match': lost.offset }, 'd')).status, 412);
 });
 
-test('a fork takes the offsets of all epochs that it shares, also when its source is gone', async (context) => {
+test('a fork accepts the offsets of every epoch it shares, even without its source', async (context) => {
   const { local, ask, post, kept, lost } = await restored(context);
   const shared = await post('C');
   const later = await post('D');
@@ -48,26 +51,39 @@ test('a fork takes the offsets of all epochs that it shares, also when its sourc
   assert.deepEqual(await Promise.all([kept, shared, lost, later].map(statusAt)), [200, 200, 410, 410]);
 });
 
-test('followers go on after a record that was kept, and never after one that was lost', async (context) => {
+test('after a restore', async (context) => {
   const { local, log, post, kept, lost } = await restored(context);
   const followers = [log.follow({ after: kept }), local.logs.follow({ after: [kept] })];
-  for (const text of ['C', 'D']) {
-    const waiting = followers.map((follower) => follower.next());
-    const { logId, index } = await post(text);
-    for (const { value } of await Promise.all(waiting)) assert.deepEqual([value?.logId, value?.index], [logId, index]);
-  }
-  const refusal = { code: 'LOG_DELETED', message: /restored up to record 2/ };
-  await assert.rejects(log.follow({ after: lost }).next(), refusal);
-  await assert.rejects(local.logs.follow({ after: [lost] }).next(), refusal);
-  await log.truncatePrefix(3);
-  const onGap = context.mock.fn();
-  const { value } = await local.logs.follow({ after: [lost], onGap }).next();
-  assert.deepEqual([value?.index, onGap.mock.callCount()], [4, 1]);
-  for (const options of [{ after: kept, from: 3 }, { after: { ...kept, log: 't' } }, { after: { ...kept, logId: 0 } }])
-    await assert.rejects(log.read(options).next(), { code: 'BAD_OPTION' });
+  await context.test('a follower resumes after a record that was kept', async () => {
+    for (const text of ['C', 'D']) {
+      const waiting = followers.map((follower) => follower.next());
+      const { logId, index } = await post(text);
+      for (const { value } of await Promise.all(waiting))
+        assert.deepEqual([value?.logId, value?.index], [logId, index]);
+    }
+  });
+  await context.test('a follower cannot resume after a record that was lost', async () => {
+    const refusal = { code: 'LOG_DELETED', message: /restored up to record 2/ };
+    await assert.rejects(log.follow({ after: lost }).next(), refusal);
+    await assert.rejects(local.logs.follow({ after: [lost] }).next(), refusal);
+  });
+  await context.test('a follower with onGap continues past a lost record', async () => {
+    await log.truncatePrefix(3);
+    const onGap = context.mock.fn();
+    const { value } = await local.logs.follow({ after: [lost], onGap }).next();
+    assert.deepEqual([value?.index, onGap.mock.callCount()], [4, 1]);
+  });
+  await context.test('a read refuses an invalid `after`', async () => {
+    for (const options of [
+      { after: kept, from: 3 },
+      { after: { ...kept, log: 't' } },
+      { after: { ...kept, logId: 0 } },
+    ])
+      await assert.rejects(log.read(options).next(), { code: 'BAD_OPTION' });
+  });
 });
 
-test('no change is based on a record that was lost', async (context) => {
+test('a change is refused if it is based on a record that a restore has lost', async (context) => {
   const { log, post, kept, lost } = await restored(context);
   await post('C');
   const changes = [
@@ -86,7 +102,7 @@ test('no change is based on a record that was lost', async (context) => {
   }
 });
 
-test('a hold stops a cut that a leader has planned before it came to the restore', async (context) => {
+test('the hold of a restore blocks a trim that the leader planned earlier', async (context) => {
   const { local, log, kept } = await restored(context, true);
   const place = { firstIndex: 3, dataBlob: 0, offset: 0, skip: 0, oldestMillis: 0 };
   const cut = encodeOperation({ kind: TIER_OPERATION.cut, log: 's', id: kept.logId, retention: {}, ...place });

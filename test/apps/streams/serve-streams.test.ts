@@ -1,3 +1,4 @@
+/** Tests `serveStreams` on an embedded worker. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NAMED_LOGS } from '../../../src/apps/logs/module.ts';
@@ -6,7 +7,7 @@ import { createRig } from '../../harness/cluster.ts';
 
 const host = '127.0.0.1';
 
-test('an embedded worker with named logs serves HTTP, to strangers only if it is protected', async (context) => {
+test('serveStreams serves HTTP without protection only on loopback', async (context) => {
   const worker = await (await createRig(context)).startWorker('w', { machine: NAMED_LOGS });
   const streams = await serveStreams(worker, { host, port: 0 });
   context.after(() => streams.close());
@@ -14,7 +15,7 @@ test('an embedded worker with named logs serves HTTP, to strangers only if it is
   await assert.rejects(serveStreams(worker, { host: '0.0.0.0', port: 0 }), { code: 'BAD_OPTION' });
 });
 
-test('a worker with another state machine does not', async (context) => {
+test('serveStreams refuses a worker that does not run named logs', async (context) => {
   const machine = { module: new URL('../../../src/tools/load/counter.js', import.meta.url) };
   const worker = await (await createRig(context)).startWorker('w', { machine });
   await assert.rejects(serveStreams(worker, { host, port: 0 }), { code: 'BAD_OPTION', message: /named logs/ });

@@ -1,4 +1,7 @@
-/** What the conformance suite does not ask: extensions, the Node client on the same logs, snapshots, and failures. */
+/**
+ * Tests what the conformance suite of Durable Streams leaves out: extensions, the Node client on the same logs,
+ * snapshots and failures. The tests use a real port without a cluster.
+ */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
@@ -18,7 +21,7 @@ import { JSON_TYPE, localStreams, producer, TEXT } from './local-streams.ts';
 const BYTES = { 'content-type': 'application/octet-stream' };
 const ZERO = '0000000000000000_0000000000000000';
 
-test('the Node client and HTTP share their logs, with fences, closure and JSON', async (context) => {
+test('the Node client and HTTP share the records and the fence of a log', async (context) => {
   const { local, ask } = await localStreams(context);
   const log = local.logs.log('a/b?c');
   await log.append(Buffer.from('one '));
@@ -28,7 +31,10 @@ test('the Node client and HTTP share their logs, with fences, closure and JSON',
   await log.acquire();
   assert.equal((await ask('POST', 'a/b%3Fc', BYTES, 'three')).status, 409);
   assert.equal((await ask('DELETE', 'a/b%3Fc')).status, 409);
+});
 
+test('the Node client obeys the JSON type and the closure of a stream', async (context) => {
+  const { local, ask } = await localStreams(context);
   await ask('PUT', 'json', JSON_TYPE, '[1]');
   const json = local.logs.log('json');
   await assert.rejects(json.appendBatch([Buffer.from('2'), Buffer.from('3,4')]), { code: 'BAD_OPTION' });
@@ -38,7 +44,7 @@ test('the Node client and HTTP share their logs, with fences, closure and JSON',
   assert.equal((await ask('GET', 'json')).text, '[1,[5]]');
 });
 
-test('JSON is split, but not rewritten', async (context) => {
+test('a JSON array is split into messages without rewriting their text', async (context) => {
   const { ask } = await localStreams(context);
   await ask('PUT', 'json', JSON_TYPE, ' [9007199254740993 , {"a": 1.0, "a": "],\\"\\u00e9"}]\n');
   assert.equal((await ask('GET', 'json')).text, '[9007199254740993,{"a": 1.0, "a": "],\\"\\u00e9"}]');
@@ -51,7 +57,7 @@ test('JSON is split, but not rewritten', async (context) => {
   );
 });
 
-test('of those who append at one offset, one wins, and the others learn the tail', async (context) => {
+test('only one of several appends at an offset wins, and the others get the tail', async (context) => {
   const { ask } = await localStreams(context);
   const { offset } = await ask('PUT', 's', TEXT, 'a');
   const answers = await Promise.all([1, 2, 3].map(() => ask('POST', 's', { ...TEXT, 'if-match': `"${offset}"` }, 'b')));
@@ -62,7 +68,7 @@ test('of those who append at one offset, one wins, and the others learn the tail
   assert.equal((await ask('POST', 's', { ...TEXT, 'if-match': read.header('etag') }, 'c')).status, 204);
 });
 
-test('an offset of a deleted stream is refused by its successor', async (context) => {
+test('a recreated stream refuses an offset of the deleted stream', async (context) => {
   const { ask } = await localStreams(context);
   const { offset } = await ask('PUT', 's', TEXT, 'old');
   await ask('DELETE', 's');
@@ -71,7 +77,7 @@ test('an offset of a deleted stream is refused by its successor', async (context
   assert.equal((await ask('POST', 's', { ...TEXT, 'if-match': offset }, 'x')).status, 412);
 });
 
-test('a position plus 1 skips no record, also at the beginning and at the tail', async (context) => {
+test('a read at an offset plus 1 skips no record', async (context) => {
   const { ask } = await localStreams(context);
   const answers = [await ask('PUT', 's', TEXT), await ask('POST', 's', TEXT, 'a'), await ask('POST', 's', TEXT, 'b')];
   const plusOne = (offset: string) => offset.replace(/\d+$/, (position) => `${Number(position) + 1}`.padStart(16, '0'));
@@ -79,7 +85,7 @@ test('a position plus 1 skips no record, also at the beginning and at the tail',
   assert.deepEqual(await Promise.all(texts), ['ab', 'b', '']);
 });
 
-test('a fork takes the offsets of what it has inherited, and no others', async (context) => {
+test('a fork accepts only the offsets of its source that it has inherited', async (context) => {
   const { ask } = await localStreams(context);
   const from = (source: string) => ({ 'stream-forked-from': `/v1/stream/${source}` });
   const shared = await ask('PUT', 'root', TEXT, 'a');
@@ -98,28 +104,36 @@ test('a fork takes the offsets of what it has inherited, and no others', async (
   }
 });
 
-test('retention is set by headers, and what was trimmed is gone', async (context) => {
+test('retention over HTTP', async (context) => {
   const { local, ask } = await localStreams(context);
   const { offset } = await ask('PUT', 's', { ...TEXT, 'stream-retention-seconds': '60' }, 'a');
   const log = local.logs.log('s');
-  assert.deepEqual((await log.status()).retention, { maxAgeMillis: 60_000 });
-  assert.equal((await ask('PUT', 's', TEXT)).status, 200);
-  assert.equal((await ask('PUT', 's', { ...TEXT, 'stream-retention-seconds': '1' })).status, 409);
-  assert.equal((await ask('PATCH', 's', { 'stream-retention-bytes': '99' })).status, 204);
-  assert.deepEqual((await log.status()).retention, { maxBytes: 99 });
-  assert.equal((await ask('HEAD', 's')).header('stream-retention-bytes'), '99');
-  await ask('POST', 's', TEXT, 'b');
-  await log.truncatePrefix(1);
-  const gone = await ask('GET', `s?offset=${ZERO}`);
-  assert.deepEqual([gone.status, gone.header('stream-earliest-offset')], [410, offset]);
-  assert.equal((await ask('GET', 's?offset=-1')).text, 'b');
-  assert.equal(
-    (await ask('PUT', 'f', { 'stream-forked-from': '/v1/stream/s', 'stream-fork-offset': ZERO })).status,
-    410,
-  );
+  await context.test('PUT sets the retention, and conflicts with a different retention', async () => {
+    assert.deepEqual((await log.status()).retention, { maxAgeMillis: 60_000 });
+    assert.equal((await ask('PUT', 's', TEXT)).status, 200);
+    assert.equal((await ask('PUT', 's', { ...TEXT, 'stream-retention-seconds': '1' })).status, 409);
+  });
+  await context.test('PATCH replaces the retention', async () => {
+    assert.equal((await ask('PATCH', 's', { 'stream-retention-bytes': '99' })).status, 204);
+    assert.deepEqual((await log.status()).retention, { maxBytes: 99 });
+    assert.equal((await ask('HEAD', 's')).header('stream-retention-bytes'), '99');
+  });
+  await context.test('a read at a trimmed offset gets 410 with the earliest offset', async () => {
+    await ask('POST', 's', TEXT, 'b');
+    await log.truncatePrefix(1);
+    const gone = await ask('GET', `s?offset=${ZERO}`);
+    assert.deepEqual([gone.status, gone.header('stream-earliest-offset')], [410, offset]);
+    assert.equal((await ask('GET', 's?offset=-1')).text, 'b');
+  });
+  await context.test('a fork at a trimmed offset gets 410', async () => {
+    assert.equal(
+      (await ask('PUT', 'f', { 'stream-forked-from': '/v1/stream/s', 'stream-fork-offset': ZERO })).status,
+      410,
+    );
+  });
 });
 
-test('what is malformed gets its 4xx and reaches no log', async (context) => {
+test('a malformed request gets a 4xx status and writes nothing to the log', async (context) => {
   const { local, ask } = await localStreams(context);
   await ask('PUT', 's', JSON_TYPE);
   const before = local.index;
@@ -147,7 +161,7 @@ test('what is malformed gets its 4xx and reaches no log', async (context) => {
   assert.equal(local.index, before);
 });
 
-test('producers, sequences, deadlines and deleted sources outlast a snapshot', async (context) => {
+test('a snapshot keeps producers, sequences, deadlines and deleted sources', async (context) => {
   const { local, ask } = await localStreams(context);
   await ask('PUT', 'source', TEXT, 'abc');
   const from = { 'stream-forked-from': '/v1/stream/source', 'stream-fork-offset': ZERO, 'stream-fork-sub-offset': '2' };
@@ -178,7 +192,7 @@ test('many reads renew a TTL with one entry', async (context) => {
   assert.equal((await ask('POST', 's', TEXT, 'still there')).status, 204);
 });
 
-test('appends of a producer that overtake each other are stored in order', async (context) => {
+test('appends of a producer that arrive out of order are stored in order', async (context) => {
   const { ask } = await localStreams(context);
   await ask('PUT', 's', TEXT);
   for (const epoch of [0, 1]) {
@@ -199,7 +213,7 @@ test('a stream forgets only a producer that was silent for an hour', () => {
   assert.equal(producers.check({ ...first('0'), sequence: 1 }, 3_600_000)?.[0], STREAM_STATUS.gap);
 });
 
-test('the batches of the stock producer, which are larger than a command, are stored whole', async (context) => {
+test('batches of the official producer that exceed a command are stored whole', async (context) => {
   const { local, url } = await localStreams(context);
   const stream = await DurableStream.create({ url: url('s'), contentType: 'application/json' });
   const errors: Error[] = [];
@@ -222,7 +236,7 @@ test('a body of up to 16 MiB is one record', async (context) => {
   assert.equal((await local.logs.log('s').status()).lastIndex, 2);
 });
 
-test('a lost answer is found out for a producer, and called unknown for anybody else', async (context) => {
+test('an append that fails in the log', async (context) => {
   const { local, ask } = await localStreams(context);
   await ask('PUT', 's', TEXT);
   const { propose } = local.service;
@@ -233,20 +247,28 @@ test('a lost answer is found out for a producer, and called unknown for anybody 
       throw new ScriptoriumError(code, 'as the test wants');
     };
   };
-  failOnce('NO_LEADER');
-  assert.equal((await ask('POST', 's', TEXT, 'a')).status, 204);
-  failOnce('SESSION_EXPIRED');
-  assert.equal((await ask('POST', 's', producer(0, 0), 'b')).status, 204);
-  failOnce('SESSION_EXPIRED');
-  const unknown = await ask('POST', 's', TEXT, 'c');
-  assert.deepEqual([unknown.status, unknown.text.split(':')[0]], [504, 'outcome unknown']);
-  assert.equal((await ask('GET', 's')).text, 'abc');
-  local.isFull = true;
-  assert.equal((await ask('POST', 's', TEXT, 'd')).status, 507);
-  assert.equal((await ask('DELETE', 's')).status, 204);
+  await context.test('is retried if there was no leader', async () => {
+    failOnce('NO_LEADER');
+    assert.equal((await ask('POST', 's', TEXT, 'a')).status, 204);
+  });
+  await context.test("is stored once if a producer's answer was lost", async () => {
+    failOnce('SESSION_EXPIRED');
+    assert.equal((await ask('POST', 's', producer(0, 0), 'b')).status, 204);
+  });
+  await context.test('gets 504 if its answer was lost and it has no producer', async () => {
+    failOnce('SESSION_EXPIRED');
+    const unknown = await ask('POST', 's', TEXT, 'c');
+    assert.deepEqual([unknown.status, unknown.text.split(':')[0]], [504, 'outcome unknown']);
+    assert.equal((await ask('GET', 's')).text, 'abc');
+  });
+  await context.test('gets 507 if memory is full, while DELETE still works', async () => {
+    local.isFull = true;
+    assert.equal((await ask('POST', 's', TEXT, 'd')).status, 507);
+    assert.equal((await ask('DELETE', 's')).status, 204);
+  });
 });
 
-test('an append outlasts a full queue and a session that was forgotten', async (context) => {
+test('an append is retried after a full queue or an expired session', async (context) => {
   const { local, ask } = await localStreams(context);
   await ask('PUT', 's', TEXT);
   const { propose } = local.service;
@@ -260,7 +282,7 @@ test('an append outlasts a full queue and a session that was forgotten', async (
   assert.equal((await ask('GET', 's')).text, 'once');
 });
 
-test('JSON is what JSON.parse takes, however deep it is', () => {
+test('isJson accepts exactly what JSON.parse accepts', () => {
   const parses = (text: string): boolean => {
     try {
       return JSON.parse(text) !== undefined;
@@ -277,11 +299,17 @@ test('JSON is what JSON.parse takes, however deep it is', () => {
     fc.property(texts, (text) => isJson(Buffer.from(text)) === parses(text)),
     { numRuns: 30_000 },
   );
+});
+
+test('isJson checks JSON that is nested 200,000 levels deep', () => {
   const deep = `${'[{"a":'.repeat(100_000)}1${'}]'.repeat(100_000)}`;
   assert.deepEqual(
     [deep, deep.slice(0, -1), `${deep.slice(0, -1)}}`].map((text) => isJson(Buffer.from(text))),
     [true, false, false],
   );
+});
+
+test('isJson refuses a string that is not UTF-8', () => {
   assert.equal(isJson(Uint8Array.of(0x22, 0xff, 0x22)), false);
 });
 
@@ -290,7 +318,7 @@ for (const [way, hasReadTokens, waitMillis] of [
   ['from the worker', false, 0],
   ['live', true, 1000],
 ] as const)
-  test(`however many read a long record ${way}, only two fetch it at a time`, async () => {
+  test(`only two readers at a time fetch a long record ${way}`, async () => {
     const { logs, service, dataBlobs } = new LocalLogs();
     const record = randomBytes(PART_BYTES + 1);
     await logs.log('s').append(record);
@@ -308,7 +336,7 @@ for (const [way, hasReadTokens, waitMillis] of [
     });
     const pages = Array.from({ length: 5 }, () => store.page('s', 1, 1, waitMillis, { isAborted: false }));
     await turn();
-    // The worker is asked for one part after the other, and the scribes for both at once.
+    // A reader asks the worker for one part at a time, but asks the scribes for both parts at once.
     assert.deepEqual([parts, dataBlobs.readTokensUsed], way === 'from the scribes' ? [0, 4] : [2, 0]);
     release();
     for (const { records } of await Promise.all(pages)) assert.ok(record.equals(records[0]!.bytes));

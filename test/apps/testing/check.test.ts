@@ -1,4 +1,7 @@
-/** `checkMachine` passes a sound state machine, and names each kind of fault with its shortest sequence. */
+/**
+ * Tests that `checkMachine` passes a correct state machine, and finds each kind of planted bug with the shortest
+ * sequence of steps.
+ */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -10,7 +13,7 @@ import shop from './machines/shop-1.ts';
 
 const moduleOf = (text: string): URL => pathToFileURL(join(writeTree({ 'machine.ts': text }), 'machine.ts'));
 
-/** A machine with the commands `open` and `act`. `act` runs `body` once it is open; the query `peek` runs `peek`. */
+/** The source of a typed machine. Its command `act` runs `body` once `open` was called; its query runs `peek`. */
 const typed = ({ top = '', body = '', peek = '' }): string => `
   import { defineMachine, Refusal } from 'scriptorium/machine'; ${top}
   export default defineMachine({ name: 'faulty', state: () => ({ isOpen: false, value: 0 }),
@@ -23,7 +26,7 @@ const typed = ({ top = '', body = '', peek = '' }): string => `
     queries: (query) => ({ peek: query((state) => { ${peek} }) }),
   });`;
 
-/** A counter of bytes that runs `body` on the command `b`, and saves itself by `saved`. */
+/** The source of a byte-level counter. It runs `body` for the command `b`, and writes `saved` as its snapshot. */
 const bytes = ({ body = '', saved = 'count' }): string => `
   export default () => { let count = 0; const text = (value) => Buffer.from(String(value));
     return { apply(command) { count++; if (command[0] === 98) { ${body} } }, read: () => text(count),
@@ -101,14 +104,14 @@ const FAULTS = [
 ];
 
 for (const { name, text, kind, steps, length = steps?.length, message = /seed 1/ } of FAULTS)
-  test(`finds ${name}`, async () => {
+  test(`checkMachine finds ${name}`, async () => {
     const failure = await failureOf(text, text.includes('defineMachine') ? {} : BYTE_INPUTS);
     assert.deepEqual([failure.kind, failure.steps.length], [kind, length], failure.message);
     if (steps !== undefined) assert.deepEqual(failure.steps, steps);
     assert.match(failure.message, message);
   });
 
-test('shrinks the inputs of an arbitrary', async () => {
+test('checkMachine shrinks the inputs of an arbitrary', async () => {
   const text = typed({ body: 'if (_.cents >= 700) performance.now();' }).replace(
     'act: command(',
     "act: command({ '~standard': { validate: (value) => ({ value }) } }, ",
@@ -118,14 +121,14 @@ test('shrinks the inputs of an arbitrary', async () => {
   assert.deepEqual(steps, [OPEN, "commands.act({ cents: 700, note: '' })"]);
 });
 
-test('passes a sound machine with inputs from its schemas, which meet', async () => {
+test('checkMachine passes a correct machine, and draws inputs that collide from its schemas', async () => {
   const { calls, snapshots } = await checkMachine(shop, { runs: 2 });
   const { returned, refused, ...others } = calls['commands.hold']!;
   assert.ok(returned > 3 && refused > 0, 'seats are held, taken, and free again when their timers have fired');
   assert.deepEqual([others, snapshots], [{ invalid: 0, failed: 0 }, true]);
 });
 
-test('inputs for a name that the machine lacks are refused, by the compiler too', async () => {
+test('checkMachine and the compiler refuse inputs that do not fit the machine', async () => {
   const commands = { hodl: [{ seat: 'A1', millis: 1 }] };
   // @ts-expect-error: there is no such command
   await assert.rejects(checkMachine(shop, { commands }), /commands\.hodl: the machine has no such name/);
@@ -134,7 +137,7 @@ test('inputs for a name that the machine lacks are refused, by the compiler too'
   ({ commands: { hold: fc.record({ seat: fc.nat(), millis: fc.nat() }) } }) satisfies CheckOptions<typeof shop>;
 });
 
-test('the seed decides the steps', async () => {
+test('the seed determines the steps of checkMachine', async () => {
   const module = moduleOf(bytes({}));
   const check = (seed: number) => checkMachine(module, { ...BYTE_INPUTS, seed });
   const [one, again, other] = await Promise.all([check(7), check(7), check(8)]);
@@ -142,11 +145,13 @@ test('the seed decides the steps', async () => {
   assert.notDeepEqual(one, other);
 });
 
-test('does not pass what it could not run', async () => {
+test('checkMachine fails if every call of a command is refused', async () => {
   const refused = await failureOf(typed({}), { commands: { open: [] }, runs: 1 });
   assert.equal(refused.kind, 'untested');
   assert.match(refused.message, /all inputs were refused.*commands\.act\(\) is refused with SHUT/s);
+});
 
+test('checkMachine fails if it has no valid input for a command', async () => {
   const picky = typed({}).replace(
     'act: command(',
     "act: command({ '~standard': { validate: () => ({ issues: [{ message: 'never' }] }) } }, ",

@@ -1,4 +1,4 @@
-/** Inputs that are drawn from a JSON Schema pass the schema that it was made of, and are few. */
+/** Tests the inputs that `checkMachine` draws from a JSON Schema, by validating them with the original Zod schema. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -28,7 +28,7 @@ const CONTAINERS = [
   z.intersection(z.object({ left: z.int() }), z.object({ right: z.int().optional() })),
 ];
 
-test('drawn inputs are valid, and scalars come from small pools', () => {
+test('inputs drawn from a JSON Schema are valid, and a scalar has at most ten values', () => {
   for (const schema of [...SCALARS, ...CONTAINERS]) {
     const json = schema['~standard'].jsonSchema.input({ target: 'draft-2020-12' }) as JsonSchema;
     const drawn = fc.sample(arbitraryOf(json), { seed: 1 });

@@ -1,4 +1,4 @@
-/** examples/ledger: its rules with a clock that moves, and its server as a process. */
+/** Tests examples/ledger: its rules on a test cluster, and its server as a real process. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { on, once } from 'node:events';
@@ -17,7 +17,7 @@ import { firstLine } from '../../cli/program.ts';
 import { ROOT } from '../../harness/root.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 
-test('the ledger needs no cast', () => {
+test('the ledger example contains no type cast', () => {
   const folder = join(ROOT, 'examples/ledger');
   for (const name of readdirSync(folder)) {
     const code = readFileSync(join(folder, name), 'utf8').replace(/\/\/ (?!@ts-)[^\n]*|\/\*.*?\*\//gs, '');
@@ -25,31 +25,37 @@ test('the ledger needs no cast', () => {
   }
 });
 
-test('a hold expires unless it is captured, the events tell it, and a delayed mail comes again', async () => {
+test('the ledger example', async (context) => {
   await using cluster = await testCluster(ledger);
   const { commands, queries, logs } = cluster.client;
-  await commands.deposit({ account: 'ada', cents: 100 });
-  await commands.hold({ id: 'a', account: 'ada', cents: 60 });
-  await commands.hold({ id: 'b', account: 'ada', cents: 30 });
-  await assert.rejects(commands.hold({ id: 'c', account: 'ada', cents: 11 }), { code: 'NO_FUNDS' });
-  await commands.capture('b');
-  await cluster.clock.advance(15 * 60_000);
-  await assert.rejects(commands.capture('a'), { code: 'NO_HOLD' });
-  assert.deepEqual(await queries.funds('ada'), { balance: 70, held: 0 });
-  const events = [];
-  for await (const { value } of logs.ledger.read()) events.push(`${value.kind} ${value.cents}`);
-  assert.deepEqual(events, ['deposited 100', 'held 60', 'held 30', 'captured 30', 'expired 60']);
+  await context.test('expires a hold unless it is captured', async () => {
+    await commands.deposit({ account: 'ada', cents: 100 });
+    await commands.hold({ id: 'a', account: 'ada', cents: 60 });
+    await commands.hold({ id: 'b', account: 'ada', cents: 30 });
+    await assert.rejects(commands.hold({ id: 'c', account: 'ada', cents: 11 }), { code: 'NO_FUNDS' });
+    await commands.capture('b');
+    await cluster.clock.advance(15 * 60_000);
+    await assert.rejects(commands.capture('a'), { code: 'NO_HOLD' });
+    assert.deepEqual(await queries.funds('ada'), { balance: 70, held: 0 });
+  });
+  await context.test('emits an event for each change', async () => {
+    const events = [];
+    for await (const { value } of logs.ledger.read()) events.push(`${value.kind} ${value.cents}`);
+    assert.deepEqual(events, ['deposited 100', 'held 60', 'held 30', 'captured 30', 'expired 60']);
+  });
 
-  const mail = logs.ledger.group('mail', { maxPending: 1 });
-  const [first] = await mail.receive();
-  await first!.release({ delayMillis: 3_600_000 });
-  const waiting = mail.receive({ waitMillis: 5000 });
-  await commands.deposit({ account: 'bob', cents: 1 }); // meanwhile, the consumer begins to wait
-  await cluster.clock.advance(3_600_000);
-  assert.equal((await waiting)[0]?.deliveries, 2, 'the clock wakes a consumer');
+  await context.test('redelivers a delayed mail when the clock advances', async () => {
+    const mail = logs.ledger.group('mail', { maxPending: 1 });
+    const [first] = await mail.receive();
+    await first!.release({ delayMillis: 3_600_000 });
+    const waiting = mail.receive({ waitMillis: 5000 });
+    await commands.deposit({ account: 'bob', cents: 1 }); // meanwhile, the consumer begins to wait
+    await cluster.clock.advance(3_600_000);
+    assert.equal((await waiting)[0]?.deliveries, 2, 'the clock wakes a consumer');
+  });
 });
 
-test('the server feeds a browser, repeats a mail that has failed, and stops in good order', {
+test("the example's server feeds a browser, retries a failed mail, and exits cleanly", {
   timeout: 120_000,
 }, async (context) => {
   const mail = createServer().listen(0, '127.0.0.1');

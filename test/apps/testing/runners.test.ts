@@ -1,4 +1,7 @@
-/** A user's project in TypeScript, under node:test and under vitest. Each run must end by itself, and print no log. */
+/**
+ * Runs a user's TypeScript project that uses `scriptorium/testing`, under node:test and under vitest. Each run must
+ * exit by itself and print no log lines.
+ */
 
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -34,7 +37,7 @@ const METRONOME = readFileSync(join(ROOT, 'test/apps/testing/machines/metronome.
 const NAMED = METRONOME.replace('export default', 'export const metronome =');
 const IMPORTED_BY_NAME = "import { metronome as machine } from './named.ts';";
 
-/** Resolves with what the runner has printed. */
+/** Writes the project, runs the test runner in it, and returns the runner's output. */
 async function run(files: Record<string, string>, node: string, ...args: string[]): Promise<string> {
   const cwd = writeTree({
     'package.json': '{ "type": "module" }',
@@ -55,21 +58,21 @@ async function run(files: Record<string, string>, node: string, ...args: string[
   return stdout;
 }
 
-test('node:test, with the URL of a module in TypeScript', async () => {
+test('the test helpers work under node:test with the URL of a TypeScript module', async () => {
   const files = { 'a.test.js': testFile('node:test', "const machine = new URL('./metronome.ts', import.meta.url);") };
   assert.match(await run(files, process.execPath, '--test', 'a.test.js'), /pass 2/);
 });
 
 /** A Node.js that strips types. */
 const NEW_NODE = Reflect.get(process.features, 'typescript') ? process.execPath : 'node24';
-test('node:test, with a machine that is imported by its name', { skip: missing(NEW_NODE) }, async () => {
+test('the test helpers work under node:test with a named import', { skip: missing(NEW_NODE) }, async () => {
   const files = { 'a.test.ts': testFile('node:test', IMPORTED_BY_NAME) };
-  // `--watch` sets this variable, and never ends.
+  // `node --watch` sets this variable. The test sets it directly, because a run with `--watch` never ends.
   assert.match(await run(files, 'env', 'WATCH_REPORT_DEPENDENCIES=1', NEW_NODE, '--test', 'a.test.ts'), /pass 2/);
 });
 
 for (const pool of budget(['threads'], ['forks', 'threads']))
-  test(`vitest, with a default and a named export, two files at once in ${pool}`, async () => {
+  test(`the test helpers work under vitest with two files at once in ${pool}`, async () => {
     const files = { 'a.test.ts': testFile('vitest', IMPORTED), 'b.test.ts': testFile('vitest', IMPORTED_BY_NAME) };
     const args = ['node_modules/vitest/vitest.mjs', 'run', '--maxWorkers=2', `--pool=${pool}`];
     assert.match(await run(files, process.execPath, ...args), /Tests +4 passed/);

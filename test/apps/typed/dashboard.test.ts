@@ -1,4 +1,4 @@
-/** What the dashboard and `top` are told of a typed state machine. */
+/** Tests the tiles and tables that the dashboard and `top` show for a typed state machine. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { logsStatus } from '../../../src/apps/logs/server/status.ts';
@@ -7,7 +7,7 @@ import { timersStatus } from '../../../src/apps/typed/timers/status.ts';
 import { localShop } from './client/local-shop.ts';
 import shop from './client/shop.ts';
 
-test('calls, refusals and failures are counted for each command, outside the state', async () => {
+test('calls, refusals and failures are counted per command without changing the state', async () => {
   const machine = shop(undefined);
   const { commands } = localShop(machine);
   const hold = () => commands.hold({ seat: 'a', user: 'u' });
@@ -25,7 +25,7 @@ test('calls, refusals and failures are counted for each command, outside the sta
   );
 });
 
-test('timers that have failed or are late stand out', () => {
+test('the tile of timers shows a warning if timers have failed or are late', () => {
   const timers = { pending: 3, nextMillis: 1, failed: 0, lastFailure: null, lateMillis: 0, firingError: null };
   const tiles = [{}, { unresolved: 2 }, { lateMillis: 60_000 }].map(
     (more) => timersStatus({ ...timers, ...more }).tiles![0]!,
@@ -37,7 +37,7 @@ test('timers that have failed or are late stand out', () => {
   assert.deepEqual([tiles[1]?.value, tiles[1]?.note], ['3', '2 failed']);
 });
 
-test('a group is shown with its dead letters', () => {
+test('the row of a consumer group shows its dead letters', () => {
   const group = { log: 'jobs', name: 'mail', floor: 0, lag: 5, pending: 1, trimmed: 0, refused: 0, deadLetters: 2 };
   const { tables } = logsStatus({
     count: 1,

@@ -1,4 +1,7 @@
-/** `upgrade-code --dry-run` with a real bundler and real threads. The scenario `typedDeploys` has further slips. */
+/**
+ * Tests `upgrade-code --dry-run` with a real bundler and real threads. The scenario `typedDeploys` covers more mistakes
+ * in new code.
+ */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +14,7 @@ import { writeTree } from '../../harness/temporary.ts';
 import { LONG, startCluster } from '../../node/worker/releases.ts';
 import { FIRST, SECOND } from './bank-releases.ts';
 
-test('code under which a recent call fails is refused, and a dry run shows its state', async (context) => {
+test('a dry run', async (context) => {
   const home = writeTree({ 'bank.mjs': FIRST });
   const cluster = await startCluster(context);
   const worker = await cluster.start(0, pathToFileURL(join(home, 'bank.mjs')));
@@ -25,19 +28,27 @@ test('code under which a recent call fails is refused, and a dry run shows its s
   writeFileSync(place[1]!, JSON.stringify(cluster.file));
   const dryRun = (...flags: string[]) =>
     scriptorium('upgrade-code', '--dry-run', '--machine', next, ...flags, ...place);
-  const refused = await dryRun();
-  assert.equal(refused.code, 5, refused.stderr);
-  assert.match(
-    refused.stdout,
-    /^before \(version 1\).*500.*after \(version 2\).*refused: .*fails: add: .*\(next\.mjs:12\)/s,
-  );
-  writeFileSync(next, SECOND);
-  const { before, after, refusal } = JSON.parse((await dryRun('--path', 'accounts.ada', '--json')).stdout);
-  assert.deepEqual(
-    [before.value, after.value, refusal],
-    [{ balance: { cents: 500 } }, { money: { cents: 500 } }, null],
-  );
-  assert.deepEqual([(await readState(worker, LONG)).version, await queries.cents!('ada', LONG)], [1, 500]);
-  for (const kind of [TYPED_QUERY.probe, TYPED_QUERY.fit, TYPED_QUERY.definitionSummary])
-    await assert.rejects(worker.read(Uint8Array.of(kind)), /only the dry run/);
+  await context.test('refuses code under which a recent call fails', async () => {
+    const refused = await dryRun();
+    assert.equal(refused.code, 5, refused.stderr);
+    assert.match(
+      refused.stdout,
+      /^before \(version 1\).*500.*after \(version 2\).*refused: .*fails: add: .*\(next\.mjs:12\)/s,
+    );
+  });
+  await context.test('shows the state before and after the migration', async () => {
+    writeFileSync(next, SECOND);
+    const { before, after, refusal } = JSON.parse((await dryRun('--path', 'accounts.ada', '--json')).stdout);
+    assert.deepEqual(
+      [before.value, after.value, refusal],
+      [{ balance: { cents: 500 } }, { money: { cents: 500 } }, null],
+    );
+  });
+  await context.test('leaves the running code and its state unchanged', async () => {
+    assert.deepEqual([(await readState(worker, LONG)).version, await queries.cents!('ada', LONG)], [1, 500]);
+  });
+  await context.test('uses queries that a client cannot send', async () => {
+    for (const kind of [TYPED_QUERY.probe, TYPED_QUERY.fit, TYPED_QUERY.definitionSummary])
+      await assert.rejects(worker.read(Uint8Array.of(kind)), /only the dry run/);
+  });
 });

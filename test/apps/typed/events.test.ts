@@ -1,4 +1,4 @@
-/** The logs of a typed state machine's events, as clients and browsers see them. */
+/** Tests the logs of a typed state machine's events through the Node client and over HTTP, without a cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { z } from 'zod';
@@ -34,51 +34,67 @@ const declaring = (events?: EventSchemas) =>
 
 const OWNED = { code: 'FENCED', message: /only the state machine writes ledger/ };
 
-test('an event that does not match its declaration fails its command, with the line', () => {
+test('an event that does not match its declaration fails its command, and the error names the line', () => {
   const running = new Running(till);
   const failures = { wrongField: 'events.ledger: cents', wrongLog: 'no log leger', wrongKind: 'no Uint8Array' };
   for (const [name, why] of Object.entries(failures))
     assert.match(running.call(name).join(), new RegExp(`^failed,.*${why}.*\\(events\\.test\\.[jt]s:\\d+\\)`));
+});
+
+test('an event that JSON cannot hold fails its command', () => {
   for (const event of [[undefined], { at: new Date(Number.NaN) }])
     assert.match(new Running(declaring({ ledger: z.unknown() })).call('pay', event).join(), /JSON cannot hold/);
   const vectors = declaring({ ledger: z.number().transform((length) => new Float32Array(length)) });
   assert.match(new Running(vectors).call('pay', 1).join(), /JSON cannot hold a value of type Float32Array/);
+});
+
+test('a declared log cannot have the name of a method of the client', () => {
+  const running = new Running(till);
   const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(machineClient(running.service).logs));
   for (const name of methods) assert.throws(() => declaring({ [name]: 'bytes' }), /is taken/);
+});
+
+test('a declared log needs a Standard Schema', () => {
   assert.throws(() => declaring({ ledger: {} as never }), /must be a Standard Schema/);
 });
 
-test('a declared log is there before its first event, is written by nobody else, and gives values', async (context) => {
+test('a declared log', async (context) => {
   const { local, ask } = await localStreams(context, {}, till);
   const { commands, logs } = machineClient<typeof till>(local.service);
-  const empty = await ask('GET', 'ledger');
-  assert.deepEqual([empty.status, empty.header('content-type'), empty.text], [200, 'application/json', '[]']);
+  await context.test('exists before its first event', async () => {
+    const empty = await ask('GET', 'ledger');
+    assert.deepEqual([empty.status, empty.header('content-type'), empty.text], [200, 'application/json', '[]']);
+  });
 
-  const raw = logs.log('ledger');
-  await assert.rejects(raw.append(Buffer.from('1')), OWNED);
-  await assert.rejects(raw.acquire(), OWNED);
-  await assert.rejects(raw.delete(), OWNED);
-  await assert.rejects(logs.log('jobs').group('g', { maxDeliveries: 1, deadLetter: 'ledger' }).create(), OWNED);
-  const writes = [ask('POST', 'ledger', JSON_TYPE, '1'), ask('POST', 'ledger', { 'stream-closed': 'true' })];
-  for (const { status } of await Promise.all([...writes, ask('DELETE', 'ledger')])) assert.equal(status, 409);
+  await context.test('refuses every writer but the state machine', async () => {
+    const raw = logs.log('ledger');
+    await assert.rejects(raw.append(Buffer.from('1')), OWNED);
+    await assert.rejects(raw.acquire(), OWNED);
+    await assert.rejects(raw.delete(), OWNED);
+    await assert.rejects(logs.log('jobs').group('g', { maxDeliveries: 1, deadLetter: 'ledger' }).create(), OWNED);
+    const writes = [ask('POST', 'ledger', JSON_TYPE, '1'), ask('POST', 'ledger', { 'stream-closed': 'true' })];
+    for (const { status } of await Promise.all([...writes, ask('DELETE', 'ledger')])) assert.equal(status, 409);
+  });
 
-  await commands.pay(5);
-  const seen: (typeof PAID)[] = [];
-  for await (const { value } of logs.ledger.read()) seen.push(value);
-  for await (const { value } of logs.ledger.follow()) if (seen.push(value) > 0) break;
-  const group = logs.ledger.group('mail', { maxDeliveries: 1, deadLetter: 'dead' });
-  const [message] = await group.receive();
-  seen.push(message!.value);
-  await message!.release();
-  await group.receive();
-  for await (const { value } of group.deadLetters()) seen.push(value);
-  seen.push(JSON.parse((await ask('GET', 'dead')).text)[0].json);
-  const stop = new AbortController();
-  await logs.ledger.work('audit', (event) => stop.abort(seen.push(event)), { signal: stop.signal });
-  assert.deepEqual(seen, Array(6).fill(PAID));
+  await context.test('gives decoded values to every kind of reader', async () => {
+    await commands.pay(5);
+    const seen: (typeof PAID)[] = [];
+    for await (const { value } of logs.ledger.read()) seen.push(value);
+    for await (const { value } of logs.ledger.follow()) if (seen.push(value) > 0) break;
+    const group = logs.ledger.group('mail', { maxDeliveries: 1, deadLetter: 'dead' });
+    const [message] = await group.receive();
+    seen.push(message!.value);
+    await message!.release();
+    await group.receive();
+    for await (const { value } of group.deadLetters()) seen.push(value);
+    seen.push(JSON.parse((await ask('GET', 'dead')).text)[0].json);
+    const stop = new AbortController();
+    await logs.ledger.work('audit', (event) => stop.abort(seen.push(event)), { signal: stop.signal });
+    assert.deepEqual(seen, Array(6).fill(PAID));
+  });
 });
 
-test('nobody can slip an event in among the dead letters', async (context) => {
+test('a client cannot forge an event by appending it to the dead letters', async (context) => {
   const { local, ask } = await localStreams(context, {}, till);
   const { commands, logs } = machineClient<typeof till>(local.service);
   const groupWith = (deadLetter: string) => logs.ledger.group('mail', { maxDeliveries: 1, deadLetter });
@@ -111,7 +127,7 @@ test('nobody can slip an event in among the dead letters', async (context) => {
   await dead.append(forged);
 });
 
-test('no reader gets the first event of an undeclared log in the type that the empty log had', async (context) => {
+test("a waiting reader never gets an undeclared log's first event with the old type", async (context) => {
   const machine = declaring();
   const { local, ask, url } = await localStreams(context, {}, machine);
   const { commands, logs } = machineClient<typeof machine>(local.service);
@@ -125,7 +141,7 @@ test('no reader gets the first event of an undeclared log in the type that the e
   assert.doesNotMatch(await page.text(), /event: data/);
 });
 
-test('new code gets its logs at once, and is refused if they have another use', async () => {
+test('new code that declares a log', async (context) => {
   const logIn = (running: Running, name: string) => machineClient(running.service).logs.log(name);
   const old = new Running(declaring());
   old.call('pay', 1);
@@ -136,23 +152,31 @@ test('new code gets its logs at once, and is refused if they have another use', 
     next.machine.read(Uint8Array.of(TYPED_QUERY.fit));
     return next;
   };
-  for (const name of ['written', 'acquired']) assert.throws(() => deploy({ [name]: 'bytes' }), /a client has/);
-  await logIn(old, 'ledger').group('mail', { maxDeliveries: 1, deadLetter: 'dead' }).create();
-  assert.throws(() => deploy({ dead: 'bytes' }), /dead letters/);
-  assert.throws(() => deploy({ ledger: 'bytes' }), /holds JSON/);
+  await context.test('is refused if the log already has another use', async () => {
+    for (const name of ['written', 'acquired']) assert.throws(() => deploy({ [name]: 'bytes' }), /a client has/);
+    await logIn(old, 'ledger').group('mail', { maxDeliveries: 1, deadLetter: 'dead' }).create();
+    assert.throws(() => deploy({ dead: 'bytes' }), /dead letters/);
+    assert.throws(() => deploy({ ledger: 'bytes' }), /holds JSON/);
+  });
 
   const events = { fresh: z.number(), ledger: z.number() };
   const next = deploy(events);
-  assert.deepEqual([next.records('ledger'), (await logIn(next, 'fresh').status()).logId > 0], [['1'], true]);
-  const bytesOf = ({ machine }: Running) => Array.from(machine.snapshot!(), (piece) => Buffer.from(piece));
-  assert.deepEqual(bytesOf(deploy(events, next)), bytesOf(next));
+  await context.test('creates the log at once, and keeps existing records', async () => {
+    assert.deepEqual([next.records('ledger'), (await logIn(next, 'fresh').status()).logId > 0], [['1'], true]);
+  });
+  await context.test('leaves the snapshot unchanged when it is deployed again', () => {
+    const bytesOf = ({ machine }: Running) => Array.from(machine.snapshot!(), (piece) => Buffer.from(piece));
+    assert.deepEqual(bytesOf(deploy(events, next)), bytesOf(next));
+  });
 
-  const undeclared = logIn(deploy({}, next), 'ledger');
-  await assert.rejects(undeclared.acquire(), OWNED);
-  await undeclared.delete();
+  await context.test('makes a log that later code can stop declaring, so that a client may delete it', async () => {
+    const undeclared = logIn(deploy({}, next), 'ledger');
+    await assert.rejects(undeclared.acquire(), OWNED);
+    await undeclared.delete();
+  });
 });
 
-test('a machine that declares no events cannot emit among dead letters', async () => {
+test('a machine that declares no events cannot emit into a dead-letter log', async () => {
   const running = new Running(declaring());
   await machineClient(running.service).logs.log('jobs').group('g', { maxDeliveries: 1, deadLetter: 'ledger' }).create();
   assert.match(running.call('pay', 1).join(), /^failed,.*only the dead letters/);

@@ -1,3 +1,7 @@
+/**
+ * Tests timers at three levels: the table of timers, the leader's service that fires them, and whole typed state
+ * machines. All tests use simulated time.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -33,7 +37,7 @@ function copyOf(table: TimerTable): TimerTable {
   return copy;
 }
 
-test('timers fire like a sorted list, through cancelling, replacing, rolling back and snapshots', () => {
+test('timers fire like a sorted list despite cancellations, replacements, undone commands and snapshots', () => {
   const id = fc.option(fc.constantFrom('', 'a', 'b', 'c', '\ud800'), { nil: undefined });
   const change = fc.record({ id, millis: fc.option(fc.integer({ min: -2, max: 30 })) });
   const entry = fc.record({
@@ -74,7 +78,7 @@ test('timers fire like a sorted list, through cancelling, replacing, rolling bac
   );
 });
 
-test('the bytes of a snapshot and the digest stay as they are', () => {
+test('the table of timers keeps the format of its snapshot and its digest', () => {
   const table = new TimerTable();
   table.after(1, 1, 'c', INPUT, 'i');
   table.commit();
@@ -88,12 +92,14 @@ test('the bytes of a snapshot and the digest stay as they are', () => {
   assert.equal(table.digest(), '2867c722');
 });
 
-test('an entry fires a bounded number, and none that it has set itself', () => {
+test('an entry fires a limited number of timers', () => {
   const table = new TimerTable();
   for (let count = 0; count < 20_000; count++) table.after(1, 0, 'many', INPUT);
   table.commit();
   assert.equal(fire(copyOf(table), 1).length, MAX_FIRED_PER_ENTRY);
+});
 
+test('an entry does not fire a timer that was set during the same entry', () => {
   const chain = new TimerTable();
   let runs = 0;
   const again = (): void => chain.after(1, 0, `${runs++}`, INPUT);
@@ -103,7 +109,7 @@ test('an entry fires a bounded number, and none that it has set itself', () => {
   assert.equal(runs, 2);
 });
 
-test('a timer that throws changes nothing, and holds up no other', () => {
+test('a timer that throws has no effect, and blocks no other timer', () => {
   const table = new TimerTable();
   for (const name of ['bad', 'good']) table.after(1, 1, name, INPUT, name);
   table.commit();
@@ -125,7 +131,7 @@ test('a timer that throws changes nothing, and holds up no other', () => {
   });
 });
 
-test('a timer that ends the state machine is given up after a second skip, and the others fire', () => {
+test('a timer that crashes the state machine fails after a second skip, and the other timers fire', () => {
   let table = new TimerTable();
   for (const name of ['before', 'poison', 'after', 'later', 'last'])
     table.after(1, name[0] === 'l' ? 9 : 1, name, INPUT);
@@ -140,12 +146,12 @@ test('a timer that ends the state machine is given up after a second skip, and t
   assert.deepEqual([table.resolve([1], 1e9), fire(table, 1e9)], [1, ['poison']]);
 });
 
-test('a delay that is no time is refused', () => {
+test('a delay that is NaN, infinite or too large is refused', () => {
   for (const millis of [Number.NaN, Number.POSITIVE_INFINITY, 2 ** 53])
     assert.throws(() => new TimerTable().after(1, millis, 'c', INPUT), RangeError);
 });
 
-/** The service of timers, on a worker whose log is applied at once. */
+/** Starts the timers' service on a simulated leader whose log is applied at once. */
 function leader() {
   const clock = new ManualClock();
   const table = new TimerTable();
@@ -187,7 +193,7 @@ function leader() {
   return { world, job, set, pass };
 }
 
-test('the leader writes nothing until a timer is due, and wakes earlier for an earlier one', async () => {
+test('the leader proposes an entry only when its earliest timer is due', async () => {
   const { set, pass, world } = leader();
   set(5000);
   set(100);
@@ -198,7 +204,7 @@ test('the leader writes nothing until a timer is due, and wakes earlier for an e
   assert.deepEqual(await pass(1000), [1, 1]);
 });
 
-test('timers fire when memory is full, but wait, and say why, when it is nearly gone', async () => {
+test('timers fire when memory is full, but wait with a reason when it is almost exhausted', async () => {
   const { set, pass, world, job } = leader();
   world.share = 0.8;
   set(1);
@@ -213,7 +219,7 @@ test('timers fire when memory is full, but wait, and say why, when it is nearly 
   assert.deepEqual(await pass(150), [3, 2]);
 });
 
-test('the leader writes nothing while timers wait for the flusher, and says why they are late', async () => {
+test('the leader proposes nothing and reports why while timers wait for the flusher', async () => {
   const { set, pass, job } = leader();
   set(1);
   job.applied({ pending: 1, nextMillis: 2, failed: 0, lastFailure: null, mustWait: true });
@@ -223,7 +229,7 @@ test('the leader writes nothing while timers wait for the flusher, and says why 
   assert.deepEqual(await pass(1), [1, 1]);
 });
 
-// What becomes of timers inside a whole typed state machine.
+// Timers inside a whole typed state machine.
 
 const billing = (wording: string) =>
   defineMachine({
@@ -251,7 +257,7 @@ const billing = (wording: string) =>
 
 const statsIn = ({ machine }: Running) => Object(machine.report?.().timers);
 
-/** Returns the pause before each entry. */
+/** Advances the time and fires timers until none is scheduled. Returns the pause before each entry. */
 function fireAll(running: Running): number[] {
   const pauses: number[] = [];
   for (let next = statsIn(running).nextMillis; next !== null; next = statsIn(running).nextMillis) {
@@ -268,29 +274,37 @@ async function failedIn(running: Running): Promise<FailedTimer[]> {
   return all;
 }
 
-test('a timer that throws is tried again with growing pauses, kept with its error, and fires once on request', async () => {
+test('a timer that throws', async (context) => {
   const first = new Running(billing('a bad row'));
   const elsewhere = new Running(billing('other words'));
-  for (const running of [first, elsewhere]) {
-    running.call('set', ['i', 5n]);
-    assert.deepEqual(fireAll(running), [5, ...[1, 2, 4, 8, 16, 32, 64, 128, 256].map((seconds) => seconds * 1000)]);
-  }
+  await context.test('is retried with doubling pauses', () => {
+    for (const running of [first, elsewhere]) {
+      running.call('set', ['i', 5n]);
+      assert.deepEqual(fireAll(running), [5, ...[1, 2, 4, 8, 16, 32, 64, 128, 256].map((seconds) => seconds * 1000)]);
+    }
+  });
   const running = new Running(billing('still bad'), first);
-  assert.equal(running.machine.digest?.(), elsewhere.machine.digest?.());
-  const { error, ...kept } = (await failedIn(running))[0]!;
-  assert.deepEqual(kept, { number: 0, name: 'bill', id: 'i', input: 5n, attempts: 10, nextMillis: null });
-  assert.match(error, /a bad row \(timers\.test\.[jt]s:\d+\)/);
-  assert.match(statsIn(running).lastFailure, /a bad row/);
+  await context.test('leaves a digest that does not depend on the wording of its error', () => {
+    assert.equal(running.machine.digest?.(), elsewhere.machine.digest?.());
+  });
+  await context.test('is kept with its error after the last attempt', async () => {
+    const { error, ...kept } = (await failedIn(running))[0]!;
+    assert.deepEqual(kept, { number: 0, name: 'bill', id: 'i', input: 5n, attempts: 10, nextMillis: null });
+    assert.match(error, /a bad row \(timers\.test\.[jt]s:\d+\)/);
+    assert.match(statsIn(running).lastFailure, /a bad row/);
+  });
 
-  const { retry } = machineClient(running.service).failedTimers;
-  assert.deepEqual([await retry([0, 0, 7]), fireAll(running)], [1, [0]]);
-  assert.match((await failedIn(running))[0]!.error, /still bad/);
-  running.call('fix');
-  assert.deepEqual([await retry([0]), fireAll(running), await retry([0])], [1, [0], 0]);
-  assert.deepEqual([running.records('bills'), await failedIn(running)], [['"sent"'], []]);
+  await context.test('fires once for each request to retry it', async () => {
+    const { retry } = machineClient(running.service).failedTimers;
+    assert.deepEqual([await retry([0, 0, 7]), fireAll(running)], [1, [0]]);
+    assert.match((await failedIn(running))[0]!.error, /still bad/);
+    running.call('fix');
+    assert.deepEqual([await retry([0]), fireAll(running), await retry([0])], [1, [0], 0]);
+    assert.deepEqual([running.records('bills'), await failedIn(running)], [['"sent"'], []]);
+  });
 });
 
-test('failed timers are listed in pages, and end when they are cancelled, replaced or dropped', async () => {
+test('the list of failed timers omits timers that were cancelled, replaced or dropped', async () => {
   const running = new Running(billing('a bad row'));
   for (let id = 0; id < 30; id++) running.call('set', [`${id}`, new Uint8Array(id === 29 ? 70_000 : 60_000)]);
   fireAll(running);
@@ -303,7 +317,7 @@ test('failed timers are listed in pages, and end when they are cancelled, replac
   );
 });
 
-test('timers wait while 64 MiB of records are in memory, and none fails for it', async () => {
+test('timers wait without failing while 64 MiB of records are in memory', async () => {
   const running = new Running(billing(''));
   for (let count = 0; count < 70; count++) running.call('plan');
   running.nowMillis += 5;

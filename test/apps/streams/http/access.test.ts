@@ -1,4 +1,4 @@
-/** Tokens, TLS, and the combinations with which the HTTP port does not start. */
+/** Tests access to the HTTP port: tokens, TLS, and the unsafe options with which the port refuses to start. */
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -43,7 +43,7 @@ for (const { library, transport, skip } of LIBRARIES)
     const ask = (port: HttpPort, method: string, target: string, token?: string) =>
       fetch(`http://${port.address}/${target}`, { method, headers: token ? { authorization: `Bearer ${token}` } : {} });
 
-    test('limit by prefix and by right, and serve in the query only to read', async (t) => {
+    test('a token grants only its rights on its prefixes', async (t) => {
       const port = await openHttp(t, { transport, tokens: withTokens().tokens }, handle);
       const cases = [
         [200, 'POST', 'orders/1', shop.token],
@@ -54,32 +54,40 @@ for (const { library, transport, skip } of LIBRARIES)
         [401, 'GET', 'news'],
         [401, 'GET', 'news', shop.entry.sha256],
         [401, 'POST', `orders/1?access_token=${shop.token}`],
-        [403, 'OPTIONS', 'orders/1'], // it reaches the handler, without any right
+        [403, 'OPTIONS', 'orders/1'], // this request reaches the handler, but has no rights
       ] as const;
       for (const [status, method, target, token] of cases)
         assert.equal((await ask(port, method, target, token)).status, status, `${method} ${target}`);
+    });
+
+    test('a token in the query is hidden from the handler, and makes the response private', async (t) => {
+      const port = await openHttp(t, { transport, tokens: withTokens().tokens }, handle);
       const read = await ask(port, 'GET', `news?a=1&access_token=${shop.token}&b=2`);
       assert.deepEqual([await read.text(), read.headers.get('cache-control')], ['a=1&b=2', 'private, max-age=60']);
     });
 
-    test('follow the file: a removed token loses its open reads, and a broken file changes nothing', async (t) => {
+    test('the port reloads the token file', async (t) => {
       const { tokens } = withTokens();
       const port = await openHttp(t, { transport, tokens, limits: { stopMillis: 1 } }, handle);
       const [removed] = [shop, other].map(({ token }) =>
         send(t, port, headOf(`GET /news?live=sse&access_token=${token}`)),
       );
       await until('both wait', () => port.status().waitingReaders === 2 || undefined);
-      writeFileSync(tokens, '{');
-      assert.match(await until('it complains', () => port.status().problem ?? undefined), /tokens\.json/);
-      assert.equal((await ask(port, 'GET', 'news', shop.token)).status, 200);
-      writeFileSync(tokens, formatTokenFile([other.entry]));
-      await closing(removed!);
-      assert.equal((await ask(port, 'GET', 'news', shop.token)).status, 401);
-      assert.deepEqual([port.status().waitingReaders, port.status().problem], [1, null]);
+      await t.test('a malformed file is reported and changes nothing', async () => {
+        writeFileSync(tokens, '{');
+        assert.match(await until('it complains', () => port.status().problem ?? undefined), /tokens\.json/);
+        assert.equal((await ask(port, 'GET', 'news', shop.token)).status, 200);
+      });
+      await t.test('a removed token loses its open reads', async () => {
+        writeFileSync(tokens, formatTokenFile([other.entry]));
+        await closing(removed!);
+        assert.equal((await ask(port, 'GET', 'news', shop.token)).status, 401);
+        assert.deepEqual([port.status().waitingReaders, port.status().problem], [1, null]);
+      });
     });
   });
 
-describe('off loopback', { concurrency: true }, () => {
+describe('an HTTP port that is not on loopback', { concurrency: true }, () => {
   const host = '0.0.0.0';
 
   async function certify() {
@@ -101,7 +109,7 @@ describe('off loopback', { concurrency: true }, () => {
     return response.resume().statusCode;
   }
 
-  test('the port does not start without TLS or without tokens', async (t) => {
+  test('does not start without TLS or without tokens', async (t) => {
     const { tokens, directory } = withTokens();
     const security = securityOf(await certify());
     for (const options of [
@@ -116,7 +124,7 @@ describe('off loopback', { concurrency: true }, () => {
     await assert.rejects(openHttp(t, { host, tokens, certificate: directory }), { code: 'BAD_CERTIFICATE' });
   });
 
-  test("it shows the worker's certificate, also a renewed one, and serves nothing plain", async (t) => {
+  test("serves only TLS, with the worker's current certificate", async (t) => {
     const first = await certify();
     const second = await certify();
     const security = securityOf(first);
@@ -127,7 +135,7 @@ describe('off loopback', { concurrency: true }, () => {
     await assert.rejects(fetch(`http://127.0.0.1:${port.address.split(':')[1]}/news?access_token=${shop.token}`));
   });
 
-  test('it shows a certificate of its own, and follows its files', async (t) => {
+  test('serves a certificate of its own, and reloads it when the files change', async (t) => {
     const { tokens, directory } = withTokens();
     const install = async (): Promise<string> => {
       const { key, certificates, bundle } = await certify();
@@ -143,22 +151,32 @@ describe('off loopback', { concurrency: true }, () => {
   });
 });
 
-test('`token add` prints a token that opens the port, and stores only its hash', async (t) => {
+test('the `token` command', async (t) => {
   const tokens = join(withTokens().directory, 'new.json');
   const token = async (...args: string[]) => await scriptorium('token', ...args, '--file', tokens);
   const made = (await token('add', '--name', 'a', '--read', '*', '--write', 'x/')).stdout.trim();
-  assert.ok(!readFileSync(tokens, 'utf8').includes(made));
-  assert.equal(statSync(tokens).mode & 0o777, 0o600);
+  await t.test('`add` stores only the hash of a token, in a private file', () => {
+    assert.ok(!readFileSync(tokens, 'utf8').includes(made));
+    assert.equal(statSync(tokens).mode & 0o777, 0o600);
+  });
   const port = await openHttp(t, { tokens }, handle);
   const read = async () => (await fetch(`http://${port.address}/any?access_token=${made}`)).status;
-  assert.equal(await read(), 200);
-  assert.match((await token('add', '--name', 'b', '--write', '')).stderr, /beginning of names/);
-  assert.deepEqual(JSON.parse((await token('list', '--json')).stdout), [{ name: 'a', read: [''], write: ['x/'] }]);
-  await token('remove', '--name', 'a');
-  await until('it is refused', async () => (await read()) === 401 || undefined);
+  await t.test('`add` prints a token that the port accepts', async () => {
+    assert.equal(await read(), 200);
+  });
+  await t.test('`add` refuses an empty prefix', async () => {
+    assert.match((await token('add', '--name', 'b', '--write', '')).stderr, /beginning of names/);
+  });
+  await t.test('`list` shows the names and rights of tokens', async () => {
+    assert.deepEqual(JSON.parse((await token('list', '--json')).stdout), [{ name: 'a', read: [''], write: ['x/'] }]);
+  });
+  await t.test('`remove` makes the port refuse the token', async () => {
+    await token('remove', '--name', 'a');
+    await until('it is refused', async () => (await read()) === 401 || undefined);
+  });
 });
 
-test('its own certificate shows before it ends, and no longer than the port is open', async (t) => {
+test('an expiring certificate of the port raises an alarm until the port closes', async (t) => {
   const alarms = new Alarms(silentLogger);
   const certificate = await certified(await newAuthority(), {});
   const port = await openHttp(t, { certificate, alarms, limits: { tickMillis: 5 } });

@@ -1,4 +1,7 @@
-/** The HTTP port behaves the same with both libraries, and no client can cost it more than its bounds. */
+/**
+ * Tests over real sockets that the HTTP port behaves alike with both libraries, and that no client can make it exceed
+ * its limits.
+ */
 
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
@@ -33,7 +36,7 @@ function flood(exchange: Exchange, count: number, written = (): void => {}): voi
 
 for (const { library, transport, skip } of LIBRARIES)
   describe(`an HTTP port served by ${library}`, { skip, concurrency: true }, () => {
-    test('passes the request on, and the response back', async (t) => {
+    test('passes the request to the handler, and the response to the client', async (t) => {
       const port = await openHttp(t, { transport }, (it) =>
         it.respond(201, { 'x-seen': `${it.method} ${it.path} ${it.query} ${it.header('x-a')}` }, it.body),
       );
@@ -60,7 +63,7 @@ for (const { library, transport, skip } of LIBRARIES)
       }
     });
 
-    test('refuses what is malformed or too large, and the handler sees none of it', async (t) => {
+    test('refuses malformed and oversized requests before they reach the handler', async (t) => {
       let handled = 0;
       const port = await openHttp(t, { transport, limits: { bodyBytes: 10 } }, () => void handled++);
       const chunked = headOf('POST /a', 'Transfer-Encoding: chunked');
@@ -87,13 +90,13 @@ for (const { library, transport, skip } of LIBRARIES)
       assert.deepEqual([handled, port.status().bufferedBytes], [0, 0]);
     });
 
-    test('serves pages of this machine', async (t) => {
+    test('accepts requests from web pages with a loopback origin', async (t) => {
       const port = await openHttp(t, { transport });
       for (const origin of ['http://localhost:5173', 'http://127.0.0.1', 'https://[::1]:8443'])
         assert.equal(await statusOn(send(t, port, headOf('GET /a', `Origin: ${origin}`))), 200);
     });
 
-    test('gets its 413 to a client that sends all before it reads', async (t) => {
+    test('delivers its 413 to a client that sends its whole body before it reads', async (t) => {
       const port = await openHttp(t, { transport });
       for (const connection of ['close', 'keep-alive']) {
         const socket = send(t, port, headOf('POST /a', `Content-Length: ${20 * MIB}`, `Connection: ${connection}`));
@@ -102,7 +105,7 @@ for (const { library, transport, skip } of LIBRARIES)
       }
     });
 
-    test('bounds the sum of bodies, also of clients that have left, and still takes small ones', async (t) => {
+    test('limits the total size of bodies, even of closed connections, but accepts small ones', async (t) => {
       const held: (() => void)[] = [];
       const port = await openHttp(t, { transport, limits: { bufferedBytes: 10_000 } }, (it) =>
         it.path === '/hold' ? new Promise<void>((resolve) => held.push(resolve)) : echo(it),
@@ -118,7 +121,7 @@ for (const { library, transport, skip } of LIBRARIES)
       assert.equal(await statusOn(post('/a', 5000)), 200);
     });
 
-    test('keeps connections for writers when readers wait, and has no more than its limit', async (t) => {
+    test('limits its connections', async (t) => {
       const waiting: Exchange[] = [];
       const alarms = new Alarms(silentLogger);
       const port = await openHttp(t, { transport, alarms, limits: { connections: 8, waitingShare: 0.5 } }, (it) =>
@@ -127,18 +130,24 @@ for (const { library, transport, skip } of LIBRARIES)
       const read = () => send(t, port, headOf('GET /a?offset=now&live=sse'));
       const readers = [read(), read(), read(), read()];
       await when('they wait', () => waiting.length === 4);
-      assert.deepEqual([await statusOn(read()), await statusOn(send(t, port, headOf('POST /a')))], [429, 200]);
-      assert.equal(alarms.list()[0]?.code, 'full-port');
-      let closed = 0;
-      for (let count = 0; count < 20; count++) void closing(send(t, port, '')).then(() => closed++);
-      await when('the surplus is closed', () => closed >= 16);
-      assert.ok(port.status().connections <= 8 && waiting.every((it) => !it.isAborted));
-      for (const reader of readers) reader.destroy();
-      await when('they are aborted', () => waiting.every((it) => it.isAborted));
-      assert.equal(port.status().waitingReaders, 0);
+      await t.test('waiting readers get only their share, so that writers can connect', async () => {
+        assert.deepEqual([await statusOn(read()), await statusOn(send(t, port, headOf('POST /a')))], [429, 200]);
+        assert.equal(alarms.list()[0]?.code, 'full-port');
+      });
+      await t.test('connections beyond the limit are closed without aborting readers', async () => {
+        let closed = 0;
+        for (let count = 0; count < 20; count++) void closing(send(t, port, '')).then(() => closed++);
+        await when('the surplus is closed', () => closed >= 16);
+        assert.ok(port.status().connections <= 8 && waiting.every((it) => !it.isAborted));
+      });
+      await t.test('a reader that disconnects frees its place', async () => {
+        for (const reader of readers) reader.destroy();
+        await when('they are aborted', () => waiting.every((it) => it.isAborted));
+        assert.equal(port.status().waitingReaders, 0);
+      });
     });
 
-    test('writes to a slow reader only as fast as it reads, and gets the last event to it', async (t) => {
+    test('sends all events to a slow reader, and only as fast as it reads', async (t) => {
       const count = 48;
       let written = 0;
       let received = 0;
@@ -156,7 +165,7 @@ for (const { library, transport, skip } of LIBRARIES)
       assert.ok(lead < 16, `${lead} MiB were on their way`); // the kernel holds up to 10
     });
 
-    test('drops those who do not read once too much waits for them', async (t) => {
+    test('drops clients that do not read once too many bytes wait for them', async (t) => {
       const port = await openHttp(t, { transport, limits: { unsentBytes: 1, tickMillis: 20 } }, (it) =>
         it.path === '/events' ? flood(it, 99) : it.respond(200, {}, Buffer.alloc(16 * MIB)),
       );
@@ -171,7 +180,7 @@ for (const { library, transport, skip } of LIBRARIES)
       const port = await openHttp(t, { transport, limits }, (it) => void waiting.push(it));
       const reader = send(t, port, headOf('GET /a'));
       await when('it waits', () => waiting.length === 1);
-      const slowHead = library === 'node' ? closing(send(t, port, 'GET /a HT')) : null; // the other waits for 10 s
+      const slowHead = library === 'node' ? closing(send(t, port, 'GET /a HT')) : null; // uws waits for 10 s
       assert.equal(await statusOn(send(t, port, `${headOf('POST /a', 'Content-Length: 9')}abc`)), 408);
       await slowHead;
       waiting[0]!.respond(204, {});
@@ -188,7 +197,7 @@ for (const { library, transport, skip } of LIBRARIES)
       assert.equal(alarms.list()[0]?.code, 'failed-request');
     });
 
-    test('answers what is in flight before it stops, and frees the port', async (t) => {
+    test('answers requests in flight before it closes and frees its address', async (t) => {
       const open = new Map<string, Exchange>();
       const port = await openHttp(
         t,
@@ -212,7 +221,7 @@ for (const { library, transport, skip } of LIBRARIES)
     });
   });
 
-// Many readers of one log, over server-sent events at a worker that does not lead.
+// Many readers follow one log over server-sent events, at a worker that does not lead.
 
 const READERS = budget(200, 5000);
 const RECORDS = Array.from({ length: budget(10, 50) }, (_, position) => position);
@@ -224,7 +233,7 @@ async function open(url: string, offset: string): Promise<IncomingMessage> {
   return response.setEncoding('utf8');
 }
 
-/** Reads until the log is closed, and goes on at the last offset if the server ends the response before. */
+/** Reads until the log is closed. If the server ends the response earlier, reconnects at the last offset. */
 async function recordsOf(url: string, first: IncomingMessage): Promise<unknown[]> {
   const records: unknown[] = [];
   for (let [response, offset] = [first, '-1']; ; response = await open(url, offset)) {
@@ -245,10 +254,8 @@ for (const { library, transport, skip } of budget(LIBRARIES.slice(0, 1), [...LIB
       async (cluster) => {
         const leader = await cluster.leader();
         const follower = cluster.workers.find((it) => it !== leader)!;
-        const [toWrite, toRead] = [leader, follower].map(({ http }) => `http://${http}/v1/stream/news`) as [
-          string,
-          string,
-        ];
+        const toWrite = `http://${leader.http}/v1/stream/news`;
+        const toRead = `http://${follower.http}/v1/stream/news`;
         assert.equal((await fetch(toWrite, { method: 'PUT', headers })).status, 201);
         const readers: Promise<unknown[]>[] = [];
         while (readers.length < READERS)

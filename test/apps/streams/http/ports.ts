@@ -1,4 +1,4 @@
-/** Opens an HTTP port around a test's own handler, and talks to it byte by byte. */
+/** Helpers that open an HTTP port with a test's own handler, and send raw bytes to it. */
 
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
@@ -39,7 +39,7 @@ export async function openHttp(
 export const headOf = (line: string, ...headers: readonly string[]): string =>
   [`${line} HTTP/1.1`, 'Host: localhost', ...headers, '', ''].join('\r\n');
 
-/** The socket reads nothing until it is asked to. */
+/** Connects to the port and sends `bytes`. The returned socket reads nothing until the caller reads from it. */
 export function send(context: TestContext, { address }: HttpPort, bytes: string): Socket {
   const socket = connect(splitAddress(address)).on('error', () => {});
   socket.write(bytes, 'latin1');

@@ -1,4 +1,4 @@
-/** A state machine whose timer sets itself again, and notes when it has fired. */
+/** A state machine whose timer reschedules itself, and records each time at which it fires. */
 import { defineMachine } from 'scriptorium/machine';
 import { z } from 'zod';
 

@@ -1,4 +1,7 @@
-/** A state machine whose timer sets itself again without delay, as often as it is told. Another throws until a step is made. */
+/**
+ * A state machine with two awkward timers. `step` reschedules itself without delay a given number of times, and
+ * `stumble` throws until `step` has run.
+ */
 import { defineMachine } from 'scriptorium/machine';
 import { z } from 'zod';
 

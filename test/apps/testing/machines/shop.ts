@@ -1,4 +1,4 @@
-/** Makes the releases of a sound state machine with timers and events. */
+/** Builds the releases of a correct state machine with timers and events. */
 import { defineMachine, Refusal } from 'scriptorium/machine';
 import { z } from 'zod';
 

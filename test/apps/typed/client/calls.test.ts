@@ -1,4 +1,4 @@
-/** Commands and queries through a typed client. */
+/** Tests commands and queries through the typed client, with `localShop` in place of a cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import createNamedLogs from '../../../../src/apps/logs/state/machine.ts';
@@ -8,7 +8,7 @@ import { localShop } from './local-shop.ts';
 
 const NOT_SENT = { code: 'DEADLINE_BEFORE_SEND', outcome: 'not-executed' };
 
-/** Holds back the next answer until the result is called, which can make it fail. */
+/** Delays the next answer. The returned function releases the answer, or fails it with the given error. */
 function holdNext(network: ReturnType<typeof localShop>['network']): (error?: Error) => void {
   let release!: (error?: Error) => void;
   const held = new Promise<void>((resolve, reject) => {
@@ -21,7 +21,7 @@ function holdNext(network: ReturnType<typeof localShop>['network']): (error?: Er
   return release;
 }
 
-test('calls that wait together are one entry, and each has its own outcome', async () => {
+test('concurrent calls share one entry, and each gets its own outcome', async () => {
   const { commands, queries, log } = localShop();
   const [held, taken, invalid, failed, ticked] = await Promise.all(
     [
@@ -47,7 +47,7 @@ test('calls that wait together are one entry, and each has its own outcome', asy
   assert.equal(await queries.holder('A1'), 'ann');
 });
 
-test('mistakes do not compile, and in JavaScript they reject and change nothing', async () => {
+test('an invalid call fails to compile, and at run time rejects without effect', async () => {
   const { commands, queries, watch } = localShop();
   const invalid = { code: 'INVALID_INPUT' };
   const bad = { code: 'BAD_OPTION' };
@@ -81,14 +81,14 @@ test('after its first call, a client sends nothing but commands', async () => {
   assert.deepEqual([counts.descriptions, counts.evaluations], [1, 0]);
 });
 
-test('a key makes a call take effect once, also from another client', async () => {
+test('an idempotency key makes a call take effect once, even from another client', async () => {
   const { commands, connect } = localShop();
   assert.equal(await commands.note('a', { idempotencyKey: 'k' }), 1);
   assert.equal(await connect().commands.note('a', { idempotencyKey: 'k' }), 1);
   await assert.rejects(commands.note('b', { idempotencyKey: 'k' }), { code: 'BAD_OPTION', outcome: 'not-executed' });
 });
 
-test('the first commands keep their order when the answers that they wait for overtake each other', async () => {
+test("a client's first commands keep their order when answers arrive out of order", async () => {
   const { commands, queries, network } = localShop();
   const release = holdNext(network);
   const notes = Array.from({ length: 1000 }, (_, at) => String(at));
@@ -99,7 +99,7 @@ test('the first commands keep their order when the answers that they wait for ov
   assert.deepEqual(await queries.notes(), notes);
 });
 
-test('a first call that ends while it waits is never sent, and holds up no other', async () => {
+test('a first call that times out while it waits is never sent, and blocks no later call', async () => {
   const { commands, queries, network } = localShop();
   const release = holdNext(network);
   const late = assert.rejects(commands.note('late'), NOT_SENT);
@@ -110,7 +110,7 @@ test('a first call that ends while it waits is never sent, and holds up no other
   assert.deepEqual(await queries.notes(), ['kept']);
 });
 
-test('large results do not harm the calls that travel with them', async () => {
+test('large results do not fail the other calls of the same entry', async () => {
   const { commands, log } = localShop();
   const failed = assert.rejects(commands.large(5_000_000), { code: 'COMMAND_FAILED', outcome: 'not-executed' });
   const pairs = Array.from({ length: 10 }, () => Promise.all([commands.large(1_000_000), commands.tick()]));
@@ -120,7 +120,7 @@ test('large results do not harm the calls that travel with them', async () => {
   await failed;
 });
 
-test('a machine that is not typed is refused, whatever it answers, and gets no command', async () => {
+test('the typed client refuses a byte-level state machine without sending it a command', async () => {
   const answering = (read: (query: Uint8Array) => Uint8Array) => ({ apply: () => undefined, read });
   const zeros = [0, 5, 8].map((length) => answering(() => new Uint8Array(length)));
   for (const machine of [createNamedLogs(), answering((query) => query), ...zeros]) {

@@ -1,4 +1,4 @@
-/** The shop without a cluster: its state machine, and a worker's server of queries, in this process. */
+/** The shop without a cluster: the real client, query service and state machine, connected in this process. */
 
 import { machineClient } from '../../../../src/apps/typed/client/machine-client.ts';
 import { TYPED_QUERY } from '../../../../src/apps/typed/format/calls.ts';
@@ -12,7 +12,7 @@ import shop from './shop.ts';
 export function localShop(machine: StateMachine = shop(undefined)) {
   const log: Uint8Array[] = [];
   const counts = { evaluations: 0, descriptions: 0, openReads: 0 };
-  /** A test replaces it to delay answers on their way to the client. */
+  /** A test replaces `deliver` to delay answers on their way to the client. */
   const network = { deliver: (_query: Uint8Array): Promise<void> | void => {} };
   const read = async (query: Uint8Array): Promise<Uint8Array> => {
     counts[query[0] === TYPED_QUERY.describe ? 'descriptions' : 'evaluations']++;

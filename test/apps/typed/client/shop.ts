@@ -1,4 +1,4 @@
-/** The machine of the client's tests. */
+/** The state machine that the tests of the typed client call. */
 
 import { defineMachine, Refusal } from 'scriptorium/machine';
 import { z } from 'zod';

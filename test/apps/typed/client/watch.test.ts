@@ -1,4 +1,4 @@
-/** Watched queries, without a cluster. */
+/** Tests watched queries, with `localShop` in place of a cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MAX_WAITING_READS } from '../../../../src/apps/typed/client/watches.ts';
@@ -6,7 +6,7 @@ import { localShop } from './local-shop.ts';
 
 const idle = (): Promise<void> => new Promise(setImmediate);
 
-test('watchers share one request for each client and one evaluation, and hear only of changes', async () => {
+test('watchers of a query share one request per client and one evaluation per change', async () => {
   const { commands, connect, counts } = localShop();
   const watchers = Array.from({ length: 10 }, connect).flatMap(({ watch }) =>
     Array.from({ length: 100 }, () => watch.holder('A1')),
@@ -23,7 +23,7 @@ test('watchers share one request for each client and one evaluation, and hear on
   assert.equal(counts.evaluations, 2);
 });
 
-test('a slow watcher costs nothing, and goes on with the last answer', async () => {
+test('a slow watcher causes no work, and resumes with the latest answer', async () => {
   const { commands, watch, counts } = localShop();
   const watcher = watch.count();
   assert.equal((await watcher.next()).value, 0);
@@ -32,7 +32,7 @@ test('a slow watcher costs nothing, and goes on with the last answer', async () 
   assert.equal((await watcher.next()).value, 100);
 });
 
-test('a new watcher does not take an answer that was under way before it began', async () => {
+test('a new watcher does not get an answer that was in flight before it started', async () => {
   const { commands, watch, network } = localShop();
   const delayed: (() => void)[] = [];
   network.deliver = () => new Promise((resolve) => void delayed.push(resolve));
@@ -46,29 +46,33 @@ test('a new watcher does not take an answer that was under way before it began',
   assert.deepEqual([(await early).value, (await late).value], [0, 1]);
 });
 
-test('a signal or `return` ends a watcher that waits, frees all, and leaves the others', async () => {
+test('ending a watcher', async (context) => {
   const { commands, watch, counts } = localShop();
   const stop = new AbortController();
   const watchers = [watch.count(undefined, { signal: stop.signal }), watch.count(), watch.count()] as const;
   await Promise.all(watchers.map((watcher) => watcher.next()));
   const [aborted, returned, kept] = watchers.map((watcher) => watcher.next());
   await idle();
-  stop.abort();
-  await watchers[1].return();
-  assert.deepEqual([(await aborted)?.done, (await returned)?.done], [true, true]);
-  await commands.tick();
-  assert.equal((await kept)?.value, 1);
+  await context.test('a signal or `return` ends a waiting watcher without affecting the others', async () => {
+    stop.abort();
+    await watchers[1].return();
+    assert.deepEqual([(await aborted)?.done, (await returned)?.done], [true, true]);
+    await commands.tick();
+    assert.equal((await kept)?.value, 1);
+  });
 
-  void watchers[2].next();
-  await idle();
-  await watchers[2].return();
-  await idle();
-  counts.evaluations = 0;
-  await commands.tick();
-  assert.deepEqual([counts.openReads, counts.evaluations], [0, 0]);
+  await context.test('the request ends with the last watcher', async () => {
+    void watchers[2].next();
+    await idle();
+    await watchers[2].return();
+    await idle();
+    counts.evaluations = 0;
+    await commands.tick();
+    assert.deepEqual([counts.openReads, counts.evaluations], [0, 0]);
+  });
 });
 
-test('watchers of more inputs than may wait alone share one request, and are told all the same', async () => {
+test('watchers beyond the limit of waiting reads share one request, and still get changes', async () => {
   const { commands, watch, counts } = localShop();
   const seats = Array.from({ length: MAX_WAITING_READS + 200 }, (_, at) => `seat ${at}`);
   const watchers = seats.map((seat) => watch.holder(seat));

@@ -1,6 +1,7 @@
 /**
- * Loads one bundle after another as a worker does, which freezes this process. Prints for each the outcomes of each command and its
- * query, or why it cannot be loaded.
+ * A child process for libraries.test.ts. It loads bundles in turn as a worker does, which freezes the built-in objects
+ * of the process. For each bundle, it prints the outcomes of every command and of the query with the same name, or the
+ * error from loading.
  */
 import { readFileSync } from 'node:fs';
 import Module from 'node:module';
@@ -8,7 +9,7 @@ import type { Machine } from '../../../../src/machine.ts';
 import { loadProgram } from '../../../../src/node/machine/programs/load.ts';
 import { Running } from '../runtime/running.ts';
 
-// It throws there, and no row that runs there imports a guarded function.
+// This function throws in Deno. It is not needed there, because no row that runs in Deno imports a guarded function.
 if ('Deno' in globalThis) Module.syncBuiltinESMExports = () => {};
 
 const outcomesOf = (machine: Machine) =>

@@ -1,4 +1,7 @@
-/** Runs the tables of docs/guides/libraries.md, and what else needs a thread whose built-in objects are frozen. */
+/**
+ * Runs the code in the tables of docs/guides/libraries.md, and other code that needs frozen built-in objects. Each row
+ * becomes a command and a query of a machine, which frozen-host.ts runs in a child process.
+ */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -59,7 +62,7 @@ const ROWS: readonly Row[] = [
   ['deserialize(serialize(state.cart)).prices.size', '1'],
   ['[Object.isSealed(Object.freeze(state.cart)), Object.isExtensible(state.cart)]', 'true,false'],
   ['Decimal.random().lt(1)', 'true'],
-  // To word its error, Node.js 26 parses the line of the call, which must therefore not begin within a text.
+  // Node.js 26 parses the line of the call to word its error, so that line must not begin inside a string.
   [
     '(() => { state.text?.(`a\\n\\\\`); try { assert(false); } catch (error) { return error.name; } })()',
     'AssertionError',
@@ -97,7 +100,7 @@ async function programOf(source: string, files = {}): Promise<object> {
   return { bundle: await bundleModule(home), home };
 }
 
-/** See frozen-host.ts. */
+/** Runs the programs in frozen-host.ts, in a time zone and a locale that would show if they leaked into a result. */
 function outcomesOf([node = '', ...flags]: string[], programs: object[]): (Seen[][] | string)[] {
   const file = join(writeTree({ programs: JSON.stringify(programs) }), 'programs');
   const env = { ...process.env, TZ: 'Asia/Tokyo', LC_ALL: 'tr_TR.UTF-8' };
@@ -126,7 +129,7 @@ const OTHERS = ROWS.filter((row) => !NATIVE.includes(row));
 const withLibraries = await programOf(sourceOf(OTHERS));
 
 for (const node of ['node', 'node26'])
-  test(`libraries do what the guide says, and built-in objects are frozen, in ${node}`, { skip: missing(node) }, () =>
+  test(`libraries and frozen built-ins behave as the guide says in ${node}`, { skip: missing(node) }, () =>
     assertRows([node], OTHERS, withLibraries),
   );
 
@@ -138,7 +141,7 @@ test("V8's own Temporal has the clock of the log, in UTC", {
   assertRows(command, NATIVE, await programOf(sourceOf(NATIVE).replace(LIBRARIES, '\nconst since = () => 0;')));
 });
 
-test('a module may install Temporal until the next deploy, but neither change a built-in object nor draw an id', async () => {
+test('the top level of a module', async (context) => {
   const files = {
     'node_modules/ids/index.js': 'exports.draw = () => crypto.randomUUID(); exports.own = exports.draw();',
   };
@@ -158,11 +161,17 @@ test('a module may install Temporal until the next deploy, but neither change a 
     ),
   );
   const [installed, next, drawn, changed] = outcomesOf([process.execPath], await Promise.all(modules));
-  assert.deepEqual(installed?.[0]?.[0], ['returned', '2030-01-01T20:00:00,12/31/1969, 11:59:59 PM']);
-  assert.deepEqual(next?.[0]?.[0], [
-    'returned',
-    'Temporal' in globalThis ? 'object,function,36' : 'undefined,undefined,36',
-  ]);
-  assert.match(String(drawn), /randomUUID\(\) would differ.*top level.*\(m\.mjs:1\)/);
-  assert.match(String(changed), /\(m\.mjs:1\); built-in objects are frozen/);
+  await context.test('may install Temporal, which lasts until the next deploy', () => {
+    assert.deepEqual(installed?.[0]?.[0], ['returned', '2030-01-01T20:00:00,12/31/1969, 11:59:59 PM']);
+    assert.deepEqual(next?.[0]?.[0], [
+      'returned',
+      'Temporal' in globalThis ? 'object,function,36' : 'undefined,undefined,36',
+    ]);
+  });
+  await context.test('may not draw a random id', () => {
+    assert.match(String(drawn), /randomUUID\(\) would differ.*top level.*\(m\.mjs:1\)/);
+  });
+  await context.test('may not change a built-in object', () => {
+    assert.match(String(changed), /\(m\.mjs:1\); built-in objects are frozen/);
+  });
 });

@@ -1,4 +1,4 @@
-/** A machine in Tokyo gets what plain JavaScript gets on a host in UTC. */
+/** Tests that guarded code on a host in any time zone gets the results that plain JavaScript gets in UTC. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -30,20 +30,20 @@ const TIMES = ['', 'T10:00', 't10:00:01.5', ' 10:00', ' 10:00:01.5', ' 1:00 PM']
 const ZONES = ['', 'Z', ' z', ' GMT', ' EST', ' GMT+0200 (CEST)', ' UTC-2', ' (EST)', ' (open', '\0', ' '];
 const OFFSETS = ['+02:00', '-0330', ' +0200', '+02'];
 
-test('the usual spellings of a date are read as in UTC', () => {
+test('guarded code parses the usual date formats as a host in UTC does', () => {
   const texts = DAYS.flatMap((day) =>
     TIMES.flatMap((time) => [...ZONES, ...(time ? OFFSETS : [])].map((zone) => day + time + zone)),
   );
   assert.deepEqual(guarded('Asia/Tokyo', parsing(texts)), inZone('UTC', parsing(texts)));
 });
 
-test('no text is read in the zone of the host', () => {
+test('guarded code parses arbitrary text alike in every time zone', () => {
   const part = fc.constantFrom(...DAYS, ...TIMES, ...ZONES, ...OFFSETS, ...'()-+:.T7', 'Jan');
   const texts = fc.sample(fc.string({ unit: part, maxLength: 5 }), 10_000);
   assert.deepEqual(guarded('Asia/Tokyo', parsing(texts)), guarded('America/Lima', parsing(texts)));
 });
 
-test('nor does the zone come in by options, conversions or old methods', () => {
+test("the host's time zone does not leak through options, conversions or legacy methods", () => {
   const eve = () => Object(new Date(-1));
   const calls = () => [
     eve().toLocaleTimeString('en-GB', { timeZone: undefined }),

@@ -1,4 +1,4 @@
-/** `scriptorium rollback` and its calls, on a cluster with TLS. */
+/** Tests `scriptorium rollback` and the functions behind it, on a real cluster with TLS. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -26,7 +26,7 @@ const sourceOf = (version: number): string => `import { defineMachine } from 'sc
       queries: (query) => ({ cents: query((state) => state.cents) }),
     });`;
 
-test('`rollback` names its losses first, takes the old code from the scribes, and goes back once', async (context) => {
+test('a rollback to code that only the scribes still have', async (context) => {
   const cluster = await startCluster(context, { hasTls: true });
   const module = pathToFileURL(join(writeTree({ 'till.mjs': sourceOf(1) }), 'till.mjs'));
   const first = await cluster.start(0, module);
@@ -34,7 +34,7 @@ test('`rollback` names its losses first, takes the old code from the scribes, an
   const as = async (role: 'admin' | 'client') => ({ workers: [first.address], ...(await cluster.tlsOf(role, 'a')) });
   const where = await as('admin');
 
-  // The bare order, since a whole deploy starts twice as many threads.
+  // Order the code upgrade directly, because a whole deploy starts twice as many threads.
   writeFileSync(module, sourceOf(2));
   const { own: code } = await CodeLibrary.open({ module });
   const { security, release } = await openSecurity(where.tls);
@@ -50,19 +50,27 @@ test('`rollback` names its losses first, takes the old code from the scribes, an
   await commands.tip!(undefined, { ...LONG, idempotencyKey: 'key' });
 
   const plan = { from: 2, to: 1, groups: [], calls: [] };
-  await assert.rejects(rollBack(plan, await as('client')), { code: 'FORBIDDEN' });
-  await assert.rejects(planRollback(3, where), { code: 'CHANGE_REFUSED', message: /go back to 1/ });
+  await context.test('is forbidden to a client', async () => {
+    await assert.rejects(rollBack(plan, await as('client')), { code: 'FORBIDDEN' });
+  });
+  await context.test('is refused for a version that is not kept', async () => {
+    await assert.rejects(planRollback(3, where), { code: 'CHANGE_REFUSED', message: /go back to 1/ });
+  });
 
   const file = join(writeTree({}), 'cluster.json');
   await writeClusterFile(file, cluster.file);
   const run = (...flags: string[]) => scriptorium('rollback', '1', '--cluster', file, '--tls', where.tls!, ...flags);
-  const refused = await run();
-  assert.match(refused.stderr, /nothing has changed.*--accept-losses/);
-  assert.match(refused.stdout, /replayed +1 pay\n +lost +1 tip: the old code lacks it/);
-  assert.equal(await cents(), 506);
+  await context.test('lists its losses and changes nothing without --accept-losses', async () => {
+    const refused = await run();
+    assert.match(refused.stderr, /nothing has changed.*--accept-losses/);
+    assert.match(refused.stdout, /replayed +1 pay\n +lost +1 tip: the old code lacks it/);
+    assert.equal(await cents(), 506);
+  });
 
-  const { done, calls, groups } = JSON.parse((await run('--accept-losses', '--json')).stdout);
-  assert.deepEqual([done, calls[0].key], [true, 'key']);
-  assert.deepEqual((await rollBack(plan, where)).groups, groups);
-  assert.equal(await cents(), 1000);
+  await context.test('takes effect once with --accept-losses, even if it is repeated', async () => {
+    const { done, calls, groups } = JSON.parse((await run('--accept-losses', '--json')).stdout);
+    assert.deepEqual([done, calls[0].key], [true, 'key']);
+    assert.deepEqual((await rollBack(plan, where)).groups, groups);
+    assert.equal(await cents(), 1000);
+  });
 });

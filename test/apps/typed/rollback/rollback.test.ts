@@ -1,4 +1,7 @@
-/** Going back to the state from before a migration, without a cluster. */
+/**
+ * Tests rollbacks to the state from before a migration, without a cluster. A test rolls back by restoring an older
+ * version of `till` from the snapshot of a newer version.
+ */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,7 +26,7 @@ const fates = (running: Running) =>
 const versions = (running: Running) => told(running).kept.map(({ version }) => version);
 const cents = (running: Running) => running.query('cents')[1];
 
-/** Version 2, whose migration has lost 500 cents. */
+/** Returns version 2 of the machine, after its migration has lost 500 cents. */
 function migrated(options?: RollbackBounds): Running {
   const first = new Running(till(1));
   first.call('pay', 500);
@@ -36,7 +39,7 @@ function pass(running: Running, millis: number): void {
   running.apply(EXPIRE);
 }
 
-test('a rollback replays what took effect, and repeats no event, timer or keyed call', () => {
+test('a rollback replays the calls that took effect without repeating events, timers or keyed calls', () => {
   const second = migrated();
   second.call('pay', 20, 'key');
   assert.equal(second.call('pay', -300)[0], 'refused');
@@ -53,7 +56,7 @@ test('a rollback replays what took effect, and repeats no event, timer or keyed 
   assert.deepEqual([cents(back), back.records('paid')], [522, ['500', '20', '1', '1']]);
 });
 
-test('a replayed call sees the time, randomness and timers that it saw at first', () => {
+test('a replayed call sees the same time, randomness and timers as the original call', () => {
   const second = migrated();
   second.call('later', 50);
   const draw = { name: 'draw', key: '', input: encodeValue('50') };
@@ -62,7 +65,7 @@ test('a replayed call sees the time, randomness and timers that it saw at first'
   assert.deepEqual(new Running(till(1), second).query('notes'), second.query('notes'));
 });
 
-test('the report names each loss, and outlives a restart', () => {
+test('the report of a rollback names each loss, even after a restart', () => {
   const second = migrated();
   second.call('add', 1);
   second.call('note', { text: 'kept by version 2 alone' });
@@ -84,7 +87,7 @@ test('the report names each loss, and outlives a restart', () => {
   assert.deepEqual([name, key, decodeValue(input)], ['tip', 'key', 7]);
 });
 
-test('old code needs a plan once a call has followed the migration, and no loss may be new', () => {
+test('old code needs a plan that covers every kind of loss once a call has followed the migration', () => {
   const second = migrated();
   const tried = (query: Uint8Array) => new Running(till(1), second).machine.read(query);
   tried(FIT);
@@ -107,13 +110,13 @@ test('each replayed call has a deadline of its own', (context) => {
   assert.equal(progressed.mock.callCount(), 2);
 });
 
-test('a rollback needs no memory for the state that it gives up', (context) => {
+test('a rollback does not load the state that it discards', (context) => {
   const second = migrated();
   const restore = context.mock.method(Store, 'restore');
   assert.deepEqual([cents(new Running(till(1), second)), restore.mock.callCount()], [500, 1]);
 });
 
-test('calls beyond the bounds are counted as lost', () => {
+test('a rollback counts calls beyond maxCalls as lost', () => {
   const second = migrated({ maxCalls: 2 });
   for (let left = 5; left > 0; left--) second.call('pay', 1);
   const back = new Running(till(1), second);
@@ -122,14 +125,16 @@ test('calls beyond the bounds are counted as lost', () => {
   const third = new Running(till(3, { maxCalls: 1 }), second);
   for (const cents of [1, 2]) third.call('pay', cents);
   assert.match(String(rollbackStatus(told(third).kept).lines), /^version 1 .* LOSE 4 calls.*version 2 .* LOSE 1 call /);
+});
 
+test('calls are no longer recorded for a rollback once their inputs are too large in total', () => {
   const large = migrated({ maxCalls: 100 });
   for (let left = 20; left > 0; left--) large.call('note', { text: '', stripped: new Uint8Array(1_000_000) });
   assert.equal(told(large).kept[0]?.unrecorded, 3);
   assert.equal(told(new Running(till(1), large)).last?.calls.length, 1);
 });
 
-test('a state is kept for its time, and through the hold of a restore', () => {
+test('an old state is kept for keepMillis, and longer during the hold of a restore', () => {
   const second = migrated({ keepMillis: 100 });
   pass(second, 0);
   pass(second, 99);
@@ -141,7 +146,7 @@ test('a state is kept for its time, and through the hold of a restore', () => {
   assert.throws(() => new Running(till(1), second), /no state is kept/);
 });
 
-test('kept states have their golden bytes', () => {
+test('kept states encode to the bytes of the golden file', () => {
   const second = migrated({ maxCalls: 2 });
   pass(second, 0);
   second.call('later', 50);
@@ -155,7 +160,7 @@ test('kept states have their golden bytes', () => {
   assert.deepEqual(found, JSON.parse(readFileSync(join(ROOT, 'test/golden/machines/kept-states-v4.json'), 'utf8')));
 });
 
-test('further migrations leave the way back open, at once or in steps', () => {
+test('a rollback can cross several migrations, at once or in steps', () => {
   let running = migrated();
   for (const version of [3, 4, 5]) {
     running.call('pay', 1);

@@ -1,4 +1,4 @@
-/** A state machine in several versions. Each migration loses the money, and only later versions have `tip` and `remind`. */
+/** A state machine in several versions. Each migration loses the money, and version 1 lacks `tip` and `remind`. */
 import { z } from 'zod';
 import { defineMachine, Refusal, type RollbackBounds } from '../../../../src/machine.ts';
 

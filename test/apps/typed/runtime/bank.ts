@@ -1,4 +1,4 @@
-/** The machine of the typed runtime's golden history. It must never change, so its schema is of no library. */
+/** The machine behind the typed runtime's golden history. It must never change, so its schemas use no library. */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { defineMachine, Refusal } from '../../../../src/machine.ts';
 

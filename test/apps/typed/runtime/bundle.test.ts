@@ -1,4 +1,4 @@
-/** The hash of a typed state machine covers all that its results depend on. */
+/** Tests what identifies the code of a typed state machine, by bundling small modules and loading them. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -15,12 +15,16 @@ function moduleWith(top: string): URL {
   return pathToFileURL(join(writeTree({ 'm.mjs': source }), 'm.mjs'));
 }
 
-test('neither formatting nor comments nor the directory make other code', async () => {
+test('the hash of a bundle depends on its code, but not on formatting, comments or the directory', async () => {
   const bundleWith = (top: string) => bundleModule(moduleWith(top));
   const one = await bundleWith("export const fees = { wire: [1, 'a'], of: x => x };");
   const formatted = await bundleWith('\nexport const fees = {\n// why\nwire: [\n1,\n"a",\n],\nof: (x) =>\nx,\n}');
   assert.equal(one.hash, formatted.hash);
   assert.notEqual(one.hash, (await bundleWith("export const fees = { wire: [1, 'a '], of: x => x };")).hash);
+});
+
+test('a bundle for another version of the typed runtime is refused', async () => {
+  const one = await bundleModule(moduleWith("export const fees = { wire: [1, 'a'], of: x => x };"));
   await assert.rejects(
     MACHINE_RUNTIME.load(one.text.replace(/typed runtime \d+/, 'typed runtime 0'), async () => {}),
     /version 0 of the typed runtime/,
@@ -32,6 +36,6 @@ test('a module that reads the clock while it loads is refused', async () => {
   await assert.rejects(MachineHost.start({ module }), { message: /Date\.now\(\).*top level.*\(m\.mjs:2\)/ });
 });
 
-test('no two commands, and no two queries, have the same kind', () => {
+test('the kinds of commands are distinct, and so are the kinds of queries', () => {
   for (const kinds of [TYPED_COMMAND, TYPED_QUERY].map(Object.values)) assert.deepEqual([...new Set(kinds)], kinds);
 });

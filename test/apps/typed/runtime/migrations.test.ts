@@ -1,4 +1,4 @@
-/** What new code makes of an old state, and which slips the compiler and the check of the result find. */
+/** Tests how new code takes over an old state, and which mistakes in migrations the compiler and a deploy find. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TYPED_COMMAND, TYPED_QUERY } from '../../../../src/apps/typed/format/calls.ts';
@@ -30,21 +30,29 @@ function deploy(old: Running, initial: Loose, migrated?: Migration): Running {
   return next;
 }
 
-test('a new top-level field gets its default once, unless it looks like another name for old data', () => {
+test('a new top-level field', async (context) => {
   const old = new Running(machine({ count: 5 }));
   const grown = { count: 0, fees: new Map([['wire', 2]]) };
   const next = deploy(old, grown);
-  assert.deepEqual(next.query('all')[1], { ...grown, count: 5 });
-  assert.deepEqual(deploy(old, grown, { count: 500 }).query('all')[1], { ...grown, count: 500 });
-  const backAndForth = deploy(deploy(next, { count: 0 }), { count: 0, fees: new Map() });
-  assert.deepEqual(backAndForth.query('all'), next.query('all'));
-  next.call('forget');
-  assert.deepEqual(deploy(next, grown).query('all')[1], { count: 5 }, 'a restart brings no deleted field back');
-  assert.throws(() => deploy(old, { total: 0 }), /lacks total.*no longer has count.*`version: 2`$/);
-  assert.throws(() => deploy(old, { total: 0 }, {}), /lacks total.*migrations\.2/);
+  await context.test('gets its default, with or without a migration', () => {
+    assert.deepEqual(next.query('all')[1], { ...grown, count: 5 });
+    assert.deepEqual(deploy(old, grown, { count: 500 }).query('all')[1], { ...grown, count: 500 });
+  });
+  await context.test('keeps its value through code that lacks the field', () => {
+    const backAndForth = deploy(deploy(next, { count: 0 }), { count: 0, fees: new Map() });
+    assert.deepEqual(backAndForth.query('all'), next.query('all'));
+  });
+  await context.test('does not get its default again after a command has deleted it', () => {
+    next.call('forget');
+    assert.deepEqual(deploy(next, grown).query('all')[1], { count: 5 }, 'a restart brings no deleted field back');
+  });
+  await context.test('is refused if it looks like a new name for an old field', () => {
+    assert.throws(() => deploy(old, { total: 0 }), /lacks total.*no longer has count.*`version: 2`$/);
+    assert.throws(() => deploy(old, { total: 0 }, {}), /lacks total.*migrations\.2/);
+  });
 });
 
-test('the result of a migration is refused if it has the traces of a slip', () => {
+test('the result of a migration is refused if it shows a typical mistake', () => {
   const accounts = (account: unknown) => ({ accounts: new Map([['ada', account]]) });
   const old = new Running(machine(accounts({ balance: 5, note: undefined })));
   const migrateTo = (migrated: Migration) => deploy(old, { accounts: new Map() }, migrated);
@@ -71,7 +79,7 @@ test('the result of a migration is refused if it has the traces of a slip', () =
   migrateTo(accounts({ balance: 5, closedAt: undefined }));
 });
 
-/** A deploy with its probes, after a call of `pay`. */
+/** Deploys new code, and runs the probes of a dry run in which the only recent call is `pay`. */
 async function probed(old: Running, initial: Loose, migrated?: Migration): Promise<void> {
   const recent = { commands: [bytesOf(TYPED_COMMAND.calls, 'pay')], queries: [], nowMillis: 0 };
   const next = deploy(old, initial, migrated);
@@ -81,13 +89,13 @@ async function probed(old: Running, initial: Loose, migrated?: Migration): Promi
   assert.deepEqual([next.machine.digest?.(), next.query('all')], before);
 }
 
-test('a command that would store NaN without a word fails its probe', async () => {
+test('a command that would silently store NaN fails its probe', async () => {
   const old = new Running(machine({ money: { cents: 5 } }));
   await probed(old, { money: {} }, { money: { cents: 500 } });
   await assert.rejects(probed(old, { money: {} }, { money: { cent: 500 } }), /state\.money\.cents becomes NaN/);
 });
 
-test('another shape is refused without a new version', async () => {
+test("a change of the state's shape is refused without a new version", async () => {
   const first = { count: 0, users: [], limits: { day: 1 }, owner: null };
   const old = new Running(machine(first));
   for (const [change, why] of [
@@ -109,7 +117,7 @@ test('the shape is checked even if no call may be probed', async () => {
   assert.throws(() => deploy(old, { users: new Set() }).machine.read(probe!), /users is an array/);
 });
 
-test('a correction of a migration that has run is refused, since it would correct nothing', async () => {
+test('an edit of a migration that has already run is refused, because it would have no effect', async () => {
   const times =
     (factor: number, more = {}) =>
     (old: Loose) => ({ cents: factor * Number(old.euros), ...more });
@@ -124,7 +132,7 @@ test('a correction of a migration that has run is refused, since it would correc
   await probed(deploy(wrong, { euros: 0 }), { cents: 0 }, times(100));
 });
 
-test('each migration must return what the next one takes, and the last one the state', () => {
+test('the compiler checks that each migration returns what the next one or the state needs', () => {
   type State = { money: { cents: number }; kind: 'open' | 'closed' };
   const state = (): State => ({ money: { cents: 0 }, kind: 'open' });
   const rest = { name: 'm', version: 10, state, commands: () => ({}) };

@@ -1,4 +1,7 @@
-/** Runs a typed state machine by the byte contract, without a cluster. */
+/**
+ * Runs a typed state machine through its byte-level interface, without a cluster. Passing another `Running` to the
+ * constructor starts from that one's snapshot, which simulates a restart, a deploy or a rollback.
+ */
 import { decodeAnswers, encodeOperation, type Operation } from '../../../../src/apps/logs/format/operations.ts';
 import { decodePage, encodeRead } from '../../../../src/apps/logs/format/queries.ts';
 import {
@@ -27,7 +30,7 @@ export class Running {
   readonly machine: StateMachine;
   nowMillis = 1_000_000;
   #index = 0;
-  /** For clients that never wait. */
+  /** A log service for clients whose reads never wait. */
   readonly service = {
     propose: async (command: Uint8Array) => ({ result: this.apply(command), index: this.#index }),
     read: async (query: Uint8Array) => this.machine.read(query),

@@ -1,4 +1,4 @@
-/** What `defineMachine` promises, by the byte contract. */
+/** Tests the guarantees of `defineMachine`, by running machines through their byte-level interface. */
 import assert from 'node:assert/strict';
 import { randomBytes, randomUUID } from 'node:crypto';
 import { test } from 'node:test';
@@ -22,7 +22,7 @@ import { Running, type Seen } from './running.ts';
 const HERE = /\(runtime\.test\.[jt]s:\d+\)$/;
 const state = () => ({ count: 0 });
 
-/** A machine whose command `run` counts, sets a timer and emits, and then does `work`. */
+/** Starts a machine whose command `run` increments a counter, sets a timer, emits an event and then calls `work`. */
 const doing = (work: (context: CommandContext, state: object) => unknown): Running =>
   new Running(
     defineMachine({
@@ -46,7 +46,7 @@ function assertFailed([status, message]: Seen, ...patterns: RegExp[]): void {
   for (const pattern of patterns) assert.match(String(message), pattern);
 }
 
-test('the compiler knows inputs, results and timers', () => {
+test('the compiler checks the types of inputs, results and timers', () => {
   const { commands } = defineMachine({
     name: 'types',
     state,
@@ -78,7 +78,7 @@ test('the compiler knows inputs, results and timers', () => {
   assert.deepEqual(Object.keys(commands), ['parse', 'wait']);
 });
 
-test('a mistake in a definition is refused, and named', () => {
+test('defineMachine refuses a faulty definition with an error that names the mistake', () => {
   type Builder = (...parts: unknown[]) => unknown;
   const one = (make: (command: Builder) => unknown) => ({ commands: (command: Builder) => ({ a: make(command) }) });
   const mistakes: [object, RegExp][] = [
@@ -135,7 +135,7 @@ test('a command that fails in any way changes no state, timer or log', () => {
   }
 });
 
-test('a refusal carries its code and data, also data of the state that it undoes', () => {
+test('a refusal carries its code and data, even data from the state changes that it undoes', () => {
   const running = doing((_, state) => {
     throw new Refusal('NO', state);
   });
@@ -143,33 +143,43 @@ test('a refusal carries its code and data, also data of the state that it undoes
   assert.deepEqual(running.query('ask'), ['refused', { code: 'NO', data: { count: 0 } }]);
 });
 
-test('clock and randomness are those of the log in a command, an error in a query, and untouched outside', (context) => {
+test('the clock and randomness', async (context) => {
   const zone = process.env.TZ;
   context.after(() => (zone === undefined ? delete process.env.TZ : Object.assign(process.env, { TZ: zone })));
   process.env.TZ = 'Asia/Tokyo';
   const draw = () => [Date.now(), new Date(), Math.random(), new Intl.DateTimeFormat('en-US').format()];
-  const [, drawn] = doing(draw).call('run') as [string, unknown[]];
-  assert.deepEqual(drawn, [1_000_000, new Date(1_000_000), drawn[2], '1/1/1970']);
-  assert.deepEqual(doing(draw).call('run')[1], drawn);
-  assertFailed(doing(draw).query('ask'), /Date\.now\(\).*a query/, HERE);
+  await context.test('come from the log in a command', () => {
+    const [, drawn] = doing(draw).call('run') as [string, unknown[]];
+    assert.deepEqual(drawn, [1_000_000, new Date(1_000_000), drawn[2], '1/1/1970']);
+    assert.deepEqual(doing(draw).call('run')[1], drawn);
+  });
+  await context.test('are an error in a query', () => {
+    assertFailed(doing(draw).query('ask'), /Date\.now\(\).*a query/, HERE);
+  });
   const local = () => [
     new Date(0).getHours(),
     +new Date(1970, 0, 1),
     Date.parse('1970-01-01T00:00'),
     +new Date('Jan 1 1970'),
   ];
-  assert.deepEqual(doing(local).query('ask')[1], [0, 0, 0, 0]);
-  assert.equal(
-    doing(() => `${new Date(0)}`).query('ask')[1],
-    'Thu Jan 01 1970 00:00:00 GMT+0000 (Coordinated Universal Time)',
-  );
-  assert.deepEqual(local(), [9, -32_400_000, -32_400_000, -32_400_000]);
-  assert.ok(Date.now() > 1e12 && randomUUID().length === 36 && new Date().constructor === Date);
-  const stamped = defineMachine({ name: 'm', state: () => ({ at: new Date() }), commands: () => ({}) });
-  assert.throws(() => stamped(undefined), /not available in the initial state.*runtime\.test/);
+  await context.test('use UTC as the local time zone inside a machine', () => {
+    assert.deepEqual(doing(local).query('ask')[1], [0, 0, 0, 0]);
+    assert.equal(
+      doing(() => `${new Date(0)}`).query('ask')[1],
+      'Thu Jan 01 1970 00:00:00 GMT+0000 (Coordinated Universal Time)',
+    );
+  });
+  await context.test('are unchanged outside a machine', () => {
+    assert.deepEqual(local(), [9, -32_400_000, -32_400_000, -32_400_000]);
+    assert.ok(Date.now() > 1e12 && randomUUID().length === 36 && new Date().constructor === Date);
+  });
+  await context.test('are an error in the initial state', () => {
+    const stamped = defineMachine({ name: 'm', state: () => ({ at: new Date() }), commands: () => ({}) });
+    assert.throws(() => stamped(undefined), /not available in the initial state.*runtime\.test/);
+  });
 });
 
-test('inputs are checked by a query and again when applied; what needs the clock is left to the entry', () => {
+test('the validation of calls', async (context) => {
   const future = z.number().refine((at) => at > Date.now());
   const running = new Running(
     defineMachine({
@@ -185,15 +195,25 @@ test('inputs are checked by a query and again when applied; what needs the clock
       }),
     }),
   );
-  const [status, issues] = running.call('list', { items: [1, 'two'] }) as [string, { path: unknown }[]];
-  assert.deepEqual([status, issues[0]?.path], ['invalid', ['items', 1]]);
-  assert.equal(running.call('constructor')[0], 'unknown');
-  assertFailed(running.call('slow', 1), /async/);
-  assert.deepEqual([running.call('plan', 1)[0], running.call('plan', 2e6)[0]], ['invalid', 'returned']);
-  assert.equal(new Running(bank).call('refund', { account: 'a', amount: 1 })[0], 'unknown');
+  await context.test('reports the path of an invalid input', () => {
+    const [status, issues] = running.call('list', { items: [1, 'two'] }) as [string, { path: unknown }[]];
+    assert.deepEqual([status, issues[0]?.path], ['invalid', ['items', 1]]);
+  });
+  await context.test('treats the name `constructor` as an unknown command', () => {
+    assert.equal(running.call('constructor')[0], 'unknown');
+  });
+  await context.test('fails for an asynchronous schema', () => {
+    assertFailed(running.call('slow', 1), /async/);
+  });
+  await context.test('gives a schema the time of the entry', () => {
+    assert.deepEqual([running.call('plan', 1)[0], running.call('plan', 2e6)[0]], ['invalid', 'returned']);
+  });
+  await context.test('treats the name of a timer as an unknown command', () => {
+    assert.equal(new Running(bank).call('refund', { account: 'a', amount: 1 })[0], 'unknown');
+  });
 });
 
-test('a migration may parse dates with a library that reads the clock, but not keep what it has read', () => {
+test('a migration may use a library that reads the clock only if the result does not depend on it', () => {
   const base = { name: 'm', state, commands: () => ({}) };
   const migratedBy = (date: () => DateTime): Running => {
     const add = (old: { count: number }) => Object.assign(old, { count: old.count + date().year });
@@ -209,7 +229,7 @@ test('a migration may parse dates with a library that reads the clock, but not k
   assert.throws(() => migratedBy(() => DateTime.now()), /Date\.now\(\) in a library \(runtime\.test.*migration/);
 });
 
-test('a key gives its first outcome until its time is over, also after a snapshot and when keys are many', () => {
+test('an idempotency key repeats its first outcome until it expires, even when the keys are at their limit', () => {
   const first = new Running(bank);
   const outcome = first.call('deposit', { account: 'a', amount: 1 }, 'key');
   const refusal = first.call('withdraw', { account: 'a', amount: 1 }, 'refused');
@@ -227,7 +247,7 @@ test('a key gives its first outcome until its time is over, also after a snapsho
   assert.equal(running.call('deposit', { account: 'a', amount: 2 }, 'key')[0], 'returned');
 });
 
-test('keys with inputs of every length are recalled after a snapshot, and forgotten in their order', () => {
+test('idempotency keys with inputs of any length survive a snapshot, and expire in order', () => {
   const machine = defineMachine({
     name: 'm',
     state: () => ({ count: 0 }),
@@ -253,7 +273,7 @@ test('keys with inputs of every length are recalled after a snapshot, and forgot
   assert.equal(restored.machine.digest?.(), first.machine.digest?.());
 });
 
-test('the wording of errors does not decide which calls of an entry run', () => {
+test('the length of error messages does not change which calls of an entry run', () => {
   const sizes = [...Array(4091).fill(-1), 1_048_000, 1_048_000, 525_000, 1_048_000, 1];
   const calls = sizes.map((size) => ({ name: 'run', key: '', input: encodeValue(size) }));
   for (const message of ['short', 'long'.repeat(250)])
@@ -269,7 +289,7 @@ test('the wording of errors does not decide which calls of an entry run', () => 
     }
 });
 
-test('calls beyond the bounds of an entry or of unflushed events are not executed', () => {
+test("calls beyond the limit on an entry's results or on unflushed events are not executed", () => {
   const statuses = (running: Running, count: number): number[] => {
     const calls = Array.from({ length: count }, () => ({ name: 'run', key: '', input: encodeValue(undefined) }));
     return decodeOutcomes(running.apply(encodeCalls(TYPED_COMMAND.calls, calls))!, count).map(({ status }) => status);
@@ -285,7 +305,7 @@ test('calls beyond the bounds of an entry or of unflushed events are not execute
   }
 });
 
-test('migrations run in order, and code that cannot take the state says why', () => {
+test('new code that takes over a state', async (context) => {
   const old = new Running(bank);
   old.call('deposit', { account: 'a', amount: 5 });
   old.call('reserve', { account: 'a', amount: 5 });
@@ -303,11 +323,28 @@ test('migrations run in order, and code that cannot take the state says why', ()
   const two = ({ balances }: { balances: Map<string, number> }) => ({ count: balances.get('a') });
   const three = ({ count }: { count: number }) => ({ count: count * 100 });
   const migrated = next({ version: 3, migrations: { 3: three, 2: two } });
-  assert.deepEqual([migrated.query('all')[1], migrated.records('ledger').length], [{ count: 500 }, 1]);
-  assert.throws(() => migrated.machine.read(Uint8Array.of(TYPED_QUERY.fit)), /pending timer .* refund/);
-  assert.throws(() => next({ version: 2 }, migrated), /state has version 3, and this code has version 2/);
-  assert.throws(() => next({ name: 'shop' }), /belongs to the machine bank/);
-  assert.throws(() => next({ version: 3, migrations: { 3: three } }), /migrations\.2 is missing/);
-  assert.throws(() => next({ version: 2, migrations: { 2: () => {} } }), /must return the state/);
-  assert.throws(() => next({ version: 2, migrations: { 2: () => ({ at: Date.now() }) } }), /Date\.now.*runtime\.test/);
+  await context.test('runs its migrations in the order of their versions', () => {
+    assert.deepEqual([migrated.query('all')[1], migrated.records('ledger').length], [{ count: 500 }, 1]);
+  });
+  await context.test('is refused if it lacks a pending timer', () => {
+    assert.throws(() => migrated.machine.read(Uint8Array.of(TYPED_QUERY.fit)), /pending timer .* refund/);
+  });
+  await context.test('is refused if its version is too old', () => {
+    assert.throws(() => next({ version: 2 }, migrated), /state has version 3, and this code has version 2/);
+  });
+  await context.test('is refused if it has another name', () => {
+    assert.throws(() => next({ name: 'shop' }), /belongs to the machine bank/);
+  });
+  await context.test('is refused if a migration is missing', () => {
+    assert.throws(() => next({ version: 3, migrations: { 3: three } }), /migrations\.2 is missing/);
+  });
+  await context.test('is refused if a migration returns nothing', () => {
+    assert.throws(() => next({ version: 2, migrations: { 2: () => {} } }), /must return the state/);
+  });
+  await context.test('is refused if a migration reads the clock', () => {
+    assert.throws(
+      () => next({ version: 2, migrations: { 2: () => ({ at: Date.now() }) } }),
+      /Date\.now.*runtime\.test/,
+    );
+  });
 });

@@ -1,4 +1,4 @@
-/** Pages of the state reach every part of it, and stay small. */
+/** Tests that the pages of the state query reach every part of a state, and stay small. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { answerOf } from '../../../../src/apps/typed/client/outcomes.ts';
@@ -26,19 +26,25 @@ function allPages(path: string): unknown[] {
   return pages.map(({ value }) => value);
 }
 
-test('a path leads through objects, Maps and arrays, or says where it ends', () => {
+test('a path selects a value through objects, Maps and arrays', () => {
   assert.deepEqual(page({ path: 'users' }), { version: 1, value: state.users, size: 3, next: null, isAbridged: false });
   const values = ['users["a@\\"b\\".org"].tags[1]', 'users.7', 'users[8]'].map((path) => page({ path }).value);
   assert.deepEqual(values, [new Date(5), 'seven', undefined]);
+});
+
+test('an invalid path is refused with the place at which it fails', () => {
   assert.throws(() => page({ path: 'users.7.x' }), { code: 'BAD_OPTION', message: 'state.users.get(7) has no "x"' });
   assert.throws(() => page({ path: 'constructor' }), /state has no/);
   assert.throws(() => page({ path: 'users[7' }), /a path like/);
 });
 
-test('what is large is cut short within a page, and whole in its own pages', () => {
+test("a large value is abridged in its parent's page", () => {
   const { value, isAbridged } = page({});
   assert.match(String((value as { notes: Map<unknown, unknown> }).notes.get('…')), /^… 19\d\d more$/);
   assert.equal(isAbridged, true);
+});
+
+test('the pages of a large value add up to the whole value', () => {
   assert.deepEqual(
     allPages('notes').flatMap((part) => [...(part as typeof state.notes)]),
     [...state.notes],
@@ -46,7 +52,7 @@ test('what is large is cut short within a page, and whole in its own pages', () 
   assert.equal(allPages('book').join(''), state.book);
 });
 
-test('the deepest and the heaviest values have pages too', () => {
+test('the pages of very deep and very large values stay within the size limit', () => {
   const deep = Array.from({ length: MAX_DEPTH - 1 }).reduce<unknown[]>((inner) => [inner], []);
   for (const value of [deep, Array(100).fill(1n << 400_000n)]) {
     const machine = defineMachine({ name: 'm', state: () => value, commands: () => ({}) })(undefined);

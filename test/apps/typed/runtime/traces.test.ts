@@ -1,4 +1,4 @@
-/** What a handler does must neither outlive it nor depend on the host, however it ends. */
+/** Tests that a handler leaves no trace that outlives it or depends on the host, however the handler ends. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers';
@@ -27,7 +27,7 @@ const doing = (work: Work): Running =>
 
 const all = ({ machine }: Running) => [machine.digest?.(), Buffer.concat([...(machine.snapshot?.() ?? [])])];
 
-/** Each further argument moves the end of the stack to another place in what `work` calls. */
+/** Calls `work` with `words` extra arguments on the stack, which moves the point at which the stack overflows. */
 const deeperBy = (words: number, work: () => unknown): unknown => Reflect.apply(work, null, new Array(words).fill(0));
 
 const STEPS: Record<string, (depth: number, ...given: Parameters<Work>) => unknown> = {
@@ -55,7 +55,7 @@ for (const [what, step] of Object.entries(STEPS))
     }
   });
 
-test('how many random numbers a failed call has drawn does not show in the next', () => {
+test('the random numbers of a call do not depend on how many a failed call has drawn', () => {
   const drawnAfter = (draws: number): unknown[] => {
     const running = doing(() => {
       throw new Error(Array.from({ length: draws }, Math.random).join());
@@ -77,7 +77,7 @@ test('a timer takes effect whatever it returns', () => {
   assert.deepEqual(running.query('size'), ['returned', 2]);
 });
 
-test('a handler cannot leave work for later', () => {
+test('a handler cannot schedule asynchronous work', () => {
   const escapes: Work[] = [
     ({ map }) => void setImmediate(() => map.clear()),
     ({ map }) => void sleep(1).then(() => map.clear()),

@@ -1,4 +1,4 @@
-/** A change of settings on real workers: deploys, replays, restores, rollbacks and the operator's commands. */
+/** Tests changes of settings on real workers: deploys, replays, restores, rollbacks and the operator's commands. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -61,7 +61,7 @@ test('a rolling restart with another price', async (context) => {
   });
 });
 
-test('a replay of the log and the check of a snapshot use the settings of that time', async (context) => {
+test('a replay of the log and a snapshot check use the settings of their time', async (context) => {
   const cluster = await startCluster(context);
   const old = await cluster.start(0, SHOP, { priceCents: 5, openingCents: 100 });
   await buy(old);
@@ -72,7 +72,7 @@ test('a replay of the log and the check of a snapshot use the settings of that t
   assert.equal((await next.takeSnapshot({ compact: true })).code?.hash, next.status().startedCode);
 });
 
-test('a backup carries its settings to workers that were started with others', async (context) => {
+test('workers with other settings can take over a restored backup', async (context) => {
   const cluster = await startCluster(context);
   const worker = await cluster.start(0, SHOP, { priceCents: 5 });
   await buy(worker);
@@ -80,7 +80,7 @@ test('a backup carries its settings to workers that were started with others', a
   const backup = join(temporaryDirectory(), 'backup');
   await exportSnapshot(cluster.contacts, backup);
   const restored = await startCluster(context, { backup });
-  // It can take over the snapshot only from the code that wrote it, whose hash covers the old price.
+  // The worker can take over the snapshot only from the code that wrote it, whose hash covers the old price.
   const next = await restored.start(0, SHOP, { priceCents: 7 });
   await deployed(next);
   assert.equal(await buy(next), 12);
@@ -162,7 +162,7 @@ const tillOf = (version: number): string => `import { defineMachine } from 'scri
     queries: (query) => ({ view: query((state) => state.cents) }),
   });`;
 
-test('a rollback brings back the old settings, and names the calls that they answer differently', async (context) => {
+test('a rollback restores the old settings, and lists the calls whose results differ', async (context) => {
   const cluster = await startCluster(context);
   const module = pathToFileURL(join(writeTree({ 'till.mjs': tillOf(1) }), 'till.mjs'));
   await buy(await cluster.start(0, module, { priceCents: 5 }));

@@ -1,4 +1,4 @@
-/** What a typed state machine makes of its settings, without a cluster. */
+/** Tests how a typed state machine validates and reads its settings, without a cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { z } from 'zod';
@@ -12,7 +12,7 @@ const run = (machine: StateMachineFactory, settings: object, from?: Running) =>
 
 const plain = { name: 'plain', state: () => ({}), commands: () => ({}) };
 
-test('the initial state, commands and queries read what the schema has made of the settings', () => {
+test('the initial state, commands and queries see the settings as the schema outputs them', () => {
   assert.deepEqual(run(shop, { priceCents: 5 }).call('buy'), ['returned', 5]);
   const running = run(shop, { priceCents: 5, openingCents: 100 });
   assert.deepEqual(running.query('view'), ['returned', { totalCents: 100, priceCents: 5 }]);
@@ -46,13 +46,13 @@ test('a command cannot change the settings', () => {
   assert.match(String(message), /read only property 'tea'/);
 });
 
-test('a part of the settings that was put into the state is a copy in later commands', () => {
+test('a part of the settings that is stored in the state becomes a copy for later commands', () => {
   const running = run(tables, { prices: { tea: 3 } });
   running.call('copy');
   assert.deepEqual(running.call('raise'), ['returned', [4, 3]]);
 });
 
-test('a command cannot see the order in which keys were given', () => {
+test('a command sees the keys of the settings in sorted order', () => {
   assert.deepEqual(run(tables, { prices: { tea: 3, coffee: 4 } }).call('names')[1], ['coffee', 'tea']);
 });
 
@@ -109,7 +109,7 @@ test('a migration reads the settings', () => {
   assert.equal(migrated().query('cents')[1], 15);
 });
 
-test('a setting that a migration has read can be changed, and the state stays', () => {
+test('changing a setting that a migration has read leaves the state unchanged', () => {
   const old = migrated();
   const next = run(valued(0), { priceCents: 7 }, old);
   compareSummaries(old, next);
@@ -121,7 +121,7 @@ test('an edited migration is still refused when the settings change with it', ()
   assert.throws(() => compareSummaries(old, run(valued(1), { priceCents: 7 }, old)), /now gives another state\.cents/);
 });
 
-// Only for the compiler.
+// This definition is a test for the compiler only.
 
 defineMachine({
   ...plain,

@@ -1,4 +1,4 @@
-/** A state machine whose every kind of function reads its settings. */
+/** A state machine whose initial state, timer, commands and query read its settings. */
 import { defineMachine } from 'scriptorium/machine';
 import { z } from 'zod';
 

@@ -1,3 +1,4 @@
+/** Generators of the values that a typed state can hold, and helpers to compare and copy such values. */
 import fc from 'fast-check';
 
 export const text = fc.oneof(
@@ -51,7 +52,7 @@ const { value, container } = fc.letrec<{ value: unknown; container: object }>((t
 
 export { container, value };
 
-/** Says all that can be observed of a value, by the methods that a user would call. It works on drafts too. */
+/** Describes everything observable about a value, using the methods that a user would call. Drafts work too. */
 export function describe(one: unknown): string {
   if (typeof one === 'string') return JSON.stringify(one);
   if (typeof one !== 'object' || one === null) return `${typeof one} ${Object.is(one, -0) ? '-0' : one}`;

@@ -1,3 +1,4 @@
+/** Tests the encoding of typed values against a golden file, by round trips, and with malformed bytes. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
@@ -31,7 +32,7 @@ const GOLDEN = new URL('../../../../../test/golden/values-v1.json', import.meta.
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 const fromHex = (text: string) => Buffer.from(text.replaceAll(' ', ''), 'hex');
 
-test('bytes, digests and a snapshot are those of the golden file', () => {
+test('encoded values, digests and a snapshot match the golden file', () => {
   const golden = JSON.parse(readFileSync(GOLDEN, 'utf8'));
   assert.deepEqual(Object.keys(golden.values), Object.keys(SAMPLES));
   for (const [name, sample] of Object.entries(SAMPLES)) {
@@ -46,7 +47,7 @@ test('bytes, digests and a snapshot are those of the golden file', () => {
   assert.equal(Store.restore(golden.snapshot.map(fromHex)).view(describe), describe(SAMPLES));
 });
 
-test('a value comes back as it was, and shares no memory with its bytes', () => {
+test('a decoded value equals the original, and shares no memory with the encoded bytes', () => {
   fc.assert(
     fc.property(value, (one) => {
       const bytes = Buffer.from(encodeValue(one));
@@ -57,7 +58,7 @@ test('a value comes back as it was, and shares no memory with its bytes', () => 
   );
 });
 
-test('damaged bytes are refused, or are the one encoding of another value', () => {
+test('damaged bytes are refused unless they are the canonical encoding of another value', () => {
   const edits = fc.array(fc.tuple(fc.nat(), fc.oneof(fc.nat(18), fc.nat(255))), { minLength: 1, maxLength: 3 });
   const property = fc.property(value, edits, fc.nat(3), (one, changes, cut) => {
     const bytes = encodeValue(one).slice(0, cut === 0 ? -1 : undefined);
@@ -71,7 +72,7 @@ test('damaged bytes are refused, or are the one encoding of another value', () =
   fc.assert(property, { numRuns: 500 });
 });
 
-test('the decoder refuses other spellings, and what would exhaust stack or memory', () => {
+test('the decoder refuses non-canonical bytes, and bytes that would exhaust the stack or memory', () => {
   const cases: [string, RegExp][] = [
     ['', /ends too early/],
     ['02 00', /format 2/],
@@ -98,7 +99,7 @@ test('the decoder refuses other spellings, and what would exhaust stack or memor
   }
 });
 
-test('objects with one high index as key take little memory', () => {
+test('decoded objects whose only key is a high index take little memory', () => {
   const bytes = fromHex(`01 0c 904e ${'0d01 060431303030 00'.repeat(10_000)}`);
   const before = process.memoryUsage().heapUsed;
   const decoded = decodeValue(bytes) as object[];
@@ -106,7 +107,7 @@ test('objects with one high index as key take little memory', () => {
   assert.deepEqual(decoded.at(-1), { 1000: undefined });
 });
 
-test('the encoder refuses what the decoder would, even a small value that unfolds without end', () => {
+test("the encoder refuses a value that exceeds the decoder's limits", () => {
   let doubled: unknown = [];
   for (let level = 0; level < 60; level++) doubled = [doubled, doubled];
   assert.throws(() => encodeValue(doubled), /beyond 500000 objects/);

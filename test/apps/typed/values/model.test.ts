@@ -1,4 +1,4 @@
-/** Random commands run on a store and on native objects, which must not be told apart. */
+/** Runs random commands both on a `Store` and on native objects, and checks that the two behave alike. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -85,7 +85,7 @@ function actionsOn(target: object, given: unknown, { at, text, primitive }: Step
   ];
 }
 
-/** Each step acts on an object that an earlier one has come by, whether that is still in the state or not. */
+/** Runs the steps. Each step acts on an object that an earlier step has reached, even if it has left the state. */
 function run(state: object, steps: Step[]): string[] {
   const held: object[] = [state];
   return steps.map((one) => {

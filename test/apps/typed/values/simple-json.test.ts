@@ -1,4 +1,4 @@
-/** The short way to an event's JSON gives what the long way gives, or nothing. */
+/** Tests that the fast path for an event's JSON either agrees with `JSON.stringify` or declines the value. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -10,7 +10,7 @@ function isWritten(value: unknown): boolean {
   return bytes !== undefined;
 }
 
-test('it writes what JSON.stringify writes', () => {
+test('simpleJsonOf writes the same text as JSON.stringify', () => {
   assert.ok(isWritten({ absent: undefined, type: 'held', 7: [-0, 1e21, 0.5, null, true, {}, []] }));
   for (let code = 0; code < 300; code++) isWritten(String.fromCharCode(code));
   for (let length = 1000; length < 1030; length++) isWritten({ a: ['x'.repeat(length), 1], b: 2 });
@@ -25,7 +25,7 @@ test('it writes what JSON.stringify writes', () => {
   });
 });
 
-test('it declines what JSON would lose or convert', () => {
+test('simpleJsonOf declines values that JSON would lose or convert', () => {
   const cycle: unknown[] = [];
   cycle.push(cycle);
   const converted = Object.assign([], { toJSON: () => 1 });

@@ -1,3 +1,4 @@
+/** Tests `Store`, which holds a typed machine's state: the values that it refuses, its drafts, and its snapshots. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
@@ -28,7 +29,7 @@ function nested(depth: number): unknown {
   return depth === 0 ? 0 : [nested(depth - 1)];
 }
 
-test('what is not plain data is refused by the statement that puts it in, and by the encoder, with its path', () => {
+test('a value that is not plain data is refused with its path by drafts, the encoder and a new store', () => {
   const cycle: Bag = {};
   cycle.self = cycle;
   const cases: [unknown, string][] = [
@@ -65,7 +66,7 @@ test('what is not plain data is refused by the statement that puts it in, and by
   assertUnchanged(store);
 });
 
-test('a command that leaves the state unfit for a snapshot changes nothing', () => {
+test('a command that makes the state impossible to snapshot changes nothing', () => {
   const cases: [Change, RegExp][] = [
     [(state) => state.seats.set({}, {}), /state\.seats\.get\(…\) is an object as key/],
     [(state) => Object.assign(state.seats, { B2: {} }), /state\.seats\.B2 is a property of a Map/],
@@ -88,13 +89,13 @@ test('a command that leaves the state unfit for a snapshot changes nothing', () 
   }
 });
 
-test('a subtree cannot be moved to where it would lie too deep', () => {
+test('a subtree cannot be moved to a place where it would exceed the depth limit', () => {
   const store = new Store<Bag>({ deep: nested(127) });
   assert.throws(() => store.transact((state) => Object.assign(state, { deep: [state.deep] })), /nested more than 128/);
   assert.equal(Store.restore(store.snapshot()).digest(), store.digest());
 });
 
-test('a view cannot change anything', () => {
+test('a view cannot change the state', () => {
   const changes: Change[] = [
     (state) => Object.assign(state.seats.get('A1')!, { user: 'bob' }),
     (state) => state.seats.delete('A1'),
@@ -109,7 +110,7 @@ test('a view cannot change anything', () => {
   assertUnchanged(store);
 });
 
-test('nothing that was kept outside changes the state later', () => {
+test('a reference that was kept outside a command cannot change the state later', () => {
   const initial = sample();
   const store = new Store(initial);
   const input = { names: ['a'] };
@@ -131,7 +132,7 @@ test('nothing that was kept outside changes the state later', () => {
   assert.deepEqual(store.copy(), before);
 });
 
-test('drafts of one store are copied into another', () => {
+test('a draft of one store is copied when it is put into another store', () => {
   const source = new Store(sample());
   const made = source.view((state) => new Store({ list: state.list }));
   const changed = new Store({ list: [] as unknown[] });
@@ -141,7 +142,7 @@ test('drafts of one store are copied into another', () => {
   assertUnchanged(source);
 });
 
-test('a proxy around a draft is not taken for the draft', () => {
+test('a proxy around a draft is not mistaken for the draft', () => {
   const store = new Store({ price: { cents: 1 } });
   store.transact((state) => {
     state.price = new Proxy(state.price, {
@@ -151,7 +152,7 @@ test('a proxy around a draft is not taken for the draft', () => {
   assert.deepEqual(store.copy(), { price: { cents: 2 } });
 });
 
-test('drafts print and serialize like the real thing, and native code does not take them for empty', () => {
+test('drafts print and serialize like plain values, and native code does not mistake them for empty', () => {
   new Store(sample()).transact((state) => {
     assert.equal(JSON.stringify(state), JSON.stringify(sample()));
     assert.equal(inspect(state), inspect(sample()));
@@ -161,23 +162,31 @@ test('drafts print and serialize like the real thing, and native code does not t
   });
 });
 
-test('one huge Map comes in small pieces, between which views may run and transactions not', () => {
+test('the snapshot of one huge Map', async (context) => {
   const store = new Store(new Map(Array.from({ length: 10_000 }, (_, n) => [n, 'x'.repeat(100)])));
   const pieces = Array.from(store.snapshot(), (piece) => store.view((state) => state.get(1) && piece) as Uint8Array);
-  assert.ok(pieces.length >= 4 && pieces.every((piece) => piece.length < 270_000));
-  assert.deepEqual(Store.restore(pieces).copy(), store.copy());
+  await context.test('comes in small pieces, between which views may run', () => {
+    assert.ok(pieces.length >= 4 && pieces.every((piece) => piece.length < 270_000));
+    assert.deepEqual(Store.restore(pieces).copy(), store.copy());
+  });
 
-  assert.throws(() => Store.restore(pieces.slice(0, -1)), { name: 'MalformedValue' });
-  pieces[0]![50]! ^= 1;
-  assert.throws(() => Store.restore(pieces), /does not match its digest/);
+  await context.test('is refused if its last piece is missing', () => {
+    assert.throws(() => Store.restore(pieces.slice(0, -1)), { name: 'MalformedValue' });
+  });
+  await context.test('is refused if a bit is flipped', () => {
+    pieces[0]![50]! ^= 1;
+    assert.throws(() => Store.restore(pieces), /does not match its digest/);
+  });
 
-  const snapshot = store.snapshot();
-  snapshot.next();
-  store.transact((state) => state.delete(0));
-  assert.throws(() => snapshot.next(), /changed while its snapshot/);
+  await context.test('fails if a transaction runs between its pieces', () => {
+    const snapshot = store.snapshot();
+    snapshot.next();
+    store.transact((state) => state.delete(0));
+    assert.throws(() => snapshot.next(), /changed while its snapshot/);
+  });
 });
 
-test('inside a machine, structuredClone copies a part of the state', () => {
+test('structuredClone copies a part of the state inside a machine', () => {
   const machine = defineMachine({
     name: 'carts',
     state: () => ({ cart: { items: new Map([['tea', 1]]), since: new Date(5) } }),

@@ -1,4 +1,4 @@
-/** Another release of the machine of the client's tests. */
+/** The second release of the shop, for tests of deploys. */
 import { shop } from '../shop.ts';
 
 export default shop('second');
