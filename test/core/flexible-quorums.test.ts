@@ -1,4 +1,7 @@
-/** A worker where one of three scribes commits and all three elect: which number each decision goes by. */
+/**
+ * Tests a worker in a cluster of three scribes with a commit quorum of one and a vote quorum of three. Each test shows
+ * which of the two quorums a decision uses.
+ */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { PeerKey } from '../../src/core/messages.ts';
@@ -10,7 +13,7 @@ const B = 'scribe:b' as const;
 const C = 'scribe:c' as const;
 const QUICK: Quorums = { commit: 1, vote: 3 };
 const quick = { ...configuration, quorums: QUICK };
-/** What its log of two entries ends with. */
+/** The configuration entry at the end of the worker's log of two entries. */
 const logged = { id: at(2, 1), configuration: quick };
 
 const probed = (bench: Bench, round: number, from: PeerKey, rest: object = {}) =>
@@ -25,7 +28,7 @@ function bench(leaseMillis = 0): Bench {
   return made;
 }
 
-/** Elected by all three; its no-op is entry 3. */
+/** Lets all three scribes elect the worker, and returns the term. The leader's no-op is entry 3. */
 function lead(made: Bench): number {
   const round = made.campaign();
   const asked = [A, B, C].map((from) => sent(probed(made, round, from), 'vote')[0]?.term);
@@ -36,7 +39,7 @@ function lead(made: Bench): number {
 }
 
 describe('quorums that are not majorities', () => {
-  test('R2 R5: nobody asks for votes before a vote quorum has told its term and tail', () => {
+  test('R2 R5: a candidate asks for votes only after a vote quorum has reported its terms and tails', () => {
     const made = bench();
     const round = made.campaign();
     assert.deepEqual(sent(probed(made, round, A), 'vote'), []);
@@ -44,7 +47,7 @@ describe('quorums that are not majorities', () => {
     assert.equal(sent(probed(made, round, C), 'vote')[0]?.term, 8);
   });
 
-  test('R1: a majority of the votes elects nobody', () => {
+  test('R1: a candidate needs the whole vote quorum, not just a majority', () => {
     const made = bench();
     const round = made.campaign();
     for (const from of [A, B, C]) probed(made, round, from);
@@ -54,7 +57,7 @@ describe('quorums that are not majorities', () => {
     assert.equal(made.core.role, 'leader');
   });
 
-  test('one vote refused is enough to lose', () => {
+  test('a candidate loses after one refused vote when all scribes must vote', () => {
     const made = bench();
     const round = made.campaign();
     for (const from of [A, B, C]) probed(made, round, from);
@@ -62,7 +65,7 @@ describe('quorums that are not majorities', () => {
     assert.equal(made.core.role, 'learner');
   });
 
-  test('one scribe that hears a leader keeps it: where it commits nobody else can be elected', () => {
+  test('a candidate gives up when a commit quorum of one scribe reports a live leader', () => {
     const made = bench();
     const round = made.campaign();
     probed(made, round, A);
@@ -71,7 +74,7 @@ describe('quorums that are not majorities', () => {
     assert.equal(made.core.role, 'learner');
   });
 
-  test('R9: all have to tell that the leader is gone before their word is as good as a probe', () => {
+  test('R9: a worker skips the probe only after a vote quorum has reported that the leader is gone', () => {
     const made = bench();
     made.core.step({ kind: 'linkDown', from: 'worker:v1' }, made.now);
     const gone = (from: PeerKey) =>
@@ -87,7 +90,7 @@ describe('quorums that are not majorities', () => {
     assert.equal(sent(gone(C), 'vote').length, 3);
   });
 
-  test('R11: what one scribe has is committed, and what it has not is not', () => {
+  test('R11: an entry is committed as soon as one scribe acknowledges it', () => {
     const made = bench();
     const term = lead(made);
     assert.equal(made.core.commit, 2);
@@ -95,7 +98,7 @@ describe('quorums that are not majorities', () => {
     assert.equal(made.core.commit, 3);
   });
 
-  test('R19: one scribe confirms a read, since whoever leads next has asked it', () => {
+  test('R19: one scribe confirms a read, because every vote quorum includes that scribe', () => {
     const made = bench();
     const term = lead(made);
     made.acknowledge(C, at(3, term));
@@ -105,7 +108,7 @@ describe('quorums that are not majorities', () => {
     assert.deepEqual(made.acknowledge(A, at(3, term), null, round).readable, [{ request: 5, index: 3 }]);
   });
 
-  test('R8: a leader that one scribe answers leads on, and without any it does not', () => {
+  test('R8: a leader leads while one scribe answers, and steps down when none does', () => {
     const made = bench();
     const term = lead(made);
     for (let beats = 0; beats < 20; beats++) {
@@ -121,14 +124,14 @@ describe('quorums that are not majorities', () => {
     assert.notEqual(made.core.role, 'leader');
   });
 
-  test('R22: one promise is a lease', () => {
+  test('R22: the promise of one scribe gives the leader a lease', () => {
     const made = bench(100);
     const term = lead(made);
     made.acknowledge(C, at(3, term), null, 1);
     assert.deepEqual(made.core.step({ kind: 'read', request: 5 }, made.now).readable, [{ request: 5, index: 3 }]);
   });
 
-  test('§7: a change of the quorums alone is joint: it takes the quorums of both', () => {
+  test('§7: a change of the quorums alone goes through a joint configuration that needs both quorums', () => {
     const made = bench();
     const term = lead(made);
     made.acknowledge(C, at(3, term));
@@ -144,7 +147,7 @@ describe('quorums that are not majorities', () => {
     assert.deepEqual(changes, [{ request: 6, outcome: 'done', reason: '' }]);
   });
 
-  test('unsafe numbers are refused, and nothing is appended', () => {
+  test('a leader refuses unsafe quorum sizes and appends nothing', () => {
     const made = bench();
     const term = lead(made);
     made.acknowledge(C, at(3, term));
@@ -154,13 +157,13 @@ describe('quorums that are not majorities', () => {
     assert.match(changes[0]?.reason ?? '', /vote quorum of at least 3$/);
   });
 
-  test('R29: an entry that a scribe cannot read is gone by only where a vote quorum of the others answers', () => {
+  test('R29: a candidate does not skip an unreadable entry unless the other scribes form a vote quorum', () => {
     const made = bench();
     const round = made.campaign();
     for (const from of [A, B]) probed(made, round, from);
     const read = sent(probed(made, round, C, { tail: at(3, 1) }), 'read')[0];
     assert.ok(read !== undefined);
     const after = made.readReply(C, read, { outcome: 'unknown' });
-    assert.deepEqual(sent(after, 'vote'), [], 'two others could not know of what that one alone committed');
+    assert.deepEqual(sent(after, 'vote'), [], 'the two others cannot know what the third alone committed');
   });
 });

@@ -1,7 +1,9 @@
 /**
- * Cores of three scribes and three workers whose peers and disks lie. Purely random messages would be refused at the
- * first check, so the cores run the real protocol, and some of their messages are forged on the way. Nothing is checked
- * here: such a cluster may well lose data. What matters is that no core throws.
+ * A cluster of three scribe cores and three worker cores, with forged messages and disks that lose data.
+ *
+ * Purely random messages would be refused at the first check, so the cores run the real protocol, and some of their
+ * messages are changed in transit. The cluster checks no invariant, because it may well lose data. The only requirement
+ * is that no core throws.
  */
 import { isScriptoriumError } from '../../src/base/errors.ts';
 import type { Peer, Persist, ScribeEvent, Send, WorkerEvent } from '../../src/core/effects.ts';
@@ -64,7 +66,7 @@ interface Worker {
 }
 
 type Server = Scribe | Worker;
-type Letter = Send & { readonly from: PeerKey };
+type Envelope = Send & { readonly from: PeerKey };
 
 const isScribe = (server: Server): server is Scribe => server.peer.role === 'scribe';
 const endOf = (batch: Batch): EntryId => ({ index: lastIndex(batch), term: batch.term });
@@ -89,8 +91,8 @@ export class HostileCluster {
   readonly #leaseMillis: number;
   readonly #scribes: Scribe[] = [];
   readonly #workers: Worker[] = [];
-  readonly #letters: Letter[] = [];
-  readonly #delivered = new Map<Message['kind'], Letter>();
+  readonly #envelopes: Envelope[] = [];
+  readonly #delivered = new Map<Message['kind'], Envelope>();
   #requests = 0;
   #now = 0;
 
@@ -110,11 +112,11 @@ export class HostileCluster {
     for (let count = 0; count < 3; count++) this.#startWorker();
   }
 
-  /** Lets one random thing happen. */
+  /** Performs one random action: a delivery, a disk write, a clock tick, a request or a fault. */
   step(): void {
     const random = this.#random;
     const draw = random.next();
-    if (draw < 0.65 && this.#letters.length > 0) this.#deliverNext();
+    if (draw < 0.65 && this.#envelopes.length > 0) this.#deliverNext();
     else if (draw < 0.8) this.#finishWrites(random.pick(this.#scribes));
     else if (draw < 0.88) this.#passTime();
     else if (draw < 0.99) this.#useWorker(random.pick(this.#workers));
@@ -197,7 +199,7 @@ export class HostileCluster {
   }
 
   #stepWorker({ key, core }: Worker, event: WorkerEvent): void {
-    for (const send of core.step(event, this.#now).sends) this.#letters.push({ ...send, from: key });
+    for (const send of core.step(event, this.#now).sends) this.#envelopes.push({ ...send, from: key });
   }
 
   #stepScribe(scribe: Scribe, event: ScribeEvent): void {
@@ -211,7 +213,7 @@ export class HostileCluster {
       scribe.disk = disk;
       scribe.written++;
     }
-    for (const send of sends) this.#letters.push({ ...send, from: scribe.key });
+    for (const send of sends) this.#envelopes.push({ ...send, from: scribe.key });
     for (const batch of repairs) this.#stepScribe(scribe, { kind: 'repaired', batch });
     for (const { token, from, to, maxBytes } of reads) {
       const found = scribe.disk.batches.filter((batch) => lastIndex(batch) >= from && batch.firstIndex <= to);
@@ -302,10 +304,10 @@ export class HostileCluster {
 
   #deliverNext(): void {
     const random = this.#random;
-    const position = random.chance(0.95) ? 0 : random.integer(0, this.#letters.length);
-    const letter = this.#letters.splice(position, 1)[0]!;
-    this.#delivered.set(letter.message.kind, letter);
-    this.#deliver(letter, random.chance(this.#forgedShare));
+    const position = random.chance(0.95) ? 0 : random.integer(0, this.#envelopes.length);
+    const envelope = this.#envelopes.splice(position, 1)[0]!;
+    this.#delivered.set(envelope.message.kind, envelope);
+    this.#deliver(envelope, random.chance(this.#forgedShare));
     if (!random.chance(this.#forgedShare)) return;
     // An old message of any kind comes again, perhaps to another server.
     const old = random.pick([...this.#delivered.values()]);
@@ -317,7 +319,7 @@ export class HostileCluster {
     this.#deliver({ from: key, to, message: { ...old.message, incarnation: peer.identity.incarnation } }, true);
   }
 
-  #deliver({ from, to, message: original }: Letter, isForged: boolean): void {
+  #deliver({ from, to, message: original }: Envelope, isForged: boolean): void {
     const sender = this.#servers.find(({ key }) => key === from);
     const receiver = this.#servers.find(({ key }) => key === to);
     if (sender === undefined || receiver === undefined || sender === receiver) return;

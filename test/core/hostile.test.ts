@@ -1,4 +1,7 @@
-/** Assertions guard against bugs of the core only. No peer and no disk may be able to make one fail. */
+/**
+ * Checks that no peer and no disk can make an assertion of the core fail. Those assertions guard only against bugs of
+ * the core itself. The main test runs `HostileCluster` with many seeds.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { kindsBetween } from '../../src/net/links/permission.ts';
@@ -32,7 +35,7 @@ test('N20: no core throws in any role, whatever well-formed messages arrive and 
   );
 });
 
-test('N20: a candidate does not lead if a scribe has sent it entries of a later term than the one it asks for', () => {
+test('N20: a candidate does not lead when a scribe sent it entries of a term later than its own', () => {
   const bench = new Bench();
   const round = bench.campaign();
   bench.probeReply('scribe:a', round, at(1, 9), 1);

@@ -1,4 +1,7 @@
-/** Fitting a leader's batches into a follower's log, against doing it entry by entry on arrays (Raft §5.3). */
+/**
+ * Tests how a leader's batches are matched against a follower's log, by comparison with an entry-by-entry algorithm on
+ * arrays (Raft §5.3).
+ */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
@@ -6,7 +9,7 @@ import { matchBatches } from '../../src/core/matching.ts';
 import { TermMap } from '../../src/core/term-map.ts';
 import type { Batch } from '../../src/core/types.ts';
 
-/** A log as the batches it was built from: each a number of entries and a term, terms never falling. */
+/** The batches of a log. Each has a number of entries, and an amount by which the term rises. */
 type Shape = readonly { readonly count: number; readonly rise: number }[];
 const shape: fc.Arbitrary<Shape> = fc.array(fc.record({ count: fc.integer({ min: 1, max: 3 }), rise: fc.nat(1) }), {
   maxLength: 6,
@@ -27,7 +30,7 @@ function batchesOf(list: Shape, after: readonly Batch[], step: number, offset: n
 const termsOf = (batches: readonly Batch[]): number[] =>
   batches.flatMap(({ term, count }) => new Array<number>(count).fill(term));
 
-/** A leader's and a follower's log with a common beginning; their own batches have terms of different parity. */
+/** A leader's log and a follower's log with a common prefix. After the prefix, their terms differ in parity. */
 const logs = fc.tuple(shape, shape, shape, fc.nat(20), fc.nat(20)).map(([shared, left, right, from, count]) => {
   const common = batchesOf(shared, [], 2, 0);
   const leader = batchesOf(left, common, 2, 0);
@@ -37,7 +40,7 @@ const logs = fc.tuple(shape, shape, shape, fc.nat(20), fc.nat(20)).map(([shared,
 });
 
 describe('matchBatches', () => {
-  test('R12: agrees with comparing entry by entry, and never drops what matches', () => {
+  test('R12: agrees with an entry-by-entry comparison, and never drops matching entries', () => {
     fc.assert(
       fc.property(logs, ({ leader, follower, start, sent }) => {
         const log = new TermMap({ index: 0, term: 0 });
@@ -55,7 +58,7 @@ describe('matchBatches', () => {
         }
         const through = prev.index + termsOf(sent).length;
         assert.equal(match.through, through);
-        // Entry by entry: the first index that differs, if any, is where to truncate; a shorter message truncates nothing.
+        // Truncation starts at the first index that differs. A message that is merely shorter truncates nothing.
         let differs: number | null = null;
         for (let index = prev.index + 1; index <= Math.min(through, own.length) && differs === null; index++) {
           if (own[index - 1] !== theirs[index - 1]) differs = index;
@@ -70,7 +73,7 @@ describe('matchBatches', () => {
     );
   });
 
-  test('R12 P04: an append delivered again, late and shorter, changes nothing', () => {
+  test('R12 P04: changes nothing when an old, shorter append is delivered again', () => {
     const log = new TermMap({ index: 0, term: 0 });
     log.append(5, 1);
     const [first] = batchesOf([{ count: 2, rise: 1 }], [], 1, 0);

@@ -1,4 +1,7 @@
-/** Changes of the members as a table: what is appended for each wish in each state, and what comes next (§7). */
+/**
+ * Tests the planning of membership changes (§7). Tables give the configuration that each request appends in each state,
+ * and a property test checks random sequences of requests.
+ */
 
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
@@ -31,7 +34,7 @@ const replace = (scribeId: string, name: string, uuid = name): MembershipChange 
 });
 
 const at9 = (name: string): ScribeMember => ({ ...member(name), address: `${name}:9` });
-/** The same disk, elsewhere. */
+/** Gives the scribe a new address, and keeps its disk. */
 const move = (name: string): MembershipChange => ({ kind: 'replace', scribeId: name, member: at9(name) });
 
 type Rows<Expected extends unknown[]> = readonly [
@@ -48,46 +51,46 @@ function testAppended(rows: Rows<[Configuration]>): void {
 
 function testSame(rows: Rows<[]>): void {
   for (const [what, from, change] of rows)
-    test(`asked twice: ${what}`, () => assert.deepEqual(planChange(from, change), { kind: 'same' }));
+    test(`a repeated request changes nothing: ${what}`, () => assert.deepEqual(planChange(from, change), { kind: 'same' }));
 }
 
 function testRefused(rows: Rows<[RegExp]>): void {
   for (const [what, from, change, reason] of rows)
-    test(`refused: ${what}`, () => {
+    test(`a request is refused when ${what}`, () => {
       const plan = planChange(from, change);
       assert.ok(plan.kind === 'refused');
       assert.match(plan.reason, reason);
     });
 }
 
-describe('a change of the members', () => {
+describe('a membership change', () => {
   const catchingUp: Configuration = { scribes: abc.scribes, target: { scribes: set('abcd') } };
   const joint: Configuration = { scribes: set('bc'), outgoing: abc };
   testAppended([
-    ['a non-voter catches up first', abc, add('d'), catchingUp],
-    ['to remove one is joint at once', abc, remove('a'), joint],
+    ['an added scribe first catches up as a non-voter', abc, add('d'), catchingUp],
+    ['a removal enters the joint configuration at once', abc, remove('a'), joint],
     [
-      'one disk makes way for another',
+      'a replacement first catches up as a non-voter',
       abc,
       replace('c', 'd'),
       { scribes: abc.scribes, target: { scribes: set('abd') } },
     ],
     [
-      'R26: a wiped disk is another one under the same name',
+      'R26: a wiped disk joins as a new member under the same name',
       abc,
       replace('c', 'c', 'new'),
       { scribes: abc.scribes, target: { scribes: [...set('ab'), member('c', 'new')] } },
     ],
-    ['to remove who still catches up calls it off', catchingUp, remove('d'), abc],
-    ['N18: a disk at another address takes no joint phase', abc, move('c'), { scribes: [...set('ab'), at9('c')] }],
+    ['removing a non-voter cancels its addition', catchingUp, remove('d'), abc],
+    ['N18: a change of address needs no joint configuration', abc, move('c'), { scribes: [...set('ab'), at9('c')] }],
     [
-      'N18: a non-voter that moves does so in the middle of its change',
+      'N18: a non-voter can change its address while it catches up',
       catchingUp,
       move('d'),
       { scribes: abc.scribes, target: { scribes: [...set('abc'), at9('d')] } },
     ],
     [
-      'N18: a voter moves in both sets of a joint configuration',
+      "N18: a voter's new address appears in both sets of a joint configuration",
       joint,
       move('b'),
       { scribes: [at9('b'), member('c')], outgoing: { scribes: [member('a'), at9('b'), member('c')] } },
@@ -95,34 +98,34 @@ describe('a change of the members', () => {
   ]);
 
   testSame([
-    ['add, done', abc, add('c')],
-    ['add, under way', catchingUp, add('d')],
-    ['remove, done', abc, remove('d')],
-    ['remove, under way', joint, remove('a')],
-    ['replace, done', { scribes: set('abd') }, replace('c', 'd')],
-    ['move, done', { scribes: [at9('a')] }, move('a')],
-    ['replace by name, done', { scribes: [member('a', 'new')] }, replace('a', 'a', 'new')],
+    ['adding a scribe that is already a voter', abc, add('c')],
+    ['adding a scribe that is catching up', catchingUp, add('d')],
+    ['removing a scribe that is already gone', abc, remove('d')],
+    ['removing a scribe whose removal is under way', joint, remove('a')],
+    ['replacing a scribe that is already replaced', { scribes: set('abd') }, replace('c', 'd')],
+    ['moving a scribe to the address that it has', { scribes: [at9('a')] }, move('a')],
+    ['replacing a disk that is already replaced under the same name', { scribes: [member('a', 'new')] }, replace('a', 'a', 'new')],
   ]);
 
   const full: Configuration = { scribes: Array.from({ length: MAX_SCRIBES }, (_, at) => member(`s${at}`)) };
   testRefused([
-    ['the last one', { scribes: set('a') }, remove('a'), /last scribe/],
-    ['nobody of that name', abc, replace('x', 'd'), /no scribe is called x/],
-    ['a name twice', abc, add('a', undefined, 'other'), /another scribe is called a/],
+    ['it removes the last scribe', { scribes: set('a') }, remove('a'), /last scribe/],
+    ['it replaces an unknown scribe', abc, replace('x', 'd'), /no scribe is called x/],
+    ['it adds a name that is in use', abc, add('a', undefined, 'other'), /another scribe is called a/],
     [
-      'N18: a member at another address as a non-voter',
+      'it adds a member again at another address (N18)',
       abc,
       { kind: 'add', member: at9('c') },
       /a member already: c at c:1/,
     ],
-    ['a disk twice', abc, add('d', undefined, 'a'), /is a member already/],
-    ['an address twice', abc, { kind: 'add', member: { ...member('d'), address: 'a:1' } }, /address of a$/],
-    ['one too many', full, add('d'), /no more than/],
-    ['P27 a second change while one catches up', catchingUp, remove('a'), /under way/],
-    ['P27 a second change in a joint configuration', joint, add('d'), /under way/],
+    ['it adds the disk of a member under another name', abc, add('d', undefined, 'a'), /is a member already/],
+    ['it adds an address that is in use', abc, { kind: 'add', member: { ...member('d'), address: 'a:1' } }, /address of a$/],
+    ['it exceeds the maximum number of scribes', full, add('d'), /no more than/],
+    ['a non-voter of another change is catching up (P27)', catchingUp, remove('a'), /under way/],
+    ['another change is in its joint configuration (P27)', joint, add('d'), /under way/],
   ]);
 
-  test('§7: a change steps on by itself, and not before the non-voters have caught up', () => {
+  test('§7: a change advances by itself, but only after the non-voters have caught up', () => {
     assert.equal(
       nextStep(abc, () => true),
       null,
@@ -143,7 +146,7 @@ describe('a change of the members', () => {
   });
 });
 
-// The archive is part of the configuration: one entry changes it, and no other change does.
+// The archive is part of the configuration. One entry changes the archive, and every other change preserves it.
 
 const scribes = set('abc');
 const archive = { url: '/archive', retentionDays: 7 };
@@ -157,20 +160,23 @@ function stepsOf(from: Configuration, change: MembershipChange): Configuration[]
 }
 
 describe('the archive in the configuration', () => {
-  it('is set and turned off by one entry each, and by none if it is so already', () => {
+  it('is set or turned off by a single entry', () => {
     assert.deepEqual(stepsOf({ scribes }, { kind: 'archive', archive }), [{ scribes, archive }]);
     assert.deepEqual(stepsOf({ scribes, archive }, { kind: 'archive', archive: null }), [
       { scribes, hadArchive: true },
     ]);
+  });
+
+  it('needs no entry when it already has the requested value', () => {
     assert.deepEqual(planChange({ scribes, archive }, { kind: 'archive', archive }), { kind: 'same' });
     assert.deepEqual(planChange({ scribes }, { kind: 'archive', archive: null }), { kind: 'same' });
   });
 
-  it('is not changed while the members are', () => {
+  it('cannot be changed during a membership change', () => {
     assert.equal(planChange({ scribes, outgoing: { scribes } }, { kind: 'archive', archive }).kind, 'refused');
   });
 
-  it('outlasts each step of each other change', () => {
+  it('is preserved by every step of every other change', () => {
     const joining = { scribes, target: { scribes: [...scribes, member('d')] } };
     const changes: readonly (readonly [Configuration, MembershipChange])[] = [
       [{ scribes }, { kind: 'add', member: member('d') }],
@@ -192,7 +198,7 @@ describe('the archive in the configuration', () => {
   });
 });
 
-// Changes of the quorums, alone and with the members, as a table and as random histories (§7).
+// Changes of the quorums, alone or together with the members, as tables and as random histories (§7).
 
 const numbers = (commit: number, vote: number): Quorums => ({ commit, vote });
 const choose = (quorums: QuorumChoice): MembershipChange => ({ kind: 'quorums', quorums });
@@ -202,37 +208,42 @@ const fast: Configuration = { ...five, quorums: numbers(2, 4) };
 
 describe('a change of the quorums', () => {
   testAppended([
-    ['alone is joint at once', five, choose(numbers(2, 4)), { ...fast, outgoing: five }],
-    ['back to majorities', fast, choose('majority'), { ...five, outgoing: fast }],
-    ['from numbers to others', fast, choose(numbers(1, 5)), { ...five, quorums: numbers(1, 5), outgoing: fast }],
+    ['a change of the quorums alone enters the joint configuration at once', five, choose(numbers(2, 4)), { ...fast, outgoing: five }],
+    ['a return to majorities goes through a joint configuration', fast, choose('majority'), { ...five, outgoing: fast }],
     [
-      'with a non-voter waits until that has caught up',
+      'a change between explicit sizes goes through a joint configuration',
+      fast,
+      choose(numbers(1, 5)),
+      { ...five, quorums: numbers(1, 5), outgoing: fast },
+    ],
+    [
+      'quorums that come with an added scribe wait until it has caught up',
       fast,
       add('f', numbers(2, 5)),
       { ...fast, target: { scribes: set('abcdef'), quorums: numbers(2, 5) } },
     ],
     [
-      'with one removed',
+      'a removal can set new quorum sizes',
       fast,
       remove('e', numbers(2, 3)),
       { scribes: set('abcd'), quorums: numbers(2, 3), outgoing: fast },
     ],
-    ['majorities with one removed', fast, remove('e', 'majority'), { scribes: set('abcd'), outgoing: fast }],
+    ['a removal can return to majorities', fast, remove('e', 'majority'), { scribes: set('abcd'), outgoing: fast }],
     [
-      'numbers with one added where majorities were',
+      'an addition can replace majorities with explicit sizes',
       five,
       add('f', numbers(3, 4)),
       { ...five, target: { scribes: set('abcdef'), quorums: numbers(3, 4) } },
     ],
-    ['majorities stay majorities however many there are', five, remove('e'), { scribes: set('abcd'), outgoing: five }],
+    ['majorities stay majorities when the number of scribes changes', five, remove('e'), { scribes: set('abcd'), outgoing: five }],
     [
-      'a disk that makes way for another leaves the numbers',
+      'a replacement keeps the quorum sizes',
       fast,
       { kind: 'replace', scribeId: 'e', member: member('f') },
       { ...fast, target: { scribes: set('abcdf'), quorums: numbers(2, 4) } },
     ],
     [
-      'calling off a non-voter leaves the old numbers',
+      'cancelling an addition keeps the old quorum sizes',
       { ...fast, target: { scribes: set('abcdef'), quorums: numbers(2, 5) } },
       remove('f'),
       fast,
@@ -240,44 +251,44 @@ describe('a change of the quorums', () => {
   ]);
 
   testSame([
-    ['done', fast, choose(numbers(2, 4))],
-    ['majorities, done', five, choose('majority')],
-    ['under way', { ...fast, outgoing: five }, choose(numbers(2, 4))],
+    ['choosing the sizes that are in force', fast, choose(numbers(2, 4))],
+    ['choosing majorities when they are in force', five, choose('majority')],
+    ['choosing the sizes of a change that is under way', { ...fast, outgoing: five }, choose(numbers(2, 4))],
     [
-      'with a non-voter, under way',
+      'adding a scribe with sizes while it catches up',
       { ...fast, target: { scribes: set('abcdef'), quorums: numbers(2, 5) } },
       add('f', numbers(2, 5)),
     ],
-    ['with one removed, done', fast, remove('x', numbers(2, 4))],
-    ['with one added, done', fast, add('e', numbers(2, 4))],
+    ['removing an absent scribe with the sizes that are in force', fast, remove('x', numbers(2, 4))],
+    ['adding a voter again with the sizes that are in force', fast, add('e', numbers(2, 4))],
   ]);
 
   testRefused([
-    ['R11 a vote could miss a commit', five, choose(numbers(2, 3)), /vote quorum of at least 4$/],
-    ['a leader could not commit', five, choose(numbers(5, 3)), /vote quorum of at least 5$/],
-    ['more than there are', five, choose(numbers(3, 6)), /1 to 5 of them$/],
-    ['none', five, choose(numbers(0, 5)), /1 to 5 of them$/],
-    ['numbers for another number of scribes', fast, remove('e', numbers(2, 2)), /vote quorum of at least 3$/],
+    ['a vote quorum could miss a commit quorum (R11)', five, choose(numbers(2, 3)), /vote quorum of at least 4$/],
+    ['the voters of a leader would be too few to commit', five, choose(numbers(5, 3)), /vote quorum of at least 5$/],
+    ['a quorum is larger than the number of scribes', five, choose(numbers(3, 6)), /1 to 5 of them$/],
+    ['a quorum is zero', five, choose(numbers(0, 5)), /1 to 5 of them$/],
+    ['the sizes are unsafe for the new number of scribes', fast, remove('e', numbers(2, 2)), /vote quorum of at least 3$/],
     [
-      'one less, and no word of the numbers',
+      'it removes a scribe without restating explicit sizes',
       fast,
       remove('e'),
       /2 and a vote quorum of 4 were chosen for 5 .* for 4, /,
     ],
-    ['one more, and no word of the numbers', fast, add('f'), /2 and a vote quorum of 4 were chosen for 5 .* for 6, /],
-    ['other numbers, and the non-voter is in already', fast, add('e', 'majority'), /is a member already/],
-    ['other numbers, and who is to go is out already', fast, remove('x', 'majority'), /no scribe is called x/],
+    ['it adds a scribe without restating explicit sizes', fast, add('f'), /2 and a vote quorum of 4 were chosen for 5 .* for 6, /],
+    ['it adds a voter again with other quorums', fast, add('e', 'majority'), /is a member already/],
+    ['it removes an absent scribe with other quorums', fast, remove('x', 'majority'), /no scribe is called x/],
     [
-      'calling off a non-voter with other numbers',
+      'it cancels an addition with other quorums',
       { ...fast, target: { scribes: set('abcdef'), quorums: numbers(2, 5) } },
       remove('f', 'majority'),
       /without other quorums/,
     ],
-    ['P27 during another change', { ...five, target: { scribes: set('abcdef') } }, choose(numbers(2, 4)), /under way/],
-    ['P27 during another change of the same', { ...fast, outgoing: five }, choose(numbers(1, 5)), /under way/],
+    ['a membership change is under way (P27)', { ...five, target: { scribes: set('abcdef') } }, choose(numbers(2, 4)), /under way/],
+    ['another change of the quorums is under way (P27)', { ...fast, outgoing: five }, choose(numbers(1, 5)), /under way/],
   ]);
 
-  test('§7: it steps on by itself, each set with its own numbers', () => {
+  test('§7: a change advances by itself, and each set keeps its own quorum sizes', () => {
     const waiting: Configuration = { ...fast, target: { scribes: set('abcdef'), quorums: numbers(2, 5) } };
     const joint = { scribes: set('abcdef'), quorums: numbers(2, 5), outgoing: fast };
     assert.equal(
@@ -294,7 +305,7 @@ describe('a change of the quorums', () => {
     );
   });
 
-  test('§7 R11: whatever is asked for in whatever order, no two configurations beside each other could decide two things', () => {
+  test('§7 R11: consecutive configurations cannot decide differently, for any sequence of requests', () => {
     const name = fc.constantFrom('a', 'b', 'c', 'd', 'e');
     const choice = fc.oneof(
       fc.constant('majority' as const),
@@ -315,7 +326,7 @@ describe('a change of the quorums', () => {
       fc.property(fc.array(fc.tuple(change, fc.boolean()), { maxLength: 25 }), (wishes) => {
         let now: Configuration = { scribes: set('abc') };
         const append = (next: Configuration): void => {
-          beside(now, next);
+          assertSafeTransition(now, next);
           if (next.quorums !== undefined) numbered++;
           now = next;
         };
@@ -333,7 +344,7 @@ describe('a change of the quorums', () => {
   });
 });
 
-/** Naive: by names, whether those of one set who are left out of a smallest quorum could make another one. */
+/** Whether the scribes outside a smallest vote quorum could form a commit quorum or another vote quorum. */
 function canDecideTwice(set: Voters): boolean {
   const size = set.scribes.length;
   const { commit, vote } = set.quorums ?? { commit: Math.ceil((size + 1) / 2), vote: Math.ceil((size + 1) / 2) };
@@ -341,8 +352,8 @@ function canDecideTwice(set: Voters): boolean {
   return others >= commit || others >= vote;
 }
 
-/** Of two configurations that follow each other, both decide by some set that is the same in both, and by safe numbers. */
-function beside(before: Configuration, after: Configuration): void {
+/** Asserts that two consecutive configurations share a set of voters, and that all quorum sizes are safe. */
+function assertSafeTransition(before: Configuration, after: Configuration): void {
   const sets = ({ scribes, quorums, outgoing }: Configuration): Voters[] => [
     quorums === undefined ? { scribes } : { scribes, quorums },
     ...(outgoing === undefined ? [] : [outgoing]),

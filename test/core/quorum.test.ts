@@ -1,4 +1,4 @@
-/** Quorum arithmetic against counting by hand: every subset of small sets, and random ones of every size. */
+/** Tests quorum arithmetic against naive counting, on every subset of small sets and on random subsets of all sizes. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
@@ -43,7 +43,7 @@ function bits(mask: number): number {
 }
 const holding = (mask: number) => (uuid: string) => isIn(mask, Number(uuid.slice(1)));
 
-/** The naive model: masks of which some part is big enough, counted in each set by itself. */
+/** The naive model: `mask` is a quorum if it has enough scribes of each set of voters, counted separately. */
 function naive(configuration: Configuration, which: keyof Quorums, mask: number): boolean {
   const { outgoing, ...now } = configuration;
   for (const set of outgoing === undefined ? [now] : [now, outgoing]) {
@@ -54,7 +54,7 @@ function naive(configuration: Configuration, which: keyof Quorums, mask: number)
   return true;
 }
 
-/** Those masks up to `universe` scribes that are quorums by the code under test; held against the naive model on the way. */
+/** Returns the subsets of `universe` scribes that the code takes for quorums. Checks each against the model. */
 function quorumMasks(configuration: Configuration, which: keyof Quorums, universe: number): number[] {
   const decides = which === 'commit' ? isCommitQuorum : isVoteQuorum;
   const masks: number[] = [];
@@ -66,11 +66,11 @@ function quorumMasks(configuration: Configuration, which: keyof Quorums, univers
   return masks;
 }
 
-/** Whether any two of these share a scribe. */
+/** Whether every mask in `left` shares a scribe with every mask in `right`. */
 const meet = (left: readonly number[], right: readonly number[]): boolean =>
   left.every((one) => right.every((other) => (one & other) !== 0));
 
-/** All voters of the scribes in `mask`: by majorities, and by all numbers that are accepted. */
+/** Returns the scribes in `mask` as voters: once with majorities, and once with each accepted pair of sizes. */
 function votersIn(mask: number): Voters[] {
   const scribes = Array.from({ length: 31 }, (_, at) => at)
     .filter((at) => isIn(mask, at))
@@ -85,14 +85,14 @@ function votersIn(mask: number): Voters[] {
 }
 
 describe('quorum', () => {
-  test('P30: majorities of one to five', () => {
+  test('P30: the majorities of one to five scribes are 1, 2, 2, 3 and 3', () => {
     assert.deepEqual(
       [1, 2, 3, 4, 5].map((size) => majority(size)),
       [1, 2, 2, 3, 3],
     );
   });
 
-  test('any two quorums share a scribe, and the rest of a quorum is none', () => {
+  test('two majorities always share a scribe, so the complement of a majority is no quorum', () => {
     const pairs = sizes.chain((size) => fc.tuple(fc.constant(size), subset(size), subset(size)));
     fc.assert(
       fc.property(pairs, ([size, one, other]) => {
@@ -106,7 +106,7 @@ describe('quorum', () => {
     );
   });
 
-  test('R1 R11: numbers are accepted exactly where all their quorums meet as they must: every subset of up to seven', () => {
+  test('R1 R11: quorum sizes are accepted exactly when their quorums intersect, for up to seven scribes', () => {
     let accepted = 0;
     for (let size = 1; size <= 7; size++) {
       const { scribes } = configurationOf(size);
@@ -124,7 +124,7 @@ describe('quorum', () => {
           const oneLeader = meet(votes, votes);
           const leaderCommits = votes.every((mask) => commits.includes(mask));
           assert.equal(isOk, nothingLost && oneLeader && leaderCommits, `${commit} and ${vote} of ${size}`);
-          // What is refused beyond what is unsafe: a leader that could be elected and then do nothing.
+          // The only safe sizes that are refused are those with which a leader could be elected but not commit.
           if (!isOk && nothingLost && oneLeader) assert.ok(vote < commit);
           accepted += isOk ? 1 : 0;
         }
@@ -133,7 +133,7 @@ describe('quorum', () => {
     assert.equal(accepted, 1 + 2 + 4 + 6 + 9 + 12 + 16);
   });
 
-  test('§7: every vote meets every commit, and every other vote, of the configurations beside it: all sets of up to four', () => {
+  test('§7: the quorums of a joint configuration intersect those before and after it, for up to four scribes', () => {
     const universe = 4;
     const stages = Array.from({ length: (1 << universe) - 1 }, (_, at) => votersIn(at + 1)).flat();
     const masks = (configuration: Configuration) => ({
@@ -171,7 +171,7 @@ describe('quorum', () => {
     );
   });
 
-  test('P27: a joint configuration decides what both its sets decide, and members are counted once', () => {
+  test('P27: a joint configuration needs a quorum of both sets, and lists each voter once', () => {
     const set = fc
       .uniqueArray(fc.nat(6), { minLength: 1, maxLength: 7 })
       .chain((ids) => fc.constantFrom(...votersIn(ids.reduce((mask, at) => mask | (1 << at), 0))));
@@ -197,7 +197,7 @@ describe('quorum', () => {
     );
   });
 
-  test('P27: who only catches up is a member without a say', () => {
+  test('P27: a non-voter is a member but counts toward no quorum', () => {
     const [one, two] = configurationOf(2).scribes as [ScribeMember, ScribeMember];
     const waiting: Configuration = { scribes: [one], target: { scribes: [one, two] } };
     assert.ok(isMember(waiting, 'u1') && membersOf(waiting).length === 2 && votersOf(waiting).length === 1);
@@ -207,10 +207,13 @@ describe('quorum', () => {
     }
   });
 
-  test('R26: members are counted by storage uuid, strangers not at all', () => {
+  test('R26: only the storage uuids of members count toward a quorum', () => {
     const configuration = configurationOf(3);
     assert.ok(!isVoteQuorum(configuration, (uuid) => uuid === 'u9' || uuid === 'u0'));
     assert.ok(isMember(configuration, 'u2') && !isMember(configuration, 's2'));
+  });
+
+  test('an empty configuration has no quorum and commits nothing', () => {
     assert.equal(
       commitValue({ scribes: [] }, () => 7),
       0,
@@ -218,7 +221,7 @@ describe('quorum', () => {
     assert.ok(!isCommitQuorum({ scribes: [] }, () => true) && !isVoteQuorum({ scribes: [] }, () => true));
   });
 
-  test('what is refused says what would do', () => {
+  test('the refusal of quorum sizes names the sizes that are allowed', () => {
     const refusals: readonly (readonly [Quorums, number, RegExp])[] = [
       [{ commit: 2, vote: 3 }, 5, /vote quorum of at least 4$/],
       [{ commit: 4, vote: 3 }, 5, /vote quorum of at least 4$/],
@@ -231,9 +234,9 @@ describe('quorum', () => {
   });
 });
 
-// What the compiler tells apart. The lines below compile only as long as it refuses each of them.
+// This test compiles only as long as the compiler rejects each marked line.
 
-test('R26: a scribe is not taken for a member by its name, nor a term for an index', () => {
+test("R26: the compiler rejects a scribe's name as a storage uuid, and a term as an index", () => {
   const name: ScribeId = 'a';
   const term: Term = 7;
   const index: Index = 3;

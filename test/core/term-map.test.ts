@@ -1,4 +1,4 @@
-/** TermMap against a plain array of terms, over random histories; every question is asked at every index. */
+/** Compares TermMap with a plain array of terms after random histories. Every query is made at every index. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
@@ -54,7 +54,7 @@ function apply(map: TermMap, model: Model, step: Step): void {
   }
 }
 
-/** The highest entry with neither index nor term above those given, by looking at all of them. */
+/** Finds, by a linear search, the highest entry whose index and term are at most those of `id`. */
 function naiveHint({ base, terms }: Model, id: { index: number; term: number }): { index: number; term: number } {
   let best = base;
   for (const [position, term] of terms.entries()) {
@@ -101,7 +101,7 @@ describe('TermMap', () => {
     );
   });
 
-  test('a map made from its runs answers like the one that grew', () => {
+  test('a map built from term runs answers like the array of terms', () => {
     fc.assert(
       fc.property(built, ({ model }) => {
         const runs: { term: number; firstIndex: number }[] = [];
@@ -113,7 +113,7 @@ describe('TermMap', () => {
     );
   });
 
-  test('R18: two logs that step back by hints meet where they part, in at most as many exchanges as they have terms', () => {
+  test('R18: hints find where two logs diverge, in at most as many exchanges as the logs have terms', () => {
     const growth = fc.array(
       fc.record({ count: fc.integer({ min: 1, max: 5 }), rise: fc.integer({ min: 1, max: 3 }) }),
       { maxLength: 8 },
@@ -144,7 +144,7 @@ describe('TermMap', () => {
     );
   });
 
-  test('refuses what would break it', () => {
+  test('throws on a decreasing term, a truncation of its base, or an index outside the log', () => {
     const map = new TermMap({ index: 4, term: 2 });
     assert.throws(() => map.append(1, 1), /terms never decrease/);
     assert.throws(() => map.truncateFrom(4), /a truncation stays after the start/);

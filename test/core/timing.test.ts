@@ -1,4 +1,7 @@
-/** Which times may be set, and what follows from them; what a scribe presumes to have promised before it was started (R10). */
+/**
+ * Tests the validation and the defaults of the timing options, and the lease that a scribe presumes to have promised
+ * before it started (R10).
+ */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -10,7 +13,7 @@ import { temporaryDirectory } from '../harness/temporary.ts';
 
 const FORMAT = { allowBuffered: true };
 
-test('R10: a scribe of a new cluster has promised nothing; one that knew a leader the most, whatever its option says now', async () => {
+test('R10: a restarted scribe presumes the longest lease, unless its cluster has never had a leader', async () => {
   const scratch = temporaryDirectory();
   const directory = join(scratch, 'a');
   const cluster = createCluster([{ scribeId: 'a', address: '127.0.0.1:7101' }]);
@@ -22,7 +25,7 @@ test('R10: a scribe of a new cluster has promised nothing; one that knew a leade
   assert.equal(scribeTiming({}, term + 1).presumedLeaseMillis, MAX_LEASE_MILLIS);
 });
 
-test('a lease that is too short, too long or no whole number is refused, and the bounds are named', () => {
+test('a lease is accepted only if it is 0 or a whole number within the bounds, which the error names', () => {
   for (const millis of [-1, 99, 301, 150.5, Number.NaN])
     assert.throws(() => scribeTiming({ maxLeaseMillis: millis }, 0), {
       code: 'BAD_OPTION',
@@ -32,7 +35,7 @@ test('a lease that is too short, too long or no whole number is refused, and the
     assert.equal(scribeTiming({ maxLeaseMillis }, 0).maxLeaseMillis, maxLeaseMillis);
 });
 
-test('R8: an election time-out brings its heartbeat with it, unless that is said too', () => {
+test('R8: the heartbeat interval follows from the election timeout unless it is set explicitly', () => {
   const times = (settings: WorkerTiming): readonly number[] => {
     const { heartbeatMillis, electionTimeoutMinMillis, electionTimeoutMaxMillis } = workerTiming(settings);
     return [heartbeatMillis, electionTimeoutMinMillis, electionTimeoutMaxMillis];
@@ -45,14 +48,14 @@ test('R8: an election time-out brings its heartbeat with it, unless that is said
 
 const refused: readonly (readonly [string, WorkerTiming, RegExp])[] = [
   [
-    'a time-out below its bound',
+    'an election timeout below the minimum',
     { electionTimeoutMillis: 99 },
     /electionTimeoutMillis is a whole number from 100 to 60000/,
   ],
-  ['one above it', { electionTimeoutMillis: 60_001 }, /from 100 to 60000; it was given as 60001/],
-  ['one that is no number', { electionTimeoutMillis: Number.NaN }, /given as NaN/],
-  ['heartbeats too far apart', { heartbeatMillis: 101 }, /at most a third of electionTimeoutMillis \(300\)/],
-  ['heartbeats without a pause', { heartbeatMillis: 0 }, /heartbeatMillis is a whole number from 10 to 20000/],
+  ['an election timeout above the maximum', { electionTimeoutMillis: 60_001 }, /from 100 to 60000; it was given as 60001/],
+  ['an election timeout that is not a number', { electionTimeoutMillis: Number.NaN }, /given as NaN/],
+  ['a heartbeat interval above a third of the election timeout', { heartbeatMillis: 101 }, /at most a third of electionTimeoutMillis \(300\)/],
+  ['a heartbeat interval of zero', { heartbeatMillis: 0 }, /heartbeatMillis is a whole number from 10 to 20000/],
   [
     'a lease that ends between heartbeats',
     { electionTimeoutMillis: 2000, leaseMillis: 300 },
@@ -60,5 +63,5 @@ const refused: readonly (readonly [string, WorkerTiming, RegExp])[] = [
   ],
 ];
 for (const [what, settings, message] of refused)
-  test(`R8: ${what} is refused, and the rule is said`, () =>
+  test(`R8: ${what} is refused with an error that states the rule`, () =>
     assert.throws(() => workerTiming(settings), { code: 'BAD_OPTION', message }));

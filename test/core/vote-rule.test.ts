@@ -1,4 +1,7 @@
-/** The vote as a table: every combination of term, vote, log, live leader and storage, against the sentence of the protocol. */
+/**
+ * Checks the vote rule against the protocol's wording, for every combination of term, earlier vote, log, live leader
+ * and storage state.
+ */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { decideVote } from '../../src/core/vote-rule.ts';
@@ -15,8 +18,8 @@ const tails = [
   { index: 1, term: 5 },
 ];
 
-describe('the vote', () => {
-  test('R1 R3 R4 R8: is granted iff every condition holds, and adopts a term exactly when it must', () => {
+describe('the vote rule', () => {
+  test("R1 R3 R4 R8: grants a vote and adopts a term exactly when the protocol's conditions hold", () => {
     let granted = 0;
     for (const term of terms)
       for (const votedFor of votes)

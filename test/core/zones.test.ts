@@ -1,4 +1,7 @@
-/** Which layouts the loss of a zone breaks, and which changes make that worse. A layout is one letter for each scribe. */
+/**
+ * Tests which layouts of scribes cannot survive the loss of a zone, and which changes make a layout worse. A layout is
+ * written as one letter, the zone, for each scribe.
+ */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { MembershipChange } from '../../src/core/membership.ts';
@@ -22,7 +25,7 @@ const replace = (at: number, letter: string): MembershipChange => ({
 });
 
 describe('zones', () => {
-  test('the risks are those that the quorums say, for every layout of five and all safe quorum sizes', () => {
+  test('the reported risks agree with the quorum rules, for every layout of five and all safe quorum sizes', () => {
     for (let number = 0; number < 3 ** 5; number++)
       for (let sizes = 0; sizes < 25; sizes++) {
         const quorums = { commit: 1 + (sizes % 5), vote: 1 + Math.floor(sizes / 5) };
@@ -40,7 +43,7 @@ describe('zones', () => {
       }
   });
 
-  test('a change for the worse is named', () => {
+  test('a change that makes the layout worse is reported with the reason', () => {
     for (const [letters, change, why] of [
       ['xyz', replace(2, 'x'), /without zone x \(s0, s9\), 1 of 3 .* in that zone only/],
       ['xyz', add('x'), /2 of 4 scribes are left: it takes 3 to commit and 3 to elect$/],
@@ -54,7 +57,7 @@ describe('zones', () => {
       assert.match(whyWorse(layout(letters), change, zoneOf) ?? '', why);
   });
 
-  test('a bad layout may be fixed step by step, and one without labels is left in peace', () => {
+  test('no reason is reported for a step that leaves a bad layout no worse, or for a layout without zones', () => {
     for (const [letters, change] of [
       ['xxx', add('y')],
       ['xxxy', add('z')],

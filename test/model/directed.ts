@@ -1,6 +1,7 @@
 /**
- * Where explorations start besides the beginning: the situations in which replicated logs have gone wrong. Each is played on the
- * real machines, so none is one that they could not come to. Slots: scribes 0, 1, 2 (and 3), then the workers X and Y.
+ * The start states of the model's searches. Most are situations in which replicated logs are known to have gone wrong.
+ * Each situation is played on the real cores, so it is reachable. The scribes A, B, C (and D) take the first slots, and
+ * the workers X and Y follow.
  */
 
 import { scribeName } from './names.ts';
@@ -15,7 +16,7 @@ const C = 2;
 const X = 3;
 const Y = 4;
 const THREE = { scribes: 3, workers: 2 };
-/** One more election, one more entry, one crash. */
+/** Allows one more term, one more entry, and one tick of each worker. */
 const MORE: Bounds = {
   term: 1,
   index: 1,
@@ -34,24 +35,24 @@ const scope = (name: string, direct: (stage: Stage) => void, rest: Partial<Scope
   ...rest,
 });
 
-/** X leads with everything committed and nothing under way. */
+/** X leads, everything is committed, and no message is in flight. */
 function settled(stage: Stage): void {
   stage.elect(X, A, B);
   stage.exchange([A, B, C, X, Y]);
 }
 
-/** X leads and can reach A alone: what it takes there is lost one day. Y leads the rest. */
-function parted(stage: Stage): void {
+/** X leads, and its newest entry reaches only A. Y is then elected by B and C, so the logs diverge. */
+function diverged(stage: Stage): void {
   settled(stage);
   stage.propose(X);
-  stage.carry(X, A);
+  stage.deliverAll(X, A);
   stage.lose(X, B, C, Y);
   stage.flush(A);
   stage.elect(Y, B, C);
-  stage.hush(Y);
+  stage.loseAllExcept(Y);
 }
 
-/** The disk of a scribe is another one, under the same name and uuid. */
+/** Restarts a scribe on a different disk with the same name and uuid. The scribe's history is kept. */
 function putDisk(stage: Stage, slot: number, tip: number, term: number): void {
   const blank = newScribe(stage.setting, slot, tip);
   const { accepted, votes, acknowledged } = stage.scribe(slot);
@@ -67,23 +68,23 @@ const member = (slot: number) => ({
 });
 const FOUR = { cast: { scribes: 4, workers: 2 }, members: 3, alike: 2 };
 const D = 3;
-/** With four scribes. */
+/** The workers' slots in a cluster of four scribes. */
 const X4 = 4;
 const Y4 = 5;
 
-/** X has put the change to {A, B, D} into its log; C is to go. */
+/** X has appended the change that replaces C with D. */
 function changing(stage: Stage): void {
   stage.elect(X4, A, B);
   stage.exchange([A, B, C, D, X4, Y4]);
   stage.change(X4, { kind: 'replace', scribeId: scribeName(C), member: member(D) });
 }
 
-/** A majority has confirmed since that X leads, so that D may be told that it is a non-voter (R26). */
+/** Like `changing`, but a majority has since confirmed X as leader, so X may tell D that it is a non-voter (R26). */
 function confirmed(stage: Stage): void {
   changing(stage);
-  stage.carry(X4, A, B);
-  stage.carry(A, X4);
-  stage.carry(B, X4);
+  stage.deliverAll(X4, A, B);
+  stage.deliverAll(A, X4);
+  stage.deliverAll(B, X4);
 }
 
 const isJoint = (stage: Stage): boolean => stage.worker(X4).core.configuration.configuration.outgoing !== undefined;
@@ -92,37 +93,37 @@ const isFinal = (stage: Stage): boolean =>
   !isJoint(stage);
 
 export const DIRECTED: readonly Scope[] = [
-  scope('a leader whose no-op is on its way to everybody', (stage) => {
+  scope('a leader whose no-op is in flight to all followers', (stage) => {
     stage.elect(X, A, B);
-    stage.hush(X);
+    stage.loseAllExcept(X);
   }),
-  scope('a leader at rest', settled),
-  scope('a leader whose no-op one scribe has', (stage) => {
+  scope('an idle leader', settled),
+  scope('a leader whose no-op has reached one scribe', (stage) => {
     stage.elect(X, A, B);
-    stage.carry(X, A);
+    stage.deliverAll(X, A);
     stage.flush(A);
-    stage.hush(A);
+    stage.loseAllExcept(A);
   }),
-  scope('two leaders in different terms, logs part', parted),
-  scope('the tails of all three scribes differ', (stage) => {
-    parted(stage);
-    stage.carry(Y, B);
+  scope('two leaders in different terms, with diverging logs', diverged),
+  scope('three scribes with three different tails', (stage) => {
+    diverged(stage);
+    stage.deliverAll(Y, B);
     stage.flush(B);
     stage.lose(Y, A, C, X);
   }),
-  scope('R11: figure 8 of the Raft paper, before the old entry is copied on', (stage) => {
+  scope('R11: figure 8 of the Raft paper, before the old entry is replicated further', (stage) => {
     stage.elect(X, A, B);
-    stage.carry(X, A);
+    stage.deliverAll(X, A);
     stage.flush(A);
     stage.lose(X, B, C, Y);
     stage.elect(Y, B, C);
-    stage.carry(Y, C);
+    stage.deliverAll(Y, C);
     stage.flush(C);
     stage.lose(Y, A, B, X);
     stage.lose(C, Y);
     stage.crash(X);
     stage.elect(X, A, B);
-    stage.hush(X);
+    stage.loseAllExcept(X);
   }),
   scope('P04: an append of an old term, delayed past a newer leader', (stage) => {
     settled(stage);
@@ -130,21 +131,21 @@ export const DIRECTED: readonly Scope[] = [
     stage.lose(X, A, B, Y);
     stage.elect(Y, A, B);
     stage.exchange([A, B, C, Y]);
-    stage.hush(X);
+    stage.loseAllExcept(X);
   }),
   scope('P05: acknowledgements delayed past a new leader', (stage) => {
     settled(stage);
     stage.propose(X);
-    stage.carry(X, A, B);
+    stage.deliverAll(X, A, B);
     stage.flush(A);
     stage.flush(B);
     stage.elect(Y, B, C);
-    stage.hush(A, B);
+    stage.loseAllExcept(A, B);
   }),
-  scope('votes granted and not yet heard of', (stage) => {
+  scope('votes that are granted but have not reached the candidate', (stage) => {
     stage.tick(X);
     stage.exchange([X, A, B], () => stage.scribe(A).votes.size + stage.scribe(B).votes.size === 2);
-    stage.hush(A, B);
+    stage.loseAllExcept(A, B);
   }),
   scope('P12: the vote is split, one scribe has not voted', (stage) => {
     const voted = (slot: number) => (): boolean => stage.scribe(slot).core.hardState.votedFor !== null;
@@ -158,56 +159,56 @@ export const DIRECTED: readonly Scope[] = [
       stage.lose(worker, ...[A, B, C].filter((slot) => slot !== scribe));
       stage.exchange([worker, scribe], voted(scribe));
     }
-    stage.hush(X, Y);
+    stage.loseAllExcept(X, Y);
   }),
   scope('R4: a vote is asked for while a write is on its way to the disk', (stage) => {
     settled(stage);
     stage.propose(X);
-    stage.carry(X, A, B, C);
+    stage.deliverAll(X, A, B, C);
     stage.lapse(A, B, C);
     stage.tick(Y);
     stage.exchange([Y, A, B, C], () => stage.worker(Y).core.role === 'candidate');
   }),
-  scope('a scribe has truncated and written anew, and none of it is on the disk yet', (stage) => {
-    parted(stage);
+  scope('a scribe that has truncated and appended, with neither write durable yet', (stage) => {
+    diverged(stage);
     stage.exchange([B, C, Y]);
-    stage.carry(Y, A);
-    stage.carry(A, Y);
-    stage.carry(Y, A);
-    stage.carry(A, Y);
-    stage.carry(Y, A);
-    stage.hush(Y);
+    stage.deliverAll(Y, A);
+    stage.deliverAll(A, Y);
+    stage.deliverAll(Y, A);
+    stage.deliverAll(A, Y);
+    stage.deliverAll(Y, A);
+    stage.loseAllExcept(Y);
   }),
-  scope('R6: a donor reads for a candidate while a newer leader may cut its log', (stage) => {
-    parted(stage);
+  scope('R6: a donor reads for a candidate while a newer leader may truncate its log', (stage) => {
+    diverged(stage);
     stage.crash(X);
     stage.tick(X);
     stage.exchange([X, A, B], () => stage.scribe(A).reads.length > 0);
-    stage.hush();
+    stage.loseAllExcept();
     stage.tick(Y);
   }),
-  scope('a worker that knows nothing must read what it would lead from', (stage) => {
+  scope('restarted workers that must catch up before they can lead', (stage) => {
     settled(stage);
     stage.propose(X);
     stage.exchange([A, B, C, X]);
     stage.crash(X);
     stage.crash(Y);
     stage.lapse(A, B, C);
-    stage.hush();
+    stage.loseAllExcept();
   }),
   scope('P13: a worker dies while votes for it are under way, and comes back', (stage) => {
     stage.tick(X);
     stage.exchange([X, A, B, C], () => stage.worker(X).core._election?._term === 2);
-    stage.carry(X, A, B);
-    stage.hush();
+    stage.deliverAll(X, A, B);
+    stage.loseAllExcept();
     stage.crash(X);
   }),
-  scope('a scribe starts again, having lost what was not durable', (stage) => {
+  scope('a restarted scribe that has lost its writes in flight', (stage) => {
     settled(stage);
     stage.propose(X);
-    stage.carry(X, A, B);
+    stage.deliverAll(X, A, B);
     stage.flush(B);
-    stage.hush(X, B);
+    stage.loseAllExcept(X, B);
     stage.crash(A);
   }),
   scope('R26: a wiped disk under the uuid of the lost one', (stage) => {
@@ -221,25 +222,25 @@ export const DIRECTED: readonly Scope[] = [
       stage.exchange([A, B, X]);
       const { tip } = stage.scribe(A);
       stage.propose(X);
-      stage.carry(X, A);
+      stage.deliverAll(X, A);
       stage.flush(A);
-      stage.carry(A, X);
+      stage.deliverAll(A, X);
       stage.lose(X, B, C);
       putDisk(stage, A, tip, 2);
       stage.scribe(A).accepted.set(2, tip);
-      stage.carry(A, X);
-      stage.carry(X, A);
-      stage.carry(A, X);
+      stage.deliverAll(A, X);
+      stage.deliverAll(X, A);
+      stage.deliverAll(A, X);
     },
     { cast: { scribes: 3, workers: 1 }, more: { ...MORE, crashes: 0, ticks: 2 } },
   ),
-  scope('a learner holds what its dead leader did not get committed', (stage) => {
+  scope('a learner that holds an uncommitted entry of a dead leader', (stage) => {
     settled(stage);
     stage.tick(X);
     stage.exchange([A, B, C, X, Y]);
     stage.propose(X);
-    stage.carry(X, Y, A);
-    stage.hush();
+    stage.deliverAll(X, Y, A);
+    stage.loseAllExcept();
     stage.crash(X);
   }),
   scope(
@@ -259,26 +260,26 @@ export const DIRECTED: readonly Scope[] = [
     more: { ...MORE, crashes: 0, reads: 1 },
   }),
   scope('R17: a follower has more than the new leader will keep', (stage) => {
-    parted(stage);
+    diverged(stage);
     stage.exchange([B, C, Y]);
-    stage.hush();
+    stage.loseAllExcept();
     stage.crash(X);
   }),
-  scope('P27: a non-voter is to catch up, no vote of its own yet', changing, FOUR),
+  scope('P27: the entry that adds a non-voter has just been appended', changing, FOUR),
   scope(
-    'P27: a non-voter is told that it is one, by an entry on its way to the disks',
+    'P27: a non-voter is being notified while the entry that adds it is not yet durable',
     (stage) => {
       confirmed(stage);
-      stage.hush(X4);
+      stage.loseAllExcept(X4);
     },
     FOUR,
   ),
   scope(
-    'P27: a non-voter has caught up, and the entry that names it is on its way to the other disks',
+    'P27: a non-voter has caught up, and the entry that adds it is not yet durable on the voters',
     (stage) => {
       confirmed(stage);
       stage.exchange([D, X4]);
-      stage.hush(X4);
+      stage.loseAllExcept(X4);
     },
     FOUR,
   ),
@@ -290,34 +291,34 @@ export const DIRECTED: readonly Scope[] = [
         stage.exchange([A, B, C, D, X4], () => isJoint(stage));
         if (!isJoint(stage)) stage.tick(X4);
       }
-      stage.carry(X4, A);
+      stage.deliverAll(X4, A);
       stage.flush(A);
     },
     FOUR,
   ),
   scope(
-    'R27: the removed scribe has not heard of it',
+    'R27: a removed scribe that has not learned of its removal',
     (stage) => {
       changing(stage);
       for (let turn = 0; turn < 6 && !isFinal(stage); turn++) {
         stage.exchange([A, B, C, D, X4], () => isFinal(stage));
         if (!isFinal(stage)) stage.tick(X4);
       }
-      stage.carry(X4, A, B);
+      stage.deliverAll(X4, A, B);
       stage.flush(A);
       stage.lose(X4, C);
     },
     FOUR,
   ),
   scope(
-    'R11: two of four scribes commit and three elect; a leader dies while both have its entry and one of them on its disk',
+    'R11: quorums of 2 and 3 of four scribes, and a leader dies with its entry durable on one',
     (stage) => {
       stage.elect(X4, A, B, C);
       stage.exchange([A, B, C, D, X4]);
       stage.propose(X4);
-      stage.carry(X4, A, B);
+      stage.deliverAll(X4, A, B);
       stage.flush(A);
-      stage.hush(A);
+      stage.loseAllExcept(A);
       stage.crash(X4);
     },
     { cast: { scribes: 4, workers: 1 }, quorums: { commit: 2, vote: 3 } },
@@ -328,19 +329,19 @@ export const DIRECTED: readonly Scope[] = [
       stage.elect(X, A, B, C);
       stage.exchange([A, B, C, X, Y]);
       stage.propose(X);
-      stage.carry(X, A);
+      stage.deliverAll(X, A);
       stage.flush(A);
       stage.lose(X, B, C, Y);
     },
     { quorums: { commit: 1, vote: 3 } },
   ),
   scope(
-    'P27: three scribes on the way from majorities to a commit by one and a vote by all, half replicated',
+    'P27: a half-replicated change from majorities to a commit by one and a vote by all',
     (stage) => {
       stage.elect(X, A, B);
       stage.exchange([A, B, C, X, Y]);
       stage.change(X, { kind: 'quorums', quorums: { commit: 1, vote: 3 } });
-      stage.carry(X, A);
+      stage.deliverAll(X, A);
       stage.flush(A);
     },
   ),
@@ -354,7 +355,7 @@ const crashOf = (crashing: 'scribe' | 'leader' | 'learner'): Scope => ({
   more: { ...FROM_THE_BEGINNING, crashes: 1, crashing },
 });
 
-/** From the beginning, to the end of what the bounds allow. */
+/** Searches from a new cluster that run until no state within the bounds is left. */
 export const CLOSED: readonly Scope[] = [
   {
     name: 'one worker and three scribes from the beginning',
@@ -368,7 +369,7 @@ export const CLOSED: readonly Scope[] = [
   },
 ];
 
-/** As above, for minutes instead of seconds. Whatever comes of one crash comes of a crash of one of the three. */
+/** Like `CLOSED`, but these take minutes. The three kinds of crash together cover every single crash. */
 export const CLOSED_IN_SOAK: readonly Scope[] = [
   { name: 'two workers and three scribes from the beginning', cast: THREE, more: FROM_THE_BEGINNING },
   crashOf('leader'),

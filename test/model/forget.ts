@@ -1,6 +1,6 @@
 /**
- * Takes out of a machine what it never looks at again, so that states which differ in that alone are one. Each line names why;
- * `reductions.test.ts` compares searches with and without.
+ * A reduction of the state space: erases data that a core never reads again, so that states which differ only in that
+ * data become equal. Each erasure states why it is safe. `reductions.test.ts` tests the reductions.
  */
 
 import type { ProbeReply, VoteReply } from '../../src/core/messages.ts';
@@ -11,29 +11,29 @@ import type { OpenWorker, WorkerPart } from './worker-part.ts';
 
 export function forgetAtWorker({ nodes, bounds }: Setting, core: OpenWorker): void {
   const { _state: state, _election: election } = core;
-  // Where members never change, it does not matter where the newest log ends that told who they are.
+  // If the membership never changes, the tail of the log that reported the configuration does not matter.
   const { configuration } = state._newestLog;
   if (nodes.configurations === 1) state._newestLog = Object.freeze({ tail: configuration.id, configuration });
   if (election === null) return;
-  // Once votes are asked for, the term and the tail rest on the probes no more; until then only on these words of them.
+  // Once the candidate asks for votes, it no longer needs the probe replies.
   if (election._phase === 'voting') election._probes.clear();
-  // Of their terms the highest alone, with the worker's own: a scribe that answers anew is in no lower one than before.
+  // Only the highest term matters, including the worker's own. A scribe that answers again reports no lower term.
   const isProbing = election._phase === 'probing';
   const heard = Math.max(...[...election._probes.values()].map((reply) => reply.term));
   const term = isProbing ? Math.max(state.term, heard) : heard;
-  // No more of them come in while it catches up, and what is left to be found out is who has how much of the log.
+  // After the probing phase no more replies are counted. Only how much of the log each scribe has still matters.
   const forgotten = isProbing ? {} : { leaderLive: false, storage: 'ok' };
   for (const [from, { tail, commit, leaderLive, storage }] of election._probes) {
-    // In a term beyond the bounds nobody stands (`standsFor`): what is left to be heard is that a leader lives.
+    // No worker campaigns for a term beyond the bounds (`standsFor`). Only a reply with a live leader still matters.
     if (isProbing && term >= bounds.term && !leaderLive) election._probes.delete(from);
     else election._probes.set(from, { term, tail, commit, leaderLive, storage, ...forgotten } as ProbeReply);
   }
-  // Who refused counts, not why; its term has been heard by now.
+  // The reason for a refused vote does not matter, and the core has already processed the reply's term.
   for (const [from, { reason, tail }] of election._votes)
     election._votes.set(from, (reason === 'granted' ? { reason, tail } : { reason: 'storage' }) as VoteReply);
 }
 
-/** A worker that has forgotten the answers it is counting. */
+/** Returns a copy of the worker without the probe replies, votes and acknowledgements that it has counted. */
 export function withoutCount(part: WorkerPart): WorkerPart {
   const forgetful = copy(part);
   forgetful.core._election?._probes.clear();
@@ -43,21 +43,21 @@ export function withoutCount(part: WorkerPart): WorkerPart {
 }
 
 /**
- * An answer that waits already need not wait twice: what is said may arrive any number of times. And what the disk reads for a peer that
- * has linked anew since is read for nobody.
+ * Drops duplicates among the replies that wait for the disk, because any message may arrive any number of times. Also
+ * drops the disk reads for peers that have reconnected since, because no peer awaits their results.
  */
 export function forgetAtScribe(setting: Setting, slot: number, part: ScribePart): void {
   const { core } = part;
   const waiting = new Set<number>();
-  const letterOf = ({ send: { to, message } }: OpenScribe['_hardState']['_held'][number]): number =>
-    setting.letters.put(keyOf(setting, slot), to, { kind: 'message', message });
+  const envelopeOf = ({ send: { to, message } }: OpenScribe['_hardState']['_held'][number]): number =>
+    setting.envelopes.put(keyOf(setting, slot), to, { kind: 'message', message });
   const { _hardState: state } = core;
-  state._held = state._held.filter((held) => waiting.size < waiting.add(letterOf(held)).size);
+  state._held = state._held.filter((held) => waiting.size < waiting.add(envelopeOf(held)).size);
   const { _reads: served } = core;
   part.reads = part.reads.flatMap((read) => {
     const at = [...served._pending.keys()].indexOf(read.token);
     return at < 0 ? [] : [{ ...read, token: at + 1 }];
   });
   served._pending = new Map([...served._pending.values()].map((pending, at) => [at + 1, pending]));
-  served._nextToken = served._pending.size + 1; // numbers that nobody has any more may be given out again
+  served._nextToken = served._pending.size + 1; // tokens that are no longer in use may be reused
 }

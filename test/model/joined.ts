@@ -1,35 +1,36 @@
 /**
- * The rows of local states met so far, with everything that was said in any state that has them: as if what was said in different
- * histories that led to equal local states had been said in one. More becomes possible by that, never less: what was said is never taken
- * back, and nothing becomes impossible by more having been said. So where nothing of all this breaks a promise, nothing real does;
- * a promise that is broken here may be none that can be.
+ * A search frontier that over-approximates, for scopes that are too large for `Visited`. It keeps one entry for each
+ * row of local states, with the union of the messages sent in all histories that led to that row.
+ *
+ * More sent messages only allow more steps, so every real state is covered. If this search finds no violation, none
+ * exists within the bounds. A violation that it does find may be unreachable in reality.
  */
 import { larger } from './rows.ts';
-import type { Said } from './said.ts';
+import type { SentSets } from './sent-sets.ts';
 import { Tuples } from './tuples.ts';
 
 export class Joined {
-  /** Set when the walk must end at a row other than the one being expanded: where that is, nobody can say. */
+  /** Set when a violation is in a row other than the one being expanded. Unused here, since there are no paths. */
   last: number | null = null;
-  /** Of the row that was taken last: how many rounds it took to come to it, or to say the last of what was said in it. */
+  /** The round of the search in which the last row was taken. */
   depth = 0;
   readonly localStates: Tuples;
-  readonly #said: Said;
+  readonly #sentSets: SentSets;
   readonly #slots: number;
   #sets: Int32Array;
-  /** Rows whose sets have grown since they were taken, in the order they are to be taken: a ring. */
+  /** A ring buffer of the rows that are new, or whose sets have grown since they were taken. */
   #waiting = new Int32Array(1 << 12);
   #first = 0;
   #length = 0;
-  /** By row: whether it waits. */
+  /** For each row, whether it is in `#waiting`. */
   #waits = new Uint8Array(1 << 12);
   #taken = 0;
-  /** How many are left of the round. */
+  /** How many rows are left in the current round. */
   #left = 1;
 
-  constructor(slots: number, said: Said) {
+  constructor(slots: number, sentSets: SentSets) {
     this.#slots = slots;
-    this.#said = said;
+    this.#sentSets = sentSets;
     this.localStates = new Tuples(slots);
     this.#sets = new Int32Array(slots << 12);
   }
@@ -38,12 +39,12 @@ export class Joined {
     return this.localStates.count;
   }
 
-  /** How often a row was taken once more. */
+  /** How often rows were taken again. */
   get superfluous(): number {
     return Math.max(0, this.#taken - this.count);
   }
 
-  /** `state`: the local states, then the sets of what they have said. True when the row is new. */
+  /** Adds `state`: the local states, followed by their sets of sent messages. Returns whether the row is new. */
   add(state: Int32Array): boolean {
     const { count } = this.localStates;
     const row = this.localStates.enter(state);
@@ -54,7 +55,7 @@ export class Joined {
       const place = row * this.#slots + slot;
       const more = state[this.#slots + slot] as number;
       const before = this.#sets[place] as number;
-      const all = isNew ? more : this.#said.union(before, more);
+      const all = isNew ? more : this.#sentSets.union(before, more);
       grown ||= all !== before;
       this.#sets[place] = all;
     }
@@ -62,7 +63,7 @@ export class Joined {
     return isNew;
   }
 
-  /** Takes the row that has waited longest; its number, or -1 when none waits. */
+  /** Copies the row that has waited longest to `into`. Returns its number, or -1 if no row waits. */
   take(into: Int32Array): number {
     if (this.#length === 0) return -1;
     if (this.#left-- === 0) {
@@ -80,13 +81,13 @@ export class Joined {
     return row;
   }
 
-  /** Keeps what has been said in a row that was taken. */
+  /** Stores the sets of sent messages of `state` for a row that was taken. */
   keep(row: number, state: Int32Array): void {
     for (let slot = 0; slot < this.#slots; slot++)
       this.#sets[row * this.#slots + slot] = state[this.#slots + slot] as number;
   }
 
-  /** There is none: what was said comes from different histories. */
+  /** Returns no path, because the messages of a row come from different histories. */
   path(): number[][] {
     return [];
   }

@@ -1,12 +1,14 @@
 /**
- * The states that single slots can be in but for the letters they have under way, one number for equal ones, and what each
- * event makes of them: another local state, and letters. So the machines run only once for each pair of a local state and an event, in however
- * many states of the whole it occurs. All exchanges of names of a local state are entered together.
+ * Interns local states and caches their transitions. A local state is the state of one slot, without the messages that
+ * it has sent. An event turns a local state into another, and may send envelopes.
+ *
+ * The cache lets a core run only once for each pair of a local state and an event, however many global states contain
+ * the pair. A new local state is interned together with all its symmetric variants.
  */
 import { Violation } from '../sim/violation.ts';
 import { withoutCount } from './forget.ts';
-import type { Letter } from './letters.ts';
-import { type Exchange, exchanges } from './names.ts';
+import type { Envelope } from './envelopes.ts';
+import { type Symmetry, symmetries } from './names.ts';
 import { crashScribe, flush, lapse, readDone, receive, type ScribePart, textOfScribe } from './scribe-part.ts';
 import type { Setting } from './setting.ts';
 import { copy } from './snapshot.ts';
@@ -24,9 +26,9 @@ import {
 
 export type Part = ScribePart | WorkerPart;
 
-/** What an event leads to within the bounds. */
+/** The result of an event within the bounds. */
 export type Outcome =
-  | { readonly localState: number; readonly letters: readonly number[]; readonly what: string }
+  | { readonly localState: number; readonly envelopes: readonly number[]; readonly what: string }
   | Violation;
 
 interface LocalState {
@@ -38,43 +40,43 @@ interface LocalState {
   readonly read: Map<number, readonly Outcome[]>;
 }
 
-// What need not be seen to happen, because whatever comes of it comes of something else as well:
-// - Whether a leader that was heard and is linked counts as live is open at every moment: it may have been silent for an election
-//   timeout, and another heartbeat may have come. So a scribe at rest is kept as one that has just heard it, and hears each letter
-//   both ways.
-// - A request for votes that would wait for the disk arrives later, and so does one whose refusal would: then the same is
-//   decided, with no less said by then.
-// - That a process is gone is not taken in: it may as well be slow. A scribe whose leader that is tells everybody, that is all.
-// - A worker is linked to every process of the others from the start, and only a leader hears that a scribe has started again:
-//   to anybody else a new link means to say again what has been said.
-// - Reading the log takes no time, as long as no log is ever cut, which is checked: what is read is the same later.
+// The covering reductions (`Bounds.covering`) skip events whose consequences other events also have:
+// - A linked leader may count as live or not at any moment, because it may have been silent or sent a heartbeat. So a
+// scribe is stored as if it had just heard its leader, and receives each envelope in both conditions.
+// - A vote request is skipped if it, or its refusal, would wait for the disk. The same request can arrive later, when
+// it gets the same decision and no fewer messages have been sent.
+// - The death of a process is not recorded, because the process might as well be slow. A scribe whose leader has died
+// only announces that to the workers.
+// - A worker is linked to every incarnation of the others from the start. Only a leader learns that a scribe has
+// restarted, because any other worker would merely repeat its messages.
+// - Reading the log takes no time. That is sound as long as no log is truncated, which is checked.
 
-/** Everything that a letter can make of a scribe. */
-function receiveCovering(setting: Setting, slot: number, part: ScribePart, letter: Letter): ScribePart[] {
+/** Returns every state that a scribe can reach by receiving the envelope. */
+function receiveCovering(setting: Setting, slot: number, part: ScribePart, envelope: Envelope): ScribePart[] {
   const isMore = setting.bounds.covering === 'more';
-  if (isMore && letter.content.kind === 'down')
-    return part.core._heard._leader?.key === letter.from ? [announceLeaderGone(setting, slot, part, letter)] : [];
+  if (isMore && envelope.content.kind === 'down')
+    return part.core._heard._leader?.key === envelope.from ? [announceLeaderGone(setting, slot, part, envelope)] : [];
   return [part, lapse(setting, slot, part)].flatMap((before) => {
-    const after = before === null ? null : receive(setting, slot, before, letter);
+    const after = before === null ? null : receive(setting, slot, before, envelope);
     if (before === null || after === null || comesLater(before, after)) return [];
     return [live((isMore ? readDone(setting, slot, after) : null) ?? after)];
   });
 }
 
-function announceLeaderGone(setting: Setting, slot: number, part: ScribePart, letter: Letter): ScribePart {
+function announceLeaderGone(setting: Setting, slot: number, part: ScribePart, envelope: Envelope): ScribePart {
   const same = copy(part);
-  same.sent.push(...(receive(setting, slot, part, letter)?.sent ?? []));
+  same.sent.push(...(receive(setting, slot, part, envelope)?.sent ?? []));
   return same;
 }
 
-/** What a letter makes of a worker. */
-function receiveAtWorkerCovering(setting: Setting, part: WorkerPart, letter: Letter): WorkerPart | null {
-  const { content, from } = letter;
+/** Returns the state of a worker after it receives the envelope, or null if the event is skipped. */
+function receiveAtWorkerCovering(setting: Setting, part: WorkerPart, envelope: Envelope): WorkerPart | null {
+  const { content, from } = envelope;
   const isIdle = content.kind === 'up' && (from.startsWith('worker:') || part.core._leadership === null);
-  return content.kind === 'down' || isIdle ? null : receiveAtWorker(setting, part, letter);
+  return content.kind === 'down' || isIdle ? null : receiveAtWorker(setting, part, envelope);
 }
 
-/** A request for votes waits, or its refusal does. */
+/** Whether the event left a vote request, or its refusal, waiting for the disk. */
 function comesLater({ core: before, pending }: ScribePart, { core: after, pending: more, sent }: ScribePart): boolean {
   if (after._waitingVotes.length > before._waitingVotes.length) return true;
   const held = after._hardState._held.slice(before._hardState._held.length);
@@ -82,7 +84,7 @@ function comesLater({ core: before, pending }: ScribePart, { core: after, pendin
   return held.length > 0 && isRefusal && sent.length === 0 && more.length === pending.length;
 }
 
-/** As if its leader had just been heard. */
+/** Marks the scribe's leader as just heard. */
 function live(part: ScribePart): ScribePart {
   const leader = part.core._heard._leader;
   if (leader?.linked === true) leader.heardAt = part.now;
@@ -90,27 +92,27 @@ function live(part: ScribePart): ScribePart {
 }
 
 export class LocalStates {
-  /** Events that led out of the bounds. */
+  /** How many events led out of the bounds. */
   cut = 0;
-  readonly exchanges: readonly Exchange[];
+  readonly symmetries: readonly Symmetry[];
   readonly #setting: Setting;
   readonly #members: number;
   readonly #all: LocalState[] = [];
   readonly #byText = new Map<string, number>();
   readonly #shells: string[] = [];
-  /** By local state and exchange: what the exchange makes of it. */
+  /** For each local state and symmetry, the local state with its names permuted. */
   readonly #renamed: Table;
-  /** Position of the exchange that does one after the other. */
+  /** For each pair of symmetries, the index of their composition. */
   readonly #composed: readonly (readonly number[])[];
 
   constructor(setting: Setting, members: number, alike: number) {
     this.#setting = setting;
     this.#members = members;
-    this.exchanges = exchanges(setting.cast, alike);
-    this.#renamed = new Table(this.exchanges.length);
-    const place = new Map(this.exchanges.map(({ slots }, at) => [slots.join(), at]));
-    this.#composed = this.exchanges.map(({ slots: second }) =>
-      this.exchanges.map(({ slots: first }) => place.get(first.map((slot) => second[slot]).join()) as number),
+    this.symmetries = symmetries(setting.cast, alike);
+    this.#renamed = new Table(this.symmetries.length);
+    const place = new Map(this.symmetries.map(({ slots }, at) => [slots.join(), at]));
+    this.#composed = this.symmetries.map(({ slots: second }) =>
+      this.symmetries.map(({ slots: first }) => place.get(first.map((slot) => second[slot]).join()) as number),
     );
   }
 
@@ -126,11 +128,11 @@ export class LocalStates {
     return this.#at(localState).slot;
   }
 
-  renamed(localState: number, exchange: number): number {
-    return this.#renamed.get(localState, exchange);
+  renamed(localState: number, symmetry: number): number {
+    return this.#renamed.get(localState, symmetry);
   }
 
-  /** The exchange that does `first`, then `second`. */
+  /** Returns the index of the symmetry that applies `first` and then `second`. */
   composed(second: number, first: number): number {
     return (this.#composed[second] as readonly number[])[first] as number;
   }
@@ -142,7 +144,7 @@ export class LocalStates {
   enter(slot: number, part: Part): number {
     const known = this.#byText.get(this.#textOf(slot, part));
     if (known !== undefined) return known;
-    const orbit = this.exchanges.map(({ slots, rename }, at) =>
+    const orbit = this.symmetries.map(({ slots, rename }, at) =>
       at === 0 ? this.#add(slot, part) : this.#add(slots[slot] as number, copy(part, rename)),
     );
     for (const [first, localState] of orbit.entries()) {
@@ -166,14 +168,14 @@ export class LocalStates {
     return this.#all.length - 1;
   }
 
-  /** What a letter can make of a local state. */
-  deliver(receiver: number, letter: number): readonly Outcome[] {
+  /** Returns the possible outcomes of delivering an envelope to a local state. */
+  deliver(receiver: number, envelope: number): readonly Outcome[] {
     const { received, slot, part } = this.#at(receiver);
-    let outcomes = received.get(letter);
+    let outcomes = received.get(envelope);
     if (outcomes === undefined) {
       const setting = this.#setting;
-      const content = setting.letters.at(letter);
-      const what = setting.letters.describe(letter);
+      const content = setting.envelopes.at(envelope);
+      const what = setting.envelopes.describe(envelope);
       outcomes = this.#outcomesOf(receiver, what, () => {
         if (part.kind === 'worker')
           return (setting.bounds.covering === 'more' ? receiveAtWorkerCovering : receiveAtWorker)(
@@ -185,17 +187,17 @@ export class LocalStates {
           ? receiveCovering(setting, slot, part, content)
           : receive(setting, slot, part, content);
       });
-      received.set(letter, outcomes);
+      received.set(envelope, outcomes);
     }
     return outcomes;
   }
 
-  /** Whether `next` differs from `localState` in nothing but the answers counted so far: to its probe, its request for votes, or as a leader. */
+  /** Whether `next` differs from `localState` only in the replies that the worker has counted. */
   countsOn(localState: number, next: number): boolean {
     return this.#shellOf(localState) === this.#shellOf(next);
   }
 
-  /** `leader`: a process in that slot has led. */
+  /** A worker counts as `leader` if any process in its slot has ever led. */
   kind(localState: number): 'scribe' | 'leader' | 'learner' {
     const { part } = this.#at(localState);
     if (part.kind === 'scribe') return 'scribe';
@@ -213,7 +215,7 @@ export class LocalStates {
     return this.#shells[localState];
   }
 
-  /** What happens in the slot without a letter, crashes and reads aside. */
+  /** Returns the outcomes of the events that need no envelope, except for crashes and client reads. */
   own(localState: number): readonly Outcome[] {
     const entry = this.#at(localState);
     const { slot, part } = entry;
@@ -224,7 +226,7 @@ export class LocalStates {
         ? {
             'its disk completes': () => flush(setting, slot, part),
             'its leader counts as live no more': () =>
-              setting.bounds.covering === 'none' ? lapse(setting, slot, part) : null,
+              setting.bounds.covering === 'its leader no longer counts as live' ? lapse(setting, slot, part) : null,
             'its disk answers a read': () => readDone(setting, slot, part),
           }
         : { ticks: () => tick(setting, part), 'takes a command': () => propose(setting, part) },
@@ -248,7 +250,7 @@ export class LocalStates {
     return entry.crashed;
   }
 
-  /** A client reads at a worker when `floor` has been shown. */
+  /** Returns the outcomes of a client's read at a worker, when clients have already seen index `floor`. */
   read(localState: number, floor: number): readonly Outcome[] {
     const { read: known, part } = this.#at(localState);
     let outcomes = known.get(floor);
@@ -284,10 +286,10 @@ export class LocalStates {
       this.cut++;
       return null;
     }
-    const letters = part.sent;
+    const envelopes = part.sent;
     part.sent = [];
     const next = this.enter(this.slot(localState), part);
-    return next === localState && letters.length === 0 ? null : { localState: next, letters, what };
+    return next === localState && envelopes.length === 0 ? null : { localState: next, envelopes, what };
   }
 
   #isBeyond(part: Part): boolean {

@@ -1,6 +1,6 @@
 /**
- * Every batch that any leader in any explored state ever built, each under the one it follows, one object for equal ones. A
- * node's number stands for a whole log: the path down to the first entry.
+ * The tree of all batches that any leader has built in any explored state. Each batch is a child of the batch that it
+ * follows, and equal batches share a node. A node's number thus identifies a whole log: the path from the root.
  */
 import type { Batch, BatchKind, Configuration, EntryId, Voters } from '../../src/core/types.ts';
 
@@ -11,15 +11,15 @@ export interface LogNode {
   readonly index: number;
   readonly term: number;
   readonly batch: Batch;
-  /** Number of the newest node up to and including this one that holds a configuration; 0 for none. */
+  /** The number of the newest node on the path to this node that holds a configuration, or 0. */
   readonly configured: number;
 }
 
-/** Bytes of every batch: what windows and limits count. */
+/** The size of every batch, as windows and limits count it. */
 const BATCH_BYTES = 10;
 
 export class LogNodes {
-  /** How many of them hold a configuration. */
+  /** How many nodes hold a configuration. */
   configurations = 0;
   readonly #nodes: LogNode[] = [];
   readonly #byText = new Map<string, LogNode>();
@@ -62,7 +62,7 @@ export class LogNodes {
     return number === 0 ? { index: 0, term: 0 } : { index: this.at(number).index, term: this.at(number).term };
   }
 
-  /** The node of the log that ends at `tip` which holds `index`; 0 when it has none. */
+  /** Returns the node at `index` in the log that ends at `tip`, or 0 if there is none. */
   covering(tip: number, index: number): number {
     let number = tip;
     while (number !== 0 && this.at(number).index > index) number = this.at(number).parent;
@@ -74,14 +74,14 @@ export class LogNodes {
     return number === 0 || this.covering(tip, this.at(number).index) === number;
   }
 
-  /** Oldest first. */
+  /** Returns the nodes of the log that ends at `tip`, oldest first. */
   path(tip: number): LogNode[] {
     const path: LogNode[] = [];
     for (let number = tip; number !== 0; number = this.at(number).parent) path.unshift(this.at(number));
     return path;
   }
 
-  /** The configurations in force in the log that ends at `tip` since it held `number`. */
+  /** Returns the configurations that were in force from node `number` on, in the log that ends at `tip`. */
   configurationsSince(number: number, tip: number): readonly Configuration[] {
     const found: Configuration[] = [];
     const since = this.at(number).index;

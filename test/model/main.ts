@@ -1,6 +1,8 @@
 /**
- * `npm run model -- [--scope WORDS] [--states N] [--depth N] [--trace]`: explore, and say how far it went, with `--trace` after each
- * depth too; exit 1 at the first violation.
+ * `npm run model -- [--scope WORDS] [--states N] [--depth N] [--trace]`
+ *
+ * Explores each scope whose name contains WORDS, and prints how far the search got. `--trace` also prints the progress
+ * after each depth. Exits with 1 if any scope has a violation.
  */
 import { parseArgs } from 'node:util';
 import { loadOpened } from '../sim/mutants/patched-core.ts';

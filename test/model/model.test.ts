@@ -1,7 +1,9 @@
 /**
- * Bounded exhaustive search over the real machines: from the beginning until nothing within the bounds is left, and from each of
- * the situations in directed.ts as far as the budget reaches. Covers, besides the ids in the names of the situations, P01, P03,
- * P17, P21, P27, P32 and P37 as far as its events go.
+ * Runs a bounded model check of the real cores. scope.ts explains the model. Searches from a new cluster run until no
+ * state within the bounds is left. Searches from the situations in directed.ts run until the budget is spent.
+ *
+ * Besides the labels in the names of the situations, this covers P01, P03, P17, P21, P27, P32 and P37, as far as the
+ * model has events for them.
  */
 
 import assert from 'node:assert/strict';
@@ -12,9 +14,9 @@ import { loadOpened, withoutAssertions } from '../sim/mutants/patched-core.ts';
 import { CLOSED, CLOSED_IN_SOAK, DIRECTED } from './directed.ts';
 import { explore } from './scope.ts';
 
-/** States that are explored from each situation. */
+/** How many states are explored from each situation. */
 const STATES = budget(5_000, 4_000_000);
-/** States within which a bug that was put in must be found. */
+/** A planted bug must be found within this many states. */
 const STATES_TO_BUG = 100_000;
 /** A new field of a core that snapshot.ts does not know, such as a cache, multiplies the states. */
 const MAX_CLOSED_STATES = budget(1_000_000, Number.POSITIVE_INFINITY);
@@ -26,7 +28,7 @@ describe('model', () => {
   let states = 0;
 
   for (const scope of budget(CLOSED, [...CLOSED, ...CLOSED_IN_SOAK])) {
-    test(`${scope.name}: every state within the bounds keeps the promises`, (context) => {
+    test(`the invariants hold in every state of ${scope.name}`, (context) => {
       const found = explore(scope, cores, {
         states: MAX_CLOSED_STATES,
         depth: Number.POSITIVE_INFINITY,
@@ -39,7 +41,7 @@ describe('model', () => {
   }
 
   for (const scope of DIRECTED) {
-    test(`from ${scope.name}`, (context) => {
+    test(`the invariants hold in the states that follow ${scope.name}`, (context) => {
       const found = explore(scope, cores, { states: STATES, depth: Number.POSITIVE_INFINITY });
       assert.equal(found.violation, null, [found.violation?.message, ...found.lines].join('\n'));
       states += found.states;
@@ -47,7 +49,7 @@ describe('model', () => {
     });
   }
 
-  test('there are enough situations and states', (context) => {
+  test('the searches cover enough situations and states', (context) => {
     assert.ok(DIRECTED.length >= 20);
     assert.ok(states >= MIN_STATES, `${states} states`);
     context.diagnostic(`${states} states`);
@@ -55,19 +57,19 @@ describe('model', () => {
 });
 
 interface FoundByModel {
-  /** How the mutant's name begins. */
+  /** The beginning of the mutant's name. */
   readonly mutant: string;
   readonly scope: string;
   readonly invariant: string;
 }
 
-const NO_OP_UNDER_WAY = 'a leader whose no-op is on its way to everybody';
+const NO_OP_UNDER_WAY = 'a leader whose no-op is in flight to all followers';
 
-/** Known bugs that the model must find: which, from where, and by which promise. */
+/** Planted bugs that the model must find, each with its start state and the invariant that it violates. */
 const FOUND_BY_MODEL: readonly FoundByModel[] = [
   {
     mutant: 'no no-op rule',
-    scope: 'R11: figure 8 of the Raft paper, before the old entry is copied on',
+    scope: 'R11: figure 8 of the Raft paper, before the old entry is replicated further',
     invariant: 'applied-not-chosen',
   },
   { mutant: 'the leader counts itself', scope: NO_OP_UNDER_WAY, invariant: 'applied-not-chosen' },
@@ -91,7 +93,7 @@ const FOUND_BY_MODEL: readonly FoundByModel[] = [
   },
   {
     mutant: 'who only catches up counts at once',
-    scope: 'P27: a non-voter has caught up, and the entry that names it is on its way to the other disks',
+    scope: 'P27: a non-voter has caught up, and the entry that adds it is not yet durable on the voters',
     invariant: 'applied-not-chosen',
   },
   {
@@ -103,7 +105,7 @@ const FOUND_BY_MODEL: readonly FoundByModel[] = [
 
 describe('the model finds bugs', () => {
   for (const { mutant, scope, invariant } of FOUND_BY_MODEL) {
-    test(`${mutant}: ${invariant}`, async (context) => {
+    test(`the mutant "${mutant}" violates ${invariant}`, async (context) => {
       const known = MUTANTS.find(({ name }) => name.startsWith(mutant));
       const start = [...DIRECTED, ...CLOSED, ...CLOSED_IN_SOAK].find(({ name }) => name === scope);
       assert.ok(known !== undefined && start !== undefined);
@@ -113,7 +115,7 @@ describe('the model finds bugs', () => {
         depth: Number.POSITIVE_INFINITY,
       });
       assert.equal(violation?.invariant, invariant);
-      assert.ok(lines.at(-1)?.includes(invariant), lines.join('\n')); // the way there is told to its end
+      assert.ok(lines.at(-1)?.includes(invariant), lines.join('\n')); // the trace ends in the violation
       const joined = explore({ ...start, joined: true }, mutated, { states: STATES_TO_BUG, depth: STATES_TO_BUG });
       assert.notEqual(joined.violation, null);
       context.diagnostic(`after ${states} states, ${lines.length} lines`);

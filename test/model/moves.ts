@@ -1,48 +1,48 @@
 /**
- * What each slot can do in each of its states, looked up: a move is the local state it leads to and the number of the set of letters
- * it says. The machines run once for each local state and event, and what comes of one set of letters at one local state is gathered once.
+ * Caches the moves of each local state as arrays of numbers, for the inner loop of the search. A move is a pair of the
+ * next local state and the set of envelopes that is sent on the way there.
  */
 import { Violation } from '../sim/violation.ts';
-import type { Letter } from './letters.ts';
+import type { Envelope } from './envelopes.ts';
 import type { LocalStates, Outcome, Part } from './local-states.ts';
 import { Pairs } from './pairs.ts';
-import { type Said, SILENCE } from './said.ts';
+import { type SentSets, EMPTY_SET } from './sent-sets.ts';
 import type { ScribePart } from './scribe-part.ts';
 import { keyOfWorker, type WorkerPart } from './worker-part.ts';
 
-/** Local state and set by turns; a local state below 0 stands for the violation of that number. */
+/** Alternating local states and sets. A negative local state encodes the number of a violation. */
 export type Moves = Int32Array;
 
-/** What letters make of who hears them. */
-export interface Hearing {
+/** How a local state reacts to a set of envelopes. */
+export interface Reactions {
   readonly moves: Moves;
-  /** Those that do nothing but count an answer. */
+  /** The moves that only count a reply. */
   readonly counts: Moves;
-  /** Other moves that such an answer makes: the last one decides. */
+  /** The other moves that a reply causes, as when it completes a quorum. */
   readonly decisions: Moves;
-  /** What it says to letters that leave it as it is. */
+  /** The set that is sent in answer to envelopes which leave the local state unchanged. */
   readonly answers: number;
 }
 
 const NO_MOVES: Moves = new Int32Array(0);
-const NOTHING_HEARD: Hearing = { moves: NO_MOVES, counts: NO_MOVES, decisions: NO_MOVES, answers: SILENCE };
+const NO_REACTIONS: Reactions = { moves: NO_MOVES, counts: NO_MOVES, decisions: NO_MOVES, answers: EMPTY_SET };
 
-// Letters that can do nothing any more, whatever happens: they are forgotten, so that states which differ in them alone
-// are one. Each rule rests on something in the hearer (or, of a question, in the asker) that never goes back;
-// `reductions.test.ts` compares searches with and without.
+// A reduction of the state space: envelopes that can never have an effect again are dropped, so that states which
+// differ only in them become equal. Each rule rests on a value that never decreases in the receiver or, for a request,
+// in the sender. `reductions.test.ts` compares searches with and without this reduction.
 
-/** Whether `letter` can do nothing to the hearer, now or later. */
-const isSpent = (hearer: Part, letter: Letter): boolean =>
-  hearer.kind === 'scribe' ? isSpentAtScribe(hearer, letter) : isSpentAtWorker(hearer, letter);
+/** Whether the envelope can have no effect on the receiver, now or later. */
+const isSpent = (receiver: Part, envelope: Envelope): boolean =>
+  receiver.kind === 'scribe' ? isSpentAtScribe(receiver, envelope) : isSpentAtWorker(receiver, envelope);
 
-const isSpentAtScribe = ({ gone }: ScribePart, { from, content }: Letter): boolean =>
+const isSpentAtScribe = ({ gone }: ScribePart, { from, content }: Envelope): boolean =>
   gone.has(from) || content.kind === 'up';
 
-function isSpentAtWorker(part: WorkerPart, { from, to, content }: Letter): boolean {
+function isSpentAtWorker(part: WorkerPart, { from, to, content }: Envelope): boolean {
   if (part.gone.has(from)) return true;
   if (content.kind === 'down') return false;
   if (content.kind === 'up') return (part.linked.get(from.slice(7, 9)) ?? -1) >= content.restarts;
-  if (to !== keyOfWorker(part)) return true; // no incarnation comes back
+  if (to !== keyOfWorker(part)) return true; // an old incarnation never returns
   const { message } = content;
   const { _state: state, _leadership: leadership, _following: following } = part.core;
   switch (message.kind) {
@@ -64,18 +64,18 @@ function isSpentAtWorker(part: WorkerPart, { from, to, content }: Letter): boole
   }
 }
 
-/** Whether nobody waits for what may come of this any more: a question's answers are spent, and it does nothing else. */
-function isMoot(asker: Part, { from, content }: Letter): boolean {
+/** Whether the envelope is a read request whose reply the sender no longer awaits. */
+function isMoot(asker: Part, { from, content }: Envelope): boolean {
   if (asker.kind === 'scribe' || content.kind !== 'message' || content.message.kind !== 'read') return false;
   return from !== keyOfWorker(asker) || !isAwaited(asker, content.message.request);
 }
 
-/** No term up to this one will be asked votes for, or led in, any more, but for one led in now. */
+/** Returns the highest term in which the worker will never again campaign or begin to lead. */
 function termsBehind({ core: { _election: election, term } }: WorkerPart): number {
   return election?._phase === 'voting' ? Math.min(term, election._term - 1) : term;
 }
 
-/** Requests are numbered upwards. */
+/** Whether a reply to `request` may still be used. Request numbers only rise, so a higher number may yet be used. */
 function isAwaited({ core: { _state, _election, _following } }: WorkerPart, request: number): boolean {
   if (request > _state._requests) return true;
   const pieces = [_election?._catchUp, _following._catchUp].flatMap((catchUp) => catchUp?._pieces ?? []);
@@ -90,60 +90,60 @@ function isProbing({ core: { _state, _election, _leadership } }: WorkerPart, rou
 
 export class MoveTable {
   readonly localStates: LocalStates;
-  readonly said: Said;
+  readonly sentSets: SentSets;
   readonly #violations: Violation[] = [];
   readonly #own: Moves[] = [];
   readonly #crashes: Moves[] = [];
   readonly #reads = new Map<string, Moves>();
-  readonly #hearings: Hearing[] = [];
+  readonly #reactions: Reactions[] = [];
   readonly #byPair = new Pairs();
   readonly #withoutMoot = new Pairs();
   readonly #kept = new Pairs();
 
-  constructor(localStates: LocalStates, said: Said) {
+  constructor(localStates: LocalStates, sentSets: SentSets) {
     this.localStates = localStates;
-    this.said = said;
+    this.sentSets = sentSets;
   }
 
   violation(localState: number): Violation {
     return this.#violations[-1 - localState] as Violation;
   }
 
-  /** What the letters of a set that are meant for this local state's slot make of it. */
-  hears(localState: number, set: number): Hearing {
-    const subset = this.said.to(set, this.localStates.slot(localState));
-    if (subset === SILENCE) return NOTHING_HEARD;
+  /** Returns how the local state reacts to those envelopes of `set` that are addressed to its slot. */
+  reactionsTo(localState: number, set: number): Reactions {
+    const subset = this.sentSets.to(set, this.localStates.slot(localState));
+    if (subset === EMPTY_SET) return NO_REACTIONS;
     let at = this.#byPair.get(localState, subset);
     if (at === -1) {
-      at = this.#hearings.length;
-      this.#hearings.push(this.#gather(localState, subset));
+      at = this.#reactions.length;
+      this.#reactions.push(this.#gather(localState, subset));
       this.#byPair.put(localState, subset, at);
     }
-    return this.#hearings[at] as Hearing;
+    return this.#reactions[at] as Reactions;
   }
 
-  /** A set without what can do nothing to `hearer` any more. */
-  kept(hearer: number, set: number): number {
-    if (this.said.to(set, this.localStates.slot(hearer)) === SILENCE) return set;
-    let kept = this.#kept.get(hearer, set);
+  /** Returns `set` without the envelopes that can no longer have an effect on `receiver`. */
+  kept(receiver: number, set: number): number {
+    if (this.sentSets.to(set, this.localStates.slot(receiver)) === EMPTY_SET) return set;
+    let kept = this.#kept.get(receiver, set);
     if (kept === -1) {
-      const { post } = this.said;
-      const part = this.localStates.part(hearer);
-      const slot = this.localStates.slot(hearer);
-      kept = this.said.enter(
-        this.said.letters(set).filter((letter) => post.at(letter).toSlot !== slot || !isSpent(part, post.at(letter))),
+      const { allEnvelopes } = this.sentSets;
+      const part = this.localStates.part(receiver);
+      const slot = this.localStates.slot(receiver);
+      kept = this.sentSets.enter(
+        this.sentSets.envelopes(set).filter((envelope) => allEnvelopes.at(envelope).toSlot !== slot || !isSpent(part, allEnvelopes.at(envelope))),
       );
-      this.#kept.put(hearer, set, kept);
+      this.#kept.put(receiver, set, kept);
     }
     return kept;
   }
 
-  /** A set without the questions whose answers nobody in `localState` waits for any more. */
+  /** Returns `set` without the requests whose replies `localState` no longer awaits. */
   withoutMoot(localState: number, set: number): number {
     let remaining = this.#withoutMoot.get(localState, set);
     if (remaining === -1) {
       const part = this.localStates.part(localState);
-      remaining = this.said.enter(this.said.letters(set).filter((letter) => !isMoot(part, this.said.post.at(letter))));
+      remaining = this.sentSets.enter(this.sentSets.envelopes(set).filter((envelope) => !isMoot(part, this.sentSets.allEnvelopes.at(envelope))));
       this.#withoutMoot.put(localState, set, remaining);
     }
     return remaining;
@@ -159,7 +159,7 @@ export class MoveTable {
     return this.#crashes[localState];
   }
 
-  /** A client reads at a worker when `floor` has been shown. */
+  /** Returns the moves for a client's read at a worker, when clients have already seen index `floor`. */
   reads(localState: number, floor: number): Moves {
     const name = `${localState} ${floor}`;
     let moves = this.#reads.get(name);
@@ -170,19 +170,19 @@ export class MoveTable {
     return moves;
   }
 
-  #gather(localState: number, subset: number): Hearing {
-    const { localStates, said } = this;
+  #gather(localState: number, subset: number): Reactions {
+    const { localStates, sentSets } = this;
     const moves: Outcome[] = [];
     const counts: Outcome[] = [];
     const decisions: Outcome[] = [];
-    let answers = SILENCE;
-    for (const letter of said.letters(subset)) {
-      const isAnswer = said.post.isAnswer(letter);
-      for (const outcome of localStates.deliver(localState, letter)) {
+    let answers = EMPTY_SET;
+    for (const envelope of sentSets.envelopes(subset)) {
+      const isAnswer = sentSets.allEnvelopes.isAnswer(envelope);
+      for (const outcome of localStates.deliver(localState, envelope)) {
         if (outcome instanceof Violation) moves.push(outcome);
-        else if (outcome.localState === localState) answers = said.union(answers, said.enter(outcome.letters));
+        else if (outcome.localState === localState) answers = sentSets.union(answers, sentSets.enter(outcome.envelopes));
         else if (!isAnswer) moves.push(outcome);
-        else if (outcome.letters.length === 0 && localStates.countsOn(localState, outcome.localState))
+        else if (outcome.envelopes.length === 0 && localStates.countsOn(localState, outcome.localState))
           counts.push(outcome);
         else decisions.push(outcome);
       }
@@ -201,8 +201,8 @@ export class MoveTable {
   }
 
   #moveOf(outcome: Outcome): [number, number] {
-    if (!(outcome instanceof Violation)) return [outcome.localState, this.said.enter(outcome.letters)];
+    if (!(outcome instanceof Violation)) return [outcome.localState, this.sentSets.enter(outcome.envelopes)];
     this.#violations.push(outcome);
-    return [-this.#violations.length, SILENCE];
+    return [-this.#violations.length, EMPTY_SET];
   }
 }

@@ -1,6 +1,7 @@
 /**
- * Who takes part: a slot for each scribe, then one for each worker. Names are chosen so that they can be found inside any
- * string of a state and exchanged: `Sa`, `Sb` … for scribes, `Wx`, `Wy` for workers, `Wx0`, `Wx1` for a worker's incarnations.
+ * The names and slots of the participants. Each scribe has a slot, followed by a slot for each worker. Scribes are
+ * named `Sa`, `Sb` …, workers `Wx`, `Wy`, and a worker's incarnations `Wx0`, `Wx1`. These names are easy to find and
+ * replace inside any string of a state.
  */
 import type { Peer } from '../../src/core/effects.ts';
 import type { PeerKey } from '../../src/core/messages.ts';
@@ -13,7 +14,7 @@ export interface Cast {
   readonly workers: number;
 }
 
-/** The name of what is in a slot. */
+/** Returns the name of the participant in a slot. */
 export const nameOf = ({ scribes }: Cast, slot: number): string =>
   slot < scribes ? scribeName(slot) : workerName(slot - scribes);
 
@@ -22,7 +23,7 @@ export function slotOf({ scribes }: Cast, key: PeerKey): number {
   return key.startsWith('scribe:') ? key.charCodeAt(8) - 97 : scribes + key.charCodeAt(8) - 120;
 }
 
-/** Who a key belongs to, as a handshake would tell. */
+/** Returns the peer that a key belongs to, as a handshake would report it. */
 export function peerOf(key: PeerKey): Peer {
   const name = key.slice(7);
   if (key.startsWith('scribe:')) return { role: 'scribe', storageUuid: name, scribeId: name };
@@ -30,9 +31,9 @@ export function peerOf(key: PeerKey): Peer {
   return { role: 'worker', identity: { workerId, incarnation: name, address: workerId } };
 }
 
-/** One way of exchanging names. */
-export interface Exchange {
-  /** New slot by old slot. */
+/** A permutation of interchangeable participants. States that differ only by a symmetry count as one. */
+export interface Symmetry {
+  /** For each old slot, the new slot. */
   readonly slots: readonly number[];
   readonly rename: (text: string) => string;
 }
@@ -44,11 +45,14 @@ function permutations(items: readonly number[]): number[][] {
 
 const range = (from: number, count: number): number[] => Array.from({ length: count }, (_, at) => from + at);
 
-/** Every exchange of the first `alike` scribes among each other and of the workers, but none for 0; the first changes nothing. */
-export function exchanges(cast: Cast, alike: number): readonly Exchange[] {
+/**
+ * Returns all permutations of the first `alike` scribes, combined with all permutations of the workers. The identity
+ * comes first, and is the only symmetry if `alike` is 0.
+ */
+export function symmetries(cast: Cast, alike: number): readonly Symmetry[] {
   const fixed = range(alike, cast.scribes - alike);
   const workers = range(cast.scribes, cast.workers);
-  const found: Exchange[] = [];
+  const found: Symmetry[] = [];
   for (const first of permutations(range(0, alike))) {
     for (const last of alike === 0 ? [workers] : permutations(workers)) {
       const slots = [...first, ...fixed, ...last];

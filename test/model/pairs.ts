@@ -1,12 +1,12 @@
-/** Numbers by pairs of numbers: what a step looks up most, and more of them than a Map can hold. */
-const WIDTH = 4; // first, second, value: a place of its own in one line of the cache
+/** A hash table from pairs of integers to integers. The search needs more entries than a Map can hold. */
+const WIDTH = 4; // first, second, value and padding, so that no entry straddles a cache line
 
 export class Pairs {
   #count = 0;
   #capacity = 1 << 12;
   #entries = new Int32Array(WIDTH * this.#capacity).fill(-1);
 
-  /** -1 when nothing was put there. */
+  /** Returns -1 if the pair is absent. */
   get(first: number, second: number): number {
     const entries = this.#entries;
     const mask = this.#capacity - 1;
@@ -17,7 +17,7 @@ export class Pairs {
     }
   }
 
-  /** Once for each pair. */
+  /** The pair must be absent. */
   put(first: number, second: number, value: number): void {
     if (2 * ++this.#count > this.#capacity) this.#grow();
     this.#enter(first, second, value);

@@ -1,6 +1,7 @@
 /**
- * What the search leaves out, it may leave out: in settings small enough to explore without any of it, everything that the promises
- * look at comes up all the same, but for acknowledgements of which more may have been said by then, and nothing comes up besides.
+ * Tests that the reductions of the search are sound. In settings that are small enough to explore without a reduction,
+ * the search must find the same views with and without it. A view is the part of a state that the invariants read.
+ * Acknowledgements are left out of the comparison, because a reduced search may have sent more of them.
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -17,12 +18,12 @@ const SETTINGS: readonly (readonly [string, Cast, Bounds])[] = [
   ['two scribes, one crash', { scribes: 2, workers: 1 }, { ...FEW, crashes: 1 }],
 ];
 
-/** A text of a scribe ends with what it has acknowledged. */
+/** Removes the acknowledgements, with which the view of each scribe ends. */
 const withoutAcknowledgements = (view: string): string => view.replaceAll(/\{[^{}]*\},\](?= \||$)/g, ']');
 
 const cores = await loadOpened([]);
 
-describe('what the search leaves out', () => {
+describe('the reductions of the search', () => {
   const viewsOf = (cast: Cast, more: Bounds, plain: boolean, joined = false): string[] => {
     const limits = { states: Number.POSITIVE_INFINITY, depth: Number.POSITIVE_INFINITY, plain };
     const found = explore({ name: '', cast, alike: 0, more, joined }, cores, limits);
@@ -31,22 +32,26 @@ describe('what the search leaves out', () => {
   };
 
   for (const [name, cast, bounds] of SETTINGS) {
-    test(`one worker, ${name}: covered states show nothing that others do not, and joining what was said loses nothing`, () => {
+    test(`with one worker and ${name}`, async (context) => {
       const all = viewsOf(cast, bounds, false);
       assert.ok(all.length > 5);
-      for (const covering of ['some', 'more'] as const)
-        assert.deepEqual(viewsOf(cast, { ...bounds, covering }, false), all);
-      const joined = new Set(viewsOf(cast, bounds, false, true));
-      for (const view of all) assert.ok(joined.has(view), view);
+      await context.test('skipping covered states yields the same views', () => {
+        for (const covering of ['some', 'more'] as const)
+          assert.deepEqual(viewsOf(cast, { ...bounds, covering }, false), all);
+      });
+      await context.test('joining the sent messages of different histories loses no view', () => {
+        const joined = new Set(viewsOf(cast, bounds, false, true));
+        for (const view of all) assert.ok(joined.has(view), view);
+      });
     });
   }
 
-  test('one worker, one scribe, two ticks: the same without anything left out', () => {
+  test('a plain search yields the same views as a reduced search, with one scribe and two ticks', () => {
     const [, cast, bounds] = SETTINGS[0] as (typeof SETTINGS)[number];
     assert.deepEqual(viewsOf(cast, bounds, false), viewsOf(cast, bounds, true));
   });
 
-  test('one worker, two scribes: every letter answered in its time, and counted in its time, shows the same', () => {
+  test('answering at once and counting replies together yield the same views, with two scribes', () => {
     const [, cast, bounds] = SETTINGS[2] as (typeof SETTINGS)[number];
     const more: Bounds = { ...bounds, covering: 'more' };
     assert.deepEqual(viewsOf(cast, more, false), viewsOf(cast, more, true));

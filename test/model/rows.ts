@@ -1,6 +1,6 @@
-/** What tables of rows of numbers have in common. */
+/** Helpers for tables that store rows of integers in one array. */
 
-/** From 0 to 2^31 - 1, of the `width` numbers from `base` on. */
+/** Returns a hash from 0 to 2^31 - 1 of the `width` numbers that start at `base`. */
 export function hashOf(rows: Int32Array, base: number, width: number): number {
   let hash = 0x9e3779b9;
   for (let column = 0; column < width; column++) {
@@ -10,7 +10,7 @@ export function hashOf(rows: Int32Array, base: number, width: number): number {
   return Math.imul(hash, 0xc2b2ae35) >>> 1;
 }
 
-/** By a quarter, in whole rows: there are searches that fill the memory of a machine. */
+/** Returns a copy with a quarter more rows. Doubling would waste too much in searches that fill the memory. */
 export function larger(rows: Int32Array, width = 1, fill = 0): Int32Array<ArrayBuffer> {
   const held = rows.length / width;
   const next = new Int32Array((held + (held >> 2)) * width);

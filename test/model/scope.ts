@@ -1,4 +1,15 @@
-/** One exploration: where it starts, how far it goes, and what it found. */
+/**
+ * The entry point of the model checker. `explore` searches all states that the real cores of scribes and workers can
+ * reach from a start state within given bounds, and checks the invariants in each.
+ *
+ * Each scribe and each worker has a slot (names.ts). The local state of a slot is a core with its environment and its
+ * history (scribe-part.ts, worker-part.ts). A global state has, for each slot, a local state and the set of envelopes
+ * that the slot has sent (sent-sets.ts). The network may deliver any sent envelope at any time, repeatedly or never. A
+ * step changes one local state: an envelope arrives, a timer fires, a disk completes, or a process crashes.
+ *
+ * A `Scope` gives the cluster, the bounds and the start state (directed.ts, stage.ts). search.ts runs the search, and
+ * invariants.ts checks the states. Everything is interned as small integers, so that millions of states fit in memory.
+ */
 
 import type { WorkerOptions } from '../../src/core/effects.ts';
 import type { Quorums } from '../../src/core/types.ts';
@@ -7,13 +18,13 @@ import { Violation } from '../sim/violation.ts';
 import { LocalStates, type Outcome } from './local-states.ts';
 import { MoveTable } from './moves.ts';
 import { type Cast, nameOf } from './names.ts';
-import { Promises } from './promises.ts';
-import { Said } from './said.ts';
+import { Invariants } from './invariants.ts';
+import { SentSets } from './sent-sets.ts';
 import { crashesOf, type Found, type Limits, Search, shownIn } from './search.ts';
 import { type Bounds, OPTIONS, Setting } from './setting.ts';
 import { Stage } from './stage.ts';
 
-// A way through the states as lines to read: who does what, and what everybody has after it.
+// `Explain` turns a path of states into a readable trace: each step, and the state of the slot after the step.
 
 const MODEL_LEGEND = `legend: Sa, Sb … scribes · Wx, Wy workers, Wx0 the first process of Wx · A <- B: A hears from B · i@t the entry i of term t
         scribe: [disk's term and vote] log, +n writes under way · worker: role, term, log, applied`;
@@ -28,16 +39,16 @@ class Explain {
   readonly #setting: Setting;
   readonly #table: MoveTable;
   readonly #search: Search;
-  readonly #promises: Promises;
+  readonly #invariants: Invariants;
 
-  constructor(setting: Setting, table: MoveTable, search: Search, promises: Promises) {
+  constructor(setting: Setting, table: MoveTable, search: Search, invariants: Invariants) {
     this.#setting = setting;
     this.#table = table;
     this.#search = search;
-    this.#promises = promises;
+    this.#invariants = invariants;
   }
 
-  /** `path`: states as the search keeps them, where names may have been exchanged between one and the next. */
+  /** Returns the trace. `path` has canonical states, so names may be permuted between one state and the next. */
   lines(start: readonly number[], path: readonly (readonly number[])[]): string[] {
     const lines = [MODEL_LEGEND, ...this.#describe(start)];
     let state = this.#checked(start);
@@ -47,7 +58,7 @@ class Explain {
         ({ state: next }) =>
           !(next instanceof Violation) && this.#search.canonical(next).every((number, at) => number === wanted[at]),
       );
-      if (step === undefined || step.state instanceof Violation) break; // the last one breaks a promise
+      if (step === undefined || step.state instanceof Violation) break; // the last step violates an invariant
       lines.push(this.#say(step), ...this.#describe(step.state, step.slot));
       state = step.state;
     }
@@ -106,14 +117,14 @@ class Explain {
   }
 
   #heard(state: readonly number[], slot: number, localState: number): Outcome[] {
-    const { localStates, said } = this.#table;
+    const { localStates, sentSets } = this.#table;
     const others = state.slice(this.#setting.slots).filter((_, other) => other !== slot);
     return others.flatMap((set) =>
-      said.letters(said.to(set, slot)).flatMap((letter) => localStates.deliver(localState, letter)),
+      sentSets.envelopes(sentSets.to(set, slot)).flatMap((envelope) => localStates.deliver(localState, envelope)),
     );
   }
 
-  /** What comes of several answers, counted in one go. */
+  /** Returns the outcomes of counting several replies in one step, as the search does. */
   #counted(
     state: readonly number[],
     slot: number,
@@ -129,7 +140,7 @@ class Explain {
     return [...own, ...this.#heard(state, slot, localState)].flatMap((outcome) => {
       if (outcome instanceof Violation) return told.length > 0 ? [outcome] : [];
       const what = [...told, outcome.what];
-      const isCount = outcome.letters.length === 0 && localStates.countsOn(localState, outcome.localState);
+      const isCount = outcome.envelopes.length === 0 && localStates.countsOn(localState, outcome.localState);
       if (!isCount) return told.length > 0 ? [{ ...outcome, what: what.join(', ') }] : [];
       if (seen.size === seen.add(outcome.localState).size) return [];
       return this.#counted(state, slot, outcome.localState, floor, what, seen);
@@ -138,18 +149,18 @@ class Explain {
 
   #step(state: readonly number[], slot: number, outcome: Outcome): Step {
     if (outcome instanceof Violation) return { slot, what: `breaks ${outcome.message}`, state: outcome };
-    const { said } = this.#table;
+    const { sentSets } = this.#table;
     const after = [...state];
     const place = this.#setting.slots + slot;
     after[slot] = outcome.localState;
-    after[place] = said.union(after[place] as number, said.enter(outcome.letters));
+    after[place] = sentSets.union(after[place] as number, sentSets.enter(outcome.envelopes));
     return { slot, what: outcome.what, state: this.#checked(after) };
   }
 
   #checked(state: readonly number[]): readonly number[] | Violation {
     try {
       const answered = this.#search.answered(state);
-      this.#promises.checkAll(answered);
+      this.#invariants.checkAll(answered);
       return answered;
     } catch (error) {
       if (error instanceof Violation) return error;
@@ -161,18 +172,18 @@ class Explain {
 export interface Scope {
   readonly name: string;
   readonly cast: Cast;
-  /** Scribes in the first configuration; the others are blank. Default: all. */
+  /** How many scribes are in the first configuration. The others are blank. Default: all. */
   readonly members?: number;
-  /** The numbers of the first configuration. Default: majorities. */
+  /** The quorum sizes of the first configuration. Default: majorities. */
   readonly quorums?: Quorums;
-  /** How many of the first scribes play the same part and may exchange names. Default: the members. */
+  /** How many of the first scribes are interchangeable. Default: the members. */
   readonly alike?: number;
-  /** What is allowed from the start of the exploration on; terms and indexes count from the highest there. */
+  /** The bounds, relative to the start state: terms and indexes count from the highest in that state. */
   readonly more: Bounds;
   readonly options?: Partial<WorkerOptions>;
-  /** What was said in states with equal local states counts as said in all of them: for what is too large otherwise (joined.ts). */
+  /** Whether to over-approximate a search that would otherwise be too large (joined.ts). */
   readonly joined?: boolean;
-  /** From everybody linked and nothing ever asked to where the exploration starts. */
+  /** Leads from a new, fully linked cluster to the start state. */
   readonly direct?: (stage: Stage) => void;
 }
 
@@ -181,9 +192,9 @@ export interface Explored extends Found {
   readonly localStates: number;
   /** Events not followed because they led out of the bounds. */
   readonly cut: number;
-  /** Everything the promises look at in each state, as a text. */
+  /** Returns the part of each state that the invariants read, as texts. */
   readonly views: () => ReadonlySet<string>;
-  /** The way to the violation. */
+  /** The trace that leads to the violation. */
   readonly lines: readonly string[];
 }
 
@@ -197,8 +208,8 @@ const ANY: Bounds = {
   covering: 'none',
 };
 
-const NO_WAY =
-  'how this comes about is not known, and it may be that it cannot: what was said in different histories counts as said in one';
+const NO_TRACE =
+  'there is no trace, and the violation may be unreachable: this search joins the messages of different histories';
 
 export function explore(scope: Scope, cores: Cores, limits: Limits): Explored {
   const { cast, members = cast.scribes, more } = scope;
@@ -213,13 +224,13 @@ export function explore(scope: Scope, cores: Cores, limits: Limits): Explored {
   scope.direct?.(stage);
   setting.bounds = boundsFrom(stage, more);
   const localStates = new LocalStates(setting, members, scope.alike ?? members);
-  const table = new MoveTable(localStates, new Said(setting.letters, localStates.exchanges));
-  const promises = new Promises(setting, localStates, stage.first);
-  const search = new Search(setting, table, promises, { plain: limits.plain === true, joined: scope.joined === true });
+  const table = new MoveTable(localStates, new SentSets(setting.envelopes, localStates.symmetries));
+  const invariants = new Invariants(setting, localStates, stage.first);
+  const search = new Search(setting, table, invariants, { plain: limits.plain === true, joined: scope.joined === true });
   const start = stage.enter(table);
   const found = search.run(start, limits);
-  const explain = new Explain(setting, table, search, promises);
-  const way = (): string[] => (scope.joined === true ? [NO_WAY] : explain.lines(start, found.path));
+  const explain = new Explain(setting, table, search, invariants);
+  const way = (): string[] => (scope.joined === true ? [NO_TRACE] : explain.lines(start, found.path));
   const lines = found.violation === null ? [] : way();
   return {
     ...found,
@@ -227,7 +238,7 @@ export function explore(scope: Scope, cores: Cores, limits: Limits): Explored {
     localStates: localStates.count,
     cut: localStates.cut,
     lines,
-    views: () => promises.views(),
+    views: () => invariants.views(),
   };
 }
 

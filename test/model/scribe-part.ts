@@ -1,13 +1,14 @@
 /**
- * A scribe's slot in a state of the model: the machine, its disk with what is on its way there, and what its history means to
- * the promises: what it has said and accepted, crashes included. Every function makes a new part and leaves the old one alone.
+ * The local state of a scribe in the model: its core, its disk with the pending writes, and the history that the
+ * invariants need. The history records what the scribe has sent and accepted, and survives crashes. Each event returns
+ * a new part, and leaves the old part unchanged.
  */
 import type { Persist, ReadLog, ScribeEffects, Send } from '../../src/core/effects.ts';
 import type { PeerKey, Read, ReadReply } from '../../src/core/messages.ts';
 import type { ScribeCore } from '../../src/core/scribe/core.ts';
 import { demand } from '../sim/violation.ts';
 import { forgetAtScribe } from './forget.ts';
-import type { Letter } from './letters.ts';
+import type { Envelope } from './envelopes.ts';
 import { nameOf, peerOf } from './names.ts';
 import type { Setting } from './setting.ts';
 import { copy, textOf } from './snapshot.ts';
@@ -40,19 +41,19 @@ export interface ScribePart {
   core: OpenScribe;
   now: number;
   disk: Disk;
-  /** On its way to the disk, oldest first. */
+  /** The writes that are not yet durable, oldest first. */
   pending: (Persist & { readonly node: number })[];
   reads: ReadLog[];
-  /** Letters sent by the event that led here. */
+  /** The envelopes sent by the event that led to this state. */
   sent: number[];
   restarts: number;
-  /** The log with everything pending. */
+  /** The last node of the log, including pending writes. */
   tip: number;
   /** Highest node accepted in each term: appended durably while that was the disk's term. */
   accepted: Map<number, number>;
-  /** Votes said, by term. */
+  /** The votes that the scribe has sent, by term. */
   votes: Map<number, string>;
-  /** Acknowledgements said: term of the leader, and the node. */
+  /** The highest node that the scribe has acknowledged, by the leader's term. */
   acknowledged: Map<number, number>;
   /** Peers whose processes are known to be dead. */
   gone: Set<PeerKey>;
@@ -60,7 +61,7 @@ export interface ScribePart {
 
 export const keyOf = (setting: Setting, slot: number): PeerKey => `scribe:${nameOf(setting.cast, slot)}`;
 
-/** `disk`: what it starts from. */
+/** Creates a core that has recovered from `disk`. */
 function start(setting: Setting, slot: number, disk: Disk, now: number): OpenScribe {
   const { nodes, cores, options } = setting;
   const path = nodes.path(disk.tip);
@@ -86,7 +87,7 @@ function start(setting: Setting, slot: number, disk: Disk, now: number): OpenScr
     Object.freeze({ electionTimeoutMinMillis, maxLeaseMillis: 0, presumedLeaseMillis: 0 }),
     now,
   ) as OpenScribe;
-  core._heard._promise._term = 0; // to whom a promise would have been, of which there are none
+  core._heard._promise._term = 0; // the model has no leases, so this term must not distinguish states
   return core;
 }
 
@@ -114,22 +115,22 @@ export function newScribe(setting: Setting, slot: number, tip: number): ScribePa
   return part;
 }
 
-/** Links stand from the start: all they do is to let more be said. */
+/** Links a peer. Links are up from the start, because a link only allows more messages. */
 function link({ core, now }: ScribePart, from: PeerKey): void {
   core.step({ kind: 'linkUp', from, peer: peerOf(from) }, now);
 }
 
-/** A new process at the other end of the links: the workers have to know. */
+/** Tells the workers that the scribe has restarted. */
 function announce(setting: Setting, slot: number, part: ScribePart): void {
   const { scribes } = setting.cast;
   for (let other = scribes; other < setting.slots; other++) {
     const to: PeerKey = `worker:${nameOf(setting.cast, other)}`;
-    send(part, setting.letters.put(keyOf(setting, slot), to, { kind: 'up', restarts: part.restarts }));
+    send(part, setting.envelopes.put(keyOf(setting, slot), to, { kind: 'up', restarts: part.restarts }));
   }
 }
 
-export function send(part: { sent: number[] }, letter: number): void {
-  part.sent.push(letter);
+export function send(part: { sent: number[] }, envelope: number): void {
+  part.sent.push(envelope);
 }
 
 export function textOfScribe(setting: Setting, { core, now, sent: _, ...rest }: ScribePart): string {
@@ -137,12 +138,15 @@ export function textOfScribe(setting: Setting, { core, now, sent: _, ...rest }: 
   return `${textOf(core, origin)}${textOf(rest, origin)}`;
 }
 
-/** A message arrives; a link is there by then, unless the sender is known to be dead. What it is reading for a peer already is not asked twice. */
+/**
+ * Delivers an envelope, and links the sender first if necessary. Returns null if the envelope is ignored, as when its
+ * sender is known to be dead or it repeats a read that is in progress.
+ */
 export function receive(
   setting: Setting,
   slot: number,
   before: ScribePart,
-  { from, content }: Letter,
+  { from, content }: Envelope,
 ): ScribePart | null {
   if (content.kind === 'up') return null;
   const isLinked = before.core._peers.has(from);
@@ -167,7 +171,7 @@ export function receive(
 const isReading = ({ core }: ScribePart, from: PeerKey, { request }: Read): boolean =>
   [...core._reads._pending.values()].some(({ to, read }) => to === from && read.request === request);
 
-/** Everything pending becomes durable, and the machine is told. */
+/** Makes all pending writes durable, and notifies the core. */
 export function flush(setting: Setting, slot: number, before: ScribePart): ScribePart | null {
   if (before.pending.length === 0) return null;
   const part = copy(before);
@@ -178,7 +182,7 @@ export function flush(setting: Setting, slot: number, before: ScribePart): Scrib
   return part;
 }
 
-/** Time passes until a leader that it has heard counts as live no more. */
+/** Advances the clock until the scribe's leader no longer counts as live. */
 export function lapse(setting: Setting, slot: number, before: ScribePart): ScribePart | null {
   const leader = before.core._heard._leader;
   const { electionTimeoutMinMillis } = setting.options;
@@ -242,7 +246,7 @@ function carryOut(setting: Setting, slot: number, part: ScribePart, { persists, 
     if (message.kind === 'probeReply')
       demand(holds(setting, part.disk.tip, message.tail), 'tail-not-durable', () => `${slot}`);
     if (message.kind === 'readReply') serving(setting, part, message);
-    send(part, setting.letters.put(keyOf(setting, slot), to, { kind: 'message', message }));
+    send(part, setting.envelopes.put(keyOf(setting, slot), to, { kind: 'message', message }));
   }
   part.reads.push(...reads);
   forgetAtScribe(setting, slot, part);
@@ -256,7 +260,7 @@ const holds = ({ nodes }: Setting, tip: number, { index, term }: { index: number
   return number === 0 ? index === 0 : nodes.at(number).term === term;
 };
 
-/** The node that a record is about: what is appended, what is left after a truncation, what is called committed. */
+/** Returns the node that a write concerns: the appended node, the tip after a truncation, or the committed node. */
 function writing({ nodes, bounds }: Setting, part: ScribePart, persist: Persist): number {
   switch (persist.kind) {
     case 'append': {
@@ -284,7 +288,7 @@ function writing({ nodes, bounds }: Setting, part: ScribePart, persist: Persist)
   }
 }
 
-/** R1, R3: one vote a term, on the disk before it is said. */
+/** Checks and records a granted vote: one vote per term, durable before it is sent (R1, R3). */
 function granting(part: ScribePart, to: PeerKey, term: number): void {
   const incarnation = to.slice('worker:'.length);
   const { disk, votes } = part;
@@ -295,7 +299,10 @@ function granting(part: ScribePart, to: PeerKey, term: number): void {
   votes.set(term, incarnation);
 }
 
-/** R3, R4, R14: only what is on the disk, under a durable term, and nothing below the term it has come to. */
+/**
+ * Checks and records an acknowledgement. Its entry and term must be durable, and its term must not be below the
+ * scribe's current term (R3, R4, R14).
+ */
 function acknowledging(
   setting: Setting,
   part: ScribePart,
@@ -303,15 +310,15 @@ function acknowledging(
 ): void {
   demand(part.disk.term >= term, 'said-before-durable', () => `term ${term}, disk ${part.disk.term}`);
   if (durable.index === 0) return;
-  const said = (): string => `${durable.index}@${durable.term} in term ${term}`;
-  demand(holds(setting, part.disk.tip, durable), 'acknowledged-before-durable', said);
-  demand(term >= part.core.hardState.term, 'acknowledged-after-vote', said);
+  const describe = (): string => `${durable.index}@${durable.term} in term ${term}`;
+  demand(holds(setting, part.disk.tip, durable), 'acknowledged-before-durable', describe);
+  demand(term >= part.core.hardState.term, 'acknowledged-after-vote', describe);
   const node = setting.nodes.covering(part.disk.tip, durable.index);
   const max = part.acknowledged.get(term);
   if (max === undefined || setting.nodes.at(max).index < durable.index) part.acknowledged.set(term, node);
 }
 
-/** R6: durable batches only, each under the one before. */
+/** Checks that a read returns only durable batches, each of which follows the one before (R6). */
 function serving(setting: Setting, part: ScribePart, { batches }: ReadReply): void {
   for (const [at, batch] of batches.entries()) {
     const node = setting.nodes.of(batch);

@@ -1,15 +1,16 @@
 /**
- * Breadth first through all states of the whole within the bounds: a state is, for each slot, its local state and what it has said. A
- * step changes one local state. States that an exchange of names makes equal count once. Every state is held against the promises when it
- * is found. Two things make it small, and both leave every local state of every slot reachable that was, because what was said is never
- * taken back and nothing becomes impossible by more having been said:
- * - Letters that leave who hears them as it is are answered at once.
- * - Of states with equal local states, one that has everything said in it that another has stands for that one as well (`Visited`).
+ * A breadth-first search of all global states within the bounds. scope.ts explains the model. Each new state is checked
+ * against the invariants. States that differ only by a symmetry count once.
+ *
+ * Two more reductions keep the search small. Neither loses a reachable local state, because more sent messages only
+ * allow more steps:
+ * - Envelopes that leave their receiver unchanged are answered at once.
+ * - Of two states with equal local states, one whose sent messages include the other's stands for both (`Visited`).
  */
 import { Violation } from '../sim/violation.ts';
 import { Joined } from './joined.ts';
 import type { Moves, MoveTable } from './moves.ts';
-import type { Promises } from './promises.ts';
+import type { Invariants } from './invariants.ts';
 import { hashOf } from './rows.ts';
 import type { Setting } from './setting.ts';
 import { Visited } from './visited.ts';
@@ -17,29 +18,29 @@ import { Visited } from './visited.ts';
 export interface Found {
   readonly states: number;
   readonly superfluous: number;
-  /** Different in their local states. */
+  /** How many distinct rows of local states were found. */
   readonly rows: number;
   readonly steps: number;
   readonly depth: number;
-  /** Nothing within the bounds is left. */
+  /** Whether every state within the bounds was explored. */
   readonly closed: boolean;
   readonly violation: Violation | null;
-  /** From the start to the violation: the states' numbers, for `explain`. */
+  /** The states from the start to the violation, for `Explain`. */
   readonly path: readonly (readonly number[])[];
 }
 
 export interface Limits {
   readonly states: number;
   readonly depth: number;
-  /** Every state, with nothing left out for being like another one but for names: to compare with. */
+  /** Turns off the reductions of the search other than symmetry, for comparison. */
   readonly plain?: boolean;
-  /** Called after each depth with it and the number of states so far. */
+  /** Called after each depth, with the depth and the number of states so far. */
   readonly progress?: (depth: number, states: number) => void;
 }
 
 const SLOTS = 1 << 20;
 
-/** Rows of numbers that came lately: it forgets many, and never takes one for another. */
+/** A cache of recent rows. It may forget a row, but never mistakes one row for another. */
 class Recent {
   readonly #width: number;
   readonly #rows: Int32Array;
@@ -49,7 +50,7 @@ class Recent {
     this.#rows = new Int32Array(width * SLOTS).fill(-1);
   }
 
-  /** Whether this row is remembered; from now on it is. */
+  /** Returns whether the row was in the cache, and adds it. */
   meet(row: Int32Array): boolean {
     const rows = this.#rows;
     const base = this.#width * (hashOf(row, 0, this.#width) & (SLOTS - 1));
@@ -64,9 +65,9 @@ class Recent {
 export class Search {
   readonly #setting: Setting;
   readonly #table: MoveTable;
-  readonly #promises: Promises;
+  readonly #invariants: Invariants;
   readonly #plain: boolean;
-  /** By exchange and slot: whose place it gives to that slot. */
+  /** For each symmetry and slot, the slot that moves there. */
   readonly #sources: readonly (readonly number[])[];
   readonly #frontier: Visited | Joined;
   readonly #recent: Recent;
@@ -77,15 +78,15 @@ export class Search {
   readonly #candidate: Int32Array;
   steps = 0;
 
-  /** `joined`: what was said in states with equal local states counts as said in all of them (joined.ts). */
-  constructor(setting: Setting, table: MoveTable, promises: Promises, { plain = false, joined = false }) {
+  /** With `joined`, states with equal local states share their sent messages (joined.ts). */
+  constructor(setting: Setting, table: MoveTable, invariants: Invariants, { plain = false, joined = false }) {
     this.#plain = plain;
     this.#setting = setting;
     this.#table = table;
-    this.#promises = promises;
-    this.#sources = table.localStates.exchanges.map(({ slots }) => slots.map((_, slot) => slots.indexOf(slot)));
+    this.#invariants = invariants;
+    this.#sources = table.localStates.symmetries.map(({ slots }) => slots.map((_, slot) => slots.indexOf(slot)));
     this.#slots = setting.slots;
-    this.#frontier = joined ? new Joined(this.#slots, table.said) : new Visited(this.#slots, table.said, plain);
+    this.#frontier = joined ? new Joined(this.#slots, table.sentSets) : new Visited(this.#slots, table.sentSets, plain);
     this.#recent = new Recent(2 * this.#slots);
     this.#state = new Int32Array(2 * this.#slots);
     this.#next = new Int32Array(2 * this.#slots);
@@ -122,7 +123,7 @@ export class Search {
     return { states: count, superfluous, rows: localStates.count, steps: this.steps, depth, closed, violation, path };
   }
 
-  /** What was said in different states may be answered in one now. */
+  /** Answers at once again, because joining may have brought together messages from different histories. */
   #answerJoined(joined: Joined, row: number): void {
     for (let slot = 0; slot < this.#slots; slot++) this.#answer(this.#state, slot);
     joined.keep(row, this.#state);
@@ -140,7 +141,7 @@ export class Search {
       this.#goAll(from, slot, table.own(localState));
       for (let other = 0; other < slots; other++) {
         if (other === slot) continue;
-        const { moves, counts, decisions, answers } = table.hears(localState, state[slots + other] as number);
+        const { moves, counts, decisions, answers } = table.reactionsTo(localState, state[slots + other] as number);
         this.#goAll(from, slot, moves);
         this.#goAll(from, slot, decisions);
         if (this.#plain) {
@@ -157,22 +158,23 @@ export class Search {
   }
 
   /**
-   * Answers are counted in one go, when the last one decides: what was said may as well be heard later, and to count it
-   * is to say and to show nothing. What a leader has counted also tells in whatever else it does next.
+   * Lets a worker count several replies in one step, which ends with the reply that causes a decision. This is sound
+   * because counting sends and shows nothing, and a reply may as well arrive later. A leader's counts also affect its
+   * other moves, so those are tried after each count too.
    */
   #count(from: number, slot: number, localState: number, floor: number, counted = new Set([localState])): void {
     const slots = this.#slots;
     const table = this.#table;
     for (let other = 0; other < slots; other++) {
       if (other === slot) continue;
-      const { counts } = table.hears(localState, this.#state[slots + other] as number);
+      const { counts } = table.reactionsTo(localState, this.#state[slots + other] as number);
       for (let at = 0; at < counts.length; at += 2) {
         const next = counts[at] as number;
         if (counted.size === counted.add(next).size) continue;
         const isLeader = table.localStates.leads(next);
         for (let another = 0; another < slots; another++) {
           if (another === slot) continue;
-          const { moves, decisions } = table.hears(next, this.#state[slots + another] as number);
+          const { moves, decisions } = table.reactionsTo(next, this.#state[slots + another] as number);
           this.#goAll(from, slot, decisions);
           if (isLeader) this.#goAll(from, slot, moves);
         }
@@ -193,28 +195,28 @@ export class Search {
     }
   }
 
-  #go(from: number, slot: number, localState: number, letters: number): void {
+  #go(from: number, slot: number, localState: number, envelopes: number): void {
     this.steps++;
     this.#next.set(this.#state);
     this.#next[slot] = localState;
     const place = this.#slots + slot;
-    this.#next[place] = this.#table.said.union(this.#next[place] as number, letters);
+    this.#next[place] = this.#table.sentSets.union(this.#next[place] as number, envelopes);
     this.#meet(from, slot);
   }
 
   /**
-   * Let everybody answer what leaves them as they are, and forget what can do nothing any more. `moved`: the slot that is not
-   * as it was when this was done last.
+   * Lets every slot answer the envelopes that leave it unchanged, and drops envelopes that can no longer have an
+   * effect. `moved` is the slot that has changed since the last call.
    */
   #answer(state: Int32Array, moved: number): void {
     const slots = this.#slots;
-    state[slots + moved] = this.#saidBy(state, moved);
+    state[slots + moved] = this.#sentBy(state, moved);
     for (let quiet = 0, slot = moved, lastChanged = moved; quiet < slots; ) {
       slot = (slot + 1) % slots;
       quiet++;
       const before = state[slots + slot] as number;
       if (slot !== moved && lastChanged === moved && !this.#isFresh(state, slot, moved)) continue;
-      const after = this.#saidBy(state, slot);
+      const after = this.#sentBy(state, slot);
       if (after === before) continue;
       state[slots + slot] = after;
       lastChanged = slot;
@@ -222,29 +224,29 @@ export class Search {
     }
   }
 
-  /** Whether what `moved` is and has said makes a difference to what has been said in `slot`. */
+  /** Whether the local state and the messages of `moved` change the set that `slot` has sent. */
   #isFresh(state: Int32Array, slot: number, moved: number): boolean {
     const table = this.#table;
     const set = state[this.#slots + slot] as number;
     if (table.kept(state[moved] as number, set) !== set) return true;
-    const { answers } = table.hears(state[slot] as number, state[this.#slots + moved] as number);
-    return table.said.union(set, table.kept(state[moved] as number, answers)) !== set;
+    const { answers } = table.reactionsTo(state[slot] as number, state[this.#slots + moved] as number);
+    return table.sentSets.union(set, table.kept(state[moved] as number, answers)) !== set;
   }
 
-  #saidBy(state: Int32Array, slot: number): number {
+  #sentBy(state: Int32Array, slot: number): number {
     const table = this.#table;
     const slots = this.#slots;
     const localState = state[slot] as number;
     let all = state[slots + slot] as number;
     for (let other = 0; other < slots; other++) {
-      if (other !== slot) all = table.said.union(all, table.hears(localState, state[slots + other] as number).answers);
+      if (other !== slot) all = table.sentSets.union(all, table.reactionsTo(localState, state[slots + other] as number).answers);
     }
     all = table.withoutMoot(localState, all);
     for (let other = 0; other < slots; other++) if (other !== slot) all = table.kept(state[other] as number, all);
     return all;
   }
 
-  /** `state` after everything that is answered at once. */
+  /** Returns `state` with all immediate answers added. */
   answered(state: readonly number[]): readonly number[] {
     const answered = Int32Array.from(state);
     for (let slot = 0; slot < this.#slots && !this.#plain; slot++) this.#answer(answered, slot);
@@ -253,39 +255,39 @@ export class Search {
 
   #meet(from: number, moved: number): void {
     if (!this.#plain) {
-      // Two of three steps lead where another order of the same steps has just led.
+      // Two of three steps lead to a state that another order of the same steps has just reached.
       if (this.#recent.meet(this.#next)) return;
       this.#answer(this.#next, moved);
     }
     this.#canonicalise();
     if (!this.#frontier.add(this.#canonical, from)) return;
     try {
-      this.#promises.check(this.#canonical);
+      this.#invariants.check(this.#canonical);
     } catch (error) {
       if (error instanceof Violation) this.#frontier.last = this.#frontier.count - 1;
       throw error;
     }
   }
 
-  /** The least of all that exchanges make of it. */
+  /** Sets `#canonical` to the least of all symmetric variants of `#next`. */
   #canonicalise(): void {
     this.#canonical.set(this.#next);
-    for (let exchange = 1; exchange < this.#sources.length; exchange++) {
-      if (this.#isLess(exchange)) this.#canonical.set(this.#candidate);
+    for (let symmetry = 1; symmetry < this.#sources.length; symmetry++) {
+      if (this.#isLess(symmetry)) this.#canonical.set(this.#candidate);
     }
   }
 
-  /** Whether what this exchange makes of it, then in `#candidate`, is less than the least so far. */
-  #isLess(exchange: number): boolean {
-    const { localStates, said } = this.#table;
-    const sources = this.#sources[exchange] as readonly number[];
+  /** Whether this symmetric variant of `#next` is less than `#canonical`. If so, it is left in `#candidate`. */
+  #isLess(symmetry: number): boolean {
+    const { localStates, sentSets } = this.#table;
+    const sources = this.#sources[symmetry] as readonly number[];
     const slots = this.#slots;
     let order = 0;
     for (let column = 0; column < 2 * slots; column++) {
       const value =
         column < slots
-          ? localStates.renamed(this.#next[sources[column] as number] as number, exchange)
-          : said.renamed(this.#next[slots + (sources[column - slots] as number)] as number, exchange);
+          ? localStates.renamed(this.#next[sources[column] as number] as number, symmetry)
+          : sentSets.renamed(this.#next[slots + (sources[column - slots] as number)] as number, symmetry);
       if (order === 0) order = value - (this.#canonical[column] as number);
       if (order > 0) return false;
       this.#candidate[column] = value;
@@ -293,7 +295,7 @@ export class Search {
     return order < 0;
   }
 
-  /** The least of all that exchanges make of `state`: for following a path. */
+  /** Returns the least of all symmetric variants of `state`, for following a path. */
   canonical(state: readonly number[]): readonly number[] {
     this.#next.set(state);
     this.#canonicalise();

@@ -1,30 +1,30 @@
-/** What all states of one exploration share: the machines under test, who takes part, timing, and how far to go. */
+/** What all states of one search share: the cores under test, the participants, the timing and the bounds. */
 
 import type { WorkerOptions } from '../../src/core/effects.ts';
 import type { PeerKey } from '../../src/core/messages.ts';
 import type { Configuration, LoggedConfiguration, Quorums } from '../../src/core/types.ts';
 import { WORKER_OPTIONS } from '../core/worker/bench.ts';
 import type { Cores } from '../sim/cores.ts';
-import { Letters } from './letters.ts';
+import { Envelopes } from './envelopes.ts';
 import { describeConfiguration, LogNodes } from './log-nodes.ts';
 import { type Cast, nameOf, scribeName } from './names.ts';
 
-/** What ends a path: nothing beyond is explored, all within is. */
+/** The limits of a search. Every state within them is explored, and none beyond. */
 export interface Bounds {
-  /** Highest term that anybody may come to, or try to lead in: an attempt is followed until it is known to be for a higher one. */
+  /** The highest term. A campaign is followed until it is known to be for a higher term. */
   readonly term: number;
   /** Highest index of any log. */
   readonly index: number;
-  /** Crashes, of everybody together. */
+  /** The total number of crashes. */
   readonly crashes: number;
   /** Who may crash: scribes, workers that lead or have led, or those that never have. Default: everybody. */
   readonly crashing?: 'scribe' | 'leader' | 'learner';
-  /** Ticks of each process of a worker: its time-outs and heartbeats. */
+  /** How many ticks, for timeouts and heartbeats, each process of a worker may have. */
   readonly ticks: number;
   /** Commands and reads that clients ask for. */
   readonly commands: number;
   readonly reads: number;
-  /** Which states are left out because others cover them (`localStates.ts`): more only where no log is ever cut. */
+  /** How many events are skipped as covered by others (local-states.ts). `more` requires that no log is truncated. */
   readonly covering: 'none' | 'some' | 'more';
 }
 
@@ -39,10 +39,10 @@ export class Setting {
   readonly cores: Cores;
   readonly cast: Cast;
   readonly nodes = new LogNodes();
-  readonly letters: Letters;
+  readonly envelopes: Envelopes;
   readonly options: WorkerOptions;
   bounds: Bounds;
-  /** How many processes of a worker everybody is linked to from the start. */
+  /** How many incarnations of each worker are linked from the start. */
   readonly incarnations: number;
   readonly #quorums: Quorums | undefined;
   readonly #configurations = new Map<string, Configuration>();
@@ -55,7 +55,7 @@ export class Setting {
     this.options = options;
     this.#quorums = quorums;
     this.incarnations = bounds.covering === 'more' ? bounds.crashes + 1 : 1;
-    this.letters = new Letters(cast, this.nameOf);
+    this.envelopes = new Envelopes(cast, this.nameOf);
   }
 
   /** The processes of a worker that are linked to from the start. */
@@ -67,13 +67,13 @@ export class Setting {
     return this.cast.scribes + this.cast.workers;
   }
 
-  /** A short name for what is one object wherever it occurs. */
+  /** Returns a short name for an interned batch or configuration. */
   readonly nameOf = (value: object): string | undefined => {
     const node = this.nodes.of(value as never);
     return node === undefined ? this.#known.get(value as Configuration) : `n${node.number}`;
   };
 
-  /** One object for equal ones. */
+  /** Interns a configuration. */
   configuration(like: Configuration): Configuration {
     const text = describeConfiguration(like);
     const known = this.#configurations.get(text);
@@ -84,7 +84,7 @@ export class Setting {
     return configuration;
   }
 
-  /** The first scribes as the members, as `init` writes it. */
+  /** Returns the configuration of the first `count` scribes, as `init` writes it. */
   members(count: number): Configuration {
     const scribes = Array.from({ length: count }, (_, at) => {
       const name = scribeName(at);
@@ -93,7 +93,7 @@ export class Setting {
     return this.configuration(this.#quorums === undefined ? { scribes } : { scribes, quorums: this.#quorums });
   }
 
-  /** What a worker is started with. */
+  /** Returns the configuration with which a worker is started. */
   contact(count: number): LoggedConfiguration {
     return { id: { index: 0, term: 0 }, configuration: this.members(count) };
   }

@@ -1,10 +1,12 @@
 /**
- * Copies of a machine with its private fields opened, and a text that is equal for two states exactly when nothing the machine
- * ever does can tell them apart: times count from now and only as far as any timer looks, numbers of writes from the last
- * durable one, collections whose order means nothing are sorted. What is immutable (frozen, or a batch) is shared, not copied.
+ * Copies and fingerprints of a core whose private fields have been opened. Immutable (frozen) values are shared instead
+ * of copied.
+ *
+ * The fingerprint is a text that is equal for states which behave alike. Times are relative to now and clamped to the
+ * range of the timers. Write numbers are relative to the last durable write. Unordered collections are sorted.
  */
 
-/** Fields that hold a time on the machine's own clock. */
+/** Fields that hold a time on the core's clock. */
 const TIMES = new Set([
   'heardAt',
   'answeredAt',
@@ -16,9 +18,9 @@ const TIMES = new Set([
   '_probedAt',
   '_heartbeatAt',
 ]);
-/** Fields that number writes; only how far they lie above the durable one matters. */
+/** Fields that number writes. Only their distance above the durable write matters. */
 const WRITES = new Set(['write', '_written', '_durableWrite', '_hardStateWrite']);
-/** What is only looked up in, or walked in an order that changes nothing. */
+/** Collections whose order has no effect. */
 const UNORDERED = new Set([
   '_peers',
   'peers',
@@ -38,18 +40,18 @@ const UNORDERED = new Set([
   'votes',
   'acknowledged',
 ]);
-/** Empty between steps, the same in all states, or a mere cache. */
+/** Fields that are empty between steps, equal in all states, or mere caches. */
 const LEFT_OUT = new Set(
   'options _options random encodeNoop encodeConfiguration now _now changed _sends _persists _commits _truncatedFrom _readable _refusedReads _changes _anomalies _disbelieved _shared _keys _fsyncMicros silentMillis fsyncMicros _timestampMillis'.split(
     ' ',
   ),
 );
-/** No timer of the machines looks further than this. */
+/** No timer of the cores looks further ahead or back than this. */
 const HORIZON_MILLIS = 100;
 
 export type Rename = (text: string) => string;
 
-/** A deep copy that keeps who shares what with whom; strings go through `rename`. */
+/** Returns a deep copy that preserves shared references. Strings go through `rename`. */
 export function copy<Value>(value: Value, rename: Rename | null = null): Value {
   return copyInto(value, rename, new Map()) as Value;
 }
@@ -86,7 +88,7 @@ function copyInto(value: unknown, rename: Rename | null, made: Map<object, unkno
 export interface Origin {
   readonly now: number;
   readonly durableWrite: number;
-  /** A short name for what is shared and not written out, or undefined. */
+  /** Returns a short name for an interned value, which is then not written out, or undefined. */
   readonly nameOf: (value: object) => string | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Brings the machines to where an exploration is to start, by the same steps the exploration takes: who ticks, who hears whom,
- * whose disk completes, who crashes. What is not delivered stays under way.
+ * Drives the cores to the start state of a search, with the same steps that the search takes: ticks, deliveries, disk
+ * writes and crashes. Envelopes that are not delivered stay in flight.
  */
 import type { MembershipChange } from '../../src/core/membership.ts';
 import type { Part } from './local-states.ts';
@@ -9,7 +9,7 @@ import { crashScribe, flush, lapse, newScribe, readDone, receive, type ScribePar
 import type { Setting } from './setting.ts';
 import { change, crashWorker, newWorker, propose, receiveAtWorker, tick, type WorkerPart } from './worker-part.ts';
 
-/** More deliveries than this in one exchange is two machines that never come to rest. */
+/** After this many turns in one exchange, the cores are taken never to come to rest. */
 const MAX_DELIVERIES = 2000;
 
 export class Stage {
@@ -18,7 +18,7 @@ export class Stage {
   /** The node that `init` wrote. */
   readonly first: number;
   readonly parts: Part[] = [];
-  /** Letters under way, by the slot that sent them. */
+  /** The envelopes in flight, by the slot that sent them. */
   readonly sent: number[][] = [];
 
   constructor(setting: Setting, members: number) {
@@ -82,38 +82,38 @@ export class Stage {
     );
   }
 
-  /** The oldest letter from one slot to another arrives; false when there is none. */
+  /** Delivers the oldest envelope from one slot to another. Returns false if there is none. */
   deliver(from: number, to: number): boolean {
-    const { letters } = this.setting;
+    const { envelopes } = this.setting;
     const under = this.sent[from] as number[];
-    const at = under.findIndex((letter) => letters.at(letter).toSlot === to);
+    const at = under.findIndex((envelope) => envelopes.at(envelope).toSlot === to);
     if (at === -1) return false;
-    const [letter] = under.splice(at, 1) as [number];
+    const [envelope] = under.splice(at, 1) as [number];
     const part = this.parts[to] as Part;
-    const content = letters.at(letter);
+    const content = envelopes.at(envelope);
     const next =
       part.kind === 'scribe' ? receive(this.setting, to, part, content) : receiveAtWorker(this.setting, part, content);
     this.#put(to, next);
     return true;
   }
 
-  /** Everything under way from one slot to another arrives. */
-  carry(from: number, ...to: readonly number[]): void {
+  /** Delivers everything in flight from `from` to the slots `to`. */
+  deliverAll(from: number, ...to: readonly number[]): void {
     for (const slot of to) while (this.deliver(from, slot));
   }
 
-  /** What is under way from one slot to others is lost. */
+  /** Drops everything in flight from `from` to the slots `to`. */
   lose(from: number, ...to: readonly number[]): void {
-    const kept = (this.sent[from] as number[]).filter((letter) => !to.includes(this.setting.letters.at(letter).toSlot));
+    const kept = (this.sent[from] as number[]).filter((envelope) => !to.includes(this.setting.envelopes.at(envelope).toSlot));
     this.sent[from] = kept;
   }
 
-  /** Nothing is under way any more but what these have sent. */
-  hush(...except: readonly number[]): void {
+  /** Drops everything in flight, except what these slots have sent. */
+  loseAllExcept(...except: readonly number[]): void {
     for (const slot of this.sent.keys()) if (!except.includes(slot)) this.sent[slot] = [];
   }
 
-  /** Those named hear each other, and their disks complete, until nothing is under way or `enough`. */
+  /** Delivers envelopes among `slots` and completes their disk work, until nothing is left or `enough` holds. */
   exchange(slots: readonly number[], enough: () => boolean = () => false): void {
     for (let turn = 0, moved = true; moved && !enough(); turn++) {
       if (turn > MAX_DELIVERIES) throw new Error('they never come to rest');
@@ -132,7 +132,7 @@ export class Stage {
     }
   }
 
-  /** The worker becomes leader by the votes of these scribes; what it sends then is under way. */
+  /** Lets these scribes elect the worker. The new leader's first messages stay in flight. */
   elect(worker: number, ...scribes: readonly number[]): void {
     const leads = (): boolean => this.worker(worker).core.role === 'leader';
     for (let tries = 0; tries < 6 && !leads(); tries++) {
@@ -143,8 +143,8 @@ export class Stage {
     if (!leads()) throw new Error('it is not elected');
   }
 
-  /** Start exploring from here: what was counted until now does not count against the bounds. */
-  enter({ localStates, said }: MoveTable): number[] {
+  /** Returns the start state of the search. Earlier ticks, commands and reads do not count against the bounds. */
+  enter({ localStates, sentSets }: MoveTable): number[] {
     const start = this.parts.map((part, slot) => {
       if (part.kind === 'worker') {
         part.ticks = 0;
@@ -153,6 +153,6 @@ export class Stage {
       }
       return localStates.enter(slot, part);
     });
-    return [...start, ...this.sent.map((letters) => said.enter(letters))];
+    return [...start, ...this.sent.map((envelopes) => sentSets.enter(envelopes))];
   }
 }

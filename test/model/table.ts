@@ -1,4 +1,4 @@
-/** Numbers by two small numbers, the second below a bound: rows side by side in one array that grows. */
+/** A table of integers with a fixed number of columns and a growing number of rows, stored in one array. */
 export class Table {
   readonly #width: number;
   #cells: Int32Array;
@@ -8,7 +8,7 @@ export class Table {
     this.#cells = new Int32Array(width << 10).fill(-1);
   }
 
-  /** -1 when nothing was put there. */
+  /** Returns -1 if the cell is empty. */
   get(row: number, column: number): number {
     return this.#cells[row * this.#width + column] ?? -1;
   }

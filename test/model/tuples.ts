@@ -1,4 +1,4 @@
-/** Rows of numbers, each once, numbered in the order they came. Exact: a row is compared in full, not by a hash. */
+/** Interns rows of integers, numbering them in order of arrival. Rows are compared in full, not only by hash. */
 import { hashOf, larger } from './rows.ts';
 
 export class Tuples {
@@ -12,7 +12,7 @@ export class Tuples {
     this.#rows = new Int32Array(width << 12);
   }
 
-  /** The number of the row that starts at the front of `row`. */
+  /** Returns the number of the row formed by the first `width` values of `row`, and adds the row if it is new. */
   enter(row: Int32Array): number {
     const mask = this.#table.length - 1;
     for (let place = hashOf(row, 0, this.#width) & mask; ; place = (place + 1) & mask) {

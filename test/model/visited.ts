@@ -1,43 +1,45 @@
 /**
- * The states met so far, with the one each was first met from. Of states that differ in what was said alone, one in which
- * everything was said that was said in another makes that other superfluous: whatever can come of that can come of it.
+ * The frontier of an exact search: all states found so far, each with the state from which it was first reached.
+ *
+ * If two states have equal local states, and the first has sent every message that the second has, then the second is
+ * superfluous. Whatever can follow the second can also follow the first.
  */
 import { larger } from './rows.ts';
-import type { Said } from './said.ts';
+import type { SentSets } from './sent-sets.ts';
 import { Tuples } from './tuples.ts';
 
 export class Visited {
-  /** Set when the walk must end at a state other than the one being expanded. */
+  /** Set when a violation is in a state other than the one being expanded. */
   last: number | null = null;
   /** States kept, superfluous ones included. */
   count = 0;
-  /** Of the state that was taken last: how many steps after the start. */
+  /** The number of steps from the start to the state that was taken last. */
   depth = 0;
   #taken = -1;
   #levelEnds = 1;
   superfluous = 0;
-  readonly #said: Said;
+  readonly #sentSets: SentSets;
   readonly #plain: boolean;
   readonly #slots: number;
   readonly localStates: Tuples;
-  /** By row of local states: the newest state that has them; and by state: the one before it with the same local states. */
+  /** Linked lists of the states with equal local states: the newest for each row, and the previous for each state. */
   #heads = new Int32Array(1 << 12).fill(-1);
   #before = new Int32Array(1 << 12);
   #sets: Int32Array;
-  /** By state: number of its row of local states; when it is superfluous, -1 minus that. */
+  /** For each state, the number of its row of local states, or -1 minus that number if the state is superfluous. */
   #rows = new Int32Array(1 << 12);
   #parents = new Int32Array(1 << 12);
 
-  /** `plain`: no state makes another one superfluous. */
-  constructor(slots: number, said: Said, plain: boolean) {
+  /** With `plain`, no state makes another superfluous. */
+  constructor(slots: number, sentSets: SentSets, plain: boolean) {
     this.#plain = plain;
     this.#slots = slots;
-    this.#said = said;
+    this.#sentSets = sentSets;
     this.localStates = new Tuples(slots);
     this.#sets = new Int32Array(slots << 12);
   }
 
-  /** `state`: the local states, then the sets of what they have said. True when no other state had these local states. */
+  /** Adds `state`: the local states, followed by their sets of sent messages. Returns whether the row is new. */
   add(state: Int32Array, from: number): boolean {
     const { count } = this.localStates;
     const row = this.localStates.enter(state);
@@ -63,7 +65,7 @@ export class Visited {
     return row === count;
   }
 
-  /** The next state that is not superfluous, in the order they were met; its number, or -1 when there is none. */
+  /** Copies the oldest unexpanded state that is not superfluous to `into`. Returns its number, or -1. */
   take(into: Int32Array): number {
     while (++this.#taken < this.count) {
       if (this.#taken === this.#levelEnds) {
@@ -75,7 +77,7 @@ export class Visited {
     return -1;
   }
 
-  /** From the start to the state `at`, or to the last one. */
+  /** Returns the states from the start to `last` if that is set, and otherwise to `at`. */
   path(at: number): number[][] {
     const path: number[][] = [];
     const state = new Int32Array(2 * this.#slots);
@@ -86,21 +88,21 @@ export class Visited {
     return path;
   }
 
-  /** How what was said in `state` stands to what was in the one at `at`. */
+  /** Whether the sent messages of `state` are a subset or a superset of those of the state `at`. */
   #compare(state: Int32Array, at: number): 'within' | 'beyond' | 'neither' {
     let isWithin = true;
     let isBeyond = true;
     for (let slot = 0; slot < this.#slots; slot++) {
       const here = state[this.#slots + slot] as number;
       const there = this.#sets[at * this.#slots + slot] as number;
-      isWithin &&= this.#plain ? here === there : this.#said.isWithin(here, there);
-      isBeyond &&= !this.#plain && this.#said.isWithin(there, here);
+      isWithin &&= this.#plain ? here === there : this.#sentSets.isWithin(here, there);
+      isBeyond &&= !this.#plain && this.#sentSets.isWithin(there, here);
       if (!isWithin && !isBeyond) return 'neither';
     }
     return isWithin ? 'within' : 'beyond';
   }
 
-  /** False when it is superfluous. */
+  /** Copies the state `at` to `into`. Returns false if the state is superfluous. */
   #read(at: number, into: Int32Array): boolean {
     const row = this.#rows[at] as number;
     this.localStates.read(row < 0 ? -1 - row : row, into);

@@ -1,6 +1,6 @@
 /**
- * A worker's slot in a state of the model: the process that runs there now, if its machine leads or ever led which terms with
- * which log, and what clients were shown. The state machine applies at once. Every function makes a new part.
+ * The local state of a worker in the model: the core of its current process, the terms that the slot has led and with
+ * which logs, and what clients have seen. The state machine applies entries at once. Each event returns a new part.
  */
 import type { WorkerEffects, WorkerEvent } from '../../src/core/effects.ts';
 import type { MembershipChange } from '../../src/core/membership.ts';
@@ -9,7 +9,7 @@ import type { Batch, Configuration, EntryId, LoggedConfiguration } from '../../s
 import type { WorkerCore } from '../../src/core/worker/core.ts';
 import { demand } from '../sim/violation.ts';
 import { forgetAtWorker } from './forget.ts';
-import type { Content, Letter } from './letters.ts';
+import type { Content, Envelope } from './envelopes.ts';
 import { nameOf, peerOf, slotOf } from './names.ts';
 import { send } from './scribe-part.ts';
 import type { Setting } from './setting.ts';
@@ -45,7 +45,7 @@ export type OpenWorker = WorkerCore & {
 export interface Leadership {
   readonly term: number;
   readonly incarnation: string;
-  /** The log it was elected with, and what it is now. */
+  /** The last node of the log with which the leader was elected. `tip` is the last node of its log now. */
   readonly inherited: number;
   tip: number;
 }
@@ -59,28 +59,28 @@ export interface WorkerPart {
   ticks: number;
   commands: number;
   reads: number;
-  /** Letters sent by the event that led here. */
+  /** The envelopes sent by the event that led to this state. */
   sent: number[];
-  /** Which start of each peer it is linked to, by name. */
+  /** For each peer's name, the restart count of the process to which the worker is linked. */
   linked: Map<string, number>;
   /** Peers whose processes are known to be dead. */
   gone: Set<PeerKey>;
-  /** Requests for a read's index that it has been sent: each is taken once. */
+  /** The requests for a read index that the worker has received. Each is accepted only once. */
   asked: Set<string>;
-  /** The log of the process. */
+  /** The last node of the current process's log. */
   tip: number;
-  /** The node it has handed out last. */
+  /** The last node that the core has handed to the state machine. */
   applied: number;
   leaderships: Leadership[];
-  /** Highest index that any process in this slot has shown to a client, where there are reads that it matters to. */
+  /** The highest index that any process in this slot has shown to a client. Tracked only if the scope has reads. */
   shown: number;
-  /** What had been shown anywhere when a read was asked for, by its number. */
+  /** For each pending read, the highest index that any client had seen when the read began. */
   floors: Map<number, number>;
 }
 
 export const keyOfWorker = (part: WorkerPart): PeerKey => `worker:${part.incarnation}`;
 
-/** Where a machine that builds an entry puts it: set for the time of a step. */
+/** The worker whose core is running a step, for the callbacks that build entries. */
 let building: { readonly part: WorkerPart; readonly setting: Setting } | null = null;
 
 function build(kind: Batch['kind'], term: number, configuration?: Configuration): Batch {
@@ -90,7 +90,7 @@ function build(kind: Batch['kind'], term: number, configuration?: Configuration)
   return setting.nodes.grow(tipOf(setting, part), kind, term, set).batch;
 }
 
-/** The node that the machine's log ends at: its last batch is one, or the window shows none and the log was cut back at most. */
+/** Returns the last node of the core's log. If the core holds no batch, its log can only have been truncated. */
 function tipOf({ nodes }: Setting, { core, tip }: WorkerPart): number {
   const last = core._state.log._batches.at(-1);
   if (last !== undefined) return nodes.of(last)?.number ?? 0;
@@ -126,7 +126,7 @@ export function newWorker(setting: Setting, slot: number, members: number): Work
   return part;
 }
 
-/** A new process is linked to everybody the one before was linked to. */
+/** Links a new process to all peers of the previous process. */
 function link(setting: Setting, part: WorkerPart): void {
   for (const [name, restarts] of part.linked) {
     const known: PeerKey = name.startsWith('S') ? `scribe:${name}` : `worker:${name}${restarts}`;
@@ -165,7 +165,7 @@ function tell(setting: Setting, slot: number, part: WorkerPart, content: Content
   for (let other = fromSlot; other < setting.slots; other++) {
     if (other === slot) continue;
     const to = `${other < setting.cast.scribes ? 'scribe' : 'worker'}:${nameOf(setting.cast, other)}` as PeerKey;
-    send(part, setting.letters.put(keyOfWorker(part), to, content));
+    send(part, setting.envelopes.put(keyOfWorker(part), to, content));
   }
 }
 
@@ -174,17 +174,17 @@ export function textOfWorker(setting: Setting, { core, now, sent: _, ...rest }: 
   return `${textOf(core, origin)}${textOf(rest, origin)}`;
 }
 
-/** A letter arrives; messages of who is not linked are lost. */
+/** Delivers an envelope. Returns null if it is ignored, as are messages from a peer without a link. */
 export function receiveAtWorker(
   setting: Setting,
   before: WorkerPart,
-  { from, to, content }: Letter,
+  { from, to, content }: Envelope,
 ): WorkerPart | null {
   const isLinked = before.core._state.peers.has(from);
   if (content.kind === 'message') {
     if (!isLinked || to !== keyOfWorker(before)) return null;
     const { message } = content;
-    // What the scribes of a dead leader tell is for who may stand for the next term: beyond the bounds that is nobody (`standsFor`).
+    // This report only makes a worker campaign for the next term, which is beyond the bounds (`standsFor`).
     if (message.kind === 'leaderGone' && message.answer.term >= setting.bounds.term) return null;
     const request = message.kind === 'indexRequest' ? `${from} ${message.request}` : null;
     if (request !== null && before.asked.has(request)) return null;
@@ -208,7 +208,7 @@ export function receiveAtWorker(
   return part;
 }
 
-/** Time passes until its machine wants to be woken. */
+/** Advances the clock to the core's next timer. */
 export function tick(setting: Setting, before: WorkerPart): WorkerPart | null {
   const { wakeAt } = before.core;
   if (wakeAt === Number.POSITIVE_INFINITY || before.ticks >= setting.bounds.ticks) return null;
@@ -229,7 +229,7 @@ export function propose(setting: Setting, before: WorkerPart): WorkerPart | null
   return part;
 }
 
-/** A client's read, when `floor` is the highest index that anybody has been shown. */
+/** A client's read. `floor` is the highest index that any client has seen. */
 export function read(setting: Setting, before: WorkerPart, floor: number): WorkerPart | null {
   if (before.reads >= setting.bounds.reads) return null;
   const part = copy(before);
@@ -245,7 +245,7 @@ export function change(setting: Setting, before: WorkerPart, wish: MembershipCha
   return part;
 }
 
-/** The process dies and another one starts in its place, knowing nothing. */
+/** Replaces the process with a new incarnation that has no state. */
 export function crashWorker(setting: Setting, slot: number, before: WorkerPart, members: number): WorkerPart {
   const part = copy(before);
   tell(setting, slot, part, { kind: 'down' }, 0);
@@ -262,7 +262,7 @@ export function crashWorker(setting: Setting, slot: number, before: WorkerPart, 
   return part;
 }
 
-/** The term of its attempt to lead, as soon as that can be told; 0 while it cannot. */
+/** Returns the term for which the worker campaigns, or 0 while that is not known. */
 export function standsFor({ _election: election }: OpenWorker): number {
   if (election?._phase !== 'catching-up') return election?._term ?? 0;
   return 1 + Math.max(...[...election._probes.values()].map((reply) => reply.term));
@@ -288,7 +288,7 @@ function carryOut(setting: Setting, part: WorkerPart, effects: WorkerEffects): v
   part.tip = tipOf(setting, part);
   leads(setting, part, before);
   for (const { to, message } of effects.sends)
-    send(part, setting.letters.put(keyOfWorker(part), to, { kind: 'message', message }));
+    send(part, setting.envelopes.put(keyOfWorker(part), to, { kind: 'message', message }));
   for (const batch of commits) {
     const node = nodes.of(batch);
     demand(node?.parent === part.applied, 'apply-order', () => `${batch.firstIndex} after ${applied}`);
@@ -305,7 +305,7 @@ function carryOut(setting: Setting, part: WorkerPart, effects: WorkerEffects): v
   if (commits.length > 0) take(setting, part, { kind: 'applied', index });
 }
 
-/** A leader starts from the log it was elected with and only appends to it. */
+/** Records a new leadership, and checks that a leader only appends to the log with which it was elected. */
 function leads({ nodes }: Setting, part: WorkerPart, before: number): void {
   const { core, incarnation: self, tip } = part;
   if (core.role !== 'leader') return;

@@ -1,6 +1,6 @@
 /**
- * The processes of a transcript: a machine of the core, and for a scribe a disk that completes when told to. They carry out what
- * a machine wants and say it in one line each; when anything happens is for the stage to say, never for them.
+ * The processes of a transcript. Each wraps a real core, and a scribe also has a disk that completes on command. An
+ * actor carries out the effects of its core, and prints a line for each. Only the stage decides when anything happens.
  */
 import type {
   Anomaly,
@@ -78,7 +78,7 @@ export class ScribeActor {
     this.#goBack();
   }
 
-  /** The disk does what it was given, or the oldest `max` of it; false when there was nothing. */
+  /** Completes up to `max` of the oldest pending writes, and all reads. Returns false if there was nothing to do. */
   flush(max: number): boolean {
     const count = Math.min(max, this.disk.pending.length);
     const reads = this.#reads.splice(0);
@@ -118,7 +118,7 @@ export class WorkerActor {
   readonly name: string;
   readonly workerId: string;
   core: WorkerCore | null = null;
-  /** Its state machine takes what is committed only when told to. */
+  /** If set, the state machine applies committed entries only on the command `apply`. */
   slow = false;
   applied = 0;
   readonly #stage: Stage;
@@ -173,7 +173,7 @@ export class WorkerActor {
     this.step({ kind: 'propose', batch: this.#build('command', term, tail.index + 1, count) });
   }
 
-  /** The state machine takes everything that is committed. */
+  /** Applies everything that is committed. */
   apply(): void {
     if (this.applied >= this.#committed) return;
     this.applied = this.#committed;

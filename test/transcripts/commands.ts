@@ -1,6 +1,6 @@
 /**
- * The words of a transcript. Each line is a word and names: `deliver x a` is "what is under way from x to a arrives". A word that
- * is not in the table, or a name that nobody has, is an error, so a transcript never says something that did not happen.
+ * The commands of a transcript. Each line is a command with arguments: `deliver x a` delivers the messages in flight
+ * from x to a. An unknown command or name is an error, so a transcript cannot claim a step that did not happen.
  */
 import type { MembershipChange } from '../../src/core/membership.ts';
 import type { Append, Message } from '../../src/core/messages.ts';
@@ -26,13 +26,13 @@ function entryOf(word: string | undefined): EntryId {
   return { index: numberOf(index), term: numberOf(term) };
 }
 
-/** `*` is everybody else. */
+/** Returns the named actors. `*` means all actors except `from`. */
 function others(stage: Stage, from: Actor, words: readonly string[]): readonly Actor[] {
   if (words[0] !== '*') return words.map((name) => stage.actor(name));
   return [...stage.actors.values()].filter((actor) => actor !== from);
 }
 
-/** A word and its answer about a process, for `expect` and `state`. */
+/** Returns the value of a named property of a process, for `expect` and `state`. */
 function ask(stage: Stage, actor: Actor, field: string): string {
   const { core } = actor;
   if (field === 'runs') return String(core !== null);
@@ -67,7 +67,10 @@ function stateOf(stage: Stage, actor: Actor): string {
   return `${actor.name}: term ${of('term')}, vote for ${of('vote')}; log ${of('log')}, on the disk ${of('disk')}; committed ${of('commit')}`;
 }
 
-/** `add d`, `remove c`, `replace c d`, `replace c c2`: another disk may keep the name. `quorums 1 3`: one commits, three elect. */
+/**
+ * Parses a membership change: `add d`, `remove c`, `replace c d`, or `replace c c2` for another disk under the same
+ * name. `quorums 1 3` sets a commit quorum of one and a vote quorum of three.
+ */
 function changeOf([kind, first = '', second = '']: readonly string[]): MembershipChange {
   if (kind === 'add') return { kind, member: member(first) };
   if (kind === 'remove') return { kind, scribeId: first };
@@ -76,7 +79,7 @@ function changeOf([kind, first = '', second = '']: readonly string[]): Membershi
   throw new Error(`${kind} is no change of the members`);
 }
 
-/** A message that nobody has sent. */
+/** Builds a message that no core has sent. */
 function forged(stage: Stage, from: Actor, [kind, term, ...rest]: readonly string[]): Message {
   const incarnation = from.kind === 'worker' ? from.incarnation : '';
   if (kind === 'vote' || kind === 'transferVote') {
@@ -118,12 +121,12 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   scribe: (stage, [name = '', term, ...terms]) => {
     stage.start(new ScribeActor(stage, name, name, numberOf(term), null, stage.log(terms.map(numberOf))));
   },
-  /** The members, each on the disk that it was formatted with. */
+  /** Sets the members, and starts each on a freshly formatted disk. */
   scribes: (stage, names) => {
     COMMANDS.members!(stage, names);
     for (const name of names) COMMANDS.scribe!(stage, [name, '1', '1']);
   },
-  /** `blank d`, `blank c c2`: a scribe on a disk that holds nothing, perhaps under another storage uuid than its name. */
+  /** `blank d` starts a scribe on an empty disk. `blank c c2` also gives it a storage uuid other than its name. */
   blank: (stage, [name = '', uuid = name]) => stage.start(new ScribeActor(stage, name, uuid, 0, null, [])),
   worker: (stage, [name = '', workerId = name]) => stage.start(new WorkerActor(stage, name, workerId)),
   workers: (stage, names) => {
@@ -184,7 +187,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     const incarnation = to === undefined ? null : stage.worker(to).incarnation;
     stage.worker(name).step({ kind: 'transfer', request: 1, to: incarnation });
   },
-  /** The state machine of a worker takes nothing until `apply`. */
+  /** Stops a worker's state machine from applying entries until `apply`. */
   slow: (stage, [name = '']) => {
     stage.worker(name).slow = true;
   },
@@ -197,7 +200,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   },
 };
 
-/** What a transcript expects; it stands whatever the machines do, so rewriting the transcript does not rewrite it. */
+/** Checks an expectation. Expectations are written by hand, and are kept when a transcript is regenerated. */
 function expect(
   stage: Stage,
   [subject = '', field = '', ...wanted]: readonly string[],
@@ -213,7 +216,7 @@ function expect(
   if (found !== wanted.join(' ')) throw new Error(`${subject} ${field} is ${found} and not ${wanted.join(' ')}`);
 }
 
-/** Carries out one line; returns what it shows. `before`: what the command before it showed, quiet or not. */
+/** Runs one line, and returns its output. `before` holds the output of the previous command, even a quiet one. */
 export function carryOut(stage: Stage, line: string, before: { shown: readonly string[] }): readonly string[] {
   const words = line.split(/\s+/);
   if (words[0] === 'expect') {

@@ -1,4 +1,4 @@
-/** What a transcript says of logs, writes and members; a log is written as the terms of its entries, as the Raft paper draws it. */
+/** Formats logs, writes and members. A log is shown as the terms of its entries, as in the Raft paper. */
 import type { Persist } from '../../src/core/effects.ts';
 import type { Configuration, ScribeMember, Voters } from '../../src/core/types.ts';
 import type { WorkerCore } from '../../src/core/worker/core.ts';

@@ -1,6 +1,6 @@
 /**
- * An expectation that nothing can break shows nothing: the known bugs of the simulator's list are put into the core, and the expectations of
- * the transcripts must notice most of them. Which expectation notices which is printed.
+ * Checks that the transcripts can detect bugs. Each of the simulator's mutants is planted in the core, and the
+ * transcripts must fail for most of them. The test prints which transcripts detect which mutant.
  */
 
 import assert from 'node:assert/strict';
@@ -14,7 +14,7 @@ import { loadPatched, withoutAssertions } from '../sim/mutants/patched-core.ts';
 import { play } from './transcript.ts';
 
 const FOLDER = join(ROOT, 'test', 'transcripts');
-/** Of the bugs in the list, those that no transcript needs to notice: they take more processes and time than one can read. */
+/** How many mutants may go undetected. Some need more processes and steps than a readable transcript has. */
 const MAX_UNNOTICED = 5;
 
 const texts = new Map(
@@ -35,7 +35,7 @@ function broken(cores: Cores): readonly string[] {
   return names;
 }
 
-test('expectations of transcripts break when a known bug is put into the core', async (context) => {
+test('the transcripts detect most of the bugs that are planted in the core', async (context) => {
   const unnoticed: string[] = [];
   for (const { name, rule, patches } of MUTANTS) {
     const cores = await loadPatched(withoutAssertions(patches));

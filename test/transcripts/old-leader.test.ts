@@ -1,4 +1,4 @@
-/** P25 in numbers: too long to be read as a transcript, and played on the same stage. */
+/** Tests P25 at scale. The test runs on the stage of the transcripts, but is too long to be read as one. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { carryOut } from './commands.ts';
@@ -7,7 +7,7 @@ import { Stage } from './stage.ts';
 const TERMS = 1000;
 const ENTRIES_PER_TERM = 10;
 
-test('P25 R18: ten thousand entries of a thousand terms that nobody committed are replaced in at most as many exchanges as terms', () => {
+test('P25 R18: a leader replaces a thousand terms of uncommitted entries in at most one exchange per term', () => {
   const stage = new Stage();
   const before = { shown: [] as readonly string[] };
   const command = (line: string): readonly string[] => carryOut(stage, line, before);
@@ -18,7 +18,7 @@ test('P25 R18: ten thousand entries of a thousand terms that nobody committed ar
       ...Array.from({ length: TERMS * ENTRIES_PER_TERM }, (_, at) => first + 2 * Math.floor(at / ENTRIES_PER_TERM)),
     ].join(' ');
   command('members a b c');
-  // The leader's terms lie between the other's, so that each exchange can go back one term of each and no more.
+  // The leader's terms alternate with those of c, so each exchange can step back only one term in each log.
   for (const name of ['a', 'b']) command(`scribe ${name} 2001 ${log(3)}`);
   command(`scribe c 2000 ${log(2)}`);
   command('worker x');

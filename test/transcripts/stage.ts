@@ -1,6 +1,7 @@
 /**
- * Where transcripts are played: real machines, a clock that moves when told to, and letters that lie where they were sent until
- * somebody delivers, loses, delays or repeats them. Nothing happens by itself, so a transcript says every cause of what it shows.
+ * The stage on which transcripts are played. It has real cores, a clock that moves on command, and messages that stay
+ * in flight until a command delivers, loses or delays them. Nothing happens by itself, so a transcript states every
+ * cause of what it shows.
  */
 
 import type { Send, WorkerOptions } from '../../src/core/effects.ts';
@@ -12,10 +13,10 @@ import { type LogNode, LogTree } from '../sim/log-tree.ts';
 import { describeMessage } from '../sim/trace.ts';
 import type { Actor, ScribeActor, WorkerActor } from './actors.ts';
 
-/** More deliveries than this in one command is two machines that never come to rest. */
+/** After this many deliveries in one command, the cores are taken never to come to rest. */
 const MAX_DELIVERIES = 5000;
 
-interface Letter {
+interface Envelope {
   readonly from: Actor;
   readonly to: Actor;
   readonly message: Message;
@@ -32,10 +33,10 @@ export class Stage {
     ...WORKER_OPTIONS,
     maxAppendBytes: 1 << 16,
   };
-  /** What the command under way has shown. */
+  /** The output of the current command. */
   lines: string[] = [];
-  #letters: Letter[] = [];
-  readonly #delivered: Letter[] = [];
+  #envelopes: Envelope[] = [];
+  readonly #delivered: Envelope[] = [];
   readonly #links = new Set<string>();
   readonly #muted = new Set<string>();
   #built = 0;
@@ -48,7 +49,7 @@ export class Stage {
     this.lines.push(line);
   }
 
-  /** Something that `name` does because of what was said last. */
+  /** Prints, indented, what `name` does in response to the previous line. */
   tell(name: string, text: string): void {
     this.say(`  ${name} ${text}`);
   }
@@ -71,7 +72,7 @@ export class Stage {
     return actor;
   }
 
-  /** A batch of eight bytes an entry, under the one it follows; the same one whenever the same entry is asked for. */
+  /** Returns the node of a batch that follows `previous`, with eight bytes per entry. Reuses an equal node. */
   build(
     {
       configuration,
@@ -100,7 +101,7 @@ export class Stage {
     return nodes;
   }
 
-  /** A process starts and is linked to all that run; scribes are linked among each other only when one dials. */
+  /** Starts a process and links it to all running processes. Two scribes are linked only when one dials. */
   start(actor: Actor): void {
     this.actors.set(actor.name, actor);
     actor.start();
@@ -136,7 +137,7 @@ export class Stage {
     right.step({ kind: 'linkDown', from: left.key });
   }
 
-  /** What `from` sends to `to` from now on is lost, and nobody notices. */
+  /** While `muted`, messages from `from` to `to` are lost, and neither side notices. */
   mute(from: Actor, to: Actor, muted: boolean): void {
     if (muted) this.#muted.add(pair(from, to));
     else this.#muted.delete(pair(from, to));
@@ -146,7 +147,7 @@ export class Stage {
     return this.#links.has(pair(left, right));
   }
 
-  /** Messages that a machine wants sent; equal ones to several are said once. */
+  /** Puts a core's messages in flight. Equal messages to several receivers are printed on one line. */
   post(from: Actor, sends: readonly Send[]): void {
     const said = new Map<string, string[]>();
     for (const { to: key, message } of sends) {
@@ -159,42 +160,42 @@ export class Stage {
         continue;
       }
       const muted = this.#muted.has(pair(from, to));
-      if (!muted) this.#letters.push({ from, to, message, late: false });
+      if (!muted) this.#envelopes.push({ from, to, message, late: false });
       const text = `${muted ? '(lost) ' : ''}${describeMessage(message)}`;
       said.set(text, [...(said.get(text) ?? []), to.name]);
     }
     for (const [text, to] of said) this.say(`  ${from.name} -> ${to.join(' ')}: ${text}`);
   }
 
-  underWay(from: Actor, to: Actor): readonly Letter[] {
-    return this.#letters.filter((letter) => letter.from === from && letter.to === to && !letter.late);
+  underWay(from: Actor, to: Actor): readonly Envelope[] {
+    return this.#envelopes.filter((envelope) => envelope.from === from && envelope.to === to && !envelope.late);
   }
 
   lose(from: Actor, to: Actor): void {
-    this.#letters = this.#letters.filter((letter) => letter.from !== from || letter.to !== to || letter.late);
+    this.#envelopes = this.#envelopes.filter((envelope) => envelope.from !== from || envelope.to !== to || envelope.late);
   }
 
-  /** What is under way stays so until `arrive`, however much later, whatever happens to the link. */
+  /** Holds the messages in flight until `arrive`, whatever happens to the link meanwhile. */
   delay(from: Actor, to: Actor): void {
-    for (const letter of this.underWay(from, to)) letter.late = true;
+    for (const envelope of this.underWay(from, to)) envelope.late = true;
   }
 
   arrive(from: Actor, to: Actor): void {
-    for (const letter of this.#letters.filter((each) => each.from === from && each.to === to && each.late))
-      this.#hand(letter);
+    for (const envelope of this.#envelopes.filter((each) => each.from === from && each.to === to && each.late))
+      this.#hand(envelope);
   }
 
-  /** The oldest letters, or the newest one, or all that are under way now. */
+  /** Delivers the oldest `which` messages in flight, or the newest, or all. */
   deliver(from: Actor, to: Actor, which: number | 'last' | 'all'): void {
-    const letters = this.underWay(from, to);
-    const chosen = which === 'last' ? letters.slice(-1) : letters.slice(0, which === 'all' ? undefined : which);
+    const envelopes = this.underWay(from, to);
+    const chosen = which === 'last' ? envelopes.slice(-1) : envelopes.slice(0, which === 'all' ? undefined : which);
     if (chosen.length === 0) throw new Error(`nothing is under way from ${from.name} to ${to.name}`);
-    for (const letter of chosen) this.#hand(letter);
+    for (const envelope of chosen) this.#hand(envelope);
   }
 
-  /** What arrived last arrives once more. */
+  /** Delivers the last delivered message again. */
   repeat(from: Actor, to: Actor): void {
-    const last = this.#delivered.findLast((letter) => letter.from === from && letter.to === to);
+    const last = this.#delivered.findLast((envelope) => envelope.from === from && envelope.to === to);
     if (last === undefined) throw new Error(`nothing has arrived from ${from.name} at ${to.name}`);
     this.receive(from, to, last.message);
   }
@@ -204,17 +205,17 @@ export class Stage {
     to.step({ kind: 'message', from: from.key, message });
   }
 
-  #hand(letter: Letter): void {
-    this.#letters.splice(this.#letters.indexOf(letter), 1);
-    this.#delivered.push(letter);
-    this.receive(letter.from, letter.to, letter.message);
+  #hand(envelope: Envelope): void {
+    this.#envelopes.splice(this.#envelopes.indexOf(envelope), 1);
+    this.#delivered.push(envelope);
+    this.receive(envelope.from, envelope.to, envelope.message);
   }
 
-  /** Those named hear each other, and their disks do what they are given, until nothing is left to do or `enough`. */
+  /** Delivers messages among `actors` and completes their disk work, until nothing is left or `enough` holds. */
   settle(actors: readonly Actor[], enough: () => boolean = () => false): void {
     for (let turns = 0; !enough(); turns++) {
       if (turns > MAX_DELIVERIES) throw new Error('they never come to rest');
-      const next = this.#letters.find(({ from, to, late }) => !late && actors.includes(from) && actors.includes(to));
+      const next = this.#envelopes.find(({ from, to, late }) => !late && actors.includes(from) && actors.includes(to));
       if (next !== undefined) this.#hand(next);
       else if (!actors.some((actor) => actor.kind === 'scribe' && actor.flush(Number.POSITIVE_INFINITY))) return;
     }
@@ -228,7 +229,7 @@ export class Stage {
     actor.step({ kind: 'tick' });
   }
 
-  /** The worker becomes leader by the votes of these scribes; what it sends then is under way. */
+  /** Lets these scribes elect the worker. The new leader's first messages stay in flight. */
   elect(worker: WorkerActor, scribes: readonly ScribeActor[]): void {
     const leads = (): boolean => worker.core?.role === 'leader';
     for (let tries = 0; tries < 6 && !leads(); tries++) {

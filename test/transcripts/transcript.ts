@@ -1,15 +1,16 @@
 /**
- * A transcript is a text file: lines that begin with `#` say what it shows, lines that begin with `>` are commands, and what
- * follows a command is what the machines did then. Playing it keeps the former and writes the latter anew.
+ * A transcript is a text file that tests the cores step by step. Lines that begin with `#` are comments, and the first
+ * is the test's name. Lines that begin with `>` are commands (commands.ts). The lines after a command are its output:
+ * what the cores did. Playing a transcript keeps the comments and commands, and regenerates the output.
  */
 import { type Cores, realCores } from '../sim/cores.ts';
 import { carryOut } from './commands.ts';
 import { Stage } from './stage.ts';
 
-/** The first line: which rule, row or sentence it shows. */
+/** Returns the first line, which names the behaviour that the transcript shows. */
 export const titleOf = (text: string): string => (text.split('\n', 1)[0] ?? '').replace(/^#\s*/, '');
 
-/** The text as it must be. A command that cannot be carried out, and an expectation that does not hold, throw. */
+/** Returns `text` with regenerated output. Throws if a command fails or an expectation does not hold. */
 export function play(text: string, cores: Cores = realCores): string {
   const stage = new Stage(cores);
   const before = { shown: [] as readonly string[] };

@@ -1,6 +1,6 @@
 /**
- * Every transcript must read as the machines of the core play it today. `UPDATE=1` writes those anew that do not; an expectation in one
- * (`expect`) is never rewritten, so what a transcript shows cannot get lost in that.
+ * Plays every transcript on the real cores, and compares the result with the file. `UPDATE=1` rewrites the output of
+ * transcripts that differ. It never rewrites an `expect` line, so an update cannot hide a broken expectation.
  */
 
 import assert from 'node:assert/strict';
@@ -10,7 +10,7 @@ import { describe, test } from 'node:test';
 import { ROOT } from '../harness/root.ts';
 import { expectationsIn, play, titleOf } from './transcript.ts';
 
-/** Compiled tests run from dist/test/transcripts; the texts lie with the sources. */
+/** The compiled tests run from dist/test/transcripts, but the transcripts are with the sources. */
 const FOLDER = join(ROOT, 'test', 'transcripts');
 const AT_LEAST = 40;
 
@@ -30,7 +30,7 @@ describe('transcripts', () => {
     });
   }
 
-  test(`there are at least ${AT_LEAST}, and no two show the same`, () => {
+  test(`there are at least ${AT_LEAST} transcripts, all with different titles`, () => {
     const titles = files.map((file) => titleOf(readFileSync(join(FOLDER, file), 'utf8')));
     assert.ok(new Set(titles).size >= AT_LEAST, `${new Set(titles).size}`);
     assert.equal(new Set(titles).size, files.length);
@@ -42,18 +42,21 @@ describe('the player of transcripts', () => {
     '# a title\n\n> scribes a b c\n> worker x\n> tick x\n> expect x role candidate, has heard of term 0\n',
   );
 
-  test('a transcript that is played once plays the same again', () => {
+  test('produces the same text when it plays its own output', () => {
     assert.match(played, /x -> a b c: probe/);
     assert.equal(play(played), played);
   });
 
-  test('what the machines did not do does not stay', () => {
+  test('replaces output that the cores did not produce', () => {
     assert.equal(play(played.replace('x -> a b c: probe', 'x -> a: probe')), played);
   });
 
-  test('an expectation that does not hold, a word or a name that is not known end it, with the line', () => {
+  test('throws with the line number when an expectation does not hold', () => {
     assert.throws(() => play('> scribes a\n> worker x\n> expect x commit 1\n'), /line 3.*commit is 0 and not 1/s);
     assert.throws(() => play('> scribes a\n> state\n> expect said nonsense\n'), /line 3.*does not hold/s);
+  });
+
+  test('throws on an unknown command or an unknown process', () => {
     assert.throws(() => play('> dance\n'), /dance is no command/);
     assert.throws(() => play('> tick x\n'), /nobody is called x/);
   });

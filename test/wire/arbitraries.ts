@@ -1,4 +1,4 @@
-/** Generators of everything that crosses a link: any value an honest peer could send, limits included. */
+/** Generators of every value that a correct peer could send over a link, including values at the limits. */
 
 import fc from 'fast-check';
 import { ERRORS, type ErrorCode } from '../../src/base/errors.ts';
@@ -46,7 +46,7 @@ const scribeSet = fc.uniqueArray(scribe, {
   comparator: (left, right) => left.scribeId === right.scribeId || left.storageUuid === right.storageUuid,
 });
 
-/** Any numbers that are safe for so many scribes. */
+/** Any quorum sizes that are safe for this number of scribes. */
 const quorumsFor = (size: number): fc.Arbitrary<Quorums> =>
   fc
     .integer({ min: majority(size), max: size })
@@ -71,7 +71,7 @@ const section = fc.array(bytes, { minLength: 1, maxLength: 6 }).map((entries) =>
   return writer.take();
 });
 
-/** What one batch holds, apart from where it stands. */
+/** The content of a batch, without its position in the log. */
 const content = fc.oneof(
   { weight: 4, arbitrary: section.map((entries) => ({ kind: 'command', entries }) as const) },
   { weight: 1, arbitrary: fc.constant({ kind: 'noop' } as const) },
@@ -228,7 +228,7 @@ export const messages: { readonly [K in Message['kind']]: fc.Arbitrary<Extract<M
 
 export const message: fc.Arbitrary<Message> = fc.oneof(...(Object.values(messages) as fc.Arbitrary<Message>[]));
 
-/** Words for people: UTF-8 that survives, without control characters. */
+/** Text for people: valid UTF-8 without control characters. */
 const prose = fc.string({ unit: 'grapheme', maxLength: 60 }).filter((text) => !/\p{Cc}/u.test(text));
 const code = fc.constantFrom(...(Object.keys(ERRORS) as ErrorCode[]));
 

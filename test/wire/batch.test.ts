@@ -1,4 +1,6 @@
-/** Batches and their entries: encoded once, checked wherever they arrive. */
+/**
+ * Tests the encoding of batches and their entries, with random round trips and with cut, corrupted and forged bytes.
+ */
 
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
@@ -33,7 +35,7 @@ const place = { term: 3, firstIndex: 10, timestampMillis: 5 };
 describe('batch codec', () => {
   it('the checksum is CRC32C', () => assert.equal(crc32c(Buffer.from('123456789')), 0xe3069283));
 
-  it('a batch comes back as it was built, at any offset', () => {
+  it('a batch decodes to what was encoded, at any offset', () => {
     fc.assert(
       fc.property(batch, fc.nat(20), (built, offset) => {
         assert.deepEqual(decodeBatch(Buffer.concat([Buffer.alloc(offset), built.bytes]), offset), built);
@@ -42,7 +44,7 @@ describe('batch codec', () => {
     );
   });
 
-  it('batches one behind the other come back in order, aliasing their memory', () => {
+  it('concatenated batches decode in order, without a copy', () => {
     fc.assert(
       fc.property(fc.array(batch, { maxLength: 5 }), (built) => {
         const joined = Buffer.concat(built.map((each) => each.bytes));
@@ -53,7 +55,7 @@ describe('batch codec', () => {
     );
   });
 
-  it('a section in pieces is joined, not re-encoded', () => {
+  it('a section given in pieces encodes like the same section given whole', () => {
     const pieces = ['a', 'bb', ''].map((text) => encodeEntry(Buffer.from(text)));
     const joined = encodeBatch({ ...place, kind: 'command', count: 3, section: pieces });
     const whole = encodeBatch({ ...place, kind: 'command', count: 3, section: Buffer.concat(pieces) });
@@ -109,7 +111,7 @@ describe('batch codec', () => {
     });
   }
 
-  it('N05: a no-op or a configuration of several entries, or of nonsense, is refused', () => {
+  it('N05: a malformed no-op or restore mark is refused', () => {
     const two = Buffer.concat([encodeEntry(new Uint8Array(0)), encodeEntry(new Uint8Array(0))]);
     const forgeries = [
       encodeBatch({ ...place, kind: 'noop', count: 2, section: two }),
@@ -117,6 +119,9 @@ describe('batch codec', () => {
       encodeRestoreMark(place, { lastIndex: place.firstIndex, holds: false }),
     ];
     for (const { bytes: forgery } of forgeries) assert.throws(() => decodeBatch(forgery), BAD_BATCH);
+  });
+
+  it('N05: a configuration batch whose entry is no configuration is refused', () => {
     const asConfiguration = (entries: Uint8Array) =>
       decodeBatch(
         forgeBatch(encodeBatch({ ...place, kind: 'command', count: 1, section: entries }).bytes, (all) =>
@@ -141,7 +146,7 @@ describe('batch codec', () => {
     );
   });
 
-  it('takes a batch of exactly the limit and refuses one byte more with TOO_LARGE', () => {
+  it('a batch may have exactly the maximum size, and one byte more throws TOO_LARGE', () => {
     const writer = new EntryWriter();
     for (let entry = 0; entry < 3; entry += 1) writer.append(new Uint8Array(MAX_ENTRY_BYTES));
     writer.append(new Uint8Array(MAX_SECTION_BYTES - writer.byteLength - 4));
@@ -155,7 +160,7 @@ describe('batch codec', () => {
 });
 
 describe('entry section', () => {
-  it('is what was appended, however it grows', () => {
+  it("holds the appended entries, whatever the initial size of the writer's buffer", () => {
     fc.assert(
       fc.property(fc.array(bytes, { maxLength: 8 }), fc.integer({ min: 4, max: 100 }), (entries, initialBytes) => {
         const writer = new EntryWriter(initialBytes);
@@ -171,7 +176,7 @@ describe('entry section', () => {
     );
   });
 
-  it('joins whole sections and leaves a taken one alone', () => {
+  it('stays unchanged after it is taken, even when it is appended to the next section', () => {
     const writer = new EntryWriter(8);
     writer.append(Buffer.from('first'));
     const first = writer.take();
@@ -185,7 +190,7 @@ describe('entry section', () => {
     assert.deepEqual(writer.take(), { count: 0, section: Buffer.alloc(0) });
   });
 
-  it('N05: is never walked past its end', () => {
+  it('N05: is never read past its end, whatever bytes it holds', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (raw) => {
         const count = countEntries(raw);
@@ -196,7 +201,7 @@ describe('entry section', () => {
     );
   });
 
-  it('refuses an entry beyond the limit, written or read', () => {
+  it('refuses an oversized entry, both when writing and when reading', () => {
     const writer = new EntryWriter();
     assert.throws(() => writer.append(new Uint8Array(MAX_ENTRY_BYTES + 1)), { code: 'TOO_LARGE' });
     const section = Buffer.alloc(4 + MAX_ENTRY_BYTES + 1);
@@ -205,12 +210,12 @@ describe('entry section', () => {
   });
 });
 
-// Building batches in memory that is used again, and walking their entries, against the codec that links use.
+// `BatchStage` builds batches in reused memory, and `BatchCursor` walks their entries. Both must agree with the codec.
 
 const entry = fc.oneof(fc.uint8Array({ maxLength: 40 }), fc.uint8Array({ minLength: 4000, maxLength: 9000 }));
 const batches = fc.array(fc.array(entry, { minLength: 1, maxLength: 8 }), { minLength: 1, maxLength: 4 });
 
-test('staged batches are ones that the codec knows once they are sealed, whatever the stage held before', () => {
+test('sealed batches of a reused stage decode to the entries that were added', () => {
   const stage = new BatchStage();
   fc.assert(
     fc.property(batches, fc.integer({ min: 1, max: 2 ** 40 }), (given, firstIndex) => {
@@ -233,7 +238,7 @@ test('staged batches are ones that the codec knows once they are sealed, whateve
   );
 });
 
-/** A copy of what is staged with the checksums that the engine writes. */
+/** Returns a copy of the staged bytes, with the checksums that the native journal would add. */
 function seal(stage: BatchStage): Uint8Array {
   const bytes = stage.bytes.slice(0, stage.byteLength);
   const view = new DataView(bytes.buffer);
@@ -254,7 +259,7 @@ function build(entries: readonly Uint8Array[], firstIndex: number): Buffer {
   return Buffer.from(seal(stage));
 }
 
-test('a cursor gives the entries of batches back to back with their indexes', () => {
+test('a cursor yields the entries of concatenated batches with their indexes', () => {
   fc.assert(
     fc.property(batches, (given) => {
       let index = 2 ** 33;
@@ -274,7 +279,7 @@ test('a cursor gives the entries of batches back to back with their indexes', ()
   );
 });
 
-test('N05: a cursor over bytes that were cut or are no batch throws BAD_BATCH and reads past nothing', () => {
+test('N05: a cursor throws BAD_BATCH on a truncated batch or a wrong magic number', () => {
   const whole = build([new Uint8Array(20), new Uint8Array(0), new Uint8Array(7)], 1);
   const walk = (bytes: Uint8Array): void => {
     const cursor = new BatchCursor(bytes);
@@ -286,13 +291,13 @@ test('N05: a cursor over bytes that were cut or are no batch throws BAD_BATCH an
   assert.throws(() => walk(whole), { code: 'BAD_BATCH' });
 });
 
-// Batches that are built where they are sent from: sending one must not change what an earlier frame still holds.
+// A batch can be built in the buffer from which it is sent. Sending it again must not change an earlier frame.
 
 const PLACE = { kind: 'command', term: MESSAGES.append.term, firstIndex: 8, timestampMillis: 5 } as const;
 const PREVIOUS = { index: 7, term: 1 };
 const entries = fc.array(fc.uint8Array({ maxLength: 9000 }), { minLength: 1, maxLength: 6 });
 
-test('a batch built in place has the bytes of one that was copied together, whatever its buffer began with', () => {
+test('a batch built in place has the same bytes as a copied batch, for any initial buffer size', () => {
   fc.assert(
     fc.property(entries, fc.nat(40_000), (given, initialBytes) => {
       const writer = new EntryWriter(initialBytes, BATCH_HEADROOM_BYTES);
@@ -309,7 +314,7 @@ test('a batch built in place has the bytes of one that was copied together, what
   );
 });
 
-test('the first frame of a batch takes no copy, and a second frame leaves it as it was', () => {
+test('the first frame of a batch shares its buffer, and a second frame does not overwrite the first', () => {
   const writer = new EntryWriter(0, BATCH_HEADROOM_BYTES);
   writer.append(Buffer.from('written once'));
   const batch = encodeBatchInPlace(writer, PLACE);

@@ -1,4 +1,4 @@
-/** What clients and workers say to each other. */
+/** Tests the codecs of the client protocol and of snapshot manifests, with random round trips and forged bytes. */
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -14,7 +14,7 @@ import { bitFlips, forge, prefixes } from './frames.ts';
 import { MESSAGES, REPLIES, REQUESTS, SNAPSHOT } from './samples.ts';
 
 const BAD_FRAME = { code: 'BAD_FRAME' };
-/** Where the count of a proposal stands: after header, request and deadline. */
+/** The offset of a proposal's entry count, after the header, the request number and the deadline. */
 const COUNT_OFFSET = 36;
 
 const plain = <T extends object>(value: T): unknown =>
@@ -23,7 +23,7 @@ const plain = <T extends object>(value: T): unknown =>
   );
 
 describe('client protocol', () => {
-  it('a request comes back as it was sent', () => {
+  it('a request decodes to what was encoded', () => {
     fc.assert(
       fc.property(clientRequest, (sent) => {
         assert.deepEqual(plain(decodeRequest(encodeRequest(sent))), plain(sent));
@@ -32,7 +32,7 @@ describe('client protocol', () => {
     );
   });
 
-  it('an answer comes back as it was sent', () => {
+  it('a reply decodes to what was encoded', () => {
     fc.assert(
       fc.property(clientReply, (sent) => {
         assert.deepEqual(plain(decodeReply(encodeReply(sent))), plain(sent));
@@ -41,7 +41,7 @@ describe('client protocol', () => {
     );
   });
 
-  it('N05: random bytes behind a sound envelope decode or are refused, typed', () => {
+  it('N05: random bytes in a valid frame either decode or throw a ScriptoriumError', () => {
     fc.assert(
       fc.property(
         fc.constantFrom(...Object.values(FRAME_TYPES)),
@@ -61,7 +61,7 @@ describe('client protocol', () => {
     );
   });
 
-  it('N05: a proposal that counts wrongly, or has no entries, is refused', () => {
+  it('N05: a proposal with a wrong entry count, or without entries, is refused', () => {
     const frame = encodeRequest(REQUESTS.propose);
     for (const count of [0, 1, 3, 2 ** 32 - 1]) {
       const forged = forge(frame, (all) => all.writeUInt32LE(count, COUNT_OFFSET));
@@ -71,7 +71,7 @@ describe('client protocol', () => {
     assert.throws(() => decodeRequest(empty), BAD_FRAME);
   });
 
-  it('N08: peers and clients do not understand each other', () => {
+  it("N08: the decoders of peer messages, requests and replies refuse each other's frames", () => {
     for (const message of Object.values(MESSAGES)) {
       assert.throws(() => decodeRequest(encodeMessage(message)), { code: /^BAD_FRAME$/ });
       assert.throws(() => decodeReply(encodeMessage(message)), BAD_FRAME);
@@ -83,20 +83,20 @@ describe('client protocol', () => {
     for (const reply of Object.values(REPLIES)) assert.throws(() => decodeRequest(encodeReply(reply)), BAD_FRAME);
   });
 
-  it('N21: what a peer says in words cannot reach a terminal as control characters', () => {
+  it("N21: control characters in a failure's message are replaced", () => {
     const message = 'line\nbreak \u001b[31mred \u0000 \u009b';
     const reply = decodeReply(encodeReply({ ...REPLIES.failure, message }));
     assert.ok(reply.kind === 'failure' && !/\p{Cc}/u.test(reply.message));
     assert.equal(reply.message.length, message.length);
   });
 
-  it('words beyond their limit are cut at a character', () => {
+  it("a failure's message beyond the limit is cut at a character boundary", () => {
     const reply = decodeReply(encodeReply({ ...REPLIES.failure, message: 'é'.repeat(2000) }));
     assert.ok(reply.kind === 'failure');
     assert.equal(reply.message, 'é'.repeat(512));
   });
 
-  it('an error code nobody knows is refused', () => {
+  it('an unknown error code is refused', () => {
     const frame = encodeReply(REPLIES.failure);
     const code = Buffer.from(frame).indexOf('NOT_LEADER');
     assert.throws(() => decodeReply(forge(frame, (all) => all.write('NOT_READER', code, 'latin1'))), BAD_FRAME);
@@ -109,7 +109,7 @@ describe('results', () => {
   const comparable = (list: readonly CommandResult[]) =>
     list.map(({ failed, bytes: content }) => ({ failed, bytes: Uint8Array.from(content) }));
 
-  it('come back, whole and cut between proposals', () => {
+  it('decode to what was encoded, both as a whole and when split by proposal', () => {
     fc.assert(
       fc.property(fc.array(results, { maxLength: 4 }), (groups) => {
         const section = encodeResults(groups.flat());
@@ -125,7 +125,7 @@ describe('results', () => {
     );
   });
 
-  it('N05: a count that does not fit is refused', () => {
+  it('N05: are refused when a count or a length does not match the bytes', () => {
     const section = encodeResults([{ failed: false, bytes: Buffer.from('x') }]);
     for (const count of [0, 2, 2 ** 32 - 1]) {
       assert.throws(() => decodeResults(section, count), BAD_FRAME);
@@ -138,20 +138,18 @@ describe('results', () => {
   });
 });
 
-// The manifest of a snapshot: what is written comes back, and what cannot be true is refused.
-
-describe('manifest of a snapshot', () => {
-  it('comes back as it was written', () => {
+describe('the manifest of a snapshot', () => {
+  it('decodes to what was encoded', () => {
     fc.assert(fc.property(snapshot, (written) => assert.deepEqual(MANIFEST.decode(MANIFEST.encode(written)), written)));
   });
 
-  it('N02: cut at any byte, or followed by anything, is refused', () => {
+  it('N02: is refused when it is cut at any byte or has trailing bytes', () => {
     const whole = MANIFEST.encode(SNAPSHOT);
     for (const prefix of prefixes(whole)) assert.throws(() => MANIFEST.decode(prefix), BAD_FRAME);
     assert.throws(() => MANIFEST.decode(Buffer.concat([whole, Buffer.alloc(1)])), BAD_FRAME);
   });
 
-  it('N03: with any one bit wrong is read as something else, or refused, typed', () => {
+  it('N03: decodes to a different value or throws a ScriptoriumError when any bit is flipped', () => {
     for (const { bytes, bit } of bitFlips(MANIFEST.encode(SNAPSHOT))) {
       try {
         assert.notDeepEqual(MANIFEST.decode(bytes), SNAPSHOT, `bit ${bit} went unnoticed`);
@@ -161,7 +159,7 @@ describe('manifest of a snapshot', () => {
     }
   });
 
-  it('N20: that cannot be true is refused', () => {
+  it('N20: is refused when its fields are impossible', () => {
     const { configuration, blocks } = SNAPSHOT;
     const impossible = [
       { id: { index: 0, term: 0 } },

@@ -1,4 +1,4 @@
-/** What a declared format refuses. The golden files cover the bytes that it writes. */
+/** Tests which bytes a format declared with `codec.ts` refuses. The golden files cover the bytes that it writes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as codec from '../../src/wire/codec.ts';

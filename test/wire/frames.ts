@@ -1,4 +1,4 @@
-/** Forging frames: what a test changes inside a frame is checksummed again, so that only the check under test can object. */
+/** Helpers that forge frames. They recompute the checksums, so that only the check under test can refuse a frame. */
 import { crc32c } from '../../src/base/addon/addon.ts';
 import { ByteReader } from '../../src/wire/byte-reader.ts';
 
@@ -15,7 +15,7 @@ export function resealed(frame: Buffer): Buffer {
   return frame;
 }
 
-/** The same for a batch: both of its checksums are made to match. */
+/** Returns a changed copy of a batch, with both of its checksums recomputed. */
 export function forgeBatch(batch: Uint8Array, change: (bytes: Buffer) => void): Buffer {
   const forged = Buffer.from(batch);
   change(forged);
@@ -24,15 +24,15 @@ export function forgeBatch(batch: Uint8Array, change: (bytes: Buffer) => void): 
   return forged;
 }
 
-/** Bytes where the head of a frame ends and its batches begin. */
+/** Returns the offset at which the head of a frame ends and its batches begin. */
 export const headBytesOf = (frame: Uint8Array): number => new ByteReader(frame, 4).u32();
 
-/** Every prefix of some bytes that is shorter than they are. */
+/** Yields every proper prefix of `bytes`. */
 export function* prefixes(bytes: Uint8Array): Generator<Uint8Array> {
   for (let length = 0; length < bytes.length; length += 1) yield bytes.subarray(0, length);
 }
 
-/** Every copy of some bytes in which one bit is wrong. */
+/** Yields every copy of `bytes` with exactly one bit flipped. */
 export function* bitFlips(bytes: Uint8Array): Generator<{ readonly bytes: Buffer; readonly bit: number }> {
   for (let bit = 0; bit < bytes.length * 8; bit += 1) {
     const flipped = Buffer.from(bytes);

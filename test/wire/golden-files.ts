@@ -1,6 +1,9 @@
 /**
- * The golden vectors in test/golden/wire: one `<name>.hex` per frame and per kind of batch, and one manifest of a snapshot,
- * sixteen bytes a line. Run as a program it writes those that are missing and never touches one that exists: a format that changed needs a new protocol.
+ * Reads the golden vectors in test/golden/wire. There is one `<name>.hex` for each frame, for each kind of batch, and
+ * for the manifest of a snapshot, with sixteen bytes per line.
+ *
+ * Run as a program, this file writes the missing vectors. It never changes an existing vector, because a changed format
+ * needs a new protocol.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath, pathToFileURL } from 'node:url';

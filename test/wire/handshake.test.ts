@@ -1,4 +1,4 @@
-/** The handshake as a table: who gets in, who does not, and what each side is told. */
+/** Tests the handshake of a link: which peers are accepted or refused, and what each side learns. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -40,12 +40,12 @@ const ROWS: Row[] = [
   ['N06: a worker that would take any cluster', hello(ANY_CLUSTER, worker), 'WRONG_CLUSTER'],
   ['N03 P39: a build that speaks only newer protocols', { ...hello(CLUSTER, worker), ...future }, 'WRONG_PROTOCOL'],
   ['P39: a build that speaks only older protocols', { ...hello(CLUSTER, worker), ...past }, 'WRONG_PROTOCOL'],
-  ['N07: itself', hello(CLUSTER, { ...worker, key: acceptor.key }), 'HANDSHAKE_FAILED'],
+  ['N07: a server that dials itself', hello(CLUSTER, { ...worker, key: acceptor.key }), 'HANDSHAKE_FAILED'],
 ];
 
 describe('handshake', () => {
   for (const [title, sent, outcome] of ROWS) {
-    it(`${title}: ${outcome}, and both sides know`, () => {
+    it(`${title} gets the answer ${outcome}`, () => {
       const answer = answerHello(sent, CLUSTER, acceptor);
       const heard = decodeHandshake(encodeHandshake(answer));
       if (outcome === 'welcome') {
@@ -59,7 +59,7 @@ describe('handshake', () => {
     });
   }
 
-  it('P39: two builds speak the last protocol that both know, and nothing where there is none, whoever dials', () => {
+  it('P39: two builds agree on the highest protocol that both know, if there is one', () => {
     const windows = [1, 2, 3, 4].flatMap((protocolMin) =>
       [1, 2, 3, 4].flatMap((protocolMax) => (protocolMin <= protocolMax ? [{ protocolMin, protocolMax }] : [])),
     );
@@ -72,7 +72,7 @@ describe('handshake', () => {
       }
   });
 
-  it('P39: the refusal names the windows of both builds', () => {
+  it('P39: the refusal names the protocol ranges of both builds', () => {
     const answer = answerHello({ ...hello(CLUSTER, worker), ...future }, CLUSTER, acceptor);
     const theirs = `${future.protocolMin} to ${future.protocolMax}`;
     const words = `you speak protocol ${theirs}, this side ${PROTOCOL_MIN} to ${PROTOCOL_MAX}`;
@@ -84,7 +84,7 @@ describe('handshake', () => {
     assert.ok(answer.kind === 'refusal' && answer.message.includes(CLUSTER) && answer.message.includes(OTHER));
   });
 
-  it('N06: the dialling side checks the answer itself', () => {
+  it('N06: the dialling side verifies the cluster, protocol and identity in the answer', () => {
     const sent = hello(CLUSTER, worker);
     const welcome: Welcome = { kind: 'welcome', protocol: PROTOCOL_MIN, clusterId: CLUSTER, identity: acceptor };
     assert.throws(() => acceptAnswer(sent, { ...welcome, clusterId: OTHER }), { code: 'WRONG_CLUSTER' });
@@ -94,7 +94,7 @@ describe('handshake', () => {
     assert.equal(acceptAnswer(hello(ANY_CLUSTER, client), { ...welcome, clusterId: OTHER }).clusterId, OTHER);
   });
 
-  it('every frame of it comes back as it was sent', () => {
+  it('every handshake frame decodes to what was encoded', () => {
     fc.assert(
       fc.property(handshake, (sent) => {
         assert.deepEqual(decodeHandshake(encodeHandshake(sent)), sent);
@@ -103,7 +103,7 @@ describe('handshake', () => {
     );
   });
 
-  it('N03: refuses another magic, empty protocol ranges and frames of another kind', () => {
+  it('N03: the decoder refuses malformed handshake frames and frames of another kind', () => {
     const frame = encodeHandshake(HANDSHAKES.hello);
     const changes: ((bytes: Buffer) => void)[] = [
       (bytes) => bytes.writeUInt32LE(0, 24),

@@ -1,4 +1,7 @@
-/** Messages between peers: what is encoded comes back, and what no honest peer could say does not come in. */
+/**
+ * Tests the codec of messages between peers. Random messages must survive a round trip, and the decoder must refuse
+ * every frame that a correct peer could not have sent.
+ */
 
 import assert from 'node:assert/strict';
 import { describe, it, test } from 'node:test';
@@ -20,12 +23,12 @@ import { BATCHES, MESSAGES, SAMPLES } from './samples.ts';
 const BAD_FRAME = { code: 'BAD_FRAME' };
 const BAD_BATCH = { code: 'BAD_BATCH' };
 
-/** An append as a dishonest leader could send it: the encoder does not object. */
+/** Encodes an append with arbitrary changes. The encoder does not validate them. */
 const append = (changes: Partial<Append>): Uint8Array => encodeMessage({ ...MESSAGES.append, ...changes });
 
 describe('message codec', () => {
   for (const [kind, arbitrary] of Object.entries(messages) as [Message['kind'], fc.Arbitrary<Message>][]) {
-    it(`${kind} comes back as it was sent`, () => {
+    it(`${kind} decodes to what was encoded`, () => {
       fc.assert(
         fc.property(arbitrary, (sent) => {
           const frame = encodeMessage(sent);
@@ -37,7 +40,7 @@ describe('message codec', () => {
     });
   }
 
-  it('N05: whatever is forged into a head decodes to what those bytes say, or is refused', () => {
+  it('N05: a frame with a forged head is refused, or re-encodes to the same bytes', () => {
     const change = fc.tuple(fc.nat(400), fc.nat(255));
     fc.assert(
       fc.property(message, fc.array(change, { minLength: 1, maxLength: 4 }), (sent, changes) => {
@@ -51,7 +54,7 @@ describe('message codec', () => {
     );
   });
 
-  it('N05: random bytes behind a sound envelope decode to what they say, or are refused', () => {
+  it('N05: random bytes in a valid frame are refused, or re-encode to the same bytes', () => {
     const types = fc.constantFrom(...Object.values(FRAME_TYPES));
     fc.assert(
       fc.property(types, fc.uint8Array({ maxLength: 120 }), (type, head) => {
@@ -63,23 +66,27 @@ describe('message codec', () => {
     );
   });
 
-  it('decoded batches alias the frame', () => {
+  it('decoded batches share the memory of the frame', () => {
     const frame = append({});
     const { batches } = decodeMessage(frame) as Append;
     for (const { bytes } of batches) assert.equal(bytes.buffer, frame.buffer);
   });
 
-  it('N01: refuses a frame beyond the limit before it looks inside', () => {
+  it('N01: refuses a frame beyond the size limit', () => {
     assert.throws(() => decodeMessage(Buffer.alloc(MAX_FRAME_BYTES + 1)), BAD_FRAME);
   });
 
-  it('N03: refuses unknown types, reserved bits, other sublogs and a length that is not its own', () => {
+  it('N03: refuses an unknown frame type', () => {
     const frame = encodeMessage(MESSAGES.probe);
     const types = new Set<number>(Object.values(MESSAGES).map((known) => encodeMessage(known)[8]!));
     for (let type = 0; type < 256; type += 1) {
       if (types.has(type)) continue;
       assert.throws(() => decodeMessage(forge(frame, (bytes) => bytes.writeUInt8(type, 8))), BAD_FRAME);
     }
+  });
+
+  it('N03: refuses a header with reserved bits, another sublog or a wrong length', () => {
+    const frame = encodeMessage(MESSAGES.probe);
     for (let bit = 9 * 8; bit < FRAME_HEADER_BYTES * 8; bit += 1) {
       const forged = forge(frame, (bytes) => {
         bytes[bit >> 3]! ^= 1 << (bit & 7);
@@ -88,7 +95,7 @@ describe('message codec', () => {
     }
   });
 
-  it('N05: refuses a head length that lies', () => {
+  it('N05: refuses a wrong head length', () => {
     const frame = append({});
     for (const lie of [0, FRAME_HEADER_BYTES - 1, frame.length + 1, 2 ** 31, 2 ** 32 - 1]) {
       const forged = Buffer.from(frame);
@@ -97,13 +104,13 @@ describe('message codec', () => {
     }
   });
 
-  it('N04: refuses a batch damaged behind a sound head', () => {
+  it('N04: refuses a damaged batch after a valid head', () => {
     const frame = Buffer.from(append({}));
     frame[frame.length - 1]! ^= 1;
     assert.throws(() => decodeMessage(frame), BAD_BATCH);
   });
 
-  it('N20: refuses batches behind a message that has none', () => {
+  it('N20: refuses batches after a message that may not carry any', () => {
     const frame = forge(Buffer.concat([encodeMessage(MESSAGES.probe), BATCHES.noop.bytes]), (bytes) =>
       bytes.writeUInt32LE(bytes.length, 12),
     );
@@ -120,7 +127,7 @@ describe('message codec', () => {
     assert.throws(() => decodeMessage(encodeMessage({ ...MESSAGES.readReply, batches: [noop, noop] })), BAD_FRAME);
   });
 
-  it('N20: refuses an append of term 0, with terms that go back, or with an entry above its term', () => {
+  it('N20: refuses an append of term 0, with decreasing terms, or with an entry above its term', () => {
     assert.throws(() => decodeMessage(append({ term: 0, prev: { index: 0, term: 0 }, batches: [] })), BAD_FRAME);
     assert.throws(() => decodeMessage(append({ term: 7 })), BAD_FRAME);
     assert.throws(() => decodeMessage(append({ term: 9, prev: { index: 40, term: 8 } })), BAD_FRAME);
@@ -142,13 +149,16 @@ describe('message codec', () => {
     );
   });
 
-  it('N20: refuses an entry id of which only one half is 0, and a candidate whose log is not older than its term', () => {
+  it('N20: refuses an entry id in which only the index or only the term is 0', () => {
     for (const tail of [
       { index: 0, term: 3 },
       { index: 3, term: 0 },
     ]) {
       assert.throws(() => decodeMessage(encodeMessage({ kind: 'follow', tail })), BAD_FRAME);
     }
+  });
+
+  it("N20: refuses a vote request whose term is not above the term of the candidate's tail", () => {
     assert.throws(() => decodeMessage(encodeMessage({ ...MESSAGES.vote, term: 8 })), BAD_FRAME);
     assert.throws(
       () => decodeMessage(encodeMessage({ ...MESSAGES.vote, term: 0, tail: { index: 0, term: 0 } })),
@@ -179,7 +189,7 @@ describe('message codec', () => {
     }
   });
 
-  it('R1 R11: refuses numbers of which two quorums could miss each other, and a version that says none', () => {
+  it('R1 R11: refuses a configuration whose quorum sizes are unsafe or zero', () => {
     const { id, configuration: now } = MESSAGES.probeReply.configuration;
     const decoded = (configuration: Configuration): unknown =>
       decodeMessage(encodeMessage({ ...MESSAGES.probeReply, configuration: { id, configuration } }));
@@ -202,7 +212,7 @@ describe('message codec', () => {
     assert.throws(() => decoded({ ...now, quorums: { commit: 0, vote: 0 } }), BAD_FRAME);
   });
 
-  it('a value that does not fit its field is a bug here, not a frame', () => {
+  it('the encoder throws a RangeError for a value that does not fit its field', () => {
     for (const round of [-1, 0.5, Number.NaN, MAX_INTEGER + 1]) {
       assert.throws(() => encodeMessage({ kind: 'probe', round }), RangeError);
     }
@@ -211,7 +221,7 @@ describe('message codec', () => {
   });
 });
 
-/** There is one encoding of every message: a frame that decodes at all is what encoding the result gives. */
+/** Asserts that `frame` is refused or re-encodes to the same bytes, since every message has one encoding. */
 function assertCanonical(frame: Buffer): void {
   let decoded: Message;
   try {
@@ -223,12 +233,12 @@ function assertCanonical(frame: Buffer): void {
   assert.deepEqual(Buffer.from(encodeMessage(decoded)), frame);
 }
 
-// Frames that somebody has made to do harm: the lengths and the checksum are right, and the fields are not. Whatever is in
-// them, they are read or refused, and nothing else happens. `npm run soak` tries a million of them.
+// A fuzz test with frames whose lengths and checksum are right, but whose fields are distorted. The decoder must either
+// read such a frame or throw a ScriptoriumError. `npm run soak` tries a million frames.
 
 const FRAMES = budget(50_000, 1_000_000);
 const SEED = 19;
-/** Values at which lengths, counts and numbers turn. */
+/** Byte values at the boundaries of lengths, counts and numbers. */
 const EDGES = [0, 1, 0x7f, 0x80, 0xff];
 
 function distort(frame: Uint8Array, random: Random): Uint8Array {
@@ -242,7 +252,7 @@ function distort(frame: Uint8Array, random: Random): Uint8Array {
   return bytes;
 }
 
-test(`N03 N05 N20: ${FRAMES} hostile frames are read or refused`, (context) => {
+test(`N03 N05 N20: each of ${FRAMES} hostile frames decodes or throws a ScriptoriumError`, (context) => {
   const random = new Random(SEED);
   let refused = 0;
   for (let count = 0; count < FRAMES; count += 1) {

@@ -1,6 +1,6 @@
 /**
- * The previous protocol stays as it was released. test/golden/protocol-18.json has the SHA-256 of each golden vector of that time,
- * and the error codes that it knew. Nothing in that file is ever changed.
+ * Tests compatibility with the previous protocol, which must stay as it was released. test/golden/protocol-18.json has
+ * the SHA-256 of each golden vector of that protocol, and its error codes. That file never changes.
  */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
@@ -26,7 +26,7 @@ const PREVIOUS: { vectors: Record<string, string>; errors: ErrorCode[] } = JSON.
   readFileSync(new URL(`../../../test/golden/protocol-${PROTOCOL_MIN}.json`, import.meta.url), 'utf8'),
 );
 const HANDSHAKE = ['hello', 'welcome', 'refusal'];
-/** The previous build takes these for the load of a benchmark, and passes them over. So its links may carry them. */
+/** The previous build takes these batches for synthetic load and skips them, so its links may carry them. */
 const PASSED_OVER = ['batch-note-engine'];
 const NEWER = BATCHES['configuration-archive'];
 const NEWER_SNAPSHOT = {
@@ -42,7 +42,7 @@ describe('P39: the previous protocol', () => {
     for (const [name, hash] of Object.entries(PREVIOUS.vectors)) assert.equal(now.get(name), hash, name);
   });
 
-  it('has just the messages and configurations that the table gives it', () => {
+  it('has exactly the messages and batches that the version table assigns to it', () => {
     const since = [
       ...SAMPLES.filter(({ name }) => !HANDSHAKE.includes(name)).map(
         ({ name, value }) => [name, protocolOf(value as ClientReply)] as const,
@@ -55,7 +55,7 @@ describe('P39: the previous protocol', () => {
       assert.equal(protocol === PROTOCOL_MIN, name in PREVIOUS.vectors || PASSED_OVER.includes(name), name);
   });
 
-  it('has just the error codes that the table gives it', () => {
+  it('has exactly the error codes that the version table assigns to it', () => {
     const old = (Object.keys(ERRORS) as ErrorCode[]).filter((code) => SINCE.errors[code] === undefined);
     assert.deepEqual(old.toSorted(), PREVIOUS.errors, 'a new code needs a row in SINCE.errors');
   });
@@ -75,7 +75,7 @@ describe('P39: the previous protocol', () => {
     assert.deepEqual([reply.request, reply.code, reply.outcome], [3, 'WRONG_PROTOCOL', 'executed']);
   });
 
-  it('reads the log with the members of a newer configuration, at its place', () => {
+  it('is sent a newer configuration entry in a form that it can read, with the same members and index', () => {
     const [batch] = entriesIn(PROTOCOL_MIN, { ...MESSAGES.readReply, batches: [NEWER] }).batches;
     assert.equal(protocolOfConfiguration(batch!.configuration!), PROTOCOL_MIN);
     assert.deepEqual(
@@ -90,7 +90,7 @@ describe('P39: the previous protocol', () => {
     assert.deepEqual([batch!.firstIndex, batch!.bytes.length], [mark.firstIndex, BATCHES.noop.bytes.length]);
   });
 
-  it('loses its link if it sends what is newer', () => {
+  it('loses its link when it sends a request of a newer protocol', () => {
     const reasons: string[] = [];
     const link = { close: (_code: number, reason: string) => void reasons.push(reason) } as Link;
     answerRequests(link, PROTOCOL_MIN, () => assert.fail('it was served')).message(encodeRequest(REQUESTS.archived));

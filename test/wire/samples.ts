@@ -1,4 +1,4 @@
-/** One fixed value of every frame: the golden vectors are their bytes. Never change a value here; add one. */
+/** A fixed sample of every frame. The golden vectors are their bytes, so never change a value here. Add new ones. */
 
 import type { MembershipChange } from '../../src/core/membership.ts';
 import type { Message, ProbeReply } from '../../src/core/messages.ts';
@@ -58,7 +58,7 @@ const SHOP = { file: 'shop-2.js', hash: '00112233445566778899aabbccddeeff' };
 
 const archive = { url: 's3://bucket/prefix', keyId: '0123456789abcdef', retentionDays: 30 };
 
-/** Golden vectors keep their names, so those of synthetic load have older ones. */
+/** Golden vectors keep their names, so the vectors of synthetic load have older names. */
 const SYNTHETIC_NAMES = { batch: 'filler', request: 'fill' } as const;
 
 /** One batch of each kind. */
@@ -220,7 +220,7 @@ const BUNDLE: Descriptor = {
 };
 const VERIFICATION = { verifiedMillis: 1_700_000_000_000, retention: { bytes: 1024, millis: 60_000 } };
 
-/** A frame does not look into its piece. */
+/** The frame codec does not check the content of a piece. */
 const PIECE = Buffer.from('blocks and sums');
 const CATALOG = { index: 90, through: 77, live: [41, 80], open: [80] };
 
@@ -297,7 +297,7 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   readBlob: { kind: 'readBlob', request: 9, id: OBJECT_ID, block: 1, blocks: 64 },
 };
 
-/** More of one request: every kind of change of the members, but for the one above. */
+/** Further samples of the membership request: one for each kind of change that the sample above does not cover. */
 const CHANGES: Readonly<Record<string, MembershipChange>> = {
   'changeMembers-add': { kind: 'add', member: nonVoter },
   'changeMembers-add-quorums': { kind: 'add', member: nonVoter, quorums: { commit: 2, vote: 3 } },

@@ -1,4 +1,4 @@
-/** Some fields of a status have another name on the wire than in the code. */
+/** Tests the translation of those fields of a status that have a different name on the wire than in the code. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PROTOCOL_MAX, PROTOCOL_MIN, replyIn } from '../../src/wire/protocols.ts';

@@ -1,4 +1,4 @@
-/** Transcripts of one scribe's machine, driven with a disk that completes when told to. */
+/** Tests the core of one scribe by feeding it events and checking its effects. Writes become durable on demand. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { ScribeEffects, ScribeEvent } from '../../../src/core/effects.ts';
@@ -44,7 +44,7 @@ class Bench {
     return this.step({ kind: 'message', from, message });
   }
 
-  /** The disk has done everything it was given. */
+  /** Makes all writes durable, and returns the messages that the scribe then sends. */
   durable(): readonly Message[] {
     const { sends } = this.step({ kind: 'durable', write: this.written, fsyncMicros: 0 });
     return sends.map(({ message }) => message);
@@ -57,7 +57,7 @@ class Bench {
 }
 
 describe('a scribe', () => {
-  test('R3: acknowledges and grants only what is durable, in that order', () => {
+  test('R3: acknowledges an append only after its term and entries are durable', () => {
     const bench = new Bench(1, [1]);
     const appended = bench.append(2, at(1, 1), [batch(2, 2)]);
     assert.deepEqual(
@@ -69,7 +69,7 @@ describe('a scribe', () => {
     assert.deepEqual([replies.at(-1)?.term, replies.at(-1)?.durable], [2, at(2, 2)]);
   });
 
-  test('R4: a vote waits for writes in flight and is decided by the log that they leave', () => {
+  test('R4: decides a vote only after the writes in flight, by the log that they leave', () => {
     const bench = new Bench(1, [1]);
     bench.append(2, at(1, 1), [batch(2, 2)]);
     bench.step({ kind: 'linkDown', from: 'worker:v1' });
@@ -81,7 +81,7 @@ describe('a scribe', () => {
     assert.deepEqual([reply.reason, reply.term, reply.tail], ['log-behind', 3, at(2, 2)]);
   });
 
-  test('R8 R9: a live leader is not deposed; one whose link closed is', () => {
+  test("R8 R9: refuses a vote while the leader is live, and grants it once the leader's link has closed", () => {
     const bench = new Bench(1, [1]);
     bench.append(2, at(1, 1), [batch(2, 2)]);
     bench.durable();
@@ -104,7 +104,7 @@ describe('a scribe', () => {
     ]);
   });
 
-  test('P38 R4 R8: a vote the leader asked for passes although it lives, but waits for writes in flight', () => {
+  test('P38 R4 R8: grants a transfer vote despite a live leader, after the writes in flight', () => {
     const bench = new Bench(1, [1]);
     bench.append(2, at(1, 1), [batch(2, 2)]);
     const vote = { kind: 'transferVote', askedIn: 2, term: 3, incarnation: 'w1', tail: at(2, 2) } as const;
@@ -114,7 +114,7 @@ describe('a scribe', () => {
     assert.deepEqual(granted, ['granted']);
   });
 
-  test('R16 R18: a fetch whose last entry conflicts with the own tail steps back and is carried out', () => {
+  test("R16 R18: steps back and completes a fetch when its own tail conflicts with the donor's log", () => {
     const bench = new Bench(3, [1, 3]); // holds 2@3 where the leader of term 4 holds 2@4
     bench.append(4, at(2, 4), []);
     bench.durable();
@@ -146,14 +146,14 @@ describe('a scribe', () => {
     );
   });
 
-  test('N20: what no leader sends is not stored, and breaks nothing', () => {
+  test('N20: stores no batches that a correct leader could not have sent', () => {
     const bench = new Bench(2, [1]);
     const own = [batch(2, 2), batch(3, 2)];
     bench.append(2, at(1, 1), own);
     const kinds = ({ persists }: ScribeEffects) => persists.map(({ kind }) => kind);
-    // Entry 2 as another one than the same leader's own: nothing it vouched for is dropped.
+    // The same leader sends a different entry 2. The scribe keeps the entries that it has accepted.
     assert.deepEqual(kinds(bench.append(2, at(1, 1), [batch(2, 1)])), []);
-    // A batch said to be longer than the one held leaves a gap.
+    // Batch 3 now claims to be longer than the stored batch 3, which would leave a gap before batch 6.
     assert.deepEqual(kinds(bench.append(2, at(2, 2), [{ ...batch(3, 2), count: 3 }, batch(6, 2)])), []);
     assert.deepEqual(bench.core.tail, at(3, 2));
     const last = bench.receive('worker:v1', appendOf(2, at(3, 2), { commit: 9 }));
@@ -161,7 +161,7 @@ describe('a scribe', () => {
     assert.deepEqual(kinds(last), ['commitHint']);
   });
 
-  test('N20: entries from a donor whose terms go back are not stored', () => {
+  test("N20: does not store a donor's entries whose terms decrease", () => {
     const bench = new Bench(3, [1, 3]);
     bench.append(4, at(3, 4), []);
     bench.durable();
@@ -175,7 +175,7 @@ describe('a scribe', () => {
     assert.deepEqual(bench.core.tail, at(2, 3));
   });
 
-  test("N20: the fast path is not used while the log ends in a later term than the leader's", () => {
+  test("N20: does not use the fast path while its log ends in a later term than the leader's", () => {
     const bench = new Bench(1, [1]);
     bench.receive('worker:v1', appendOf(2, at(1, 1), { batches: [batch(2, 2)], commit: 2 }));
     bench.durable();
@@ -189,11 +189,11 @@ describe('a scribe', () => {
     assert.equal(bench.core.fastPathLeader, null);
   });
 
-  test('S27: what it has no room for it has not seen: it stores nothing, tells what it has, and goes on voting', () => {
+  test('S27: reports its old tail for appends that it has no room for, and still votes', () => {
     const bench = new Bench(2, [1, 2]);
     bench.append(2, at(2, 2), [batch(3, 2)]);
     bench.durable();
-    // One with batches, and one that is far ahead because of those that were not stored: no word of a conflict.
+    // The second append is far ahead because earlier batches were not stored. Neither append is a conflict.
     for (const [prev, batches] of [
       [at(3, 2), [batch(4, 2)]],
       [at(9, 2), []],
@@ -206,7 +206,7 @@ describe('a scribe', () => {
       assert.deepEqual([reply.durable, reply.conflict, reply.round], [at(3, 2), null, 7]);
     }
     assert.deepEqual(bench.core.tail, at(3, 2));
-    // A leader it has not heard of raises its term, which the reserve has room for.
+    // A new leader raises the scribe's term. The disk's reserve has room for that write.
     const newer = appendOf(3, at(9, 3), { incarnation: 'w1' });
     const heard = bench.step({ kind: 'unstored', from: 'worker:w1', message: { ...newer, round: 1, echo: true } });
     assert.deepEqual(heard.persists, [{ kind: 'hardState', hardState: { term: 3, votedFor: null } }]);
@@ -218,7 +218,7 @@ describe('a scribe', () => {
     ]);
   });
 
-  test('N05: a read is bounded by the donor, not by what the reader asks for', () => {
+  test('N05: limits the size of a read, however much the reader asks for', () => {
     const bench = new Bench(1, [1, 1]);
     const read = { kind: 'read', request: 1, prev: at(0, 0), asOf: null, maxBytes: 2 ** 32 - 1 } as const;
     const [log] = bench.receive('worker:v1', read).reads;

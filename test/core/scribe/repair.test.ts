@@ -1,4 +1,4 @@
-/** What a scribe says and does about a part of its log that its disk cannot read back. */
+/** Tests how a scribe's core answers, votes and repairs when its disk cannot read a part of the log. */
 import assert from 'node:assert/strict';
 import { beforeEach, describe, test } from 'node:test';
 import type { ScribeEffects, ScribeEvent, ScribeStart } from '../../../src/core/effects.ts';
@@ -9,7 +9,7 @@ import { appendOf, at, batch, configuration } from '../worker/bench.ts';
 
 const ELECTION_MILLIS = 150;
 
-/** A scribe of term 1 that recovered this. */
+/** Returns a scribe of term 1 that has recovered `log` from its disk. */
 const recovered = (log: Pick<ScribeStart, 'tail' | 'commit' | 'configurations'>): ScribeCore =>
   new ScribeCore(
     {
@@ -53,7 +53,7 @@ describe('a scribe with entries 1 to 4 of term 1, 1 and 2 known to be committed'
     step({ kind: 'linkUp', from: 'worker:v1', peer: { role: 'worker', identity } });
   });
 
-  test('R29: answers unknown for what it cannot read, never that there is nothing, and serves the rest', () => {
+  test("R29: answers 'unknown' for a damaged entry, and serves the other entries", () => {
     step({ kind: 'damaged', from: 3, to: 3 });
     const { sends, reads } = readAfter(at(2, 1));
     assert.deepEqual(reads, []);
@@ -68,21 +68,21 @@ describe('a scribe with entries 1 to 4 of term 1, 1 and 2 known to be committed'
     );
   });
 
-  test('R29: takes from the leader itself the very batch that it cannot read, and none of another term', () => {
+  test("R29: repairs a damaged batch from the leader's append, but only with a batch of the same term", () => {
     step({ kind: 'damaged', from: 3, to: 3 });
     const offered = [batch(2, 1), batch(3, 1), batch(4, 1)];
     const { persists, repairs } = append(at(1, 1), offered);
     assert.deepEqual([persists, repairs], [[], [offered[1]]]);
-    assert.deepEqual(append(at(2, 1), [batch(3, 2)], 2).repairs, [], 'what is cut off is not damaged');
+    assert.deepEqual(append(at(2, 1), [batch(3, 2)], 2).repairs, [], 'a truncated batch needs no repair');
   });
 
-  test('R29: acknowledges nothing above damage that may be uncommitted, until it is repaired', () => {
+  test('R29: acknowledges nothing above damage that may be uncommitted, until the damage is repaired', () => {
     step({ kind: 'damaged', from: 3, to: 3 });
     assert.deepEqual(acknowledged(append(at(4, 1), [])), at(2, 1));
     assert.deepEqual(acknowledged(step({ kind: 'repaired', batch: batch(3, 1) })), at(4, 1));
   });
 
-  test('R29: an acknowledgement that waits for the term to be durable is not said of what is found lost meanwhile', () => {
+  test('R29: lowers a pending acknowledgement when damage is found while the term is being written', () => {
     assert.equal(acknowledged(append(at(4, 1), [], 2)), undefined, 'the term is on its way to the disk');
     step({ kind: 'damaged', from: 3, to: 3 });
     const { sends } = step({ kind: 'durable', write: 1, fsyncMicros: 0 });
@@ -90,19 +90,19 @@ describe('a scribe with entries 1 to 4 of term 1, 1 and 2 known to be committed'
     assert.deepEqual(said, [at(2, 1)]);
   });
 
-  test('R29: damage that is known to be committed holds no acknowledgement back', () => {
+  test('R29: acknowledges its whole log when the damage is known to be committed', () => {
     step({ kind: 'damaged', from: 2, to: 2 });
     assert.deepEqual(acknowledged(append(at(4, 1), [])), at(4, 1));
   });
 
-  test('R29: word of damage that comes when another entry stands there, or none, is no damage of the log', () => {
+  test('R29: ignores the part of a damage report that lies beyond its tail', () => {
     step({ kind: 'damaged', from: 4, to: 9 });
     assert.deepEqual(core.damaged, [{ from: 4, to: 4 }]);
     step({ kind: 'damaged', from: 6, to: 9 });
     assert.deepEqual(core.damaged, [{ from: 4, to: 4 }]);
   });
 
-  test('R29: a part that nobody can give does not keep the next one from being asked for', () => {
+  test('R29: asks for the next damaged range when no peer supplies the first', () => {
     const first = asked(step({ kind: 'damaged', from: 2, to: 2 }));
     step({ kind: 'damaged', from: 4, to: 4 });
     assert.deepEqual(first.prev, at(1, 1));
@@ -114,7 +114,7 @@ describe('a scribe with entries 1 to 4 of term 1, 1 and 2 known to be committed'
     assert.deepEqual(answer(next.peer, next.request, [batch(4, 1)]).repairs, [batch(4, 1)]);
   });
 
-  test('R29: votes by index and term, which it knows', () => {
+  test('R29: votes by the index and term of its tail even when that entry is damaged', () => {
     step({ kind: 'damaged', from: 4, to: 4 });
     const vote = (term: number, tail: EntryId): Message | undefined => {
       receive('worker:v1', { kind: 'vote', term, incarnation: 'v1', tail });
@@ -124,11 +124,11 @@ describe('a scribe with entries 1 to 4 of term 1, 1 and 2 known to be committed'
     assert.equal((vote(3, at(4, 1)) as { reason?: string }).reason, 'granted');
   });
 
-  test('S11 R29: asks one peer after another for the very batch, and counts it when it is durable', () => {
+  test('S11 R29: asks peers in turn for the damaged batch, which stays damaged until the repair is durable', () => {
     const first = asked(step({ kind: 'damaged', from: 3, to: 3 }));
     assert.deepEqual(first, { peer: 'scribe:b', request: first.request, prev: at(2, 1) });
     const foreign = answer(first.peer, first.request, [batch(3, 2)]);
-    assert.deepEqual(foreign.repairs, [], 'another term: not the batch that stood there');
+    assert.deepEqual(foreign.repairs, [], 'a batch of another term is not the damaged batch');
     const second = asked(foreign);
     assert.equal(second.peer, 'scribe:c');
     assert.deepEqual(answer(second.peer, second.request, [batch(3, 1)]).repairs, [batch(3, 1)]);
@@ -137,7 +137,7 @@ describe('a scribe with entries 1 to 4 of term 1, 1 and 2 known to be committed'
     assert.deepEqual(core.damaged, []);
   });
 
-  test('R29: once all have been asked in vain it waits before it begins anew', () => {
+  test('R29: waits an election timeout before it retries when no peer has the batch', () => {
     const first = asked(step({ kind: 'damaged', from: 3, to: 3 }));
     const second = asked(answer(first.peer, first.request, []));
     assert.deepEqual(answer(second.peer, second.request, []).sends, []);
@@ -147,7 +147,7 @@ describe('a scribe with entries 1 to 4 of term 1, 1 and 2 known to be committed'
     assert.deepEqual(asked(step({ kind: 'tick' })).peer, first.peer);
   });
 
-  test('S07 R29: a later leader that has another entry there ends the damage', () => {
+  test('S07 R29: forgets the damage when a later leader replaces the damaged entry', () => {
     step({ kind: 'damaged', from: 4, to: 4 });
     append(at(3, 1), [batch(4, 2)], 2);
     assert.deepEqual(core.damaged, []);
@@ -178,7 +178,7 @@ describe('a scribe that cannot read its newest configuration', () => {
   };
   const kinds = ({ sends }: ScribeEffects): string[] => sends.map(({ message }) => message.kind);
 
-  test('R29 R26: neither votes nor acknowledges by an older one, and asks the others of that one for the newest', () => {
+  test('R29 R26: uses an older configuration only to find donors, not to vote or acknowledge', () => {
     start([{ id: at(1, 1), configuration }, lost]);
     assert.equal(core.membershipState, 'unsure');
     assert.equal(vote(), 'storage');
@@ -190,7 +190,7 @@ describe('a scribe that cannot read its newest configuration', () => {
     );
   });
 
-  test('R29: takes a log of a leader that calls it a member, which does not make it vote', () => {
+  test('R29: accepts appends, but does not vote, after a leader names it as a member', () => {
     start([lost]);
     step({ kind: 'damaged', from: 2, to: 2 });
     const { sends } = receive('worker:v1', notice);
@@ -210,7 +210,7 @@ describe('a scribe that cannot read its newest configuration', () => {
     assert.equal(vote(), 'granted');
   });
 
-  test('R29: does not need one that a newer configuration has replaced', () => {
+  test('R29: is a member if a newer configuration has replaced the unreadable one', () => {
     start([lost, { id: at(3, 1), configuration }]);
     assert.equal(core.membershipState, 'ok');
     assert.equal(vote(), 'granted');

@@ -1,4 +1,10 @@
-/** One worker's machine by itself: events in, effects out, at a clock of its own. */
+/**
+ * A test bench for the core of one worker. A test plays all the peers: it feeds events to the core, checks the effects
+ * that come back, and moves the clock by hand. There is no I/O.
+ *
+ * The worker is `w1`. It has links to the scribes a, b and c, and to the worker `v1`, which most tests use as the
+ * leader or as a learner.
+ */
 import type { WorkerEffects, WorkerOptions } from '../../../src/core/effects.ts';
 import type { Append, Fetch, Message, PeerKey, ProbeReply, Read, ReadReply } from '../../../src/core/messages.ts';
 import { type Batch, type EntryId, ORIGIN } from '../../../src/core/types.ts';
@@ -39,7 +45,7 @@ export const batch = (firstIndex: number, term: number, kind: Batch['kind'] = 'c
   ...(kind === 'configuration' ? { configuration } : {}),
 });
 
-/** An append of the leader `v1`: a heartbeat, but for what `more` says. */
+/** Returns an append of the leader `v1`. It is a heartbeat unless `more` overrides fields. */
 export const appendOf = (term: number, prev: EntryId, more: Partial<Append> = {}): Append => ({
   kind: 'append',
   leaderTimeoutMillis: 0,
@@ -102,7 +108,7 @@ export class Bench {
     this.linkWorker('v1');
   }
 
-  /** Leads term 1, and scribes a and b have acknowledged its no-op. */
+  /** Returns a worker that leads term 1, and whose no-op scribes a and b have acknowledged. */
   static leading(): Bench {
     const bench = new Bench();
     bench.lead();
@@ -120,12 +126,12 @@ export class Bench {
     return this.core.step({ kind: 'message', from, message }, this.now);
   }
 
-  /** Of the worker `incarnation`, which leads `term`. */
+  /** Delivers an append from the worker `incarnation`, which leads `term`. */
   append(term: number, prev: EntryId, batches: readonly Batch[], commit: number, incarnation = 'v1'): WorkerEffects {
     return this.receive(`worker:${incarnation}`, appendOf(term, prev, { incarnation, batches, commit }));
   }
 
-  /** Let time pass until the machine probes; the round it asks with. */
+  /** Advances the clock until the worker probes, and returns the round of the probe. */
   campaign(): number {
     for (;;) {
       this.now = this.core.wakeAt;
@@ -135,7 +141,7 @@ export class Bench {
     }
   }
 
-  /** Elected by scribes a and b, whose logs are as empty as its own; the no-op is entry 1. Returns the term. */
+  /** Lets scribes a and b, with empty logs, elect the worker. Its no-op is entry 1. Returns the term. */
   lead(): number {
     const round = this.campaign();
     this.probeReply('scribe:a', round, at(0, 0));
@@ -147,7 +153,7 @@ export class Bench {
     return term;
   }
 
-  /** A scribe's word, in the leader's own term, that it holds everything up to `durable`; of the append of a `round`. */
+  /** Delivers a follower's reply to the append of `round`: the follower holds everything up to `durable`. */
   acknowledge(from: PeerKey, durable: EntryId, conflict: EntryId | null = null, round = 0): WorkerEffects {
     const { term } = this.core;
     return this.receive(from, {
@@ -186,7 +192,7 @@ export class Bench {
     };
   }
 
-  /** A donor's answer to `read`. */
+  /** Delivers a donor's answer to `read`. */
   readReply(from: PeerKey, read: Read, answer: Partial<ReadReply>): WorkerEffects {
     const { request } = read;
     const nothing = { outcome: 'entries', batches: [], hint: ORIGIN, commit: ORIGIN } as const;
@@ -194,7 +200,7 @@ export class Bench {
   }
 }
 
-/** The messages of one kind among what was sent. */
+/** Returns the sent messages of one kind. */
 export const sent = <Kind extends Message['kind']>(
   { sends }: WorkerEffects,
   kind: Kind,

@@ -1,4 +1,7 @@
-/** A worker that reads what it lacks from scribes: which donor is asked for what, who takes over, what is taken of what they say. */
+/**
+ * Tests how a worker reads missing entries from scribes: which donor it asks, which donor takes over after a failure,
+ * and which answers it accepts. Real scribe cores act as the donors.
+ */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { WorkerEffects, WorkerOptions } from '../../../src/core/effects.ts';
@@ -20,7 +23,7 @@ interface Asked {
 const asked = ({ sends }: WorkerEffects): readonly Asked[] =>
   sends.flatMap(({ to, message }) => (message.kind === 'read' ? [{ to, read: message }] : []));
 
-/** Batches of so many entries and 250 bytes: four fill a read. */
+/** Returns one batch for each term, with `count` entries and 250 bytes. Four batches fill a read. */
 const log = (terms: readonly number[], count = 1): readonly Batch[] =>
   terms.map((term, position) => ({
     ...batch(1 + position * count, term, position === 0 ? 'noop' : 'command', count),
@@ -30,7 +33,7 @@ const ROOMY = { maxUnappliedBytes: 1 << 20 };
 
 const READER = 'worker:w1';
 
-/** A scribe's machine on a log that stands still: what a reader asks, it answers as the real one does. */
+/** A real scribe core with a fixed log, which answers reads. */
 class Donor {
   readonly #batches: readonly Batch[];
   readonly #core: ScribeCore;
@@ -80,12 +83,12 @@ class Reader extends Bench {
     super(0, options);
   }
 
-  /** Of its newest probe. */
+  /** The round of the newest probe. */
   round = 0;
-  /** To the state machine, since it began. */
+  /** All batches that the worker has handed to the state machine. */
   readonly handedOut: Batch[] = [];
 
-  /** Probes are answered by these; what is read then. */
+  /** Campaigns, answers the probe with each `[scribe, tail, commit]`, and returns the reads that follow. */
   stand(...answers: readonly (readonly [PeerKey, EntryId, EntryId?])[]): readonly Asked[] {
     const round = this.campaign();
     this.round = round;
@@ -119,7 +122,7 @@ class Reader extends Bench {
     return this.core.step({ kind: 'tick' }, this.now);
   }
 
-  /** Answer everything, newest or oldest first, until nothing is asked any more; how often each donor was asked. */
+  /** Answers reads, oldest or newest first, until none is left. Returns how often each donor was asked. */
   finish(first: readonly Asked[], donors: Readonly<Record<string, Donor>>, newestFirst = false): Map<PeerKey, number> {
     const open = [...first];
     const counts = new Map<PeerKey, number>();
@@ -136,7 +139,7 @@ class Reader extends Bench {
 const TEN = log([1, 1, 2, 2, 2, 2, 2, 2, 2, 2]);
 
 describe('a candidate whose donor fails', () => {
-  test('P15: whose link closes, it is given up at once, and the next goes on from where it stopped', () => {
+  test('P15: continues at once with the next donor when the link closes', () => {
     const reader = new Reader();
     const [read] = reader.stand([A, at(6, 2)], [B, at(6, 2)]) as [Asked];
     assert.equal(read.to, A);
@@ -145,7 +148,7 @@ describe('a candidate whose donor fails', () => {
     assert.deepEqual([next.to, next.read.prev, next.read.asOf], [B, at(4, 2), at(6, 2)]);
   });
 
-  test('P15: that is silent, one with a shorter log serves what is committed, and then it looks again who has the rest', () => {
+  test('P15: reads committed entries from a shorter log when the donor is silent, then probes for the rest', () => {
     const reader = new Reader();
     reader.stand([A, at(9, 2)], [B, at(6, 2), at(4, 2)]);
     const [read] = asked(reader.tick()) as [Asked];
@@ -159,7 +162,7 @@ describe('a candidate whose donor fails', () => {
     assert.deepEqual([rest.to, rest.read.prev], [A, at(4, 2)]);
   });
 
-  test('P15 N19: whose long answer is on its way, it is waited for', () => {
+  test('P15 N19: keeps waiting while a long answer is still arriving', () => {
     const reader = new Reader();
     const [read] = reader.stand([A, at(9, 2)], [B, at(6, 2), at(4, 2)]) as [Asked];
     for (let turn = 0; turn < 100; turn++) {
@@ -171,7 +174,7 @@ describe('a candidate whose donor fails', () => {
     assert.deepEqual(reader.core.tail, at(9, 2));
   });
 
-  test('P15: if nobody can serve the best tail, those who make a vote quorum without it are asked for their votes', () => {
+  test('P15: asks for votes with its own tail when the best tail is unavailable and the others form a quorum', () => {
     const reader = new Reader();
     reader.append(1, ORIGIN, [batch(1, 1)], 0);
     const [read] = reader.stand([C, at(1, 1)], [A, at(6, 2)]) as [Asked];
@@ -181,7 +184,7 @@ describe('a candidate whose donor fails', () => {
     assert.deepEqual(votes[0]?.tail, at(1, 1));
   });
 
-  test('P15: too slow for what was asked of them, all are asked for less, and for more again once one is in time', () => {
+  test('P15: asks for fewer bytes after each timeout, and for more after a timely answer', () => {
     const reader = new Reader({ ...ROOMY, maxAppendBytes: 65_536 });
     reader.linkWorker('v1');
     const upTo = at(40, 1);
@@ -197,7 +200,7 @@ describe('a candidate whose donor fails', () => {
     assert.ok(next.read.maxBytes > 16_384);
   });
 
-  test('P15: that has come back over another link, it is asked again there', () => {
+  test('P15: repeats the read when the donor reconnects', () => {
     const reader = new Reader();
     const [read] = reader.stand([A, at(6, 2)], [B, at(1, 1)]) as [Asked];
     const [again] = asked(reader.linkScribe('a')) as [Asked];
@@ -205,14 +208,14 @@ describe('a candidate whose donor fails', () => {
     assert.notEqual(again.read.request, read.read.request);
   });
 
-  test('P15 R29: that cannot read what comes next, another one does', () => {
+  test('P15 R29: asks another donor when the first cannot read the next batch', () => {
     const reader = new Reader();
     const [read] = reader.stand([A, at(6, 2)], [B, at(6, 2)]) as [Asked];
     const [next] = asked(reader.readReply(A, read.read, { outcome: 'unknown' })) as [Asked];
     assert.equal(next.to, B);
   });
 
-  test('P15 R29: that cannot read one batch goes on with what follows it when another one has served that', () => {
+  test('P15 R29: returns to the first donor after another has served the unreadable batch', () => {
     const reader = new Reader();
     const [read] = reader.stand([A, at(6, 2)], [B, at(4, 2), at(4, 2)]) as [Asked];
     const [next] = asked(reader.readReply(A, read.read, { outcome: 'unknown' })) as [Asked];
@@ -221,7 +224,7 @@ describe('a candidate whose donor fails', () => {
     assert.deepEqual(sent(reader.answer(rest, new Donor('a', TEN)), 'vote')[0]?.tail, at(6, 2));
   });
 
-  test('P15 R31: is not halted at an entry that nobody was asked for, though the one before it could not be read', () => {
+  test('P15 R31: does not halt at an entry that no donor has reported as unreadable', () => {
     const reader = new Reader();
     const [read] = reader.stand([A, at(6, 2)], [B, at(4, 2), at(4, 2)]) as [Asked];
     const [next] = asked(reader.readReply(A, read.read, { outcome: 'unknown' })) as [Asked];
@@ -233,7 +236,7 @@ describe('a candidate whose donor fails', () => {
   });
 });
 
-test('P16: a candidate that came further and looks again gives way to a leader that it finds there', () => {
+test('P16: a candidate that probes again after a partial catch-up yields to a live leader', () => {
   const reader = new Reader();
   const [read] = reader.stand([A, at(6, 2)], [B, at(1, 1)]) as [Asked];
   const [more] = asked(reader.answer(read, new Donor('a', TEN))) as [Asked];
@@ -246,7 +249,7 @@ test('P16: a candidate that came further and looks again gives way to a leader t
 });
 
 describe('a learner that was told to fetch', () => {
-  test('P15 R16: goes on where it is when the leader names another source and a later entry', () => {
+  test('P15 R16: continues its current read when the leader names another source and a later entry', () => {
     const reader = new Reader();
     const [read] = reader.fetch('a', at(5, 2)) as [Asked];
     assert.deepEqual(reader.fetch('b', at(8, 2)), []);
@@ -255,7 +258,7 @@ describe('a learner that was told to fetch', () => {
     assert.deepEqual(reader.core.tail, at(8, 2));
   });
 
-  test('P15 R16: turns to the other scribes when the source is gone, of which one that does not hold the entry says so', () => {
+  test('P15 R16: tries the other scribes in turn when the source is gone', () => {
     const reader = new Reader();
     reader.fetch('a', at(5, 2));
     const [second] = asked(reader.lose(A)) as [Asked];
@@ -266,7 +269,7 @@ describe('a learner that was told to fetch', () => {
     assert.deepEqual(reader.core.tail, at(5, 2));
   });
 
-  test('P15 R16: begins anew with whom the leader names when all have failed', () => {
+  test('P15 R16: starts again with the source that the leader names after all donors have failed', () => {
     const reader = new Reader();
     reader.fetch('a', at(5, 2));
     for (const from of [A, B, C] as const) reader.lose(from);
@@ -275,7 +278,7 @@ describe('a learner that was told to fetch', () => {
     assert.equal(read.to, C);
   });
 
-  test('R17: knows as committed what it has of a log that holds a committed entry, before it has that entry itself', () => {
+  test("R17: takes what it has read as committed when the donor's commit hint is further ahead", () => {
     const reader = new Reader();
     const [read] = reader.fetch('a', at(9, 2)) as [Asked];
     reader.answer(read, new Donor('a', TEN, at(8, 2)));
@@ -300,35 +303,39 @@ describe('a worker that is far behind', () => {
   };
 
   for (const newestFirst of [false, true]) {
-    test(`R6: reads stripes from all who have them and joins them in order, the ${newestFirst ? 'newest' : 'oldest'} answered first`, () => {
+    test(`R6: joins stripes from all donors in order when the ${newestFirst ? 'newest' : 'oldest'} is answered first`, () => {
       const reader = new Reader();
       const counts = reader.finish(reader.fetch('a', end), donorsOf(LONG), newestFirst);
       assert.deepEqual(reader.core.tail, end);
       assert.deepEqual([...counts.keys()].sort(), [A, B, C]);
       for (const count of counts.values()) assert.ok(count >= 4, `${count} of ${[...counts.values()]}`);
-      // What it has is what they have, batch by batch.
+      // The worker has exactly the donors' batches.
       assert.deepEqual(reader.handedOut, LONG);
     });
   }
 
-  test('R16: keeps so many reads under way, and one alone while one may do', () => {
+  test('R16: keeps the maximum number of reads in flight', () => {
     const reader = new Reader();
     const donors = donorsOf(LONG);
     const first = reader.fetch('a', end);
     assert.equal(first.length, 1);
     assert.equal(asked(reader.answer(first[0] as Asked, donors[A])).length, MAX_CATCH_UP_READS);
+  });
+
+  test('R16: sends a single read when that may be enough for the rest', () => {
+    const donors = donorsOf(LONG);
     const near = new Reader();
     const [read] = near.fetch('a', at(24, 1)) as [Asked];
     assert.equal(asked(near.answer(read, donors[A])).length, 1);
   });
 
-  test('R16: lets no more wait than that again, however long what comes before them takes', () => {
+  test('R16: reads ahead by at most twice the maximum number of reads while the first stripe is missing', () => {
     const { reader, donors, read } = fetching();
     const [head, ...open] = asked(reader.answer(read, donors[A]));
     let reads = 1 + open.length;
     for (let next = open.pop(); next !== undefined; next = open.pop()) {
       const more = asked(reader.answer(next, donors[next.to as keyof typeof donors]));
-      // One whose term was guessed wrong is asked for again.
+      // A stripe whose term was guessed wrong is requested again, and is not counted twice.
       reads += more.filter(({ read: { prev } }) => prev.index !== next?.read.prev.index).length;
       open.push(...more);
       assert.ok(reads < 40, 'it reads on and on');
@@ -339,7 +346,7 @@ describe('a worker that is far behind', () => {
     assert.deepEqual(reader.core.tail, end);
   });
 
-  test('R18: is told the term of an entry that lies ahead by whom it named a wrong one to', () => {
+  test("R18: repeats a read with the term from the donor's hint when it guessed a stripe's term wrong", () => {
     const { reader, donors, read } = fetching();
     const [, stripe] = asked(reader.answer(read, donors[A])) as [Asked, Asked];
     assert.deepEqual(stripe.read.prev, at(24, 5));
@@ -348,7 +355,7 @@ describe('a worker that is far behind', () => {
     assert.equal(donors[B].answer(again.read).outcome, 'entries');
   });
 
-  test('P15 R6: does not join a stripe of another log, whatever it was told of it', () => {
+  test('P15 R6: does not join a stripe that comes from a different log', () => {
     const { reader, donors, read } = fetching();
     const stripes = asked(reader.answer(read, donors[A]));
     const wrong = stripes.find(({ read: { prev } }) => sameId(prev, at(24, 5))) as Asked;
@@ -359,7 +366,7 @@ describe('a worker that is far behind', () => {
     assert.deepEqual(reader.handedOut, LONG);
   });
 
-  test('P15: waits for reads that share a way as many times longer, and then goes on with whom it has heard', () => {
+  test('P15: scales the timeout by the number of parallel reads, then continues with the donor that answered', () => {
     const reader = new Reader();
     const donors = donorsOf(LONG);
     const [read] = reader.stand([A, end], [B, end]) as [Asked];
@@ -377,7 +384,7 @@ describe('a worker that is far behind', () => {
     assert.equal(counts.has(B), false);
   });
 
-  test('P15: goes on with the others when one of them is lost', () => {
+  test('P15: continues with the other donors when one link closes', () => {
     const { reader, donors, read } = fetching();
     const stripes = asked(reader.answer(read, donors[A]));
     const open = [...stripes.filter(({ to }) => to !== B), ...asked(reader.lose(B))];
@@ -386,7 +393,7 @@ describe('a worker that is far behind', () => {
     assert.equal(counts.has(B), false);
   });
 
-  test('R16: asks ahead for nothing while the state machine is behind, and goes on when it is not', () => {
+  test('R16: pauses reading while the state machine is behind, and resumes when it has caught up', () => {
     const reader = new Reader({ maxUnappliedBytes: 900 });
     const donors = { ...donorsOf(LONG), [A]: new Donor('a', LONG, end) };
     const [read] = reader.fetch('a', end) as [Asked];
@@ -398,17 +405,17 @@ describe('a worker that is far behind', () => {
 });
 
 const lies: Readonly<Record<string, (honest: readonly Batch[]) => readonly Batch[]>> = {
-  'nothing at all': () => [],
+  'no batches': () => [],
   'more bytes than were asked for': (honest) => honest.map((it) => ({ ...it, bytes: new Uint8Array(600) })),
-  'batches from another place': (honest) => honest.slice(1),
+  'batches from the wrong index': (honest) => honest.slice(1),
   'a gap': (honest) => [honest[0] as Batch, ...honest.slice(2)],
-  'terms that fall': (honest) => honest.map((it, position) => (position === 3 ? { ...it, term: 1 } : it)),
-  'entries beyond what it vouches for': (honest) => [{ ...(honest[0] as Batch), count: 7 }],
+  'decreasing terms': (honest) => honest.map((it, position) => (position === 3 ? { ...it, term: 1 } : it)),
+  'entries beyond the requested tail': (honest) => [{ ...(honest[0] as Batch), count: 7 }],
 };
 
 describe('a donor that lies', () => {
   for (const [name, lie] of Object.entries(lies)) {
-    test(`P15 N20: with ${name}: none of it is taken, and another one is asked`, () => {
+    test(`P15 N20: is ignored and replaced when it answers with ${name}`, () => {
       const reader = new Reader();
       const [read] = reader.stand([A, at(6, 2)], [B, at(6, 2)]) as [Asked];
       const honest = new Donor('a', TEN).answer(read.read);
@@ -418,7 +425,7 @@ describe('a donor that lies', () => {
     });
   }
 
-  test('P15 N20: with batches that are cut elsewhere, or now with this and now with that: another one is asked', () => {
+  test('P15 N20: is replaced when its batch boundaries differ or its answers contradict each other', () => {
     const answers: readonly ((read: Read) => Partial<ReadReply>)[] = [
       () => ({ batches: [batch(2, 1, 'command', 2)] }),
       ({ prev }) => (sameId(prev, at(2, 1)) ? { batches: [batch(3, 2)] } : { outcome: 'conflict', hint: at(2, 1) }),
@@ -434,7 +441,7 @@ describe('a donor that lies', () => {
     }
   });
 
-  test('P15 N20: about what was accepted from the leader: none of it is dropped, and another one is asked', () => {
+  test('P15 N20: cannot make a learner drop entries that it accepted from the leader', () => {
     const reader = new Reader();
     reader.append(2, ORIGIN, TEN.slice(0, 4), 1);
     const [read] = reader.fetch('a', at(8, 2)) as [Asked];
@@ -444,7 +451,7 @@ describe('a donor that lies', () => {
     assert.deepEqual(reply?.durable, at(5, 2));
   });
 
-  test('P15: about the terms ahead, without end: it is given up', () => {
+  test('P15: is abandoned when it keeps giving new hints for the term of a stripe', () => {
     const reader = new Reader();
     const [read] = reader.fetch('a', at(40, 3)) as [Asked];
     const stripes = asked(reader.answer(read, new Donor('a', log(Array(40).fill(3)))));

@@ -1,4 +1,4 @@
-/** Transcripts of one worker's machine: events in, effects out, for cases that no other test pins down. */
+/** Tests the core of one worker on the bench, for cases that the other files of this folder do not cover. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -8,7 +8,7 @@ import type { Batch, ScribeMember } from '../../../src/core/types.ts';
 import { appendOf, at, Bench, batch, configuration, fetchOf, sent } from './bench.ts';
 
 describe('a worker that accepted entries of a leader and then campaigns', () => {
-  /** Entries 2 and 3 of term 5 accepted; then a donor that ends at 3@6 makes the candidate step back to entry 1. */
+  /** The worker accepts entries 2 and 3 of term 5. Then a donor that ends at 3@6 makes it step back to entry 1. */
   const steppedBack = (): { bench: Bench; read: Read } => {
     const bench = new Bench();
     bench.append(5, at(0, 0), [batch(1, 1, 'configuration'), batch(2, 5), batch(3, 5)], 1);
@@ -30,7 +30,7 @@ describe('a worker that accepted entries of a leader and then campaigns', () => 
     return { bench, read: next };
   };
 
-  test('R17: catching up elsewhere takes back what was accepted, so the same leader may go on', () => {
+  test('R17: reports a conflict to the same leader after a catch-up has truncated the accepted entries', () => {
     const { bench } = steppedBack();
     const { sends } = bench.append(5, at(3, 5), [], 3);
     assert.deepEqual(
@@ -39,12 +39,12 @@ describe('a worker that accepted entries of a leader and then campaigns', () => 
     );
   });
 
-  test('R17: a commit index does not reach entries that took the place of accepted ones', () => {
+  test("R17: does not apply the old leader's commit index to entries that replaced the accepted ones", () => {
     const { bench, read } = steppedBack();
     const batches = [batch(2, 6), batch(3, 6)];
     bench.readReply('scribe:a', read, { batches });
     assert.deepEqual(bench.core.tail, at(3, 6));
-    // The leader of term 5 was thought gone and is not; it knows entries 2 and 3, its own, to be committed.
+    // The leader of term 5 is still alive, and knows its own entries 2 and 3 to be committed.
     const { commits } = bench.append(5, at(1, 1), [], 3);
     assert.deepEqual(commits, []);
     assert.equal(bench.core.commit, 1);
@@ -65,7 +65,7 @@ describe('a learner', () => {
 });
 
 describe('a learner that was told to fetch', () => {
-  test('R16, R17: a new leader ends it, so a late answer never cuts what was accepted from that leader', () => {
+  test("R16, R17: ignores a donor's late answer after it has accepted entries from a new leader", () => {
     const bench = new Bench();
     bench.append(4, at(0, 0), [batch(1, 1), batch(2, 1), batch(3, 2)], 1);
     const fetch = fetchOf(4, 'a', at(6, 4));
@@ -81,7 +81,7 @@ describe('a learner that was told to fetch', () => {
 });
 
 describe('a worker that steps back to meet a donor', () => {
-  test('R6: it cuts its log between batches, never inside one, so the next donor can go on from there', () => {
+  test('R6: truncates its log at a batch boundary, never inside a batch', () => {
     const bench = new Bench();
     // Entries 2 to 4 of term 2 are one batch; the donor holds 2 and 3 of term 3 in their place.
     bench.append(4, at(0, 0), [batch(1, 1), batch(2, 2, 'command', 3), batch(5, 4)], 1);
@@ -96,10 +96,10 @@ describe('a worker that steps back to meet a donor', () => {
   });
 });
 
-describe('a learner and what comes late', () => {
+describe('a learner that receives a late message', () => {
   const big = (firstIndex: number): Batch => ({ ...batch(firstIndex, 1), bytes: new Uint8Array(900) });
 
-  test('P03 R16: told to fetch what it has applied and dropped since, it reads nothing and says what it has', () => {
+  test('P03 R16: answers a fetch of already applied entries with its tail, and reads nothing', () => {
     const bench = new Bench();
     for (let index = 1; index <= 4; index++) {
       bench.append(1, index === 1 ? at(0, 0) : at(index - 1, 1), [big(index)], index);
@@ -112,7 +112,7 @@ describe('a learner and what comes late', () => {
     assert.deepEqual(sent(effects, 'appendReply')[0]?.durable, at(5, 1));
   });
 
-  test('P03 R6: a conflict with an end that its log no longer has cuts nothing that the leader sent meanwhile', () => {
+  test("P03 R6: keeps the leader's newer entries when a donor reports a conflict with its former tail", () => {
     const bench = new Bench();
     bench.append(1, at(0, 0), [batch(1, 1), batch(2, 1)], 1);
     const fetch = fetchOf(4, 'a', at(6, 4));
@@ -125,8 +125,8 @@ describe('a learner and what comes late', () => {
   });
 });
 
-describe('a read that waits for the leader it was passed to', () => {
-  test('R20: a new link to the leader, without the loss of the old one, refuses it: the question may be lost', () => {
+describe('a forwarded read', () => {
+  test('R20: is refused when the link to the leader is replaced, because the request may be lost', () => {
     const bench = new Bench();
     bench.append(1, at(0, 0), [batch(1, 1)], 1);
     const asked = bench.core.step({ kind: 'read', request: 7 }, bench.now);
@@ -136,7 +136,7 @@ describe('a read that waits for the leader it was passed to', () => {
 });
 
 describe('a candidate', () => {
-  test('R26, R27: what a scribe outside the configuration says decides nothing', () => {
+  test('R26, R27: ignores the probe reply of a scribe outside the configuration', () => {
     const bench = new Bench();
     const peer = { role: 'scribe', storageUuid: 'stray', scribeId: 'a' } as const;
     bench.core.step({ kind: 'linkUp', from: 'scribe:stray', peer }, bench.now);
@@ -148,7 +148,7 @@ describe('a candidate', () => {
     assert.equal(bench.core.term, 0);
   });
 
-  test('R1: a vote that an earlier attempt at the same term won does not count for a shorter log', () => {
+  test('R1: does not count a vote from a scribe whose log is longer than its own', () => {
     const bench = new Bench();
     bench.append(1, at(0, 0), [batch(1, 1), batch(2, 1)], 1);
     const round = bench.campaign();
@@ -163,8 +163,8 @@ describe('a candidate', () => {
   });
 });
 
-describe('a worker and what no honest peer sends', () => {
-  test('N20: batches that leave a gap, or that replace what their own leader sent, are not taken', () => {
+describe('a worker with a faulty peer', () => {
+  test('N20: rejects batches that leave a gap or replace entries from the same leader', () => {
     const bench = new Bench();
     bench.append(5, at(0, 0), [batch(1, 1), batch(2, 5)], 1);
     bench.append(5, at(1, 1), [batch(2, 5, 'command', 3), batch(5, 5)], 1);
@@ -174,7 +174,7 @@ describe('a worker and what no honest peer sends', () => {
     assert.deepEqual(reply?.durable, at(3, 5));
   });
 
-  test('N20: a donor whose terms go back is given up', () => {
+  test("N20: rejects a donor's entries whose terms decrease", () => {
     const bench = new Bench();
     bench.append(5, at(0, 0), [batch(1, 1), batch(2, 5)], 1);
     const round = bench.campaign();
@@ -184,7 +184,7 @@ describe('a worker and what no honest peer sends', () => {
     assert.deepEqual(bench.core.tail, at(2, 5));
   });
 
-  test('P26: a term beyond any plausible jump is not believed', () => {
+  test('P26: ignores a term beyond any plausible jump', () => {
     const bench = new Bench();
     const leader = { workerId: 'v', incarnation: 'v1', address: 'v:1' };
     bench.receive('scribe:a', { kind: 'leaderNotice', term: Number.MAX_SAFE_INTEGER, leader });
@@ -193,7 +193,7 @@ describe('a worker and what no honest peer sends', () => {
     assert.deepEqual(bench.core.tail, at(0, 0));
   });
 
-  test('P26: a term far ahead that one scribe alone reports keeps nobody from leading, and this scribe is named', () => {
+  test('P26: campaigns without a scribe that alone reports a far higher term, and reports that scribe', () => {
     const bench = new Bench();
     const round = bench.campaign();
     bench.probeReply('scribe:c', round, at(0, 0), Number.MAX_SAFE_INTEGER);
@@ -205,7 +205,7 @@ describe('a worker and what no honest peer sends', () => {
   });
 });
 
-test('N20 R19: a scribe that has answered what it was not asked yet confirms no read', () => {
+test('N20 R19: an acknowledgement of a round that has not been sent yet confirms no read', () => {
   const bench = new Bench();
   const term = bench.lead();
   for (const name of ['a', 'b']) bench.acknowledge(`scribe:${name}`, at(1, term));
@@ -216,7 +216,7 @@ test('N20 R19: a scribe that has answered what it was not asked yet confirms no 
   assert.deepEqual(bench.acknowledge('scribe:c', at(1, term), null, round).readable, [{ request: 1, index: 1 }]);
 });
 
-test('P26: a learner that has heard of a leader whom nobody elected finds back to the one that lives', () => {
+test('P26: a learner returns to the live leader after a notice of a leader that was never elected', () => {
   const bench = new Bench();
   const liar = { workerId: 'u', incarnation: 'u1', address: 'u:1' };
   bench.append(5, at(0, 0), [batch(1, 5)], 1);
@@ -231,7 +231,7 @@ test('P26: a learner that has heard of a leader whom nobody elected finds back t
   assert.deepEqual([bench.core.tail, bench.core.commit], [at(2, 5), 2]);
 });
 
-test('R8: a learner waits for a leader as long as that asks for, however it was sent its log', () => {
+test('R8: a learner waits for the timeout that the leader states in an append or a fetch', () => {
   const asked = 1000;
   const told = { term: 1, incarnation: 'v1', leaderTimeoutMillis: asked } as const;
   const place = { prev: at(0, 0), batches: [], commit: 0, round: 0, echo: false, leaseMillis: 0 };
@@ -250,7 +250,7 @@ test('R8: a learner waits for a leader as long as that asks for, however it was 
   }
 });
 
-test('R31: where no majority can do without an entry that cannot be read, it says at which it is halted, and nothing waits there', () => {
+test('R31: a worker halts at an entry that no scribe can read, and stops awaiting a leader', () => {
   const bench = new Bench();
   const round = bench.campaign();
   bench.probeReply('scribe:a', round, at(2, 1));
@@ -266,14 +266,14 @@ test('R31: where no majority can do without an entry that cannot be read, it say
   assert.deepEqual([bench.core.role, bench.core.awaitsLeader], ['candidate', false]);
 });
 
-test('R31: is not halted behind the best log there is, though a scribe could not read a part of it', () => {
+test('R31: a worker that has read the best log is not halted, even though one donor could not read it', () => {
   const bench = new Bench();
   const round = bench.campaign();
   bench.probeReply('scribe:b', round, at(0, 0));
   const read = bench.probeReply('scribe:a', round, at(2, 1)) as Read;
   bench.readReply('scribe:a', read, { outcome: 'unknown' });
   const other = bench.probeReply('scribe:c', round, at(2, 1)) as Read;
-  // So late that it has to look again, and nobody answers any more.
+  // The answer comes so late that the worker has to probe again, and no scribe answers that probe.
   bench.now += 1000;
   const [again] = sent(bench.readReply('scribe:c', other, { batches: [batch(1, 1), batch(2, 1)] }), 'probe');
   assert.ok(again !== undefined);
@@ -282,19 +282,19 @@ test('R31: is not halted behind the best log there is, though a scribe could not
   assert.deepEqual([bench.core.role, bench.core.halted], ['learner', null]);
 });
 
-// Transcripts of who decides: a minority changes nothing, a removed scribe's word is none, one scribe alone is a quorum.
+// Which scribes decide: a minority changes nothing, a removed scribe does not count, and a sole scribe is a quorum.
 
 const grant = (bench: Bench, from: PeerKey, term: number) =>
   bench.receive(from, { kind: 'voteReply', requestTerm: term, term, reason: 'granted', tail: at(0, 0) });
 
-/** Holds two entries, the second of which makes these the scribes. */
+/** Returns a worker with two entries. The second entry is a configuration of `scribes`. */
 const withScribes = (scribes: readonly ScribeMember[]): Bench => {
   const bench = new Bench();
   const change = { ...batch(2, 1, 'configuration'), configuration: { scribes } };
   bench.append(1, at(0, 0), [batch(1, 1, 'configuration'), change], 2);
   return bench;
 };
-/** Answers of these to its probe, each with the log that it has itself. */
+/** Campaigns, and lets the named scribes answer the probe with the same log as the worker's. */
 const probed = (bench: Bench, names: readonly string[]) => {
   const round = bench.campaign();
   const { id, configuration: newest } = bench.core.configuration;
@@ -306,8 +306,8 @@ const probed = (bench: Bench, names: readonly string[]) => {
   );
 };
 
-describe('who counts', () => {
-  test('P28: a leader that a majority does not hear changes no members, and leads no more', () => {
+describe('the scribes that count', () => {
+  test('P28: a leader without a majority commits no membership change, and steps down', () => {
     const bench = Bench.leading();
     bench.core.step({ kind: 'change', request: 7, change: { kind: 'remove', scribeId: 'c' } }, bench.now);
     const fewer = bench.core.configuration;
@@ -324,7 +324,7 @@ describe('who counts', () => {
     assert.ok(bench.core.configuration.id.index < fewer.id.index, 'the majority went on without it');
   });
 
-  test("R28 R29: a scribe that cannot read who is a member changes nobody's mind, however long its log is", () => {
+  test('R28 R29: a candidate keeps its configuration when a scribe with a longer log cannot read its own', () => {
     const bench = new Bench();
     const round = bench.campaign();
     const unsure = { id: at(0, 0), configuration: { scribes: [] } };
@@ -334,7 +334,7 @@ describe('who counts', () => {
     assert.ok(bench.probeReply('scribe:c', round, at(0, 0)) !== undefined, 'it reads what the others lack');
   });
 
-  test('R26 R29: a candidate names its peers to a voter that cannot read them, and still does not count it', () => {
+  test('R26 R29: a candidate sends the configuration to a voter that cannot read it, but does not count the voter', () => {
     const bench = new Bench();
     bench.linkScribe('stranger');
     const round = bench.campaign();
@@ -359,16 +359,16 @@ describe('who counts', () => {
     bench.linkScribe('d');
     const [fromRemoved, fromA, fromB] = probed(bench, ['c', 'a', 'b']);
     assert.deepEqual(sent(fromRemoved!, 'vote'), []);
-    assert.deepEqual(sent(fromA!, 'vote'), [], 'c is no second');
+    assert.deepEqual(sent(fromA!, 'vote'), [], 'the answer of c does not count');
     const term = sent(fromB!, 'vote')[0]?.term;
     assert.ok(term !== undefined);
     for (const name of ['c', 'a']) grant(bench, `scribe:${name}`, term);
-    assert.equal(bench.core.role, 'candidate', 'nor here');
+    assert.equal(bench.core.role, 'candidate', 'the vote of c does not count');
     grant(bench, 'scribe:d', term);
     assert.equal(bench.core.role, 'leader');
   });
 
-  test('R27: a leader looks for a removed scribe that is down until it was there, and tells it', () => {
+  test('R27: a leader keeps dialling a removed scribe that is down until it has notified the scribe', () => {
     const bench = new Bench();
     bench.lead();
     for (const name of ['a', 'b']) bench.acknowledge(`scribe:${name}`, at(1, 1));
@@ -384,18 +384,18 @@ describe('who counts', () => {
     assert.deepEqual([bench.core.commit, wanted()], [4, ['a', 'b']]);
   });
 
-  test('R27: a worker that does not lead tells a removed scribe too, if it knows that to be committed', () => {
+  test('R27: a learner notifies a removed scribe only if it knows the removal to be committed', () => {
     const [a, b] = configuration.scribes as [ScribeMember, ScribeMember];
     const bench = withScribes([a, b]);
     const [notice] = sent(bench.linkScribe('c'), 'configurationNotice');
     assert.deepEqual([notice?.committed, notice?.configuration], [true, bench.core.configuration]);
     assert.deepEqual(sent(bench.linkScribe('b'), 'configurationNotice'), []);
     bench.append(2, at(2, 1), [{ ...batch(3, 2, 'configuration'), configuration: { scribes: [a] } }], 2);
-    assert.deepEqual(sent(bench.linkScribe('b'), 'configurationNotice'), [], 'what may be truncated does not count');
-    assert.deepEqual(sent(new Bench().linkScribe('d'), 'configurationNotice'), [], 'nor does what is only heard');
+    assert.deepEqual(sent(bench.linkScribe('b'), 'configurationNotice'), [], 'the removal is not committed');
+    assert.deepEqual(sent(new Bench().linkScribe('d'), 'configurationNotice'), [], 'the configuration is not in its log');
   });
 
-  test('P30: where there is one scribe it elects alone, and nothing is committed before it says that it is durable', () => {
+  test('P30: a sole scribe elects the leader, and only its acknowledgement commits an entry', () => {
     const bench = withScribes(configuration.scribes.slice(0, 1));
     const [answer] = probed(bench, ['a']);
     const term = sent(answer!, 'vote')[0]?.term;

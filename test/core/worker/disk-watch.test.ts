@@ -1,10 +1,10 @@
-/** A leader and the disks of its scribes: old copies and strangers count for nothing (R13, R26). */
+/** Tests that a leader does not count a scribe whose disk is an old copy or is unknown (R13, R26). */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { EntryId } from '../../../src/core/types.ts';
 import { at, Bench, batch, sent } from './bench.ts';
 
-/** Leads term 1 with entry 1 committed and entry 2 acknowledged by scribe a alone, whose link was then made anew. */
+/** Returns a leader of term 1 with entry 1 committed. Only scribe a has acknowledged entry 2, and then reconnected. */
 const reconnected = (): { bench: Bench; round: number } => {
   const bench = Bench.leading();
   bench.core.step({ kind: 'propose', batch: batch(2, 1) }, bench.now);
@@ -26,7 +26,7 @@ describe('a leader', () => {
     ['was truncated by a newer leader', at(1, 1), 2, false],
   ];
   for (const [what, tail, term, fenced] of cases) {
-    test(`S40 R26: a scribe that ${what} is ${fenced ? 'fenced' : 'counted'}`, () => {
+    test(`S40 R26: ${fenced ? 'fences' : 'counts'} a reconnected scribe that ${what}`, () => {
       const { bench, round } = reconnected();
       const { anomalies } = bench.receive('scribe:a', bench.probeAnswer(round, tail, term));
       const expected = { kind: 'disk-went-back', scribeId: 'a', storageUuid: 'a' };
@@ -40,7 +40,7 @@ describe('a leader', () => {
     });
   }
 
-  test('P03: a late answer to an older question fences nobody', () => {
+  test('P03: does not fence a scribe for a late answer to an older probe', () => {
     const { bench, round } = reconnected();
     bench.linkScribe('a');
     assert.deepEqual(bench.receive('scribe:a', bench.probeAnswer(round, at(0, 0), 1)).anomalies, []);
@@ -48,7 +48,7 @@ describe('a leader', () => {
     assert.equal(bench.core.commit, 2);
   });
 
-  test('R26: a fenced scribe is sent nothing, over no link', () => {
+  test('R26: sends nothing to a fenced scribe, even over a new link', () => {
     const { bench, round } = reconnected();
     bench.receive('scribe:a', bench.probeAnswer(round, at(0, 0), 0));
     const { sends } = bench.linkScribe('a');
@@ -57,7 +57,7 @@ describe('a leader', () => {
     assert.ok(proposed.every(({ to }) => to !== 'scribe:a'));
   });
 
-  test('R13: a known name with another uuid is reported once, and its answers count for nothing', () => {
+  test('R13: reports a known name with an unknown storage uuid once, and does not count its answers', () => {
     const bench = new Bench();
     bench.lead();
     assert.deepEqual(bench.linkScribe('z', 'a').anomalies, [{ kind: 'unknown-disk', scribeId: 'a', storageUuid: 'z' }]);

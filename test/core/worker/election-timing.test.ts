@@ -1,4 +1,7 @@
-/** A worker that loses its leader: what the scribes tell unasked, whose turn it is, and how long the others wait (R9, §2.1). */
+/**
+ * Tests a worker that loses its leader (R9, §2.1). The scribes report that the leader is gone and give each worker a
+ * turn. The tests check when the worker campaigns, and whether it probes first.
+ */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { WorkerEffects } from '../../../src/core/effects.ts';
@@ -7,7 +10,7 @@ import type { EntryId } from '../../../src/core/types.ts';
 import { lagShare } from '../../../src/core/worker/election-timing.ts';
 import { at, Bench, batch, sent } from './bench.ts';
 
-/** Of the bench's election timeout of 150 ms. */
+/** The length of a turn, given the bench's election timeout of 150 ms. */
 const TURN_MILLIS = 15;
 const HEARTBEAT_MILLIS = 50;
 
@@ -19,7 +22,7 @@ class Orphan extends Bench {
     this.append(1, at(1, 1), [batch(2, 1)], 2);
   }
 
-  /** It has lost the link, and a majority has told it so. */
+  /** Returns a worker that has lost its link to the leader, and to which a majority has reported the leader gone. */
   static told(turn: number, tail?: EntryId, term?: number): Orphan {
     const worker = new Orphan();
     worker.loseLink();
@@ -53,7 +56,7 @@ const asked = (effects: WorkerEffects): readonly PeerKey[] =>
 const ALL: readonly PeerKey[] = ['scribe:a', 'scribe:b', 'scribe:c'];
 
 describe('a worker whose leader is gone', () => {
-  test('R9: whose turn is first asks for votes as soon as a majority has told, and probes nobody', () => {
+  test('R9: asks for votes without a probe when its turn is first and a majority has reported the loss', () => {
     const worker = new Orphan();
     assert.deepEqual(worker.loseLink().sends, []);
     assert.deepEqual(worker.tell('a', 0).sends, []);
@@ -63,7 +66,7 @@ describe('a worker whose leader is gone', () => {
     assert.deepEqual(sent(effects, 'probe'), []);
   });
 
-  test('R9: what the leader sent last may still come: while the link to it stands, the first waits a turn for its end', () => {
+  test('R9: waits up to one turn for its own link to the leader to close, since entries may still arrive', () => {
     const worker = new Orphan();
     worker.tell('a', 0);
     assert.deepEqual(worker.tell('b', 0).sends, []);
@@ -71,7 +74,7 @@ describe('a worker whose leader is gone', () => {
     assert.deepEqual(asked(worker.loseLink()), ALL);
   });
 
-  test('R9: the next one leaves the first a turn to win, and goes by what was told as well', () => {
+  test('R9: waits one turn when it is second, then asks for votes without a probe', () => {
     const worker = new Orphan();
     worker.loseLink();
     worker.tell('a', 1);
@@ -82,7 +85,7 @@ describe('a worker whose leader is gone', () => {
     assert.deepEqual(sent(effects, 'probe'), []);
   });
 
-  test('R9: word of the next leader comes first, and it stays where it is', () => {
+  test('R9: does not campaign when it learns of a new leader before its turn', () => {
     const worker = Orphan.told(1);
     const leader = { workerId: 'x', incarnation: 'x1', address: 'x:1' };
     worker.receive('scribe:a', { kind: 'leaderNotice', term: 2, leader });
@@ -90,7 +93,7 @@ describe('a worker whose leader is gone', () => {
     assert.deepEqual(worker.tickAt(4 * TURN_MILLIS).sends, []);
   });
 
-  test('R9: without the word of a majority it probes after a while', () => {
+  test('R9: probes after a delay when only a minority has reported the loss', () => {
     const worker = new Orphan();
     worker.loseLink();
     worker.tell('a', 0);
@@ -99,7 +102,7 @@ describe('a worker whose leader is gone', () => {
     assert.deepEqual(asked(effects), []);
   });
 
-  test('R9: a leader that only this worker has lost is probed for, found alive, and not deposed', () => {
+  test('R9: asks for no votes when its probe shows that the scribes still hear the leader', () => {
     const worker = new Orphan();
     worker.loseLink();
     assert.equal(worker.core.awaitsLeader, true);
@@ -108,7 +111,7 @@ describe('a worker whose leader is gone', () => {
     assert.equal(worker.core.role, 'learner');
   });
 
-  test('R9: a majority tells after it has tried in vain: it tries again at its turn, not at its time-out', () => {
+  test('R9: campaigns at its turn when a majority reports the loss after an unsuccessful probe', () => {
     const worker = new Orphan();
     worker.loseLink();
     const round = sent(worker.tickAt(worker.core.wakeAt), 'probe')[0]?.round ?? 0;
@@ -118,7 +121,7 @@ describe('a worker whose leader is gone', () => {
     assert.deepEqual(asked(worker.tell('b', 0)), ALL);
   });
 
-  test('R7: what was told a heartbeat ago is asked again, for the leader may have been heard since, and votes depose it', () => {
+  test('R7: probes first when a report is older than a heartbeat, because the leader may be back', () => {
     const worker = new Orphan();
     worker.tell('a', 0);
     worker.now += HEARTBEAT_MILLIS + 1;
@@ -130,7 +133,7 @@ describe('a worker whose leader is gone', () => {
     assert.equal(worker.core.role, 'learner');
   });
 
-  test('R9: the leader is heard again, and what waits for the next one is told so', () => {
+  test('R9: stops awaiting a leader and signals the change when the old leader is heard again', () => {
     const worker = new Orphan();
     assert.equal(worker.loseLink().changed, false);
     assert.equal(worker.core.awaitsLeader, true);
@@ -139,7 +142,7 @@ describe('a worker whose leader is gone', () => {
     assert.deepEqual([worker.core.awaitsLeader, changed], [false, true]);
   });
 
-  test('R9: a leader it never heard of is missed once a majority says so, and late word of that one changes nothing', () => {
+  test('R9: campaigns when a leader that it never knew is reported gone, despite a late notice of that leader', () => {
     const worker = Orphan.told(1, at(2, 1), 2);
     const leader = { workerId: 'u', incarnation: 'u1', address: 'u:1' };
     worker.receive('scribe:c', { kind: 'leaderNotice', term: 2, leader });
@@ -147,7 +150,7 @@ describe('a worker whose leader is gone', () => {
     assert.deepEqual(asked(worker.tickAt(TURN_MILLIS)), ALL);
   });
 
-  test('R28: newer members that one scribe tells of are heard before the others decide', () => {
+  test('R28: adopts a newer configuration from one report instead of asking the old voters for votes', () => {
     const worker = Orphan.told(1);
     const scribes = ['x', 'y', 'z'].map((name) => ({ scribeId: name, storageUuid: name, address: `${name}:1` }));
     const newer = { id: at(3, 1), configuration: { scribes } };
@@ -158,7 +161,7 @@ describe('a worker whose leader is gone', () => {
     assert.deepEqual(worker.core.configuration, newer);
   });
 
-  test('§2.1: a log that lags waits longer, the more the longer, and reads before it asks', () => {
+  test('§2.1: waits longer the more its log lags, and catches up before it asks for votes', () => {
     const worker = Orphan.told(0, at(5, 1));
     assert.equal(worker.core.wakeAt, 150 * lagShare(3));
     const effects = worker.tickAt(worker.core.wakeAt);
@@ -167,7 +170,7 @@ describe('a worker whose leader is gone', () => {
     assert.ok(lagShare(0) === 0 && lagShare(10) < lagShare(1000) && lagShare(1e9) === lagShare(1e12));
   });
 
-  test('§2.3: refused for a log that became durable after it was told of, it looks again, once', () => {
+  test("§2.3: probes again when votes are refused because the scribes' logs grew after their reports", () => {
     const worker = Orphan.told(0);
     const refuse = (name: string, requestTerm: number): WorkerEffects =>
       worker.receive(`scribe:${name}`, {

@@ -1,4 +1,4 @@
-/** Lease reads (R22) and the promises they rest on (R9, R10), sentence by sentence, on clocks that are given. */
+/** Tests lease reads (R22) and the scribes' promises on which they rest (R9, R10), with clocks set by hand. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { Message } from '../../../src/core/messages.ts';
@@ -7,10 +7,10 @@ import type { Term } from '../../../src/core/types.ts';
 import { appendOf, at, Bench, configuration, sent } from './bench.ts';
 
 const LEASE = 150;
-/** With five percent of drift allowed either way. */
+/** How long the leader may use a lease, with five percent of clock drift allowed either way. */
 const SPAN = (LEASE * 0.95) / 1.05;
 
-/** Scribe a of term 1, heard of by workers v and w since time 0. */
+/** Returns scribe a in term 1, started at `now` and linked to workers v and w. */
 function scribe(maxLeaseMillis: number, now: number, presumedLeaseMillis = maxLeaseMillis): ScribeCore {
   const start = {
     ...{ scribeId: 'a', storageUuid: 'a', hardState: { term: 1, votedFor: null }, commit: at(0, 0) },
@@ -25,7 +25,7 @@ function scribe(maxLeaseMillis: number, now: number, presumedLeaseMillis = maxLe
   return core;
 }
 
-/** A heartbeat of v, leader of term 1, that asks for a lease; what was promised. */
+/** Delivers a heartbeat of the leader v that asks for a lease. Returns the promised milliseconds. */
 function hear(core: ScribeCore, now: number): number {
   const append = appendOf(1, at(1, 1));
   const message = { ...append, round: 1, echo: true, leaseMillis: LEASE };
@@ -33,7 +33,7 @@ function hear(core: ScribeCore, now: number): number {
   return sends.flatMap((send) => (send.message.kind === 'appendReply' ? [send.message.leaseMillis] : []))[0] ?? -1;
 }
 
-/** What w's request for the vote of term 2 is answered once everything is durable. */
+/** Delivers worker w's request for a vote in term 2. Returns the answer once everything is durable. */
 function vote(core: ScribeCore, now: number, askedIn: Term | null = null): string | undefined {
   const candidacy = { term: 2, incarnation: 'w1', tail: at(1, 1) };
   const message: Message =
@@ -44,8 +44,8 @@ function vote(core: ScribeCore, now: number, askedIn: Term | null = null): strin
   return answers.flatMap((answer) => (answer.kind === 'voteReply' ? [answer.reason] : []))[0];
 }
 
-describe('a scribe that has promised', () => {
-  test('R9 R22: a closed connection ends no promise, and workers hear of it when the promise is over', () => {
+describe('a scribe that promises a lease', () => {
+  test('R9 R22: keeps the promise when the link closes, and reports the leader gone only when it expires', () => {
     const core = scribe(LEASE, -LEASE);
     assert.equal(hear(core, 0), LEASE);
     assert.deepEqual(core.step({ kind: 'linkDown', from: 'worker:v1' }, 10).sends, []);
@@ -56,14 +56,14 @@ describe('a scribe that has promised', () => {
     assert.equal(vote(core, LEASE), 'granted');
   });
 
-  test('R9: where leases are off a closed connection frees it at once', () => {
+  test("R9: votes at once after the leader's link closes if leases are off", () => {
     const core = scribe(0, 0);
     assert.equal(hear(core, 0), 0);
     assert.equal(core.step({ kind: 'linkDown', from: 'worker:v1' }, 10).sends.length, 1);
     assert.equal(vote(core, 10), 'granted');
   });
 
-  test('R10: one that may have promised before it started waits, whatever it promises now', () => {
+  test('R10: refuses votes after a start for as long as an earlier promise may last', () => {
     assert.equal(vote(scribe(0, 1000, LEASE), 1000 + LEASE - 1), 'leader-live');
     assert.equal(vote(scribe(0, 1000, LEASE), 1000 + LEASE), 'granted');
     assert.equal(vote(scribe(LEASE, 1000), 1000 + LEASE - 1), 'leader-live');
@@ -71,7 +71,7 @@ describe('a scribe that has promised', () => {
     assert.equal(vote(scribe(0, 1000), 1000), 'granted');
   });
 
-  test('R22: only the leader that it promised to, or a later one, may ask it to vote for another', () => {
+  test('R22: grants a transfer vote only if the leader of the promise, or a later one, asked for it', () => {
     for (const [askedIn, reason] of [
       [0, 'leader-live'],
       [1, 'granted'],
@@ -82,11 +82,11 @@ describe('a scribe that has promised', () => {
     }
   });
 
-  test('R22: it promises no more than its own settings allow', () => assert.equal(hear(scribe(20, 0), 0), 20));
+  test('R22: promises no more than its own settings allow', () => assert.equal(hear(scribe(20, 0), 0), 20));
 });
 
 describe('a leader with a lease', () => {
-  /** Leads, its no-op committed; scribes a and b have answered the first round late. */
+  /** Returns a leader whose no-op is committed. Scribes a and b answered the first round 40 ms after `since`. */
   function leading(leaseMillis = LEASE): { bench: Bench; since: number } {
     const bench = new Bench(leaseMillis);
     const term = bench.lead();
@@ -97,7 +97,7 @@ describe('a leader with a lease', () => {
   }
   const read = (bench: Bench) => bench.core.step({ kind: 'read', request: 7 }, bench.now);
 
-  test('R22: serves a read without a single message, from when the round was sent and not from when it was answered', () => {
+  test('R22: serves reads without messages for a span that starts when the round was sent', () => {
     const { bench, since } = leading();
     bench.now = since + SPAN - 0.01;
     const within = read(bench);
@@ -108,7 +108,7 @@ describe('a leader with a lease', () => {
     assert.ok(after.sends.some(({ message }) => message.kind === 'append' && message.echo));
   });
 
-  test('R22: gives the lease up before it tells another to stand, for the rest of the term', () => {
+  test('R22: gives up the lease when it tells another worker to take over', () => {
     const { bench } = leading();
     bench.receive('worker:v1', { kind: 'follow', tail: at(0, 0) });
     bench.acknowledge('worker:v1', at(1, 1));
@@ -117,7 +117,7 @@ describe('a leader with a lease', () => {
     assert.deepEqual(read(bench).readable, []);
   });
 
-  test('R22: where leases are off every read asks the scribes', () => {
+  test('R22: does not serve a read by itself when leases are off', () => {
     assert.deepEqual(read(leading(0).bench).readable, []);
   });
 });

@@ -1,4 +1,7 @@
-/** When a spare replaces a scribe, and when leadership moves into its zone: the waits, and what makes them begin anew. */
+/**
+ * Tests when a spare replaces a dead scribe, and when leadership moves into the preferred zone. Each test feeds one
+ * observation per second to the policy, and checks the second at which the policy acts.
+ */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { LeaderZone, type Successor } from '../../../src/core/worker/leader-zone.ts';
@@ -20,7 +23,10 @@ const C_IS_DEAD: Observation = {
   zoneOf: () => null,
 };
 
-/** The second at which a change is decided on, if a scribe must be dead for 100 s. `at` may leave a second out. */
+/**
+ * Returns the second and the kind of the first change, where a scribe must be dead for 100 s. `at` gives each second's
+ * differences from `C_IS_DEAD`, or null for no observation.
+ */
 function decidedAt(at: (second: number) => Partial<Observation> | null): [number, string] | null {
   const replacement = new Replacement(100_000);
   for (let second = 0; second < 400; second++) {
@@ -31,40 +37,52 @@ function decidedAt(at: (second: number) => Partial<Observation> | null): [number
   return null;
 }
 
-describe('a replacement', () => {
+describe('the replacement of a dead scribe', () => {
   const once = (differences: Partial<Observation>) => decidedAt((second) => (second === 90 ? differences : {}));
 
-  test('waits for the set time, which begins anew with a sign of life, a new term or a pause of the leader', () => {
+  test('happens when the scribe has been dead for the set time', () => {
     assert.deepEqual(once({}), [100, 'replace']);
+  });
+
+  test('restarts its wait after a sign of life', () => {
     assert.deepEqual(once({ alive: new Set(['a', 'b', 'c']) }), [191, 'replace']);
+  });
+
+  test('restarts its wait in a new term', () => {
     assert.deepEqual(
       decidedAt((second) => ({ term: second < 90 ? 2 : 4 })),
       [190, 'replace'],
     );
+  });
+
+  test('restarts its wait after a pause of the leader', () => {
     assert.deepEqual(
       decidedAt((second) => (second > 10 && second < 120 ? null : {})),
       [220, 'replace'],
     );
   });
 
-  test('waits for a minute in which the others and the spare are well, and no members change', () => {
+  test('waits for a minute of healthy scribes, an available spare and stable membership', () => {
     assert.deepEqual(once({ healthy: new Set(['a']) }), [151, 'replace']);
     assert.deepEqual(once({ spares: [] }), [151, 'replace']);
     assert.deepEqual(once({ configuration: { scribes: [a, b, c], outgoing: { scribes: [a, b] } } }), [151, 'replace']);
   });
 
-  test('is never made without the word of all workers, or by a spare with the name of another scribe', () => {
+  test('never happens unless all workers have answered', () => {
     assert.equal(
       decidedAt(() => ({ hasAllWorkerAnswers: false })),
       null,
     );
+  });
+
+  test('never uses a spare that has the name of another scribe', () => {
     assert.equal(
       decidedAt(() => ({ spares: [{ ...spare, scribeId: 'a' }] })),
       null,
     );
   });
 
-  test("is called off if the spare fails, but an operator's change is not", () => {
+  test('is undone when the spare fails, unless an operator started the change', () => {
     const configuration = { scribes: [a, b, c], target: { scribes: [a, b, spare] } };
     assert.equal(
       decidedAt(() => ({ configuration })),
@@ -93,26 +111,35 @@ describe('a leader outside its zone', () => {
       .join(', ');
   }
 
-  test('waits longer after each transfer that did not last, and tries the workers in turn', () => {
+  test('waits longer after each transfer that did not last', () => {
     assert.equal(
       transfers(() => [fit]),
       'w2 at 5, w2 at 16, w2 at 37, w2 at 78',
     );
+  });
+
+  test('tries the suitable workers in turn', () => {
     assert.match(
       transfers(() => [fit, { ...fit, incarnation: 'w3' }]),
       /^w2 at 5, w3 at \d+, w2 at/,
     );
   });
 
-  test('keeps leadership from a worker that is unsteady, elsewhere, or would pass it on', () => {
+  test('does not transfer to a worker that is only intermittently fit', () => {
     assert.equal(
       transfers((second) => [{ ...fit, isFit: second % 5 !== 0 }]),
       '',
     );
+  });
+
+  test('does not transfer to a worker in another zone', () => {
     assert.equal(
       transfers(() => [{ ...fit, zone: 'z', leaderZone: 'z' }]),
       '',
     );
+  });
+
+  test('does not transfer to a worker that prefers another zone and would pass leadership on', () => {
     assert.equal(
       transfers(() => [{ ...fit, leaderZone: 'y' }]),
       '',

@@ -1,4 +1,4 @@
-/** Transcripts: a leader, its scribes and a worker while the members change (§7, R26–R28). */
+/** Tests the cores of a leader, a worker and a scribe, one at a time, during membership changes (§7, R26–R28). */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { ScribeEvent, WorkerEffects } from '../../../src/core/effects.ts';
@@ -12,7 +12,7 @@ const nonVoter = { scribeId: 'd', storageUuid: 'd', address: 'd:1' };
 const replaceC: MembershipChange = { kind: 'replace', scribeId: 'c', member: nonVoter };
 const abd = [...configuration.scribes.slice(0, 2), nonVoter];
 
-/** Leads with entry 1 committed, and has been asked for a change as request 7. */
+/** Returns a leader with entry 1 committed, which has received `change` as request 7. */
 const asked = (change: MembershipChange) => {
   const bench = Bench.leading();
   bench.core.step({ kind: 'change', request: 7, change }, bench.now);
@@ -21,14 +21,14 @@ const asked = (change: MembershipChange) => {
 const inForce = (bench: Bench): Configuration => bench.core.configuration.configuration;
 
 describe('a leader that changes the members', () => {
-  test('P27 R26: replaces a disk: catch up, joint, done; each step after the one before is committed', () => {
+  test('P27 R26: replaces a disk by catch-up, joint and final configuration, each after the previous commit', () => {
     const { bench } = asked(replaceC);
     assert.deepEqual(inForce(bench), { ...configuration, target: { scribes: abd } });
     bench.linkScribe('d');
     bench.acknowledge('scribe:a', at(2, 1), null, 1);
     const { sends } = bench.acknowledge('scribe:b', at(2, 1), null, 1);
     const told = sends.filter(({ to }) => to === 'scribe:d').map(({ message }) => message.kind);
-    assert.deepEqual(told, ['configurationNotice', 'append'], 'once it is sure to have led since d was linked');
+    assert.deepEqual(told, ['configurationNotice', 'append'], 'd is notified once leadership is confirmed');
     assert.equal(bench.core.commit, 2);
     bench.now += 50;
     bench.core.step({ kind: 'tick' }, bench.now);
@@ -42,14 +42,14 @@ describe('a leader that changes the members', () => {
     assert.deepEqual([bench.core.commit, inForce(bench)], [3, { scribes: abd }]);
     bench.acknowledge('scribe:c', at(4, 1));
     bench.acknowledge('scribe:a', at(4, 1));
-    assert.equal(bench.core.commit, 3, 'R27: who is out counts no more');
+    assert.equal(bench.core.commit, 3, 'R27: the removed scribe no longer counts');
     const { changes, sends: last } = bench.acknowledge('scribe:d', at(4, 1));
     assert.deepEqual(changes, [{ request: 7, outcome: 'done', reason: '' }]);
     const notice = last.find(({ to }) => to === 'scribe:c')?.message;
-    assert.ok(notice?.kind === 'configurationNotice' && notice.committed, 'R27: and it is told');
+    assert.ok(notice?.kind === 'configurationNotice' && notice.committed, 'R27: the removed scribe is notified');
   });
 
-  test('P21 R26: calls nobody a non-voter before the scribes say that it has led since that link came up', () => {
+  test('P21 R26: notifies a non-voter only after a quorum confirms its leadership since the link came up', () => {
     const { bench } = asked(replaceC);
     const kinds = (effects: WorkerEffects) =>
       effects.sends.filter(({ to }) => to === 'scribe:d').map(({ message }) => message.kind);
@@ -57,11 +57,11 @@ describe('a leader that changes the members', () => {
     assert.ok(!kinds(bench.linkScribe('d')).includes('configurationNotice'));
     bench.core.step({ kind: 'linkDown', from: 'scribe:d' }, bench.now);
     assert.ok(!kinds(bench.linkScribe('d')).includes('configurationNotice'));
-    assert.deepEqual([heard('a', 1), heard('b', 1)].flat(), ['append'], 'asked before the newer link: asks again');
+    assert.deepEqual([heard('a', 1), heard('b', 1)].flat(), ['append'], 'the round predates the newer link');
     assert.deepEqual([heard('a', 2), heard('b', 2)].flat(), ['configurationNotice', 'append']);
   });
 
-  test('R26: tells a non-voter where a scribe has moved, once the scribes say that it still leads', () => {
+  test("R26: sends a non-voter a scribe's new address after a quorum confirms its leadership", () => {
     const { bench } = asked(replaceC);
     const notices = (effects: WorkerEffects) => sent(effects, 'configurationNotice');
     const confirm = (index: number, round: number) =>
@@ -71,7 +71,7 @@ describe('a leader that changes the members', () => {
     const member = { scribeId: 'b', storageUuid: 'b', address: 'b:9' };
     const change: MembershipChange = { kind: 'replace', scribeId: 'b', member };
     assert.deepEqual(notices(bench.core.step({ kind: 'change', request: 8, change }, bench.now)), []);
-    assert.deepEqual(confirm(3, 1), [], 'these answers are to a question from before');
+    assert.deepEqual(confirm(3, 1), [], 'these answers belong to an earlier round');
     assert.deepEqual(
       confirm(3, 2).map((notice) => notice.configuration.configuration.scribes[1]),
       [member],
@@ -82,7 +82,7 @@ describe('a leader that changes the members', () => {
     assert.notEqual(inForce(bench).outgoing, undefined, 'the change goes on');
   });
 
-  test('N18: a scribe that has moved is written down while a non-voter is awaited, which goes on and is waited for by its own', () => {
+  test("N18: commits a scribe's new address while another change still waits for its non-voter", () => {
     const { bench } = asked(replaceC);
     const moved = { scribeId: 'b', storageUuid: 'b', address: 'b:9' };
     const change: MembershipChange = { kind: 'replace', scribeId: 'b', member: moved };
@@ -90,7 +90,7 @@ describe('a leader that changes the members', () => {
     assert.deepEqual(
       early.changes.map(({ outcome }) => outcome),
       ['refused'],
-      'not before the one before is committed',
+      'the previous configuration is not committed yet',
     );
     bench.acknowledge('scribe:a', at(2, 1));
     bench.acknowledge('scribe:b', at(2, 1));
@@ -102,7 +102,7 @@ describe('a leader that changes the members', () => {
     assert.deepEqual(changes, [{ request: 9, outcome: 'done', reason: '' }]);
   });
 
-  test('P27: not before an entry of its own term is committed', () => {
+  test('P27: refuses a change until an entry of its own term is committed', () => {
     const bench = new Bench();
     bench.lead();
     const { changes } = bench.core.step({ kind: 'change', request: 1, change: replaceC }, bench.now);
@@ -113,7 +113,7 @@ describe('a leader that changes the members', () => {
     assert.deepEqual(inForce(bench), configuration);
   });
 
-  test('P27: one change at a time; the same one again waits for the first', () => {
+  test('P27: refuses a second change, but lets a repeat of the current change wait', () => {
     const { bench } = asked(replaceC);
     const other: MembershipChange = { kind: 'remove', scribeId: 'a' };
     const step = (request: number, change: MembershipChange) =>
@@ -125,7 +125,7 @@ describe('a leader that changes the members', () => {
     assert.deepEqual(step(9, replaceC), []);
   });
 
-  test('P27: another leader goes on with a change that it finds half done', () => {
+  test('P27: completes a change that an earlier leader left in the joint configuration', () => {
     const bench = new Bench();
     const joint = { scribes: abd, outgoing: configuration };
     bench.append(
@@ -146,7 +146,7 @@ describe('a leader that changes the members', () => {
 });
 
 describe('a worker', () => {
-  test('§7: a configuration that is truncated gives way to the one before', () => {
+  test('§7: returns to the previous configuration when the newest is truncated', () => {
     const bench = new Bench();
     const joint = { scribes: abd, outgoing: configuration };
     bench.append(
@@ -161,7 +161,7 @@ describe('a worker', () => {
     assert.deepEqual([inForce(bench), changed], [configuration, true]);
   });
 
-  test('R28: what a probe tells is adopted when newer, and dropped when its own log contradicts it', () => {
+  test('R28: adopts a newer configuration from a probe reply, and drops it when its own log contradicts it', () => {
     const bench = new Bench();
     bench.append(5, at(0, 0), [batch(1, 1, 'configuration')], 1);
     const round = bench.campaign();
@@ -177,20 +177,20 @@ describe('a worker', () => {
     assert.deepEqual(inForce(bench), configuration);
   });
 
-  test('R28: a configuration that a newer log lacks holds nobody up, however often it is told', () => {
+  test('R28: does not adopt a configuration again once a newer log is known to lack it', () => {
     const bench = new Bench();
     const never = { id: at(2, 1), configuration: { scribes: [nonVoter], outgoing: configuration } };
     bench.receive('scribe:a', { ...bench.probeAnswer(bench.campaign(), at(2, 1)), configuration: never });
-    assert.deepEqual(inForce(bench), never.configuration, 'd is nowhere');
+    assert.deepEqual(inForce(bench), never.configuration, 'the unreachable scribe d is a voter');
     const again = sent(bench.receive('scribe:b', bench.probeAnswer(bench.campaign(), at(2, 3))), 'probe')[0];
     assert.deepEqual(inForce(bench), configuration);
     const { round } = again!;
     const told = bench.receive('scribe:a', { ...bench.probeAnswer(round, at(2, 1)), configuration: never });
-    assert.deepEqual(told.sends, [], 'nothing begins anew');
+    assert.deepEqual(told.sends, [], 'the election does not restart');
     assert.ok(bench.probeReply('scribe:b', round, at(2, 3)) !== undefined, 'it catches up with the newer log');
   });
 
-  test('R28: asks a scribe that it does not count, once all it counts may have been replaced', () => {
+  test('R28: probes a scribe outside its configuration, because all its voters may have been replaced', () => {
     const bench = new Bench();
     bench.linkScribe('d');
     bench.now = bench.core.wakeAt;
@@ -204,14 +204,14 @@ describe('a worker', () => {
     assert.deepEqual([inForce(bench), changed], [newer.configuration, true]);
   });
 
-  test('R28: asks one that it takes for joining: that one may alone know that it has become a voter', () => {
+  test('R28: probes a non-voter, which may be the only scribe to know that it has become a voter', () => {
     const bench = new Bench();
     const waiting = { ...configuration, target: { scribes: abd } };
     const log = [batch(1, 1, 'configuration'), { ...batch(2, 1, 'configuration'), configuration: waiting }];
     bench.append(1, at(0, 0), log, 1);
     bench.linkScribe('d');
     const round = bench.campaign();
-    // a and b are gone for good; c is stale and was let go, d is half of the two that are left.
+    // Scribes a and b are gone for good, and c was removed and is out of date. Only d knows the new voters.
     const after = { id: at(7, 3), configuration: { scribes: [nonVoter] } };
     const told = bench.receive('scribe:d', { ...bench.probeAnswer(round, at(7, 3)), configuration: after });
     assert.deepEqual(inForce(bench), after.configuration);
@@ -222,7 +222,7 @@ describe('a worker', () => {
     );
   });
 
-  test('R28: a newer configuration that is heard, or read, while it catches up is asked before it stands', () => {
+  test('R28: probes again before asking for votes when it learns of a newer configuration during catch-up', () => {
     const joint = { scribes: abd, outgoing: configuration };
     const jointEntry = { ...batch(2, 1, 'configuration'), configuration: joint };
     const catchingUp = () => {
@@ -245,7 +245,7 @@ describe('a worker', () => {
     assert.deepEqual([sent(done, 'vote').length, sent(done, 'probe').length > 0], [0, true]);
   });
 
-  test('a candidate counts nobody who only catches up, and asks them for no vote', () => {
+  test("neither counts a non-voter's probe reply nor asks it for a vote", () => {
     const bench = new Bench();
     const waiting = { ...configuration, target: { scribes: abd } };
     const log = [batch(1, 1, 'configuration'), { ...batch(2, 1, 'configuration'), configuration: waiting }];
@@ -254,7 +254,7 @@ describe('a worker', () => {
     const round = bench.campaign();
     const answer = { ...bench.probeAnswer(round, at(2, 1)), configuration: { id: at(2, 1), configuration: waiting } };
     assert.deepEqual(sent(bench.receive('scribe:d', answer), 'vote'), []);
-    assert.deepEqual(sent(bench.receive('scribe:a', answer), 'vote'), [], 'd is no second');
+    assert.deepEqual(sent(bench.receive('scribe:a', answer), 'vote'), [], 'the answer of d does not count');
     const { sends } = bench.receive('scribe:b', answer);
     const asked = sends.flatMap(({ to, message }) => (message.kind === 'vote' ? [to] : []));
     assert.deepEqual(asked, ['scribe:a', 'scribe:b', 'scribe:c']);
@@ -290,7 +290,7 @@ describe('a scribe that its own log does not name', () => {
       committed,
     }) as const;
 
-  test('P21 R26: neither votes nor stores nor answers a leader', () => {
+  test('P21 R26: ignores appends and refuses to vote', () => {
     const { receive } = blank();
     const nothing = { persists: [], sends: [], reads: [], repairs: [] };
     assert.deepEqual(receive({ ...append, batches: [batch(1, 1)] }), nothing);
@@ -298,7 +298,7 @@ describe('a scribe that its own log does not name', () => {
     assert.deepEqual(reasons(receive(vote)), ['storage']);
   });
 
-  test('R26: called a voter it is an old one that forgot; called a non-voter it takes the log, and still does not vote', () => {
+  test('R26: accepts the log when a leader names it as a non-voter, but not when named as a voter', () => {
     const { core, receive } = blank();
     receive(notice({ scribes: abd }));
     assert.deepEqual(receive({ ...append, batches: [batch(1, 1)] }).persists, []);
@@ -310,7 +310,7 @@ describe('a scribe that its own log does not name', () => {
     assert.equal(core.membershipState, 'joining');
   });
 
-  test('R27: one that is out hears it, and from then on neither votes nor stores', () => {
+  test('R27: stops storing entries once it is notified of its committed removal', () => {
     const { core, receive } = blank();
     receive(notice({ ...configuration, target: { scribes: abd } }));
     receive({
@@ -319,23 +319,29 @@ describe('a scribe that its own log does not name', () => {
     });
     assert.equal(core.membershipState, 'joining');
     receive(notice(configuration, false));
-    assert.equal(core.membershipState, 'joining', 'what may be truncated does not count');
+    assert.equal(core.membershipState, 'joining', 'the removal is not committed');
     receive(notice(configuration));
     assert.equal(core.membershipState, 'removed');
     const [reply] = receive({ kind: 'probe', round: 1 }).sends;
     assert.ok(reply?.message.kind === 'probeReply');
-    assert.deepEqual(reply.message.configuration.configuration, configuration, 'R28: and passes it on');
+    assert.deepEqual(reply.message.configuration.configuration, configuration, 'R28: the scribe passes the configuration on');
     assert.deepEqual(receive({ ...append, prev: at(1, 1), batches: [batch(2, 1)] }).persists, []);
   });
 
-  test('R27: what a worker with an older log says of the members changes nothing; what is committed counts in any term', () => {
+  test('R27: ignores a notice of an older configuration', () => {
     const { core, receive } = blank();
     const nonVoters = { ...configuration, target: { scribes: abd } };
     receive({ ...notice(nonVoters, false), term: 3, configuration: { id: at(5, 3), configuration: nonVoters } });
     assert.equal(core.membershipState, 'joining');
     receive({ ...notice(configuration), term: 2 });
     receive({ ...notice(configuration), term: 3 });
-    assert.equal(core.membershipState, 'joining', 'what it was told of in term 3 is newer than entry 2 of term 1');
+    assert.equal(core.membershipState, 'joining', 'the notice of term 3 is newer than entry 2 of term 1');
+  });
+
+  test('R27: accepts a notice from an earlier term only if its configuration is committed', () => {
+    const { core, receive } = blank();
+    const nonVoters = { ...configuration, target: { scribes: abd } };
+    receive({ ...notice(nonVoters, false), term: 3, configuration: { id: at(5, 3), configuration: nonVoters } });
     receive({ ...append, term: 7, batches: [] });
     const old = { ...notice(nonVoters), term: 4, configuration: { id: at(6, 4), configuration } };
     receive({ ...old, committed: false });
@@ -344,7 +350,7 @@ describe('a scribe that its own log does not name', () => {
     assert.equal(core.membershipState, 'not-member');
   });
 
-  test('§7: a new voter votes by the entry that made it a non-voter, whether or not the joint one has reached it', () => {
+  test('§7: votes once it holds the entry that made it a non-voter, even without the joint configuration', () => {
     const { core, receive } = blank();
     const target = { ...configuration, target: { scribes: abd } };
     receive(notice(target, false));

@@ -1,4 +1,7 @@
-/** Learners beyond the first few, which the leader does not send the log: it names a scribe, and they read there (§3, R16). */
+/**
+ * Tests how a leader supplies many learners (§3, R16). The leader sends its log only to the first few, which it
+ * "feeds". It tells each of the others to fetch the log from a scribe.
+ */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { WorkerEffects } from '../../../src/core/effects.ts';
@@ -50,7 +53,7 @@ class Leader extends Bench {
 const to = (effects: WorkerEffects, name: string): readonly string[] =>
   effects.sends.flatMap((send) => (send.to === workerKey(name) ? [send.message.kind] : []));
 
-/** Bytes of batches that are sent to workers, and the messages to them. */
+/** Counts the batch bytes and the messages that are sent to workers. */
 function loadOf(all: readonly WorkerEffects[]): { bytes: number; messages: number } {
   const toWorkers = all.flatMap(({ sends }) => sends.filter((send) => send.to.startsWith('worker:')));
   const batches = toWorkers.flatMap(({ message }) => (message.kind === 'append' ? message.batches : []));
@@ -58,7 +61,7 @@ function loadOf(all: readonly WorkerEffects[]): { bytes: number; messages: numbe
 }
 
 describe('a leader with many learners', () => {
-  test('§3: sends the log to the first, and to the others with each heartbeat what is committed, and who holds it', () => {
+  test('§3: feeds the first learner, and tells the others at each heartbeat where to fetch committed entries', () => {
     const leader = new Leader();
     assert.deepEqual(to(leader.follow('fed'), 'fed'), ['append']);
     assert.deepEqual(to(leader.follow('far'), 'far'), ['configurationNotice', 'fetch']);
@@ -74,7 +77,7 @@ describe('a leader with many learners', () => {
     assert.ok(['a', 'b'].includes(fetch?.source as string), 'c has acknowledged nothing');
   });
 
-  test('§3: sends no more bytes the more there are, and one message each a heartbeat', () => {
+  test('§3: sends each further learner no batches and only one message per heartbeat', () => {
     const loads = [1, 20].map((learners) => {
       const leader = new Leader();
       const names = Array.from({ length: learners }, (_, number) => `w${number + 2}`);
@@ -94,7 +97,7 @@ describe('a leader with many learners', () => {
     assert.equal(many.messages - one.messages, 19 * 10);
   });
 
-  test('§3: sends the others each commit of a quiet log at once, and leaves a busy one to the scribes', () => {
+  test('§3: sends unfed learners the commits of a quiet log directly, and lets them fetch a busy log', () => {
     const leader = new Leader(0, 10_000);
     leader.follow('far');
     const acknowledge = (index: number) => leader.acknowledge(workerKey('far'), at(index, 1));
@@ -119,7 +122,7 @@ describe('a leader with many learners', () => {
     assert.deepEqual(sources.toSorted(), ['a', 'a', 'b', 'b']);
   });
 
-  test('§3: feeds another one when a learner that it fed is gone', () => {
+  test('§3: feeds another learner when a fed learner disconnects', () => {
     const leader = new Leader();
     for (const name of ['fed', 'next', 'last']) leader.follow(name);
     assert.deepEqual(to(leader.lose(workerKey('last')), 'next'), []);
@@ -128,7 +131,7 @@ describe('a leader with many learners', () => {
     assert.deepEqual(to(leader.propose(2), 'next'), ['append']);
   });
 
-  test('P38: hands over to a learner that it does not feed by feeding it', () => {
+  test('P38: starts to feed an unfed learner in order to transfer leadership to it', () => {
     const leader = new Leader();
     for (const name of ['fed', 'heir']) leader.follow(name);
     leader.propose(2);
@@ -138,7 +141,7 @@ describe('a leader with many learners', () => {
     assert.deepEqual(to(leader.acknowledge(workerKey('heir'), at(2, 1)), 'heir'), ['takeOver']);
   });
 
-  test('§3: says that it is there before it knows of a scribe that holds anything', () => {
+  test('§3: sends an unfed learner heartbeats while no scribe is known to hold any entry', () => {
     const leader = new Bench(0, { maxFedLearners: 0 });
     leader.lead();
     leader.linkWorker('far');
@@ -150,8 +153,8 @@ describe('a leader with many learners', () => {
   });
 });
 
-describe('a learner that is named a scribe', () => {
-  test('R7: by a leader that has been followed by another stands all the same', () => {
+describe('a worker that receives a fetch', () => {
+  test('R7: remains a candidate when the fetch comes from a deposed leader', () => {
     const bench = new Bench();
     bench.linkWorker('x1');
     bench.append(3, at(0, 0), [batch(1, 3)], 0, 'x1');
@@ -161,7 +164,7 @@ describe('a learner that is named a scribe', () => {
     assert.equal(bench.core.role, 'candidate');
   });
 
-  test('R17 R20: applies as far as the leader says is committed, and reads there', () => {
+  test('R17 R20: applies the fetched entries as committed, and serves reads at that index', () => {
     const bench = new Bench();
     const fetch = fetchOf(1, 'a', at(3, 1));
     const [read] = sent(bench.receive('worker:v1', fetch), 'read');

@@ -1,4 +1,7 @@
-/** A leader that lost contact: what ends its leading, what lets it lead on in its term, and what does not (R8). */
+/**
+ * Tests a leader that loses contact with its quorum (R8). The leader suspends itself and probes the scribes. The tests
+ * check when it may resume leading in the same term, and when it may not.
+ */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { WorkerEffects } from '../../../src/core/effects.ts';
@@ -7,7 +10,7 @@ import { at, Bench, batch, sent } from './bench.ts';
 
 const TERM = 1;
 
-/** Let time pass with nobody answering until it leads no more; what the last step did. */
+/** Advances the clock without any answers until the worker stops leading. Returns the effects of the last step. */
 function loseContact(bench: Bench): WorkerEffects {
   for (;;) {
     bench.now = bench.core.wakeAt;
@@ -18,12 +21,15 @@ function loseContact(bench: Bench): WorkerEffects {
 
 interface Suspended {
   readonly bench: Bench;
-  /** Number of the probes it asks with. */
+  /** The round of the probes that the suspended leader sends. */
   readonly round: number;
   readonly effects: WorkerEffects;
 }
 
-/** Led, its no-op committed, and is answered no more; `proposed` entries are in its log and nowhere else. */
+/**
+ * Returns a leader that committed its no-op and then lost contact. `proposed` further entries are in its log only.
+ * `before` runs while it still leads.
+ */
 function suspended(proposed = 0, before: (bench: Bench) => void = () => {}): Suspended {
   const bench = new Bench();
   bench.lead();
@@ -39,7 +45,7 @@ const answer = ({ bench, round }: Suspended, from: PeerKey, other: Partial<Probe
   bench.receive(from, { ...bench.probeAnswer(round, at(1, TERM)), ...other });
 
 describe('a leader that no majority answers', () => {
-  test('R8: leads nobody, proposes nothing, refuses what is read, and asks every scribe by a probe', () => {
+  test('R8: stops leading, refuses proposals and reads, and probes every scribe', () => {
     const { bench, effects } = suspended(0, ({ core, now }) => core.step({ kind: 'read', request: 4 }, now));
     const { core } = bench;
     assert.deepEqual([core.role, core.leader, core.canPropose], ['learner', null, false]);
@@ -50,7 +56,7 @@ describe('a leader that no majority answers', () => {
     assert.equal(sent(effects, 'append').length, 0);
   });
 
-  test('R8 R15: asks again with every heartbeat and on every new link, and does not stand', () => {
+  test('R8 R15: repeats its probe at every heartbeat and on every new link, without campaigning', () => {
     const { bench, round } = suspended();
     for (let times = 0; times < 20; times++) {
       bench.now = bench.core.wakeAt;
@@ -64,7 +70,7 @@ describe('a leader that no majority answers', () => {
     assert.equal(bench.core.role, 'learner');
   });
 
-  test('R8 P07: leads on in its term once a majority answers, and what it had proposed is committed then', () => {
+  test('R8 P07: resumes in the same term once a majority answers, and commits its pending proposals', () => {
     const lost = suspended(2);
     const { bench } = lost;
     answer(lost, 'scribe:a');
@@ -72,7 +78,7 @@ describe('a leader that no majority answers', () => {
     const { changed, sends } = answer(lost, 'scribe:b');
     assert.deepEqual([bench.core.role, bench.core.term, changed], ['leader', TERM, true]);
     assert.ok(sends.every(({ message }) => message.kind === 'append' && message.term === TERM));
-    // Entries 2 and 3 are the proposals, 4 is the no-op that it leads on with.
+    // Entries 2 and 3 are the proposals. Entry 4 is the no-op with which the leader resumes.
     assert.deepEqual(bench.core.tail, at(4, TERM));
     bench.acknowledge('scribe:a', at(4, TERM));
     const { commits } = bench.acknowledge('scribe:c', at(4, TERM));
@@ -82,7 +88,7 @@ describe('a leader that no majority answers', () => {
     );
   });
 
-  test('R11: reads nothing before what it leads on with is committed', () => {
+  test('R11: starts to confirm reads only after the no-op of its resumption is committed', () => {
     const lost = suspended();
     const { bench } = lost;
     answer(lost, 'scribe:a');
@@ -92,7 +98,7 @@ describe('a leader that no majority answers', () => {
     assert.ok(sent(bench.acknowledge('scribe:b', at(2, TERM)), 'append').some(({ echo }) => echo));
   });
 
-  test('R19: an answer from before confirms no read of after', () => {
+  test('R19: does not confirm a read with acknowledgements of a round from before the suspension', () => {
     let round = 0;
     const lost = suspended(0, (bench) => {
       const { sends } = bench.core.step({ kind: 'read', request: 4 }, bench.now);
@@ -107,7 +113,7 @@ describe('a leader that no majority answers', () => {
       assert.deepEqual(bench.acknowledge(key, at(2, TERM), null, round).readable, []);
   });
 
-  test('R8: answers count while they are as old as an election timeout at most', () => {
+  test('R8: does not count a probe reply that is an election timeout old', () => {
     const lost = suspended();
     answer(lost, 'scribe:a');
     lost.bench.now += 150;
@@ -115,7 +121,7 @@ describe('a leader that no majority answers', () => {
     assert.equal(lost.bench.core.role, 'learner');
   });
 
-  test('R8: a later term at a single scribe ends it for good, and then it may stand like anybody else', () => {
+  test('R8: never resumes after one scribe reports a later term, and campaigns instead', () => {
     const lost = suspended();
     answer(lost, 'scribe:a', { term: TERM + 1 });
     answer(lost, 'scribe:b');
@@ -124,7 +130,7 @@ describe('a leader that no majority answers', () => {
     assert.notEqual(lost.bench.campaign(), lost.round);
   });
 
-  test('R26: who is no member does not count, nor does its term', () => {
+  test('R26: ignores the replies and the terms of scribes that are not members', () => {
     const lost = suspended();
     lost.bench.linkScribe('x');
     answer(lost, 'scribe:a', { storage: 'not-member' });
@@ -135,7 +141,7 @@ describe('a leader that no majority answers', () => {
     assert.equal(lost.bench.core.role, 'leader');
   });
 
-  test('R28: who was cut off until all its scribes were replaced hears of it from others, or from one that was told, and stands', () => {
+  test('R28: campaigns with the new configuration when it learns that all its scribes were replaced', () => {
     const scribes = ['x', 'y', 'z'].map((name) => ({ scribeId: name, storageUuid: name, address: `${name}:1` }));
     const newer = { id: at(9, TERM + 1), configuration: { scribes } };
     const isAsked = ({ sends }: WorkerEffects): boolean =>
@@ -156,7 +162,7 @@ describe('a leader that no majority answers', () => {
     }
   });
 
-  test('R8: leads on once only as long as nothing was committed since', () => {
+  test('R8: does not resume a second time unless it has committed an entry since the first', () => {
     const lost = suspended();
     answer(lost, 'scribe:a');
     answer(lost, 'scribe:b');
@@ -164,7 +170,7 @@ describe('a leader that no majority answers', () => {
     assert.notEqual(lost.bench.campaign(), lost.round);
   });
 
-  test('R8 R22: does not lead on once it has offered its leadership to another', () => {
+  test('R8 R22: does not resume after it has told another worker to take over', () => {
     const { effects } = suspended(0, (bench) => {
       bench.receive('worker:v1', { kind: 'follow', tail: at(1, TERM) });
       bench.acknowledge('worker:v1', at(1, TERM));
@@ -174,7 +180,7 @@ describe('a leader that no majority answers', () => {
     assert.equal(sent(effects, 'probe').length, 0);
   });
 
-  test('R8 R26: does not lead on once a disk has gone back: it would count again', () => {
+  test('R8 R26: does not resume after it has fenced a disk, which would otherwise count again', () => {
     const { effects } = suspended(0, (bench) => {
       const [probe] = sent(bench.linkScribe('a'), 'probe');
       const { anomalies } = bench.receive('scribe:a', { ...bench.probeAnswer(probe?.round ?? 0, at(0, 0), TERM) });
@@ -183,7 +189,7 @@ describe('a leader that no majority answers', () => {
     assert.equal(sent(effects, 'probe').length, 0);
   });
 
-  test('R8 R26: does not lead on where a disk that has acknowledged went back meanwhile, and says so', () => {
+  test('R8 R26: does not resume when a disk has lost acknowledged state meanwhile, and reports the disk', () => {
     for (const back of [{ tail: at(0, 0) }, { term: TERM - 1 }]) {
       const lost = suspended();
       const { anomalies } = answer(lost, 'scribe:a', back);
@@ -196,11 +202,14 @@ describe('a leader that no majority answers', () => {
       assert.equal(lost.bench.core.role, 'learner');
       assert.notEqual(lost.bench.campaign(), lost.round);
     }
+  });
+
+  test('R8 R26: does not report an empty disk that never acknowledged anything', () => {
     const lost = suspended();
     assert.deepEqual(answer(lost, 'scribe:c', { tail: at(0, 0), term: TERM - 1 }).anomalies, []);
   });
 
-  test('R8: goes on supplying who followed, or asked to meanwhile, but not who is gone', () => {
+  test('R8: resumes sending to old and new learners, but not to those that disconnected', () => {
     const lost = suspended(0, (bench) => {
       for (const name of ['v1', 'u1']) {
         bench.linkWorker(name);
@@ -217,7 +226,7 @@ describe('a leader that no majority answers', () => {
     assert.deepEqual(workers.map(({ to }) => to).sort(), ['worker:t1', 'worker:v1']);
   });
 
-  test('R8 R17: takes nothing from a leader of an earlier term, and follows one of a later term', () => {
+  test('R8 R17: ignores a leader of an earlier term, and follows a leader of a later term', () => {
     const lost = suspended(1);
     const { bench } = lost;
     assert.deepEqual(bench.append(TERM - 1, at(1, TERM - 1), [batch(2, TERM - 1)], 0).sends, []);

@@ -1,4 +1,7 @@
-/** Learners get bulk batches without their content, and no scribe may be sent one so. */
+/**
+ * Tests stubs, which are batches without their bulk content. Learners are sent stubs, but a scribe must always receive
+ * the whole batch.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { at, Bench, batch, sent } from './bench.ts';
@@ -20,7 +23,7 @@ function learner(commit: number): Bench {
   return bench;
 }
 
-test('P38: a learner is sent the stub, and takes over only once that is committed', () => {
+test('P38: a learner is sent a stub, and is told to take over only once that batch is committed', () => {
   const bench = Bench.leading();
   bench.receive('worker:v1', { kind: 'follow', tail: at(1, 1) });
   bench.acknowledge('worker:v1', at(1, 1));
@@ -34,7 +37,7 @@ test('P38: a learner is sent the stub, and takes over only once that is committe
   assert.equal(sent(bench.acknowledge('scribe:b', at(2, 1)), 'takeOver').length, 1);
 });
 
-test('a candidate reads the content of a stub that is not committed, and replicates that', () => {
+test('a candidate reads the content of an uncommitted stub, and replicates the whole batch', () => {
   const bench = learner(1);
   const round = bench.campaign();
   bench.probeReply('scribe:a', round, at(2, 1));
@@ -44,7 +47,7 @@ test('a candidate reads the content of a stub that is not committed, and replica
   assert.equal(sent(bench.acknowledge('scribe:b', at(1, 1)), 'append')[0]?.batches[0], WHOLE);
 });
 
-test('R16: a scribe that lacks what the leader has as a stub reads it from another', () => {
+test('R16: a leader that holds only a stub tells a lagging scribe to fetch the batch from another scribe', () => {
   const bench = learner(2);
   const round = bench.campaign();
   bench.probeReply('scribe:a', round, at(2, 1));
@@ -55,7 +58,7 @@ test('R16: a scribe that lacks what the leader has as a stub reads it from anoth
   assert.deepEqual([sent(effects, 'fetch').map(({ upTo }) => upTo), sent(effects, 'append')], [[at(2, 1)], []]);
 });
 
-test('R16: one that is sent a stub again while it takes over does not lead', () => {
+test('R16: a worker that is sent an uncommitted stub again while it takes over does not lead', () => {
   const bench = learner(1);
   const asked = bench.receive('worker:v1', { kind: 'takeOver', term: 1, incarnation: 'v1', tail: at(2, 1) });
   const { round } = sent(asked, 'probe')[0]!;

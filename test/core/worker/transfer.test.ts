@@ -1,10 +1,10 @@
-/** Handing leadership over, as transcripts: the leader's side, the other's side, and what a scribe makes of it. */
+/** Tests the transfer of leadership on the bench, from the side of the leader and from the side of its successor. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { WorkerEffects } from '../../../src/core/effects.ts';
 import { at, Bench, batch, fetchOf, sent } from './bench.ts';
 
-/** Leads term 1; entry 1 is committed, worker v follows and is acknowledged to hold it. */
+/** Returns a leader of term 1. Entry 1 is committed, and the learner v has acknowledged it. */
 function leading(): Bench {
   const bench = Bench.leading();
   bench.receive('worker:v1', { kind: 'follow', tail: at(1, 1) });
@@ -17,7 +17,7 @@ const transfer = (bench: Bench, to: string | null): WorkerEffects =>
 
 const outcomes = ({ transfers }: WorkerEffects): readonly string[] => transfers.map(({ outcome }) => outcome);
 
-/** How a transfer ends to which the other worker says nothing. */
+/** Lets an election timeout pass while the successor stays silent. Returns the outcomes of the transfer. */
 function outcomesInTime(bench: Bench): readonly string[] {
   const end = bench.now + 150;
   const seen: string[] = [];
@@ -31,7 +31,7 @@ function outcomesInTime(bench: Bench): readonly string[] {
   return seen;
 }
 
-describe('a leader that hands over', () => {
+describe('a leader that transfers leadership', () => {
   test('P38: tells a worker that holds its log to take over, and appends nothing more', () => {
     const bench = leading();
     const effects = transfer(bench, 'v1');
@@ -44,7 +44,7 @@ describe('a leader that hands over', () => {
     assert.deepEqual(bench.core.tail, at(1, 1));
   });
 
-  test('P38: waits for one that lags', () => {
+  test('P38: waits until a lagging successor has caught up', () => {
     const bench = leading();
     bench.core.step({ kind: 'propose', batch: batch(2, 1) }, bench.now);
     assert.deepEqual(sent(transfer(bench, 'v1'), 'takeOver'), []);
@@ -52,7 +52,7 @@ describe('a leader that hands over', () => {
     assert.deepEqual(sent(bench.acknowledge('worker:v1', at(2, 1)), 'takeOver'), [], 'once');
   });
 
-  test('P38: leads on when nobody took over within an election timeout', () => {
+  test('P38: keeps leading when no worker takes over within an election timeout', () => {
     const bench = leading();
     transfer(bench, 'v1');
     assert.deepEqual(outcomesInTime(bench), ['kept']);
@@ -60,7 +60,7 @@ describe('a leader that hands over', () => {
     assert.ok(bench.core.canPropose);
   });
 
-  test('P38: asks another worker after one that did not take over, and that one again only after all others', () => {
+  test('P38: tries the workers in turn when transfers fail', () => {
     const bench = leading();
     bench.linkWorker('x1');
     bench.receive('worker:x1', { kind: 'follow', tail: at(1, 1) });
@@ -74,7 +74,7 @@ describe('a leader that hands over', () => {
     assert.deepEqual(asked, ['worker:v1', 'worker:x1', 'worker:v1']);
   });
 
-  test('is done when a scribe answers in a higher term', () => {
+  test('reports success when a scribe answers in a higher term', () => {
     const bench = leading();
     transfer(bench, null);
     const micros = { fsyncMicros: 0 };
@@ -90,12 +90,21 @@ describe('a leader that hands over', () => {
     assert.equal(bench.core.role, 'learner');
   });
 
-  test('refuses what it cannot do: no follower of that name, two at once, a change of the members meanwhile', () => {
+  test('refuses a transfer to a worker that does not follow it', () => {
     const bench = leading();
     assert.deepEqual(outcomes(transfer(bench, 'x1')), ['refused']);
     assert.ok(bench.core.canPropose);
+  });
+
+  test('refuses a second transfer while one is under way', () => {
+    const bench = leading();
     transfer(bench, 'v1');
     assert.deepEqual(outcomes(transfer(bench, 'v1')), ['refused']);
+  });
+
+  test('refuses a membership change while a transfer is under way', () => {
+    const bench = leading();
+    transfer(bench, 'v1');
     const change = { kind: 'remove', scribeId: 'c' } as const;
     const { changes } = bench.core.step({ kind: 'change', request: 2, change }, bench.now);
     assert.deepEqual(
@@ -105,7 +114,7 @@ describe('a leader that hands over', () => {
     assert.deepEqual(bench.core.tail, at(1, 1));
   });
 
-  test('R11: not before an entry of its own term is committed, and not by one that does not lead', () => {
+  test('R11: refuses a transfer until it leads and an entry of its own term is committed', () => {
     const bench = new Bench();
     assert.deepEqual(outcomes(transfer(bench, null)), ['refused']);
     bench.lead();
@@ -135,7 +144,7 @@ describe('a worker that is to take over', () => {
     assert.deepEqual(votes[0], { kind: 'transferVote', askedIn: 1, term: 2, incarnation: 'w1', tail: at(2, 1) });
   });
 
-  test('goes on while the leader that asked is still heard, and gives way to a newer one', () => {
+  test('stays a candidate on appends of the old leader, but yields to a newer leader', () => {
     const bench = following();
     bench.receive('worker:v1', { ...takeOver, tail: at(2, 1) });
     bench.append(1, at(2, 1), [], 2);
@@ -146,7 +155,7 @@ describe('a worker that is to take over', () => {
     assert.equal(bench.core.role, 'learner');
   });
 
-  test('P38: gives way to a newer one that a scribe has told it of before', () => {
+  test('P38: yields to the append of a newer leader that a scribe has already announced', () => {
     const bench = following();
     bench.receive('worker:v1', { ...takeOver, tail: at(2, 1) });
     bench.linkWorker('x1');
@@ -157,7 +166,7 @@ describe('a worker that is to take over', () => {
     assert.equal(bench.core.role, 'learner');
   });
 
-  test('R17: keeps what it accepts meanwhile, although a scribe has other entries there', () => {
+  test('R17: keeps entries accepted during the takeover, although a scribe has different entries there', () => {
     const bench = following();
     const [probe] = sent(bench.receive('worker:v1', { ...takeOver, tail: at(2, 1) }), 'probe');
     assert.ok(probe !== undefined);
@@ -170,7 +179,7 @@ describe('a worker that is to take over', () => {
     assert.deepEqual([reply?.durable, bench.core.tail], [at(5, 1), at(5, 1)]);
   });
 
-  test('R16: reads nothing any more on the word of the leader before it once it leads', () => {
+  test('R16: abandons a fetch that the old leader ordered once it leads itself', () => {
     const bench = following();
     const [probe] = sent(bench.receive('worker:v1', { ...takeOver, tail: at(2, 1) }), 'probe');
     const fetch = fetchOf(1, 'a', at(9, 1));
@@ -183,10 +192,14 @@ describe('a worker that is to take over', () => {
     assert.deepEqual(sent(bench.readReply('scribe:a', read, { outcome: 'unable' }), 'read'), []);
   });
 
-  test('does nothing when its log ends elsewhere, or the leader is another', () => {
+  test('ignores the request when its own log ends at a different entry', () => {
     const bench = following();
     bench.receive('worker:v1', { ...takeOver, tail: at(3, 1) });
     assert.equal(bench.core.role, 'learner');
+  });
+
+  test('ignores a request that does not come from its leader in the current term', () => {
+    const bench = following();
     bench.linkWorker('x1');
     bench.receive('worker:x1', { ...takeOver, incarnation: 'x1', tail: at(2, 1) });
     bench.receive('worker:v1', { ...takeOver, term: 9, tail: at(2, 1) });

@@ -1,4 +1,4 @@
-/** How much a leader sends to a follower before that answers. */
+/** Tests how much a leader sends to a follower before the follower answers, and which batches the leader keeps. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { at, Bench, batch, sent } from './bench.ts';
@@ -6,7 +6,7 @@ import { at, Bench, batch, sent } from './bench.ts';
 const BATCH_BYTES = 100;
 const LAST_INDEX = 41;
 
-test('a follower that is far behind gets one full message, and then twice as many for each answer, up to the window', () => {
+test('a leader doubles the messages in flight to a lagging follower with each answer, up to the window', () => {
   const roomy = { windowBytes: 1 << 20, maxUnappliedBytes: 1 << 20, maxInflightMessages: 64 };
   const leader = new Bench(0, {
     ...roomy,
@@ -28,7 +28,10 @@ test('a follower that is far behind gets one full message, and then twice as man
   assert.deepEqual(counts, [1, 2, 4, 8, 8, 8]);
 });
 
-/** Applies ten batches of 100 KB, the last of which is entry 11. Returns what a new learner is sent whose log ends at entry 3. */
+/**
+ * Applies ten batches of 100 KB, which end at entry 11, while scribe c holds the log up to `heldByThird`. Returns the
+ * kinds of messages sent to a new learner whose log ends at entry 3.
+ */
 function offeredAfter(heldByThird: number): string[] {
   const roomy = 1 << 24;
   const leader = new Bench(0, { windowBytes: roomy, maxUnappliedBytes: roomy, maxInflightBytes: roomy });
@@ -42,7 +45,7 @@ function offeredAfter(heldByThird: number): string[] {
   return leader.receive('worker:v1', { kind: 'follow', tail: at(3, 1) }).sends.map(({ message }) => message.kind);
 }
 
-test('R16 a leader keeps applied batches for as long as a follower lacks them, and no longer', () => {
+test('R16: a leader keeps applied batches only as long as a follower lacks them', () => {
   assert.deepEqual(offeredAfter(3), ['append']);
   assert.equal(offeredAfter(4).at(-1), 'fetch');
 });

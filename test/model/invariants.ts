@@ -1,8 +1,9 @@
 /**
- * Checks the promises that must hold in every state of the model, from disks and histories alone. The names of the
- * promises are listed in docs/internals/testing/invariants.md. An entry is chosen once a commit quorum has appended it durably
- * while the term of each disk was the term of the entry. A chosen entry stays chosen, because the model remembers what
- * was accepted across crashes and truncations. Shares no code with the core.
+ * Checks the invariants that must hold in every state of the model, from disks and histories alone. Their names are
+ * listed in docs/internals/testing/invariants.md. The checks share no code with the core.
+ *
+ * An entry is chosen once a commit quorum has appended it durably while the term of each disk was the term of the
+ * entry. A chosen entry stays chosen, because the model remembers what was accepted across crashes and truncations.
  */
 import { commits, elects } from '../sim/agreement.ts';
 import { demand } from '../sim/violation.ts';
@@ -14,18 +15,18 @@ import { textOf } from './snapshot.ts';
 import { Tuples } from './tuples.ts';
 import type { Leadership, WorkerPart } from './worker-part.ts';
 
-export class Promises {
+export class Invariants {
   readonly #setting: Setting;
   readonly #localStates: LocalStates;
-  /** Pairs of logs known to agree: wherever both have an entry of one term at one index, it is the same. */
+  /** Caches for pairs of logs whether they match: entries with the same index and term are the same entry. */
   readonly #matching = new Map<number, boolean>();
   /** The node that `init` wrote, chosen from the start. */
   readonly #first: number;
 
-  /** By local state: a number for what the promises look at in it. */
+  /** For each local state, the number of its view: the part of the state that the invariants read. */
   readonly #views: number[] = [];
   readonly #viewsByText = new Map<string, number>();
-  /** What has been looked at already. */
+  /** The rows of views that have been checked. */
   readonly #seen: Tuples;
   readonly #view: Int32Array;
 
@@ -37,7 +38,7 @@ export class Promises {
     this.#view = new Int32Array(setting.slots);
   }
 
-  /** `state`: a local state for each slot, and what does not matter here. Most differ from an earlier one only in what no promise is about. */
+  /** Checks `state`, which begins with a local state for each slot, unless the same views were checked before. */
   check(state: ArrayLike<number>): void {
     for (let slot = 0; slot < this.#setting.slots; slot++) {
       const localState = state[slot] as number;
@@ -47,7 +48,7 @@ export class Promises {
     if (this.#seen.enter(this.#view) === count) this.checkAll(state);
   }
 
-  /** Of every state that was checked, what there is to check. */
+  /** Returns the views of all checked states, as texts. */
   views(): ReadonlySet<string> {
     const texts = [...this.#viewsByText.keys()];
     const views = new Set<string>();
@@ -148,7 +149,7 @@ export class Promises {
     return match;
   }
 
-  /** By the term it was chosen in: the highest chosen node. They lie on one path. */
+  /** Returns each term with the highest node chosen in it. Checks that all these nodes lie on one path. */
   #chosen(scribes: readonly ScribePart[], leaders: readonly Leadership[]): readonly (readonly [number, number])[] {
     const { nodes, cast } = this.#setting;
     const chosen: [number, number][] = [[nodes.at(this.#first).term, this.#first]];
@@ -177,7 +178,7 @@ export class Promises {
     return chosen;
   }
 
-  /** Nobody calls committed, or applies, what the disks do not bear out. */
+  /** Checks that only chosen entries are reported as committed, or applied. */
   #committed(
     scribes: readonly ScribePart[],
     workers: readonly WorkerPart[],

@@ -1,21 +1,22 @@
 /**
- * What slots say to each other, one object for equal ones.
+ * Interns envelopes, so that equal envelopes have the same number. An envelope is a message or a link event, together
+ * with its sender and its receiver.
  */
 import type { Message, PeerKey } from '../../src/core/messages.ts';
 import { describeMessage } from '../sim/trace.ts';
-import { type Cast, type Exchange, slotOf } from './names.ts';
+import { type Cast, type Symmetry, slotOf } from './names.ts';
 import { copy, type Origin, textOf } from './snapshot.ts';
 
 export type Content =
   | { readonly kind: 'message'; readonly message: Message }
-  /** The process at the other end has started, after `restarts` restarts, and a link to it stands. */
+  /** The sender has started after `restarts` restarts, and a link to it is up. */
   | { readonly kind: 'up'; readonly restarts: number }
-  /** The process at the other end is gone. */
+  /** The sender's process has died. */
   | { readonly kind: 'down' };
 
 const ANSWERS: ReadonlySet<Message['kind']> = new Set(['probeReply', 'voteReply', 'appendReply'] as const);
 
-export interface Letter {
+export interface Envelope {
   readonly number: number;
   readonly from: PeerKey;
   readonly to: PeerKey;
@@ -23,9 +24,9 @@ export interface Letter {
   readonly content: Content;
 }
 
-export class Letters {
+export class Envelopes {
   readonly #cast: Cast;
-  readonly #all: Letter[] = [];
+  readonly #all: Envelope[] = [];
   readonly #renamed: number[][] = [];
   readonly #byText = new Map<string, number>();
   readonly #origin: Origin;
@@ -35,13 +36,13 @@ export class Letters {
     this.#origin = { now: 0, durableWrite: 0, nameOf };
   }
 
-  at(number: number): Letter {
-    return this.#all[number] as Letter;
+  at(number: number): Envelope {
+    return this.#all[number] as Envelope;
   }
 
   put(from: PeerKey, to: PeerKey, content: Content): number {
-    const timeless = withoutTimes(content);
-    const text = `${from} ${to} ${textOf(timeless, this.#origin)}`;
+    const normalized = withoutTimes(content);
+    const text = `${from} ${to} ${textOf(normalized, this.#origin)}`;
     const known = this.#byText.get(text);
     if (known !== undefined) return known;
     const number = this.#all.length;
@@ -51,14 +52,14 @@ export class Letters {
       from,
       to,
       toSlot: slotOf(this.#cast, to),
-      content: timeless,
+      content: normalized,
     });
     this.#byText.set(text, number);
     return number;
   }
 
-  /** `place`: the exchange's number. */
-  renamed(number: number, { rename }: Exchange, place: number): number {
+  /** Returns the envelope with its names permuted. `place` is the index of the symmetry. */
+  renamed(number: number, { rename }: Symmetry, place: number): number {
     const known = this.#renamed[number] as number[];
     if (known[place] === undefined) {
       const { from, to, content } = this.at(number);
@@ -67,7 +68,7 @@ export class Letters {
     return known[place];
   }
 
-  /** An answer to a probe, to a request for votes, or to a leader. */
+  /** Whether the envelope holds a reply to a probe, to a request for a vote, or to an append. */
   isAnswer(number: number): boolean {
     const { content } = this.at(number);
     return content.kind === 'message' && ANSWERS.has(content.message.kind);
@@ -80,7 +81,7 @@ export class Letters {
   }
 }
 
-/** How long ago a scribe heard its leader is told for people, and would make every moment a state of its own. */
+/** Erases how long ago a scribe heard its leader. That time is only informative, and would multiply the states. */
 function withoutTimes(content: Content): Content {
   if (content.kind !== 'message' || content.message.kind !== 'probeReply' || content.message.leader === null)
     return content;
