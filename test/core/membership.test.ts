@@ -51,7 +51,8 @@ function testAppended(rows: Rows<[Configuration]>): void {
 
 function testSame(rows: Rows<[]>): void {
   for (const [what, from, change] of rows)
-    test(`a repeated request changes nothing: ${what}`, () => assert.deepEqual(planChange(from, change), { kind: 'same' }));
+    test(`a repeated request changes nothing: ${what}`, () =>
+      assert.deepEqual(planChange(from, change), { kind: 'same' }));
 }
 
 function testRefused(rows: Rows<[RegExp]>): void {
@@ -104,7 +105,11 @@ describe('a membership change', () => {
     ['removing a scribe whose removal is under way', joint, remove('a')],
     ['replacing a scribe that is already replaced', { scribes: set('abd') }, replace('c', 'd')],
     ['moving a scribe to the address that it has', { scribes: [at9('a')] }, move('a')],
-    ['replacing a disk that is already replaced under the same name', { scribes: [member('a', 'new')] }, replace('a', 'a', 'new')],
+    [
+      'replacing a disk that is already replaced under the same name',
+      { scribes: [member('a', 'new')] },
+      replace('a', 'a', 'new'),
+    ],
   ]);
 
   const full: Configuration = { scribes: Array.from({ length: MAX_SCRIBES }, (_, at) => member(`s${at}`)) };
@@ -119,7 +124,12 @@ describe('a membership change', () => {
       /a member already: c at c:1/,
     ],
     ['it adds the disk of a member under another name', abc, add('d', undefined, 'a'), /is a member already/],
-    ['it adds an address that is in use', abc, { kind: 'add', member: { ...member('d'), address: 'a:1' } }, /address of a$/],
+    [
+      'it adds an address that is in use',
+      abc,
+      { kind: 'add', member: { ...member('d'), address: 'a:1' } },
+      /address of a$/,
+    ],
     ['it exceeds the maximum number of scribes', full, add('d'), /no more than/],
     ['a non-voter of another change is catching up (P27)', catchingUp, remove('a'), /under way/],
     ['another change is in its joint configuration (P27)', joint, add('d'), /under way/],
@@ -208,8 +218,18 @@ const fast: Configuration = { ...five, quorums: numbers(2, 4) };
 
 describe('a change of the quorums', () => {
   testAppended([
-    ['a change of the quorums alone enters the joint configuration at once', five, choose(numbers(2, 4)), { ...fast, outgoing: five }],
-    ['a return to majorities goes through a joint configuration', fast, choose('majority'), { ...five, outgoing: fast }],
+    [
+      'a change of the quorums alone enters the joint configuration at once',
+      five,
+      choose(numbers(2, 4)),
+      { ...fast, outgoing: five },
+    ],
+    [
+      'a return to majorities goes through a joint configuration',
+      fast,
+      choose('majority'),
+      { ...five, outgoing: fast },
+    ],
     [
       'a change between explicit sizes goes through a joint configuration',
       fast,
@@ -235,7 +255,12 @@ describe('a change of the quorums', () => {
       add('f', numbers(3, 4)),
       { ...five, target: { scribes: set('abcdef'), quorums: numbers(3, 4) } },
     ],
-    ['majorities stay majorities when the number of scribes changes', five, remove('e'), { scribes: set('abcd'), outgoing: five }],
+    [
+      'majorities stay majorities when the number of scribes changes',
+      five,
+      remove('e'),
+      { scribes: set('abcd'), outgoing: five },
+    ],
     [
       'a replacement keeps the quorum sizes',
       fast,
@@ -268,14 +293,24 @@ describe('a change of the quorums', () => {
     ['the voters of a leader would be too few to commit', five, choose(numbers(5, 3)), /vote quorum of at least 5$/],
     ['a quorum is larger than the number of scribes', five, choose(numbers(3, 6)), /1 to 5 of them$/],
     ['a quorum is zero', five, choose(numbers(0, 5)), /1 to 5 of them$/],
-    ['the sizes are unsafe for the new number of scribes', fast, remove('e', numbers(2, 2)), /vote quorum of at least 3$/],
+    [
+      'the sizes are unsafe for the new number of scribes',
+      fast,
+      remove('e', numbers(2, 2)),
+      /vote quorum of at least 3$/,
+    ],
     [
       'it removes a scribe without restating explicit sizes',
       fast,
       remove('e'),
       /2 and a vote quorum of 4 were chosen for 5 .* for 4, /,
     ],
-    ['it adds a scribe without restating explicit sizes', fast, add('f'), /2 and a vote quorum of 4 were chosen for 5 .* for 6, /],
+    [
+      'it adds a scribe without restating explicit sizes',
+      fast,
+      add('f'),
+      /2 and a vote quorum of 4 were chosen for 5 .* for 6, /,
+    ],
     ['it adds a voter again with other quorums', fast, add('e', 'majority'), /is a member already/],
     ['it removes an absent scribe with other quorums', fast, remove('x', 'majority'), /no scribe is called x/],
     [
@@ -284,8 +319,18 @@ describe('a change of the quorums', () => {
       remove('f', 'majority'),
       /without other quorums/,
     ],
-    ['a membership change is under way (P27)', { ...five, target: { scribes: set('abcdef') } }, choose(numbers(2, 4)), /under way/],
-    ['another change of the quorums is under way (P27)', { ...fast, outgoing: five }, choose(numbers(1, 5)), /under way/],
+    [
+      'a membership change is under way (P27)',
+      { ...five, target: { scribes: set('abcdef') } },
+      choose(numbers(2, 4)),
+      /under way/,
+    ],
+    [
+      'another change of the quorums is under way (P27)',
+      { ...fast, outgoing: five },
+      choose(numbers(1, 5)),
+      /under way/,
+    ],
   ]);
 
   test('§7: a change advances by itself, and each set keeps its own quorum sizes', () => {

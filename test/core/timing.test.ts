@@ -52,9 +52,17 @@ const refused: readonly (readonly [string, WorkerTiming, RegExp])[] = [
     { electionTimeoutMillis: 99 },
     /electionTimeoutMillis is a whole number from 100 to 60000/,
   ],
-  ['an election timeout above the maximum', { electionTimeoutMillis: 60_001 }, /from 100 to 60000; it was given as 60001/],
+  [
+    'an election timeout above the maximum',
+    { electionTimeoutMillis: 60_001 },
+    /from 100 to 60000; it was given as 60001/,
+  ],
   ['an election timeout that is not a number', { electionTimeoutMillis: Number.NaN }, /given as NaN/],
-  ['a heartbeat interval above a third of the election timeout', { heartbeatMillis: 101 }, /at most a third of electionTimeoutMillis \(300\)/],
+  [
+    'a heartbeat interval above a third of the election timeout',
+    { heartbeatMillis: 101 },
+    /at most a third of electionTimeoutMillis \(300\)/,
+  ],
   ['a heartbeat interval of zero', { heartbeatMillis: 0 }, /heartbeatMillis is a whole number from 10 to 20000/],
   [
     'a lease that ends between heartbeats',

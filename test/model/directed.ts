@@ -335,16 +335,13 @@ export const DIRECTED: readonly Scope[] = [
     },
     { quorums: { commit: 1, vote: 3 } },
   ),
-  scope(
-    'P27: a half-replicated change from majorities to a commit by one and a vote by all',
-    (stage) => {
-      stage.elect(X, A, B);
-      stage.exchange([A, B, C, X, Y]);
-      stage.change(X, { kind: 'quorums', quorums: { commit: 1, vote: 3 } });
-      stage.deliverAll(X, A);
-      stage.flush(A);
-    },
-  ),
+  scope('P27: a half-replicated change from majorities to a commit by one and a vote by all', (stage) => {
+    stage.elect(X, A, B);
+    stage.exchange([A, B, C, X, Y]);
+    stage.change(X, { kind: 'quorums', quorums: { commit: 1, vote: 3 } });
+    stage.deliverAll(X, A);
+    stage.flush(A);
+  }),
 ];
 
 const FROM_THE_BEGINNING: Bounds = { ...MORE, covering: 'more' };

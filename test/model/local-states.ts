@@ -6,8 +6,8 @@
  * the pair. A new local state is interned together with all its symmetric variants.
  */
 import { Violation } from '../sim/violation.ts';
-import { withoutCount } from './forget.ts';
 import type { Envelope } from './envelopes.ts';
+import { withoutCount } from './forget.ts';
 import { type Symmetry, symmetries } from './names.ts';
 import { crashScribe, flush, lapse, readDone, receive, type ScribePart, textOfScribe } from './scribe-part.ts';
 import type { Setting } from './setting.ts';
@@ -225,8 +225,8 @@ export class LocalStates {
       part.kind === 'scribe'
         ? {
             'its disk completes': () => flush(setting, slot, part),
-            'its leader counts as live no more': () =>
-              setting.bounds.covering === 'its leader no longer counts as live' ? lapse(setting, slot, part) : null,
+            'its leader no longer counts as live': () =>
+              setting.bounds.covering === 'none' ? lapse(setting, slot, part) : null,
             'its disk answers a read': () => readDone(setting, slot, part),
           }
         : { ticks: () => tick(setting, part), 'takes a command': () => propose(setting, part) },

@@ -34,7 +34,8 @@ for (const scope of [...CLOSED, ...CLOSED_IN_SOAK, ...DIRECTED].filter(({ name }
   const seconds = Number(process.hrtime.bigint() - started) / 1e9;
   const how = closed ? 'closed' : 'not closed';
   console.log(
-    `${scope.name}: ${states} states, depth ${depth}, ${how}; ${superfluous} superfluous, ${rows} rows; ${localStates} local states, ${cut} cut; ${seconds.toFixed(1)} s`,
+    `${scope.name}: ${states} states, depth ${depth}, ${how}; ` +
+      `${superfluous} superfluous, ${rows} rows; ${localStates} local states, ${cut} cut; ${seconds.toFixed(1)} s`,
   );
   if (violation === null) continue;
   console.log(`${violation.message}\n${lines.join('\n')}`);

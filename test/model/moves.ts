@@ -6,8 +6,8 @@ import { Violation } from '../sim/violation.ts';
 import type { Envelope } from './envelopes.ts';
 import type { LocalStates, Outcome, Part } from './local-states.ts';
 import { Pairs } from './pairs.ts';
-import { type SentSets, EMPTY_SET } from './sent-sets.ts';
 import type { ScribePart } from './scribe-part.ts';
+import { EMPTY_SET, type SentSets } from './sent-sets.ts';
 import { keyOfWorker, type WorkerPart } from './worker-part.ts';
 
 /** Alternating local states and sets. A negative local state encodes the number of a violation. */
@@ -131,7 +131,9 @@ export class MoveTable {
       const part = this.localStates.part(receiver);
       const slot = this.localStates.slot(receiver);
       kept = this.sentSets.enter(
-        this.sentSets.envelopes(set).filter((envelope) => allEnvelopes.at(envelope).toSlot !== slot || !isSpent(part, allEnvelopes.at(envelope))),
+        this.sentSets
+          .envelopes(set)
+          .filter((envelope) => allEnvelopes.at(envelope).toSlot !== slot || !isSpent(part, allEnvelopes.at(envelope))),
       );
       this.#kept.put(receiver, set, kept);
     }
@@ -143,7 +145,9 @@ export class MoveTable {
     let remaining = this.#withoutMoot.get(localState, set);
     if (remaining === -1) {
       const part = this.localStates.part(localState);
-      remaining = this.sentSets.enter(this.sentSets.envelopes(set).filter((envelope) => !isMoot(part, this.sentSets.allEnvelopes.at(envelope))));
+      remaining = this.sentSets.enter(
+        this.sentSets.envelopes(set).filter((envelope) => !isMoot(part, this.sentSets.allEnvelopes.at(envelope))),
+      );
       this.#withoutMoot.put(localState, set, remaining);
     }
     return remaining;
@@ -180,7 +184,8 @@ export class MoveTable {
       const isAnswer = sentSets.allEnvelopes.isAnswer(envelope);
       for (const outcome of localStates.deliver(localState, envelope)) {
         if (outcome instanceof Violation) moves.push(outcome);
-        else if (outcome.localState === localState) answers = sentSets.union(answers, sentSets.enter(outcome.envelopes));
+        else if (outcome.localState === localState)
+          answers = sentSets.union(answers, sentSets.enter(outcome.envelopes));
         else if (!isAnswer) moves.push(outcome);
         else if (outcome.envelopes.length === 0 && localStates.countsOn(localState, outcome.localState))
           counts.push(outcome);

@@ -15,19 +15,22 @@ import type { WorkerOptions } from '../../src/core/effects.ts';
 import type { Quorums } from '../../src/core/types.ts';
 import type { Cores } from '../sim/cores.ts';
 import { Violation } from '../sim/violation.ts';
+import { Invariants } from './invariants.ts';
 import { LocalStates, type Outcome } from './local-states.ts';
 import { MoveTable } from './moves.ts';
 import { type Cast, nameOf } from './names.ts';
-import { Invariants } from './invariants.ts';
-import { SentSets } from './sent-sets.ts';
 import { crashesOf, type Found, type Limits, Search, shownIn } from './search.ts';
+import { SentSets } from './sent-sets.ts';
 import { type Bounds, OPTIONS, Setting } from './setting.ts';
 import { Stage } from './stage.ts';
 
 // `Explain` turns a path of states into a readable trace: each step, and the state of the slot after the step.
 
-const MODEL_LEGEND = `legend: Sa, Sb … scribes · Wx, Wy workers, Wx0 the first process of Wx · A <- B: A hears from B · i@t the entry i of term t
-        scribe: [disk's term and vote] log, +n writes under way · worker: role, term, log, applied`;
+const MODEL_LEGEND = [
+  'legend: Sa, Sb … scribes · Wx, Wy workers, Wx0 the first process of Wx',
+  '        A <- B: A receives from B · i@t the entry i of term t',
+  "        scribe: [disk's term and vote] log, +n writes in flight · worker: role, term, log, applied",
+].join('\n');
 
 interface Step {
   readonly slot: number;
@@ -226,7 +229,10 @@ export function explore(scope: Scope, cores: Cores, limits: Limits): Explored {
   const localStates = new LocalStates(setting, members, scope.alike ?? members);
   const table = new MoveTable(localStates, new SentSets(setting.envelopes, localStates.symmetries));
   const invariants = new Invariants(setting, localStates, stage.first);
-  const search = new Search(setting, table, invariants, { plain: limits.plain === true, joined: scope.joined === true });
+  const search = new Search(setting, table, invariants, {
+    plain: limits.plain === true,
+    joined: scope.joined === true,
+  });
   const start = stage.enter(table);
   const found = search.run(start, limits);
   const explain = new Explain(setting, table, search, invariants);

@@ -7,8 +7,8 @@ import type { Persist, ReadLog, ScribeEffects, Send } from '../../src/core/effec
 import type { PeerKey, Read, ReadReply } from '../../src/core/messages.ts';
 import type { ScribeCore } from '../../src/core/scribe/core.ts';
 import { demand } from '../sim/violation.ts';
-import { forgetAtScribe } from './forget.ts';
 import type { Envelope } from './envelopes.ts';
+import { forgetAtScribe } from './forget.ts';
 import { nameOf, peerOf } from './names.ts';
 import type { Setting } from './setting.ts';
 import { copy, textOf } from './snapshot.ts';

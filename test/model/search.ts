@@ -8,9 +8,9 @@
  * - Of two states with equal local states, one whose sent messages include the other's stands for both (`Visited`).
  */
 import { Violation } from '../sim/violation.ts';
+import type { Invariants } from './invariants.ts';
 import { Joined } from './joined.ts';
 import type { Moves, MoveTable } from './moves.ts';
-import type { Invariants } from './invariants.ts';
 import { hashOf } from './rows.ts';
 import type { Setting } from './setting.ts';
 import { Visited } from './visited.ts';
@@ -239,7 +239,8 @@ export class Search {
     const localState = state[slot] as number;
     let all = state[slots + slot] as number;
     for (let other = 0; other < slots; other++) {
-      if (other !== slot) all = table.sentSets.union(all, table.reactionsTo(localState, state[slots + other] as number).answers);
+      if (other !== slot)
+        all = table.sentSets.union(all, table.reactionsTo(localState, state[slots + other] as number).answers);
     }
     all = table.withoutMoot(localState, all);
     for (let other = 0; other < slots; other++) if (other !== slot) all = table.kept(state[other] as number, all);

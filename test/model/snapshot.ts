@@ -41,11 +41,31 @@ const UNORDERED = new Set([
   'acknowledged',
 ]);
 /** Fields that are empty between steps, equal in all states, or mere caches. */
-const LEFT_OUT = new Set(
-  'options _options random encodeNoop encodeConfiguration now _now changed _sends _persists _commits _truncatedFrom _readable _refusedReads _changes _anomalies _disbelieved _shared _keys _fsyncMicros silentMillis fsyncMicros _timestampMillis'.split(
-    ' ',
-  ),
-);
+const LEFT_OUT = new Set([
+  'options',
+  '_options',
+  'random',
+  'encodeNoop',
+  'encodeConfiguration',
+  'now',
+  '_now',
+  'changed',
+  '_sends',
+  '_persists',
+  '_commits',
+  '_truncatedFrom',
+  '_readable',
+  '_refusedReads',
+  '_changes',
+  '_anomalies',
+  '_disbelieved',
+  '_shared',
+  '_keys',
+  '_fsyncMicros',
+  'silentMillis',
+  'fsyncMicros',
+  '_timestampMillis',
+]);
 /** No timer of the cores looks further ahead or back than this. */
 const HORIZON_MILLIS = 100;
 

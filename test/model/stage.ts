@@ -104,7 +104,9 @@ export class Stage {
 
   /** Drops everything in flight from `from` to the slots `to`. */
   lose(from: number, ...to: readonly number[]): void {
-    const kept = (this.sent[from] as number[]).filter((envelope) => !to.includes(this.setting.envelopes.at(envelope).toSlot));
+    const kept = (this.sent[from] as number[]).filter(
+      (envelope) => !to.includes(this.setting.envelopes.at(envelope).toSlot),
+    );
     this.sent[from] = kept;
   }
 

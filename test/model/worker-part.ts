@@ -8,8 +8,8 @@ import type { PeerKey, ProbeReply, VoteReply } from '../../src/core/messages.ts'
 import type { Batch, Configuration, EntryId, LoggedConfiguration } from '../../src/core/types.ts';
 import type { WorkerCore } from '../../src/core/worker/core.ts';
 import { demand } from '../sim/violation.ts';
-import { forgetAtWorker } from './forget.ts';
 import type { Content, Envelope } from './envelopes.ts';
+import { forgetAtWorker } from './forget.ts';
 import { nameOf, peerOf, slotOf } from './names.ts';
 import { send } from './scribe-part.ts';
 import type { Setting } from './setting.ts';

@@ -64,7 +64,8 @@ function stateOf(stage: Stage, actor: Actor): string {
   const of = (field: string): string => ask(stage, actor, field);
   if (actor.kind === 'worker')
     return `${actor.name}: ${of('role')}; log ${of('log')}; committed ${of('commit')}, applied ${of('applied')}`;
-  return `${actor.name}: term ${of('term')}, vote for ${of('vote')}; log ${of('log')}, on the disk ${of('disk')}; committed ${of('commit')}`;
+  const log = `log ${of('log')}, on the disk ${of('disk')}`;
+  return `${actor.name}: term ${of('term')}, vote for ${of('vote')}; ${log}; committed ${of('commit')}`;
 }
 
 /**

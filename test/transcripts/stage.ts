@@ -172,7 +172,9 @@ export class Stage {
   }
 
   lose(from: Actor, to: Actor): void {
-    this.#envelopes = this.#envelopes.filter((envelope) => envelope.from !== from || envelope.to !== to || envelope.late);
+    this.#envelopes = this.#envelopes.filter(
+      (envelope) => envelope.from !== from || envelope.to !== to || envelope.late,
+    );
   }
 
   /** Holds the messages in flight until `arrive`, whatever happens to the link meanwhile. */

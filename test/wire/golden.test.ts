@@ -40,10 +40,12 @@ describe('golden vectors', () => {
   }
 
   for (const [kind, batch] of Object.entries(BATCHES)) {
-    it(`batch-${kind} decodes from its golden bytes`, () => assert.deepEqual(decodeBatch(readGolden(`batch-${kind}`)), batch));
+    it(`batch-${kind} decodes from its golden bytes`, () =>
+      assert.deepEqual(decodeBatch(readGolden(`batch-${kind}`)), batch));
   }
 
-  it('a snapshot decodes from its golden bytes', () => assert.deepEqual(MANIFEST.decode(readGolden('snapshot')), SNAPSHOT));
+  it('a snapshot decodes from its golden bytes', () =>
+    assert.deepEqual(MANIFEST.decode(readGolden('snapshot')), SNAPSHOT));
 
   it('the samples cover every frame type', () => {
     const covered = new Set(SAMPLES.map(({ frame }) => frame[8]));

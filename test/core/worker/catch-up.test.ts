@@ -303,7 +303,7 @@ describe('a worker that is far behind', () => {
   };
 
   for (const newestFirst of [false, true]) {
-    test(`R6: joins stripes from all donors in order when the ${newestFirst ? 'newest' : 'oldest'} is answered first`, () => {
+    test(`R6: joins stripes from all donors in order, answered ${newestFirst ? 'newest' : 'oldest'} first`, () => {
       const reader = new Reader();
       const counts = reader.finish(reader.fetch('a', end), donorsOf(LONG), newestFirst);
       assert.deepEqual(reader.core.tail, end);

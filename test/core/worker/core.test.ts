@@ -334,7 +334,7 @@ describe('the scribes that count', () => {
     assert.ok(bench.probeReply('scribe:c', round, at(0, 0)) !== undefined, 'it reads what the others lack');
   });
 
-  test('R26 R29: a candidate sends the configuration to a voter that cannot read it, but does not count the voter', () => {
+  test('R26 R29: a candidate sends the configuration to a voter that cannot read it, without counting it', () => {
     const bench = new Bench();
     bench.linkScribe('stranger');
     const round = bench.campaign();
@@ -392,7 +392,11 @@ describe('the scribes that count', () => {
     assert.deepEqual(sent(bench.linkScribe('b'), 'configurationNotice'), []);
     bench.append(2, at(2, 1), [{ ...batch(3, 2, 'configuration'), configuration: { scribes: [a] } }], 2);
     assert.deepEqual(sent(bench.linkScribe('b'), 'configurationNotice'), [], 'the removal is not committed');
-    assert.deepEqual(sent(new Bench().linkScribe('d'), 'configurationNotice'), [], 'the configuration is not in its log');
+    assert.deepEqual(
+      sent(new Bench().linkScribe('d'), 'configurationNotice'),
+      [],
+      'the configuration is not in its log',
+    );
   });
 
   test('P30: a sole scribe elects the leader, and only its acknowledgement commits an entry', () => {

@@ -324,7 +324,11 @@ describe('a scribe that its own log does not name', () => {
     assert.equal(core.membershipState, 'removed');
     const [reply] = receive({ kind: 'probe', round: 1 }).sends;
     assert.ok(reply?.message.kind === 'probeReply');
-    assert.deepEqual(reply.message.configuration.configuration, configuration, 'R28: the scribe passes the configuration on');
+    assert.deepEqual(
+      reply.message.configuration.configuration,
+      configuration,
+      'R28: the scribe passes the configuration on',
+    );
     assert.deepEqual(receive({ ...append, prev: at(1, 1), batches: [batch(2, 1)] }).persists, []);
   });
 
