@@ -1,4 +1,4 @@
-// Checksums, blocks and records by themselves.
+// Unit tests of checksums, blocks, records and segment headers, without a journal.
 #include "format/block.h"
 
 #include "base/crc32c.h"
@@ -9,7 +9,7 @@
 using namespace scriptorium;
 using namespace scriptorium::test;
 
-TEST("CRC32C by instruction equals CRC32C by tables, for all lengths, alignments and cuts") {
+TEST("hardware CRC32C equals table-based CRC32C for any length, alignment and split of the input") {
   Bytes bytes(20000);
   uint64_t random = 1;
   for (uint8_t& byte : bytes) byte = static_cast<uint8_t>(NextRandom(&random));
@@ -43,7 +43,7 @@ BlockHeader Filled(BlockBuffer& block) {
 
 }  // namespace
 
-TEST("checksums of sectors are those of their bytes, and join to that of the whole") {
+TEST("per-sector checksums match their sectors and combine into the checksum of the whole buffer") {
   uint64_t random = 11;
   std::vector<uint8_t> bytes(40 * kCrcSectorBytes);
   for (uint8_t& byte : bytes) byte = static_cast<uint8_t>(NextRandom(&random));
@@ -59,7 +59,7 @@ TEST("checksums of sectors are those of their bytes, and join to that of the who
   }
 }
 
-TEST("a block for a segment used again has the checksum of its content, and counts the sectors that lay there before") {
+TEST("a block for a reused segment records its content checksum and the number of unchanged sectors") {
   uint64_t random = 12;
   for (const size_t payload : {0u, 8u, 400u, 424u, 432u, 440u, 512u, 5000u, 100'000u}) {
     std::vector<uint8_t> bytes(payload);
@@ -83,7 +83,7 @@ TEST("a block for a segment used again has the checksum of its content, and coun
   }
 }
 
-TEST("S09: no single flipped bit of a block header goes unnoticed") {
+TEST("S09: a block header with any single flipped bit fails to parse") {
   BlockBuffer block(AloneBlock(64 << 10));
   const BlockHeader written = Filled(block);
   Bytes bytes(block.data(), block.data() + written.block_bytes);
@@ -105,13 +105,13 @@ TEST("S09: no single flipped bit of a block header goes unnoticed") {
   }
 }
 
-TEST("S09: records with any lengths, types and counts never lead outside their block") {
+TEST("S09: walking records with corrupt lengths, types or counts stays inside the block") {
   BlockBuffer block(AloneBlock(64 << 10));
   const BlockHeader written = Filled(block);
   uint64_t random = 9;
   int refused = 0;
   for (size_t sample = 0; sample < 20000; sample += Stride()) {
-    // An exact copy on the heap, so that a checker of memory sees one byte too many.
+    // An exactly sized heap copy lets AddressSanitizer catch a read of even one byte too many.
     Bytes bytes(block.data(), block.data() + kBlockHeaderBytes + written.content_bytes);
     BlockHeader header = written;
     for (int change = 0; change < 3; ++change) {
@@ -124,7 +124,7 @@ TEST("S09: records with any lengths, types and counts never lead outside their b
     Status status = WalkRecords(bytes, header, [&](const Record& record) {
       CHECK(record.payload.data() >= bytes.data());
       CHECK(record.payload.data() + record.payload.size() <= bytes.data() + bytes.size());
-      (void)index.Replay(record, {});  // May refuse what it is given; must survive it.
+      (void)index.Replay(record, {});  // Replay may reject the record, but must not crash.
       return Status();
     });
     refused += status.ok() ? 0 : 1;
@@ -132,7 +132,7 @@ TEST("S09: records with any lengths, types and counts never lead outside their b
   CHECK(refused * Stride() > 1000);
 }
 
-TEST("S03: each of the two segment headers is refused for any flipped bit, and the other one stands in") {
+TEST("S03: a segment header with a flipped bit is replaced by its copy, and refused if the copy is damaged too") {
   FaultFileSystem disk(1);
   SegmentHeader header;
   header.number = 1;
@@ -162,7 +162,7 @@ TEST("S03: each of the two segment headers is refused for any flipped bit, and t
   }
 }
 
-TEST("names of segments are read exactly as they are written") {
+TEST("only the exact spelling of a segment's file name is parsed") {
   CHECK_EQUAL(SegmentName(0xabc), std::string("segment-0000000000000abc.log"));
   CHECK_EQUAL(ParseSegmentName("segment-0000000000000abc.log").value(), 0xabcU);
   for (const char* name :

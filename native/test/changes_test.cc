@@ -1,5 +1,6 @@
-// What only an embedded log asks of the journal: atomic changes, values, cuts inside batches, a small first segment,
-// and views beside the writer. One random run is crashed at every operation, and looked at between any two.
+// Tests the journal features that only an embedded log uses: atomic changes, values, truncation inside a batch, a
+// small first segment, and read-only views. A random workload is crashed at every disk operation, and views are opened
+// while the workload runs.
 #include "journal/journal_view.h"
 #include "test/support/workload.h"
 
@@ -12,7 +13,7 @@ constexpr uint64_t kSublogs = 3;
 constexpr uint64_t kQuiet = 2;
 constexpr int kSteps = 70;
 
-// A log as its user sees it. Each entry is known by its checksum.
+// The expected content of one log. Each entry is represented by its checksum.
 struct Held {
   uint64_t start = 0;
   std::vector<uint32_t> entries;
@@ -64,6 +65,7 @@ std::string TextOf(FileSystem& disk) {
   return text.value();
 }
 
+// Makes random changes to a journal on a simulated disk, and records the expected state after each change.
 class Writer {
  public:
   Writer(uint64_t seed, WriteMode mode) : disk(seed), random_(seed) {
@@ -141,7 +143,8 @@ class Writer {
   Held held_[kSublogs];
 };
 
-// The disk as another process sees it: it can only read, and `between` runs before each access and inside each read.
+// The disk as a read-only process sees it. `between` runs before each access and in the middle of each read, so that a
+// test can let the writer continue at those points.
 class Beside final : public FileSystem {
  public:
   Beside(FileSystem& disk, std::function<void()> between) : disk_(disk), between_(std::move(between)) {}
@@ -169,7 +172,8 @@ class Beside final : public FileSystem {
   uint64_t NowMillis() override { std::abort(); }
 
   int lists = 0;
-  // These bytes of a read are older than the others, so that a block can seem to have a hole, and evidence of its durability behind it.
+  // This range of each read is fetched before the rest. A block can then seem to have a hole, although a later block
+  // shows that it is durable.
   std::pair<size_t, size_t> older{4096, 8192};
   std::function<void(std::span<uint8_t> bytes, uint64_t offset)> on_read = [](auto, auto) {};
 
@@ -204,7 +208,7 @@ class Beside final : public FileSystem {
 
 }  // namespace
 
-TEST("after a crash at any operation, each change is there whole or not at all, and so is every acknowledged one") {
+TEST("a crash at any operation keeps every acknowledged change and leaves no change half applied") {
   for (const WriteMode mode : {WriteMode::kSync, WriteMode::kRing}) {
     Writer whole(1, mode);
     const uint64_t first = whole.disk.operations() + 1;
@@ -227,7 +231,7 @@ TEST("after a crash at any operation, each change is there whole or not at all, 
   }
 }
 
-TEST("a view beside a writer shows one state, no older than what was acknowledged, and finds no damage") {
+TEST("a view opened during writes shows one consistent state that includes all acknowledged changes") {
   int gone = 0;
   int whole = 0;
   for (uint64_t seed = 1; seed <= 40; seed += Stride()) {
@@ -235,7 +239,7 @@ TEST("a view beside a writer shows one state, no older than what was acknowledge
     writer.Run(static_cast<int>(seed % 40));
     const size_t oldest = writer.history.states().size() - 1;
     uint64_t random = seed;
-    // A writer that never rests, or one that now and then goes through several segments at once.
+    // Even seeds: the writer makes frequent small steps. Odd seeds: it occasionally fills several segments at once.
     Beside beside(writer.disk, [&] {
       if (NextRandom(&random) % (seed % 2 == 0 ? 4 : 70) == 0) writer.Run(seed % 2 == 0 ? 1 : 50);
     });
@@ -251,8 +255,8 @@ TEST("a view beside a writer shows one state, no older than what was acknowledge
   if (Stride() == 1) CHECK(gone > 2 && whole > 2);
 }
 
-// Beginning again would never end beside a writer that does not rest.
-TEST("blocks that arrive at any point of a view's opening are no damage, and no reason to begin again") {
+// A view that restarted whenever a block arrived would never finish opening beside a busy writer.
+TEST("blocks written while a view opens cause neither a damage report nor a restart of the opening") {
   int lists = 0;
   for (int point = 0, accesses = 0; point <= accesses; ++point) {
     Writer writer(1, WriteMode::kSync);
@@ -273,7 +277,7 @@ TEST("blocks that arrive at any point of a view's opening are no damage, and no 
   }
 }
 
-TEST("a power cut takes back nothing that a view has shown") {
+TEST("data that a view has shown survives a power cut") {
   Writer writer(1, WriteMode::kSync);
   writer.Run(2);
   CHECK_OK(writer.Append(0, 1, 100));
@@ -287,7 +291,7 @@ TEST("a power cut takes back nothing that a view has shown") {
   CHECK_EQUAL(TextOf(*unflushed->AfterCrash(Survival::kNothing, 1)), writer.Text());
 }
 
-TEST("a view refuses a damaged block that was durable, and does not take it for the end of the log") {
+TEST("a view reports a damaged durable block as corrupt instead of treating it as the end of the log") {
   Writer writer(1, WriteMode::kSync);
   for (int block = 0; block < 3; ++block) writer.Run(1);
   const std::string path = JoinPath(kDirectory, SegmentName(1));
@@ -297,7 +301,7 @@ TEST("a view refuses a damaged block that was durable, and does not take it for 
   CHECK_CODE(JournalView::Open(writer.disk, kDirectory, {}).status(), Code::kCorrupt);
 }
 
-TEST("a sector that a view reads while it is written is no damage") {
+TEST("a view does not report damage for a sector that it reads in the middle of a write") {
   Writer writer(1, WriteMode::kSync);
   writer.Run(2);
   const std::string before = writer.Text();
@@ -315,7 +319,7 @@ TEST("a sector that a view reads while it is written is no damage") {
   CHECK_EQUAL(TextOf(beside), before);
 }
 
-TEST("a segment that is used again while a view reads it is not taken for the end of the log") {
+TEST("a view keeps all acknowledged entries when a segment is reused while the view reads it") {
   for (int point = 0, accesses = 0; point <= accesses; point += static_cast<int>(Stride())) {
     Writer writer(1, WriteMode::kSync);
     uint64_t tail = 0;

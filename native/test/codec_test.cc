@@ -1,5 +1,5 @@
-// Base records, footers, trailers and tables of prior content as bytes: what goes in comes out, and no other bytes are
-// taken for them. And what the kernel says of a mount, which is text.
+// Tests the encodings of sublog bases, footers, trailers and tables of prior content: values round-trip, and damaged
+// bytes are rejected. Also tests the parser for the kernel's description of a mount.
 #include "base/varint.h"
 #include "format/footer.h"
 #include "format/prior_content.h"
@@ -59,7 +59,7 @@ Result<std::vector<Told>> ReadAll(const std::vector<Bytes>& payloads, FooterRead
 
 }  // namespace
 
-TEST("a line about a mount is read with blanks, commas and options of any number in it") {
+TEST("the mount parser handles escaped spaces and commas, and rejects malformed lines") {
   const std::string line =
       R"(53 27 0:44 / /a\040b rw master:1 shared:7 - overlay over\040lay rw,lowerdir=/x,upperdir=/a\054b\040c\\,fsync=volatile)";
   const std::optional<Mount> mount = ParseMount(line);
@@ -73,7 +73,7 @@ TEST("a line about a mount is read with blanks, commas and options of any number
   CHECK(!mount->Has("volatile"));
   CHECK(!mount->Has("upperdir"));
   CHECK(!mount->Value("workdir"));
-  // Whatever part of it there is, and whatever stands in it.
+  // No prefix or suffix of the line may crash the parser.
   for (size_t bytes = 0; bytes < line.size(); ++bytes) {
     (void)ParseMount(line.substr(0, bytes));
     (void)ParseMount(line.substr(bytes));
@@ -84,7 +84,7 @@ TEST("a line about a mount is read with blanks, commas and options of any number
   }
 }
 
-TEST("a number takes as few bytes as it needs, has one spelling, and is never read past the end") {
+TEST("a varint round-trips, and fails to decode when it is truncated") {
   for (const uint64_t value : {uint64_t{0}, uint64_t{127}, uint64_t{128}, uint64_t{1} << 53, UINT64_MAX}) {
     Bytes bytes;
     PutVarint(&bytes, value);
@@ -95,6 +95,9 @@ TEST("a number takes as few bytes as it needs, has one spelling, and is never re
     CHECK_EQUAL(cut.Next(), 0U);
     CHECK(!cut.ok());
   }
+}
+
+TEST("a varint that is padded or exceeds 64 bits fails to decode") {
   for (const Bytes& bytes :
        {Bytes{0x80, 0x00}, Bytes(11, 0xff), Bytes{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 2}}) {
     VarintReader reader(bytes);
@@ -103,16 +106,23 @@ TEST("a number takes as few bytes as it needs, has one spelling, and is never re
   }
 }
 
-TEST("S51: a sublog's base comes back as it was, up to the largest index, and cut or possible bytes only") {
+TEST("S51: a sublog base round-trips with indexes up to the maximum") {
   const SublogBase base = SomeBase();
   const Bytes bytes = EncodeSublogBase(base);
   Result<SublogBase> decoded = DecodeSublogBase(bytes);
   CHECK_OK(decoded.status());
   CHECK(decoded.value() == base);
+}
+
+TEST("S51: a truncated sublog base is refused as corrupt") {
+  const Bytes bytes = EncodeSublogBase(SomeBase());
   for (size_t cut = 0; cut < bytes.size(); ++cut) {
     CHECK_CODE(DecodeSublogBase(std::span<const uint8_t>(bytes).first(cut)).status(), Code::kCorrupt);
   }
-  // Whatever is decoded can be encoded to the same bytes: nothing else was let through.
+}
+
+TEST("S51: a randomly changed sublog base decodes only if it encodes back to the same bytes") {
+  const Bytes bytes = EncodeSublogBase(SomeBase());
   uint64_t random = 1;
   for (int sample = 0; sample < 20000; ++sample) {
     Bytes changed = bytes;
@@ -122,7 +132,9 @@ TEST("S51: a sublog's base comes back as it was, up to the largest index, and cu
     Result<SublogBase> read = DecodeSublogBase(changed);
     if (read.ok()) CHECK(EncodeSublogBase(read.value()) == changed);
   }
-  // A count beyond what the bytes can hold is refused before anything is made for it.
+}
+
+TEST("S51: a sublog base with a count that exceeds its bytes is refused without allocating for the count") {
   Bytes huge = EncodeSublogBase(SublogBase());
   huge.resize(huge.size() - 2);
   PutVarint(&huge, uint64_t{1} << 60);
@@ -130,7 +142,7 @@ TEST("S51: a sublog's base comes back as it was, up to the largest index, and cu
   CHECK_CODE(DecodeSublogBase(huge).status(), Code::kCorrupt);
 }
 
-TEST("a base that no sequence of records can lead to is refused") {
+TEST("a sublog base that no sequence of records could produce is refused") {
   const auto refused = [](void (*change)(SublogBase*)) {
     SublogBase base = SomeBase();
     change(&base);
@@ -146,7 +158,7 @@ TEST("a base that no sequence of records can lead to is refused") {
   refused([](SublogBase* base) { base->configurations.back() = base->tail.index + 1; });
 }
 
-TEST("a base gives the same state as the records it stands for, and holes where the batches were") {
+TEST("replaying a base restores the sublog's state with a hole that moved batches can fill") {
   LogIndex index;
   Result<Sublog*> made = index.Make(3);
   CHECK_OK(made.status());
@@ -164,7 +176,7 @@ TEST("a base gives the same state as the records it stands for, and holes where 
   CHECK(copy.Base() == log.Base());
   CHECK_EQUAL(copy.batches().size(), 1U);
   CHECK(copy.batches()[0].hole());
-  // Moved batches fill the hole from any side; what follows the tail, or has another term, does not.
+  // Moved batches fill the hole in any order. A batch beyond the tail or with the wrong term is refused.
   CHECK_CODE(copy.CheckMove(ParseBatch(MakeBatch(3, 2, 3, 2, 10)).value()), Code::kBadOption);
   CHECK_CODE(copy.CheckMove(ParseBatch(MakeBatch(3, 2, 10, 2, 10)).value()), Code::kBadOption);
   for (const uint64_t first : {uint64_t{7}, uint64_t{3}, uint64_t{9}, uint64_t{5}}) {
@@ -184,7 +196,7 @@ TEST("a base gives the same state as the records it stands for, and holes where 
   CHECK(other.use().live_bytes().empty());
 }
 
-TEST("a hole is cut from both ends like what stood there, and keeps the rest") {
+TEST("truncating both ends of a hole keeps the middle of the hole") {
   SublogBase base;
   base.tail = {100, 1};
   base.term_runs = {{1, 1}};
@@ -201,7 +213,7 @@ TEST("a hole is cut from both ends like what stood there, and keeps the rest") {
   CHECK_EQUAL(log.LastIndexOf(0), 50U);
 }
 
-TEST("a footer tells what was noted, in order, within the room it asked for, whatever its length") {
+TEST("a footer of any length returns its records in order and fits the space that it reserved") {
   for (const size_t batches : {size_t{0}, size_t{1}, size_t{200000}}) {
     FooterBuilder builder;
     std::vector<Told> expected;
@@ -244,7 +256,7 @@ TEST("a footer tells what was noted, in order, within the room it asked for, wha
   }
 }
 
-TEST("S09: a footer that was changed never points outside its segment") {
+TEST("S09: a corrupt footer never points outside its segment") {
   FooterBuilder builder;
   uint32_t offset = 9000;
   for (uint64_t index = 1; index < 40; ++index) {
@@ -267,7 +279,7 @@ TEST("S09: a footer that was changed never points outside its segment") {
   }
 }
 
-TEST("S21: a trailer holds for one life of one segment, and not with any bit of it flipped") {
+TEST("S21: a trailer decodes only if it is intact and matches the segment's number, nonce and size") {
   const SegmentHeader header = SomeHeader();
   const Trailer trailer{5, 0x1234, 100, 120, 1000, 1500, 7, 8, 900 << 10, 908 << 10};
   Bytes bytes(kSegmentTrailerBytes);
@@ -295,7 +307,7 @@ TEST("S21: a trailer holds for one life of one segment, and not with any bit of 
   CHECK(!DecodeTrailer(bytes.data(), header, &read));
 }
 
-TEST("S10 S21: what lay in a segment before is known sector by sector") {
+TEST("S10 S21: the table of prior content recognises unwritten sectors one by one") {
   Bytes bytes(4 * kSectorBytes, 0);
   bytes[600] = 1;
   const PriorContent zeros;

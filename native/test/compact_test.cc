@@ -1,5 +1,5 @@
-// Batches that are still wanted where little else is: they are moved, so that what is on the disk follows what is
-// wanted.
+// Tests compaction: the journal moves live batches out of mostly unneeded segments, so that disk usage follows the
+// amount of live data.
 #include "test/support/check.h"
 #include "test/support/fixture.h"
 
@@ -33,7 +33,7 @@ struct Fixture {
   void Finish() {
     while (journal->Drive(true)) continue;
   }
-  // A busy log fills so many segments and is dropped; in each a quiet log leaves one batch.
+  // Fills this many segments from a busy log, and puts one batch of a different quiet log into each.
   void LeaveLiveBatches(uint64_t segments) {
     for (uint64_t segment = 0; segment < segments; ++segment) {
       CHECK_OK(journal->Append(Quiet(++quiet)).status());
@@ -75,7 +75,7 @@ struct Fixture {
 
 }  // namespace
 
-TEST("S46: one quiet batch in each segment keeps none of them, and a journal that nobody writes to comes to rest") {
+TEST("S46: compaction frees segments that hold one live batch each, and then stops writing") {
   Fixture logs;
   logs.LeaveLiveBatches(30);
   CHECK(logs.journal->stats().segments >= 30);
@@ -85,7 +85,7 @@ TEST("S46: one quiet batch in each segment keeps none of them, and a journal tha
   logs.Finish();
   CHECK_EQUAL(logs.journal->stats().blocks, blocks);
   const std::string holds = Describe(*logs.journal);
-  // Opening and closing alone makes no segments either.
+  // Reopening must not add segments either.
   for (int round = 0; round < 5; ++round) {
     logs.Reopen();
     logs.Finish();
@@ -95,9 +95,9 @@ TEST("S46: one quiet batch in each segment keeps none of them, and a journal tha
   for (uint64_t sublog = 1; sublog <= logs.quiet; ++sublog) CHECK_OK(logs.Read(sublog));
 }
 
-TEST("S46: batches are moved only from where little else is wanted, and only once") {
+TEST("S46: compaction moves batches only out of mostly unneeded segments, and moves each batch once") {
   Fixture logs;
-  // One batch of each pair stays wanted, so the segments are half full.
+  // One batch of each pair stays live, so the segments are half full.
   uint64_t index = 0;
   for (int pair = 0; pair < 100; ++pair) {
     CHECK_OK(logs.journal->Append(MakeBatch(5, 1, ++index, 1, 9000)).status());
@@ -109,17 +109,17 @@ TEST("S46: batches are moved only from where little else is wanted, and only onc
   logs.DropBusy();
   CHECK(logs.journal->stats().segments >= segments);
   CHECK(logs.journal->stats().block_bytes < written + 20'000);
-  // With a tenth of it wanted, all of that is moved, once.
+  // Now a tenth of the data is live. Compaction moves all of that tenth, once.
   CHECK_OK(logs.journal->TruncatePrefix(5, {80, 1}).status());
   logs.Finish();
   CHECK(logs.journal->stats().segments < segments / 2);
   CHECK(logs.journal->stats().block_bytes < written + 400'000);
 }
 
-TEST("S46 S53: a batch that rotted keeps no segments either; it stays damaged where it is moved, and can be repaired") {
+TEST("S46 S53: compaction moves a damaged batch, which stays damaged until it is repaired") {
   Fixture logs;
   logs.LeaveLiveBatches(12);
-  // One in its content, the other in its header.
+  // Damages the content of one batch and the header of another.
   constexpr uint64_t kDamaged[] = {2, 5};
   const size_t locations[] = {70, 34};
   for (int which = 0; which < 2; ++which) {

@@ -1,5 +1,6 @@
-// Every disk that a crash could leave of a few scripted lives, and of the recoveries from those disks, three deep. Each
-// is recovered with the shipped code and held against what the life had written and what had been acknowledged by then.
+// Builds every disk image that a crash could leave during a scripted workload, and during the recovery from such an
+// image, up to three crashes deep. Each image is recovered with the production code, and the result is compared with
+// what the workload had written and what the journal had acknowledged.
 #include "test/support/crash_images.h"
 
 #include <set>
@@ -12,18 +13,18 @@ using namespace scriptorium::test;
 
 namespace {
 
-// No recovery of a directory of a few small segments does more; one that goes round in circles does.
+// Recovering a few small segments takes fewer disk operations than this, unless recovery is stuck in a loop.
 constexpr uint64_t kMaxOperations = 5000;
 
 struct Effort {
-  uint64_t every = 1;             // Of how many disks one is tried,
-  uint64_t within_every = 1;      // and of those that a crash in a recovery leaves. A recovery can leave very many.
-  uint64_t nested_every[3] = {};  // Of how many disks one has its recovery crashed as well, by depth; 0 for none.
+  uint64_t every = 1;             // Checks every nth image of the workload.
+  uint64_t within_every = 1;      // Checks every nth image of a crashed recovery, which can leave very many.
+  uint64_t nested_every[3] = {};  // By depth: also crashes the recovery of every nth image. 0 means never.
 };
 
 struct Counts {
   uint64_t images = 0;
-  uint64_t nested = 0;  // Those left by a crash inside the recovery from another one.
+  uint64_t nested = 0;  // Images left by a crash during recovery.
   uint64_t torn = 0;
 };
 
@@ -31,7 +32,7 @@ class Enumeration {
  public:
   explicit Enumeration(const Effort& effort) : effort_(effort) {}
 
-  // Tries every disk that a crash could leave of what was traced, beginning with `base`.
+  // Checks the images that a crash during `trace` could leave, starting from the disk `base`.
   void Try(const DiskImage& base, const Trace& trace, const History& history, size_t depth) {
     CrashImages images(base, trace);
     std::set<uint64_t> seen;
@@ -39,7 +40,7 @@ class Enumeration {
       const size_t now = images.done();
       const uint64_t first = history.FormattedAt(now) ? 1 + history.FirstAt(now) : 0;
       images.Visit(seed_, [&](const DiskImage& image) {
-        // The same disk is another case when more had been acknowledged.
+        // The same image is a new case if more records had been acknowledged.
         if (!seen.insert(image.Fingerprint() * 31 + first).second) return;
         if (seen.size() % (depth == 0 ? effort_.every : effort_.within_every) != 0) return;
         ++counts_.images;
@@ -59,7 +60,7 @@ class Enumeration {
     const auto disk = FaultFileSystem::FromImage(image, counts_.images);
     const Inspection inspection = InspectDirectory(*disk, kDirectory, 1);
     if (!history.FormattedAt(now)) {
-      // Either answer is right, but it must be one of these; and formatting again works unless it had finished.
+      // Formatting was interrupted. The directory must either be valid, or count as unformatted and format again.
       if (inspection.verdict.code() == Code::kNotFormatted) {
         CHECK_OK(Journal::Format(*disk, TinyFormat()));
         return;
@@ -90,7 +91,7 @@ class Enumeration {
     counts_.torn += first.value().report.torn ? 1 : 0;
   }
 
-  // Opens the disk, holds it against the history, writes to it and closes it; then, for some, crashes in that.
+  // Opens the journal, compares it with the history, appends and closes. For some images, these steps are crashed too.
   void GoOn(FaultFileSystem& disk, const DiskImage& image, const History& history, uint64_t now, size_t depth) {
     TraceFileSystem traced(disk);
     const auto clock = [&traced] { return traced.trace().operations.size(); };
@@ -107,9 +108,9 @@ class Enumeration {
       const uint64_t at = clock();
       Result<uint64_t> write_sequence = journal.Append(MakeBatch(sublog, tail.term + 1, tail.index + 1, 1, 3000));
       CHECK_OK(write_sequence.status());
-      // What it holds with this record can be asked only when the record is durable, and that is told before.
+      // Describe can only read a durable record, so the new state enters the history after its acknowledgement.
       while (journal.Drive(true)) continue;
-      CHECK(ticker.durable >= write_sequence.value());  // Beyond it may be records that the journal added itself.
+      CHECK(ticker.durable >= write_sequence.value());  // The journal may have added records of its own.
       holds = Describe(journal);
       ticker.history.Appended(at, write_sequence.value(), holds);
     }
@@ -144,15 +145,15 @@ class Enumeration {
   uint64_t seed_ = 1;
 };
 
-// By default what continuous integration has time for; IMAGES=all tries every disk, and more lives.
+// IMAGES=all checks every image of many workloads. IMAGES=few checks a small sample, and the default is in between.
 const bool kAll = std::getenv("IMAGES") != nullptr && std::string(std::getenv("IMAGES")) == "all";
 const bool kFew = std::getenv("IMAGES") != nullptr && std::string(std::getenv("IMAGES")) == "few";
 
 }  // namespace
 
 TEST(
-    "S38 S46 S47 S06 S22 S23 S34 S35 S36: of every disk a crash could leave, and of every one a crash in the recovery "
-    "from it could leave, three deep, nothing acknowledged is lost and nothing appears that was not written") {
+    "S38 S46 S47 S06 S22 S23 S34 S35 S36: every crash image, including those of crashed recoveries, contains all "
+    "acknowledged records and only written ones") {
   Enumeration enumeration({kFew ? 40U : 1U, kFew ? 40U : kAll ? 1U : 10U, {kFew ? 20U : kAll ? 60U : 10U, 600, 500}});
   for (uint64_t seed = 1; seed <= (kAll ? 50U : 1U); ++seed) {
     for (const WriteMode mode : {WriteMode::kSync, WriteMode::kRing}) {

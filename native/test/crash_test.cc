@@ -1,5 +1,5 @@
-// Crashes at every operation of a scripted life, on the disk that fails: quick, and with another idea of what a crash
-// leaves than crash_images_test.cc. What must hold afterwards is written at Verify.
+// Crashes a scripted workload at every operation of the simulated disk, and checks the result with Verify. This is
+// faster than crash_images_test.cc, and uses an independent model of what survives a crash.
 #include <algorithm>
 
 #include "test/support/verify.h"
@@ -16,7 +16,7 @@ struct Image {
   uint64_t seed;
 };
 
-// Nothing, everything, and as many random subsets as the environment variable SEEDS says (8).
+// Which unflushed writes survive: none, all, and as many random subsets as the environment variable SEEDS says (8).
 const std::vector<Image> kImages = [] {
   std::vector<Image> images{{Survival::kNothing, 1}, {Survival::kEverything, 2}};
   const char* seeds = std::getenv("SEEDS");
@@ -31,7 +31,7 @@ uint64_t CountOperations(WriteMode mode) {
   FaultFileSystem disk(42);
   Workload workload(disk, WorkloadOptions{.mode = mode});
   CHECK_OK(workload.Run());
-  // The life went through all stages of a segment's: the quiet batch was moved out of the first one, which was let go.
+  // The workload must cover compaction and release: the quiet batch has moved, and the first segment is gone.
   workload.journal()->VisitSublog(9, [](const Sublog& log) { CHECK(log.batches().at(0).segment > 1); });
   const std::vector<std::string> paths = disk.Paths();
   CHECK(std::find(paths.begin(), paths.end(), JoinPath(kDirectory, SegmentName(1))) == paths.end());
@@ -41,7 +41,7 @@ uint64_t CountOperations(WriteMode mode) {
 }  // namespace
 
 TEST(
-    "S38 S46 S06 S34 S36: after a crash at any operation, whatever subset survives, everything acknowledged is there") {
+    "S38 S46 S06 S34 S36: acknowledged records survive a crash at any operation, whichever unflushed writes are lost") {
   for (const WriteMode mode : kModes) {
     const uint64_t operations = CountOperations(mode);
     CHECK(operations > 100);
@@ -59,7 +59,7 @@ TEST(
   }
 }
 
-TEST("S47: crashes during recovery and just after it, at any operation, lose nothing either") {
+TEST("S47: acknowledged records survive a second crash at any operation of recovery") {
   for (const WriteMode mode : kModes) {
     const uint64_t operations = CountOperations(mode);
     images_recovered = 0;

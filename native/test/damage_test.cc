@@ -1,4 +1,4 @@
-// Damage done by hand to the image of a healthy directory, and what opening it says.
+// Damages chosen bytes and files of a healthy journal on a simulated disk, and checks what opening it reports.
 #include "test/support/healthy.h"
 
 using namespace scriptorium;
@@ -6,7 +6,7 @@ using namespace scriptorium::test;
 
 namespace {
 
-// Opening refuses with this code and place, inspection says the same, and nothing was changed.
+// Checks that opening fails with this code, file and offset, that inspection agrees, and that no file has changed.
 void CheckRefused(FaultFileSystem& disk, Code code, const std::string& file, uint64_t offset) {
   const std::vector<std::string> paths = disk.Paths();
   std::vector<Bytes> before;
@@ -24,8 +24,8 @@ void CheckRefused(FaultFileSystem& disk, Code code, const std::string& file, uin
   for (size_t at = 0; at < paths.size(); ++at) CHECK(disk.Content(paths[at]) == before[at]);
 }
 
-// Opening and inspection say that so many batches are damaged, and that nothing else is amiss but, where there is none,
-// a block's header.
+// Checks that the journal opens with one damaged block and this many damaged batches. With 0 batches, the damage must
+// be a block header that recovery rebuilt.
 void CheckLoses(const Healthy& healthy, size_t batches) {
   Result<std::unique_ptr<Journal>> journal = Open(*healthy.disk);
   CHECK_OK(journal.status());
@@ -38,7 +38,7 @@ void CheckLoses(const Healthy& healthy, size_t batches) {
 
 }  // namespace
 
-TEST("S06: a last block of which only the first sectors arrived, at every 512-byte boundary, is dropped as torn") {
+TEST("S06: recovery drops a last block as torn when the write stopped at any sector boundary") {
   const Healthy healthy = Make(4, false);
   const BlockSummary& last = healthy.blocks.back();
   const std::string expected = Make(3, false).holds;
@@ -56,7 +56,7 @@ TEST("S06: a last block of which only the first sectors arrived, at every 512-by
   }
 }
 
-TEST("S07: a last block that was written whole and does not hold costs a batch if the rest can be verified, or is refused") {
+TEST("S07: recovery refuses a fully written last block whose headers are damaged") {
   const Healthy healthy = Make(4, false);
   const BlockSummary& last = healthy.blocks.back();
   const Bytes whole = healthy.disk->Content(PathOf(last));
@@ -64,17 +64,23 @@ TEST("S07: a last block that was written whole and does not hold costs a batch i
     healthy.disk->SetContent(PathOf(last), Flipped(whole, 8 * (last.header.offset + byte)));
     CheckRefused(*healthy.disk, Code::kUncertainTail, PathOf(last), last.header.offset);
   }
+}
+
+TEST("S07: recovery loses only the damaged batch when the rest of the last block verifies") {
+  const Healthy healthy = Make(4, false);
+  const BlockSummary& last = healthy.blocks.back();
+  const Bytes whole = healthy.disk->Content(PathOf(last));
   for (const size_t byte : {size_t{200}, size_t{2000}, size_t{9000}}) {
     healthy.disk->SetContent(PathOf(last), Flipped(whole, 8 * (last.header.offset + byte)));
     CheckLoses(healthy, 1);
   }
 }
 
-TEST("S07 S08 R29: the last block of a segment without a footer is classified by the first of the next one") {
+TEST("S07 S08 R29: in a segment without a footer, the next segment's first block decides which blocks were durable") {
   const Healthy torn = Make(4, false);
   const BlockSummary& dropped = torn.blocks.back();
   const BlockSummary& kept = torn.blocks[torn.blocks.size() - 2];
-  // The first sector did not arrive, so nothing in this segment says what was durable, and the log goes on in the next.
+  // With this sector lost, nothing in the segment shows that `kept` was durable. The log continues in the next segment.
   torn.disk->SetContent(kFirst, Patched(torn.disk->Content(kFirst), dropped.header.offset, Bytes(512)));
   Recorder recorder;
   Result<std::unique_ptr<Journal>> journal = Journal::Open(*torn.disk, TinyOpen(), recorder);
@@ -98,12 +104,12 @@ TEST("S07 S08 R29: the last block of a segment without a footer is classified by
     healthy.disk->SetContent(kFirst, Flipped(whole, 8 * (at + byte)));
     CheckLoses(healthy, 1);
   }
-  // Sectors that are lost make no torn block of it.
+  // Zeroed sectors must not make the durable block count as torn.
   healthy.disk->SetContent(kFirst, Patched(whole, at + 4096, Bytes(4096)));
   CheckLoses(healthy, 1);
   healthy.disk->SetContent(kFirst, Flipped(whole, 8 * (at + 70)));
   CheckRefused(*healthy.disk, Code::kCorrupt, kFirst, at);
-  // What was dropped stays so, whatever becomes of it.
+  // The dropped block stays dropped, whatever bytes appear in its place.
   for (const uint8_t pattern : {uint8_t{0xff}, uint8_t{0x01}}) {
     Bytes changed = whole;
     std::fill_n(changed.begin() + dropped.header.offset, dropped.header.block_bytes, pattern);
@@ -123,7 +129,7 @@ TEST("S07 S08 R29: the last block of a segment without a footer is classified by
   CHECK_EQUAL(Describe(*again.value()), holds);
 }
 
-TEST("S08 S09 R29: a flipped bit of a block that later ones show to be durable costs a batch at most, or is refused") {
+TEST("S08 S09 R29: a flipped bit in a durable block damages at most one batch, or makes opening fail") {
   const Healthy healthy = Make(4, true);
   for (const BlockSummary& block : healthy.blocks) {
     if (block.header.sequence == healthy.blocks.back().header.sequence) continue;  // The seal itself.
@@ -136,7 +142,7 @@ TEST("S08 S09 R29: a flipped bit of a block that later ones show to be durable c
     for (size_t bit = 0; bit < meaningful * 8; bit += bit < 1400 ? 1 : 997) {
       healthy.disk->SetContent(PathOf(block), Flipped(whole, 8 * size_t{block.header.offset} + bit));
       if (bit / 8 < kBlockHeaderBytes) {
-        // Its records, and the block behind it, say what the header was.
+        // Recovery rebuilds the header from the block's records and the next block.
         CheckLoses(healthy, 0);
       } else if (bit / 8 >= batch + kBatchHeaderBytes && bit / 8 < end) {
         CheckLoses(healthy, 1);
@@ -149,7 +155,7 @@ TEST("S08 S09 R29: a flipped bit of a block that later ones show to be durable c
   CHECK_OK(Open(*healthy.disk).status());
 }
 
-TEST("S10: a sector of zeros inside a block that was durable is never taken for a torn write") {
+TEST("S10: a zeroed sector in a durable block is never mistaken for a torn write") {
   const Healthy healthy = Make(4, true);
   const BlockSummary& block = healthy.blocks[3];
   const Bytes whole = healthy.disk->Content(PathOf(block));
@@ -165,7 +171,7 @@ TEST("S10: a sector of zeros inside a block that was durable is never taken for 
   }
 }
 
-TEST("S12 S13: a block in another's place, and an older block where a newer one was written, are corrupt") {
+TEST("S12 S13: recovery reports a misplaced or lost block write as corrupt") {
   const Healthy healthy = Make(4, true);
   const BlockSummary& second = healthy.blocks[1];
   const BlockSummary& third = healthy.blocks[2];
@@ -178,7 +184,7 @@ TEST("S12 S13: a block in another's place, and an older block where a newer one 
   CheckRefused(*healthy.disk, Code::kCorrupt, kFirst, second.header.offset);
 }
 
-TEST("S12 S13: damage in a full segment, opened by its footer, is found by whoever reads it, and by inspection") {
+TEST("S12 S13: reads and inspection find damage in a full segment that was opened by its footer") {
   const Healthy healthy = Make(6, true);
   const BlockSummary& second = healthy.blocks[1];
   const BlockSummary& third = healthy.blocks[2];
@@ -204,9 +210,9 @@ TEST("S12 S13: damage in a full segment, opened by its footer, is found by whoev
   }
 }
 
-TEST("S21: a segment of another life, with blocks that would follow, is not taken for this one") {
+TEST("S21: recovery refuses a segment whose header has another nonce than its blocks") {
   const Healthy healthy = Make(6, true);
-  // The same records under other nonces: a journal of the same identity made a second time.
+  // A second journal with the same identity has different nonces.
   FaultFileSystem other(8);
   CHECK_OK(Journal::Format(other, TinyFormat()));
   const Bytes header = other.Content(kFirst);
@@ -215,20 +221,28 @@ TEST("S21: a segment of another life, with blocks that would follow, is not take
   CHECK(!Open(*healthy.disk).ok());
 }
 
-TEST("S15 S16 S17 S18: lengths and absences of segment files") {
+TEST("S15: recovery refuses a truncated segment and names its length") {
   const Healthy healthy = Make(16, true);
   CHECK(healthy.disk->Paths().size() >= 5);  // LOCK, IDENTITY and three segments at least.
   const Bytes first = healthy.disk->Content(kFirst);
-  const Bytes second = healthy.disk->Content(kSecond);
   for (const size_t bytes : {size_t{0}, size_t{100}, size_t{4096}, size_t{40000}, first.size() - 1}) {
     healthy.disk->SetContent(kFirst, Bytes(first.begin(), first.begin() + static_cast<ptrdiff_t>(bytes)));
     CheckRefused(*healthy.disk, Code::kCorrupt, kFirst, bytes);
   }
+}
+
+TEST("S16: recovery accepts a segment with extra bytes at its end") {
+  const Healthy healthy = Make(16, true);
+  const Bytes first = healthy.disk->Content(kFirst);
   Bytes longer = first;
   longer.resize(first.size() + 5000, 0xaa);
   healthy.disk->SetContent(kFirst, longer);
   CHECK_OK(Open(*healthy.disk).status());
-  healthy.disk->SetContent(kFirst, first);
+}
+
+TEST("S18: recovery refuses a journal with a missing segment and names the segment") {
+  const Healthy healthy = Make(16, true);
+  const Bytes second = healthy.disk->Content(kSecond);
   healthy.disk->Erase(kSecond);
   const Status missing = Open(*healthy.disk).status();
   CHECK_CODE(missing, Code::kCorrupt);
@@ -236,7 +250,10 @@ TEST("S15 S16 S17 S18: lengths and absences of segment files") {
   healthy.disk->SetContent(kSecond, second);
   healthy.disk->Erase(kFirst);
   CHECK_EQUAL(Open(*healthy.disk).status().message(), kFirst + ": this segment is missing");
-  healthy.disk->SetContent(kFirst, first);
+}
+
+TEST("S17: recovery accepts an empty segment file after the last used segment") {
+  const Healthy healthy = Make(16, true);
   const std::string next = JoinPath(kDirectory, SegmentName(healthy.blocks.back().segment + 1));
   healthy.disk->SetContent(next, {});
   Result<std::unique_ptr<Journal>> journal = Open(*healthy.disk);
@@ -244,7 +261,7 @@ TEST("S15 S16 S17 S18: lengths and absences of segment files") {
   CHECK_EQUAL(Describe(*journal.value()), healthy.holds);
 }
 
-TEST("S19: names that are not exactly those of segments are left alone") {
+TEST("S19: recovery ignores files whose names only resemble those of segments") {
   const Healthy healthy = Make(2, true);
   for (const char* name :
        {"segment-0000000000000001.log~", "segment-0000000000000001.log.tmp", "prepare.tmp", "notes"}) {
@@ -255,7 +272,7 @@ TEST("S19: names that are not exactly those of segments are left alone") {
   CHECK_EQUAL(Describe(*journal.value()), healthy.holds);
 }
 
-TEST("S02 S04 S05: another format, another cluster, another storage and another scribe are refused by name") {
+TEST("S02 S04 S05: opening refuses a directory of another format version, cluster, storage uuid or scribe") {
   const Healthy healthy = Make(2, true);
   const std::string path = JoinPath(kDirectory, kIdentityName);
   const Bytes identity = healthy.disk->Content(path);
@@ -288,7 +305,7 @@ TEST("S02 S04 S05: another format, another cluster, another storage and another 
   CHECK(wrong.message().find("scribe-1") != std::string::npos && wrong.message().find("scribe-2") != std::string::npos);
 }
 
-TEST("S09: random damage anywhere never opens to something else than a prefix of what was written, and never crashes") {
+TEST("S09: random damage is refused, reported, or leaves a prefix of the written log") {
   const Healthy healthy = Make(4, false);
   const Bytes whole = healthy.disk->Content(kFirst);
   std::vector<std::string> prefixes;
@@ -321,7 +338,7 @@ TEST("S09: random damage anywhere never opens to something else than a prefix of
   CHECK(damaged * Stride() > 1000);
 }
 
-TEST("S14 S26 R29: a batch that does not hold when it is read is never handed out, and its place is named") {
+TEST("S14 S26 R29: reading a batch with a bad checksum fails with its file and offset") {
   const Healthy healthy = Make(3, true);
   Result<std::unique_ptr<Journal>> journal = Open(*healthy.disk);
   CHECK_OK(journal.status());

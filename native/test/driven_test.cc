@@ -1,5 +1,5 @@
-// The engine on the real disk, in every write mode, moved on by its own thread or by a caller with an event descriptor.
-// Meant for ThreadSanitizer too.
+// Tests the journal on the real disk in every write mode, driven by its own thread or by a caller that polls its event
+// descriptor. These tests also run under ThreadSanitizer.
 #include <thread>
 
 #include "test/support/scratch.h"
@@ -7,7 +7,7 @@
 using namespace scriptorium;
 using namespace scriptorium::test;
 
-TEST("S37 S38: in every write mode, many threads append over several segments, and all of it is there again") {
+TEST("S37 S38: batches that many threads append across segments survive a restart in every write mode") {
   for (const WriteMode mode : {WriteMode::kRing, WriteMode::kDataSync, WriteMode::kSync}) {
     if (mode == WriteMode::kRing && !RingIsHere()) continue;
     for (const DrivenBy driven_by : {DrivenBy::kThread, DrivenBy::kCaller}) {
@@ -32,7 +32,8 @@ TEST("S37 S38: in every write mode, many threads append over several segments, a
               Result<uint64_t> write_sequence = journal.Append(MakeBatch(sublog, 1, index, 1, 40 + 97 * (index % 60)));
               CHECK_OK(write_sequence.status());
               uint64_t seen = last;
-              while (seen < write_sequence.value() && !last.compare_exchange_weak(seen, write_sequence.value())) continue;
+              while (seen < write_sequence.value() && !last.compare_exchange_weak(seen, write_sequence.value()))
+                continue;
             }
           });
         }
@@ -52,7 +53,7 @@ TEST("S37 S38: in every write mode, many threads append over several segments, a
   }
 }
 
-TEST("a driven journal seals itself when it is idle, and ends a linger, though nobody drives it meanwhile") {
+TEST("a caller-driven journal writes a lingering block and then a seal when their timers expire") {
   if (!RingIsHere()) return;
   const Scratch scratch;
   FormatScratch(scratch);
@@ -77,7 +78,7 @@ TEST("a driven journal seals itself when it is idle, and ends a linger, though n
   CHECK_EQUAL(durable.durable.load(), write_sequence.value());
 }
 
-TEST("recent blocks stay in memory only while somebody reads") {
+TEST("the journal keeps recent blocks in memory only after a reader has asked for them") {
   const Scratch scratch;
   FormatScratch(scratch);
   Durable durable;

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Compiles the whole engine as one source, so that its headers are read once: engine.sh OBJECT COMPILER…
-# Does nothing when the object is newer than all of it. No two files may give things of their own the same name.
+# Compiles the whole engine as one translation unit, so that its headers are parsed once: engine.sh OBJECT COMPILER…
+# Does nothing if the object is up to date. Because of the single unit, file-local names must be unique across files.
 set -eu
 object=$1
 shift

@@ -1,5 +1,5 @@
-// Every bit of every segment of a small journal, turned one at a time, and every length it could be cut to, on a disk
-// in memory. EVERY=1 tries them all, some minutes; otherwise a sample that never falls into step with sectors or words.
+// Flips each bit of each segment of a small in-memory journal, and truncates each segment to each length. EVERY=1 tries
+// all cases, which takes minutes. The default is a sample whose step is not aligned with sectors or words.
 #include "test/support/healthy.h"
 
 using namespace scriptorium;
@@ -19,8 +19,8 @@ struct Verdicts {
   size_t whole = 0;
 };
 
-// Opening refuses, or every batch is what was written or said to be damaged. Only where nothing shows that the last
-// one was durable may it be dropped, and then that is said.
+// Checks that opening fails, or that every batch is either intact or reported as damaged. The last batch may be
+// dropped only if no seal shows that it was durable, and recovery must then report a torn tail.
 void Check(const Healthy& healthy, uint64_t batches, bool sealed, Verdicts* verdicts) {
   Result<std::unique_ptr<Journal>> opened = Open(*healthy.disk);
   if (!opened.ok()) {
@@ -76,16 +76,16 @@ void TurnBits(const char* what, uint32_t batches, bool sealed) {
 
 }  // namespace
 
-TEST("S08 S09: no turned bit of a sealed journal gives a wrong batch, loses one, or is passed over where it matters") {
+TEST("S08 S09: a flipped bit in a sealed journal never yields a wrong batch or silently loses a batch") {
   TurnBits("one segment", 4, true);
   TurnBits("a full segment and the next", 6, true);
 }
 
-TEST("S07 S08: no turned bit of a journal that was killed gives a wrong batch, or loses one without a word") {
+TEST("S07 S08: a flipped bit in a killed journal never yields a wrong batch or silently loses a batch") {
   TurnBits("killed", 4, false);
 }
 
-TEST("S15: a segment cut at any byte is refused") {
+TEST("S15: a segment truncated at any byte is refused") {
   const Healthy healthy = Make(4, true);
   Verdicts verdicts;
   ForEachSegment(healthy, [&](const std::string& path, const Bytes& whole) {

@@ -1,5 +1,5 @@
-// The thread of the fast path on a real journal and socket, while its owner grants, renews, revokes, votes and closes.
-// Meant for ThreadSanitizer too.
+// Tests the fast path's thread with a real journal and socket, while the owning thread grants, renews and revokes the
+// fast path, votes, and closes. These tests also run under ThreadSanitizer.
 #include "link/fast_path_thread.h"
 
 #include <sys/resource.h>
@@ -54,7 +54,8 @@ class Scribe final : private JournalListener {
   std::atomic<uint64_t> durable_{0};
 };
 
-// Keeps a few appends in flight until the link ends. Only durable entries can be read, so a read checks each reply.
+// Acts as the leader: keeps a few appends in flight until the link ends. Only durable entries can be read, so a read
+// verifies each acknowledgement.
 void Lead(int descriptor, const Journal& journal, uint64_t term, uint64_t tail, std::atomic<uint64_t>& acknowledged) {
   Connection link(descriptor, {true, kMaxBytes, kMaxBytes}, nullptr);
   while (link.input() == Connection::State::kOpen) {
@@ -73,21 +74,22 @@ void Lead(int descriptor, const Journal& journal, uint64_t term, uint64_t tail, 
   }
 }
 
-// What the core does with a report.
+// Applies the fast path's progress report to the next grant, as the core does.
 void Absorb(const FastPath::Progress& progress, FastPath::Grant* grant) {
   grant->unfinished.insert(grant->unfinished.end(), progress.writes.begin(), progress.writes.end());
   for (const FastPath::Write& write : grant->unfinished) {
     grant->tail = write.tail;
     if (write.write_sequence <= progress.durable_write_sequence) grant->durable = write.tail;
   }
-  std::erase_if(grant->unfinished, [&](const auto& write) { return write.write_sequence <= progress.durable_write_sequence; });
+  std::erase_if(grant->unfinished,
+                [&](const auto& write) { return write.write_sequence <= progress.durable_write_sequence; });
   grant->acknowledged = progress.acknowledged;
   grant->commit = progress.commit;
 }
 
 }  // namespace
 
-TEST("R4 R14: nothing is stored or answered after a revocation, and nothing is lost between grants") {
+TEST("R4 R14: the fast path stores and acknowledges exactly what it reported when its grant was revoked") {
   for (const WriteMode mode : {WriteMode::kRing, WriteMode::kDataSync}) {
     if (mode == WriteMode::kRing && !RingIsHere()) continue;
     Scribe scribe(mode);
@@ -124,7 +126,7 @@ TEST("R4 R14: nothing is stored or answered after a revocation, and nothing is l
   }
 }
 
-TEST("a thread that cannot start says why, and starts with a later grant") {
+TEST("a grant fails while the fast path's thread cannot start, and a later grant succeeds") {
   Scribe scribe(WriteMode::kDataSync);
   scribe.Await(scribe.journal->Append(MakeBatch(0, 1, scribe.Tail() + 1, 1, 0)));
   const auto link = std::make_shared<Connection>(socket(AF_UNIX, SOCK_STREAM, 0),

@@ -1,6 +1,6 @@
-// Every operation on the disk × every way in which it can fail: a scripted life is lived once for each, and what it
-// left is held against what it had been told. Operations are counted by site, which is what is done to a file of which
-// kind, so that none is forgotten; and a disk that lies is never believed.
+// Runs a scripted workload once for each combination of disk operation and fault, and compares the resulting disk with
+// what the journal had acknowledged. Operations are grouped by site (an action on a kind of file, such as "rename
+// segment-"), so that the test can check that it reached every site.
 #include <set>
 
 #include "test/support/verify.h"
@@ -13,7 +13,7 @@ namespace {
 
 constexpr WriteMode kModes[] = {WriteMode::kSync, WriteMode::kRing};
 
-// Where the engine meets the disk. A site that is not here is tried as well; one that is here must be met.
+// The sites that the workload must reach. Faults are also injected at sites that are not listed here.
 const std::set<std::string> kSites = {
     "allocate prepare.tmp",
     "allocate spare-",
@@ -59,7 +59,7 @@ constexpr NamedFault kFailures[] = {{"EIO", Fault::kError},
                                     {"crash before", Fault::kCrashBefore},
                                     {"crash after", Fault::kCrashAfter}};
 
-// The sites of an undisturbed life, by number of operation.
+// Returns the site of each operation of a run without faults.
 std::vector<std::string> SitesOf(const WorkloadOptions& options) {
   FaultFileSystem disk(42);
   Workload workload(disk, options);
@@ -69,11 +69,11 @@ std::vector<std::string> SitesOf(const WorkloadOptions& options) {
   return sites;
 }
 
-// What the caller may be told when one operation failed, and that nothing was acknowledged after it.
+// Checks the status that the caller got for one failed operation, and that nothing is acknowledged after a failure.
 void CheckTold(Workload& workload, const Status& status, Fault fault, const std::string& site) {
   const bool power = fault == Fault::kCrashBefore || fault == Fault::kCrashAfter;
   if (fault == Fault::kNoSpace && workload.journal() != nullptr) {
-    // A full disk ends nothing, wherever it is met.
+    // A full disk must never make an open journal fail.
     CHECK_OK(status);
     CHECK_EQUAL(workload.failures(), 0);
     if (site == "allocate spare-") CHECK_EQUAL(workload.refusals(), 1);
@@ -85,7 +85,7 @@ void CheckTold(Workload& workload, const Status& status, Fault fault, const std:
     CHECK_CODE(workload.failure(), Code::kJournalFailed);
     const uint64_t durable = workload.durable();
     CHECK_CODE(workload.journal()->SaveHardState(0, {1000, {}}).status(), code);
-    // What was in flight is collected, and not acknowledged.
+    // Writes in flight are reaped, but not acknowledged.
     while (workload.journal()->Drive(true)) continue;
     CHECK_CODE(workload.journal()->Close(), code);
     CHECK_EQUAL(workload.durable(), durable);
@@ -93,20 +93,19 @@ void CheckTold(Workload& workload, const Status& status, Fault fault, const std:
     CHECK(status.code() == Code::kIoError || (fault == Fault::kNoSpace && status.code() == Code::kNoSpace) ||
           (fault == Fault::kShort && status.code() == Code::kCorrupt));
   } else {
-    // Space is not needed everywhere and a short transfer is gone on with; that the power went shows.
+    // The journal can get past ENOSPC or a short transfer, but a power cut must cause an error.
     CHECK(!power);
   }
 }
 
-// What Describe says of a batch that is read and does not hold, or is known to be lost.
+// Appears in the output of Describe when a batch fails its checksum or is known to be lost.
 constexpr char kCorruptPlace[] = " at offset ";
 
 }  // namespace
 
 TEST(
-    "S24 S25 S27 S29 S46 R30: at every site EIO, ENOSPC, a short transfer, a crash before and a crash after: nothing "
-    "is "
-    "acknowledged any more, and what was stays") {
+    "S24 S25 S27 S29 S46 R30: an I/O fault or crash at any site loses no acknowledged record, and a failed journal "
+    "acknowledges nothing more") {
   std::map<std::string, std::map<std::string, int>> tried;
   int stopped = 0;
   for (const WriteMode mode : kModes) {
@@ -142,7 +141,7 @@ TEST(
   std::printf("# %d cases at %zu sites\n", cases, tried.size());
 }
 
-// The life on a disk that copies all that is written, and is full for so many operations from the one given.
+// Runs the workload on a copy-on-write disk that is full for `count` operations, starting at operation `from`.
 Status LiveThroughFull(FaultFileSystem& disk, Workload& workload, uint64_t from, uint64_t count) {
   disk.FillBetween(from, from + count);
   const Status status = workload.Run();
@@ -150,9 +149,7 @@ Status LiveThroughFull(FaultFileSystem& disk, Workload& workload, uint64_t from,
   return status;
 }
 
-TEST(
-    "S27: a disk that is full for a while, and copies what is written, ends no journal: everything is written again, "
-    "and a crash at any moment loses nothing acknowledged") {
+TEST("S27: the journal outlasts a temporarily full copy-on-write disk and loses no acknowledged record") {
   int refusals = 0;
   int given_up = 0;
   for (const WriteMode mode : kModes) {
@@ -182,7 +179,7 @@ TEST(
   CHECK(Stride() > 1 || (refusals > 100 && given_up > 0));
 }
 
-TEST("S12 S13 S39: a write that is lost or goes astray, at any operation, is noticed before anything wrong is told") {
+TEST("S12 S13 S39: a lost or misdirected write at any operation never yields wrong data") {
   int noticed = 0;
   int unnoticed = 0;
   for (const WriteMode mode : kModes) {
@@ -200,12 +197,12 @@ TEST("S12 S13 S39: a write that is lost or goes astray, at any operation, is not
         const Inspection inspection = InspectDirectory(*after, kDirectory, 1);
         CHECK_CODE(inspection.verdict, opened.status().code());
         if (!opened.ok() || !inspection.damage.empty()) ++noticed;
-        // Damage that opening by a footer does not see is met by whoever reads.
+        // Opening by footer skips the blocks, so only a read finds damage in them.
         if (!opened.ok() || !opened.value()->Damage().empty()) continue;
         const std::string holds = Describe(*opened.value());
         if (holds.find(kCorruptPlace) != std::string::npos) continue;
         CHECK(workload.history().Knows(holds));
-        // Only the very last block can vanish with nobody to tell (S39), when no seal shows that it was durable.
+        // Only the last block can vanish unnoticed (S39), and only if no seal shows that it was durable.
         if (workload.history().states().back() == holds || !workload.history().formatted()) continue;
         CHECK(!opened.value()->report().sealed);
         ++unnoticed;
@@ -217,7 +214,7 @@ TEST("S12 S13 S39: a write that is lost or goes astray, at any operation, is not
   CHECK(unnoticed <= 4);
 }
 
-TEST("S09 S12: a bit that turns while it is written or read, at any operation, never gives a wrong record") {
+TEST("S09 S12: a bit that flips during any read or write never yields a wrong record") {
   for (const WriteMode mode : kModes) {
     const WorkloadOptions options{.mode = mode, .reopens = false};
     const uint64_t operations = SitesOf(options).size();
@@ -237,9 +234,7 @@ TEST("S09 S12: a bit that turns while it is written or read, at any operation, n
   }
 }
 
-TEST(
-    "S14: one read that gives another place's or yesterday's bytes ends in nothing that a second opening does not "
-    "repair") {
+TEST("S14: one stale or misdirected read during recovery at worst fails that opening, and a retry succeeds") {
   int disturbed = 0;
   for (const WriteMode mode : kModes) {
     FaultFileSystem disk(42);

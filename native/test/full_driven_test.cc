@@ -1,5 +1,5 @@
-// A full disk under a journal with threads, in every write mode, moved on by itself or by a caller: what waits, what is
-// told, and that nobody has to open it again. Meant for ThreadSanitizer too.
+// Tests a journal with real threads on a full disk, in every write mode, driven by its own thread or by the caller.
+// The journal must report the shortage and continue without being reopened. These tests also run under ThreadSanitizer.
 #include "test/support/full_disk.h"
 #include "test/support/scratch.h"
 
@@ -30,7 +30,7 @@ uint64_t TailOf(const Journal& journal) {
   return tail;
 }
 
-// Batches that go on from the tail, back to back.
+// Returns `count` concatenated batches that continue the log.
 Bytes Batches(const Journal& journal, int count) {
   Bytes all;
   for (int batch = 1; batch <= count; ++batch) {
@@ -40,10 +40,10 @@ Bytes Batches(const Journal& journal, int count) {
   return all;
 }
 
-// More than a segment holds, in one go. `shortage` comes after the space for it was reserved, so it is taken all the
-// same.
+// This many batches exceed one segment.
 constexpr int kTooMany = 150;
 
+// Appends kTooMany batches at once. `shortage` runs after their space was reserved, so the journal accepts them.
 template <typename Shortage>
 uint64_t AppendTooMuch(Journal& journal, Shortage shortage) {
   Bytes batches = Batches(journal, kTooMany);
@@ -63,7 +63,7 @@ std::unique_ptr<Journal> MustOpen(FileSystem& disk, const Scratch& scratch, cons
 
 }  // namespace
 
-TEST("S27: what was taken and finds no room after all waits, and is durable when there is room") {
+TEST("S27: accepted batches wait when their reserved space is lost, and become durable once there is room") {
   for (const Setting& setting : Settings()) {
     const Scratch scratch;
     FormatScratch(scratch);
@@ -95,7 +95,7 @@ TEST("S27: what was taken and finds no room after all waits, and is durable when
   }
 }
 
-TEST("S27: closing gives up what waits for room and says so; opening needs room for what cannot go on, and names it") {
+TEST("S27: a journal with batches waiting for space fails to close and to reopen until space is freed") {
   for (const Setting& setting : Settings()) {
     const Scratch scratch;
     FormatScratch(scratch);
@@ -106,7 +106,7 @@ TEST("S27: closing gives up what waits for room and says so; opening needs room 
       const auto journal = MustOpen(disk, scratch, setting, durable);
       AppendTooMuch(*journal, [&] { disk.BreakPromises(); });
       DriveUntil(*journal, [&] { return durable.spaces == 1; });
-      // What is durable can be read, and nothing else.
+      // Only the durable batches can be read.
       Result<ReadPlan> plan = journal->PlanRead(0, 1, SIZE_MAX);
       CHECK_OK(plan.status());
       kept = plan.value().pieces.size();
@@ -128,7 +128,7 @@ TEST("S27: closing gives up what waits for room and says so; opening needs room 
   }
 }
 
-TEST("S27: a full disk is known before it matters, so votes are kept; and again when the journal is opened on one") {
+TEST("S27: the journal detects a full disk early enough to store votes, also after reopening") {
   for (const Setting& setting : Settings()) {
     const Scratch scratch;
     FormatScratch(scratch);
@@ -165,7 +165,7 @@ TEST("S27: a full disk is known before it matters, so votes are kept; and again 
   }
 }
 
-TEST("S27: a full disk keeps room for votes and for whatever frees space, however late the journal's thread is") {
+TEST("S27: a full disk keeps room for votes and truncations even when the background thread is stalled") {
   for (const Setting& setting : Settings()) {
     const Scratch scratch;
     FormatScratch(scratch);
@@ -214,15 +214,14 @@ TEST("S27: a full disk keeps room for votes and for whatever frees space, howeve
   }
 }
 
-TEST(
-    "S28: without descriptors what waits goes on waiting, reads are tried again, and all is well when there are some") {
+TEST("S28: accepted batches wait while file descriptors are exhausted, and become durable afterwards") {
   for (const Setting& setting : Settings()) {
     const Scratch scratch;
     FormatScratch(scratch);
     FullDisk disk(PosixFileSystem());
     Durable durable;
     const auto journal = MustOpen(disk, scratch, setting, durable);
-    // Once with the next segment still to be made, once with it there and to be opened.
+    // In the first round the next segment must be created. In the second it exists and must be opened.
     for (int round = 0; round < 2; ++round) {
       const int changed = durable.spaces;
       const uint64_t last = AppendTooMuch(*journal, [&] { disk.SetExhausted(true); });
@@ -233,7 +232,7 @@ TEST(
       disk.SetExhausted(false);
       DriveUntil(*journal, durable, last);
       CHECK(journal->stats().shortage == Code::kOk);
-      // What was written last asked for the segment after its own, the third.
+      // The last write triggered the preparation of the third segment.
       DriveUntil(*journal, [&] { return journal->stats().segments >= 3; });
     }
     const std::string holds = Describe(*journal);
@@ -242,9 +241,7 @@ TEST(
   }
 }
 
-TEST(
-    "S27: on a full disk that copies what is written nothing is taken, votes neither, and all goes on when there is "
-    "room") {
+TEST("S27: a full copy-on-write disk refuses both batches and votes until there is room again") {
   const Setting setting{WriteMode::kSync, DrivenBy::kThread};
   const Scratch scratch;
   FormatScratch(scratch);
@@ -255,7 +252,7 @@ TEST(
     const auto journal = MustOpen(disk, scratch, setting, durable);
     DriveUntil(*journal, durable, journal->Append(Batches(*journal, 1)).value());
     int changed = 0;
-    // A seal, or the thread that makes the next segment, may find out first, and then nothing is taken.
+    // A seal or the background thread may hit the full disk first. The append is then refused, so try again.
     const auto append_to_full_disk = [&] {
       for (;;) {
         disk.SetFull(true);

@@ -1,5 +1,6 @@
-// The disk format, frozen: a scripted journal on a deterministic disk must give the very bytes under test/golden/disk.
-// If it does not, the format has changed: raise kFormatVersion. GOLDEN=write writes the files anew.
+// Freezes the disk format: a scripted journal on a deterministic disk must produce exactly the bytes in
+// test/golden/disk. A difference means that the format has changed: raise kFormatVersion. GOLDEN=write rewrites the
+// files.
 #include <fstream>
 #include <iterator>
 
@@ -30,7 +31,7 @@ void Script(Journal& journal) {
   CHECK_OK(journal.Append(MakeBatch(0, 3, 7, 2, 6000)).status());
 }
 
-// Every record type, a full segment with its trailer, and one that is used again.
+// Covers every record type, a full segment with its trailer, and a reused segment.
 std::unique_ptr<FaultFileSystem> Build() {
   FaultFileSystem disk(2026);
   FormatOptions format = TinyFormat();
@@ -55,7 +56,7 @@ std::unique_ptr<FaultFileSystem> Build() {
   return disk.AfterRestart();
 }
 
-// Small segments, values in records, footer and base, and a cut inside a batch.
+// Covers small segments, values (in records, in a footer and in a base), and a truncation inside a batch.
 std::unique_ptr<FaultFileSystem> BuildExtended() {
   FaultFileSystem disk(2026);
   FormatOptions format = TinyFormat();
@@ -105,6 +106,8 @@ int Compare(const std::unique_ptr<FaultFileSystem>& disk, const std::string& fol
 
 }  // namespace
 
-TEST("the bytes on disk are those of format version 2") { CHECK_EQUAL(Compare(Build(), "v2/"), 5); }
+TEST("a scribe's journal matches the golden files of format version 2") { CHECK_EQUAL(Compare(Build(), "v2/"), 5); }
 
-TEST("the bytes of an embedded log are those of format version 3") { CHECK_EQUAL(Compare(BuildExtended(), "v3/"), 4); }
+TEST("an embedded log matches the golden files of format version 3") {
+  CHECK_EQUAL(Compare(BuildExtended(), "v3/"), 4);
+}

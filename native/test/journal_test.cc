@@ -1,4 +1,5 @@
-// The engine with its own threads: many appenders, readers and a closing at once. Meant for ThreadSanitizer too.
+// Tests the journal on a simulated disk, mostly with its own threads and with concurrent appenders and readers. These
+// tests also run under ThreadSanitizer.
 #include <condition_variable>
 #include <thread>
 
@@ -46,7 +47,7 @@ OpenOptions Threaded() {
 
 }  // namespace
 
-TEST("S37: appenders, readers and a closing in many threads; each acknowledged batch is there after a restart") {
+TEST("S37: batches appended and read by concurrent threads all survive a restart") {
   FaultFileSystem disk(5);
   FormatOptions format = TinyFormat();
   format.segment_bytes = 1 << 20;
@@ -98,7 +99,7 @@ TEST("S37: appenders, readers and a closing in many threads; each acknowledged b
   }
 }
 
-TEST("an idle journal seals itself once, and what was acknowledged is known to be durable from then on") {
+TEST("an idle journal writes exactly one seal") {
   FaultFileSystem disk(6);
   CHECK_OK(Journal::Format(disk, TinyFormat()));
   Waiter waiter;
@@ -112,7 +113,7 @@ TEST("an idle journal seals itself once, and what was acknowledged is known to b
   CHECK_EQUAL(journal.value()->stats().blocks, 2U);  // Closing had nothing to add.
 }
 
-TEST("R30: a disk that stops working ends all acknowledgements at once, and closing says so") {
+TEST("R30: a disk failure stops all acknowledgements and makes later writes and Close fail") {
   for (uint64_t later = 3; later < 40; later += 4) {
     FaultFileSystem disk(later);
     CHECK_OK(Journal::Format(disk, TinyFormat()));
@@ -120,7 +121,7 @@ TEST("R30: a disk that stops working ends all acknowledgements at once, and clos
     Result<std::unique_ptr<Journal>> opened = Journal::Open(disk, Threaded(), waiter);
     CHECK_OK(opened.status());
     Journal& journal = *opened.value();
-    // From here on nothing works, whichever thread asks.
+    // From that operation on, every operation fails in every thread.
     disk.Plan(disk.operations() + later, Fault::kCrash);
     uint64_t index = 1;
     for (;; ++index) {
@@ -133,7 +134,7 @@ TEST("R30: a disk that stops working ends all acknowledgements at once, and clos
   }
 }
 
-TEST("S41 S42: a second opener is refused while the first lives, and welcome after it") {
+TEST("S41 S42: a directory cannot be opened a second time until the first journal is gone") {
   FaultFileSystem disk(6);
   CHECK_OK(Journal::Format(disk, TinyFormat()));
   Recorder recorder;
@@ -145,7 +146,7 @@ TEST("S41 S42: a second opener is refused while the first lives, and welcome aft
   CHECK_OK(Journal::Open(disk, TinyOpen(), recorder).status());
 }
 
-TEST("S31: a disk that asks for 16 KiB alignment gets it, and a directory moved there from a finer one goes on") {
+TEST("S31: a journal moved to a disk with 16 KiB alignment adopts that alignment") {
   FaultFileSystem disk(6, 16384);
   FormatOptions format = TinyFormat();
   format.segment_bytes = 256 << 10;
@@ -164,7 +165,7 @@ TEST("S31: a disk that asks for 16 KiB alignment gets it, and a directory moved 
   }
 }
 
-TEST("S49: with threads of its own, a journal lets go of segments and moves live batches while it is written and read") {
+TEST("S49: a live batch stays readable while background threads move it and release segments") {
   FaultFileSystem disk(8);
   FormatOptions format = TinyFormat();
   CHECK_OK(Journal::Format(disk, format));

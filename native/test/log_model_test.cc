@@ -1,5 +1,5 @@
-// The index of one log against a plain array with one element per entry, over random histories of everything that can
-// happen to a log: appends, cuts at both ends, damage, repair, moved batches, and a base from which the rest is a hole.
+// Compares the index of one log with a model, a plain array with one element per entry. Both go through random appends,
+// truncations at both ends, damage, repairs, moves, and restarts from a base (which leave the batches as a hole).
 #include <algorithm>
 #include <map>
 
@@ -18,6 +18,7 @@ struct Slot {
   bool damaged = false;
 };
 
+// One random history, applied to both the index and the model.
 class Lived {
  public:
   explicit Lived(uint64_t seed) : random_(seed) {}
@@ -82,7 +83,7 @@ class Lived {
   Position NewPlace() {
     return {1 + static_cast<uint32_t>(++locations_ / 100), static_cast<uint32_t>(locations_ * 64)};
   }
-  // Any batch of the log; null if there is none.
+  // Returns a random entry's slot, or null if the log is empty.
   Slot* Any() { return slots_.empty() ? nullptr : &slots_[Below(slots_.size())]; }
   template <typename Change>
   void Each(const BatchHeader& batch, Change change) {
@@ -210,13 +211,13 @@ class Lived {
   uint64_t holes_ = 0;
   Sublog log_;
   IndexTerm start_;
-  std::vector<Slot> slots_;         // Of the entries behind the start.
-  std::map<uint64_t, bool> known_;  // Whether the checksum of a damaged content is.
+  std::vector<Slot> slots_;         // One for each entry after `start_`.
+  std::map<uint64_t, bool> known_;  // By first index: whether a damaged batch's content checksum is known.
 };
 
 }  // namespace
 
-TEST("R12 R29 S49: the index of a log says what a plain array says, over random histories of damage, cuts and moves") {
+TEST("R12 R29 S49: a log's index agrees with a plain array through random damage, truncations and moves") {
   uint64_t unreadable = 0;
   uint64_t holes = 0;
   for (uint64_t seed = 1; seed <= 400; ++seed) {

@@ -1,4 +1,4 @@
-// Directories damaged by hand, put right by nothing but what the repair of a closed directory may do.
+// Tests offline repair: damages a closed journal on a simulated disk, then plans a repair and carries it out.
 #include "tools/offline_repair.h"
 
 #include <algorithm>
@@ -24,14 +24,14 @@ std::string HoldsAfterOpening(FaultFileSystem& disk) {
   return Describe(*journal.value());
 }
 
-// Damages a header field of a block, which nothing verifies if it is the last one.
+// Damages a field of a block's header. In the last block, no later block exists from which to rebuild the header.
 void SpoilHeader(FaultFileSystem& disk, const BlockSummary& block) {
   disk.SetContent(PathOf(block), Flipped(disk.Content(PathOf(block)), 8 * (size_t{block.header.offset} + 8)));
 }
 
 Position PlaceOf(const BlockSummary& block) { return {static_cast<uint32_t>(block.segment), block.header.offset}; }
 
-// The journal takes records after the repair, and has them when it is opened again.
+// Checks that the repaired journal accepts new records and still has them after reopening.
 void CheckGoesOn(FaultFileSystem& disk, uint32_t next_index) {
   std::string holds;
   {
@@ -49,7 +49,8 @@ void CheckGoesOn(FaultFileSystem& disk, uint32_t next_index) {
   CHECK_OK(InspectDirectory(disk, kDirectory, 0).verdict);
 }
 
-// A full segment whose footer cannot be used, so that it is walked, with a block that cannot be verified.
+// Returns a journal with an unrecoverable block in its first segment. The segment's trailer is erased, so that recovery
+// must read every block instead of the footer.
 Healthy MakeCorruptInTheMiddle() {
   Healthy made = Make(16, true);
   Bytes first = made.disk->Content(kFirst);
@@ -63,9 +64,12 @@ Healthy MakeCorruptInTheMiddle() {
 
 }  // namespace
 
-TEST("S06 S46: a directory that opens by itself, clean or with a torn tail, is left as it is") {
+TEST("S06 S46: offline repair plans no cut for a clean journal") {
   const Healthy clean = Make(3, true);
   CHECK(!Plan(*clean.disk).cut);
+}
+
+TEST("S06 S46: offline repair leaves a journal with a torn tail unchanged") {
   const Healthy torn = Make(4, false);
   const BlockSummary& last = torn.blocks.back();
   Bytes bytes = torn.disk->Content(PathOf(last));
@@ -80,7 +84,7 @@ TEST("S06 S46: a directory that opens by itself, clean or with a torn tail, is l
   CHECK(torn.disk->Content(PathOf(last)) == bytes);
 }
 
-TEST("S07: an uncertain tail is cut where it is named and nowhere else, after a copy of the segment was made") {
+TEST("S07: offline repair cuts an uncertain tail only at the planned position, and keeps a copy of the segment") {
   const Healthy healthy = Make(4, false);
   const BlockSummary& last = healthy.blocks.back();
   SpoilHeader(*healthy.disk, last);
@@ -92,7 +96,7 @@ TEST("S07: an uncertain tail is cut where it is named and nowhere else, after a 
   CHECK_EQUAL(plan.cut->keeps.size(), 1U);
   CHECK_EQUAL(plan.cut->keeps[0].tail.index, 3U);
 
-  // Without being told to, and when told of another place, nothing happens.
+  // Repair changes nothing when it is given no position or a wrong position.
   const uint64_t before = healthy.disk->Image().Fingerprint();
   CHECK_OK(RepairDirectory(*healthy.disk, kDirectory, std::nullopt).status());
   for (const Position wrong : {Position{1, last.header.offset - 4096}, Position{2, last.header.offset}}) {
@@ -109,7 +113,7 @@ TEST("S07: an uncertain tail is cut where it is named and nowhere else, after a 
   CheckGoesOn(*healthy.disk, 4);
 }
 
-TEST("S07: what a cut would lose is told: batches by index, and whether votes are among it") {
+TEST("S07: a repair plan lists the indexes and votes that the cut would lose") {
   FaultFileSystem disk(7);
   CHECK_OK(Journal::Format(disk, TinyFormat()));
   Recorder recorder;
@@ -123,7 +127,7 @@ TEST("S07: what a cut would lose is told: batches by index, and whether votes ar
   CHECK(journal.value()->Drive(true));
   const auto after = disk.AfterRestart();
   const BlockSummary last = InspectDirectory(*after, kDirectory, 1).blocks.back();
-  // In the vote, so that the header of the block holds and the block does not.
+  // Damages the vote, so that the block's header stays valid but its content does not.
   const size_t end = last.header.offset + kBlockHeaderBytes + last.header.content_bytes;
   after->SetContent(kFirst, Flipped(after->Content(kFirst), 8 * (end - 1)));
   const RepairPlan plan = Plan(*after);
@@ -135,7 +139,7 @@ TEST("S07: what a cut would lose is told: batches by index, and whether votes ar
   CHECK_EQUAL(plan.cut->loses.lost.at(3).to, 8U);
 }
 
-TEST("S08 S01: a corrupt block is cut off with all that follows it, and whole segments are renamed, not removed") {
+TEST("S08 S01: offline repair cuts off a corrupt block and all later ones, and keeps the segments as .corrupt files") {
   const Healthy healthy = MakeCorruptInTheMiddle();
   const Bytes first = healthy.disk->Content(kFirst);
   const Bytes second = healthy.disk->Content(kSecond);
@@ -153,12 +157,12 @@ TEST("S08 S01: a corrupt block is cut off with all that follows it, and whole se
   CheckGoesOn(*healthy.disk, static_cast<uint32_t>(kept) + 1);
 }
 
-TEST("S08: behind a whole segment only those that follow it are taken away") {
+TEST("S08: a cut at the end of an intact segment leaves that segment unchanged") {
   const Healthy healthy = Make(16, true);
   const uint64_t last = healthy.blocks.back().segment;
   const BlockSummary& first = *std::find_if(healthy.blocks.begin(), healthy.blocks.end(),
                                             [&](const BlockSummary& block) { return block.segment == last; });
-  // In the base of the last segment, which nothing verifies.
+  // Damages the base record of the last segment, which recovery cannot reconstruct.
   const size_t byte = first.header.offset + kBlockHeaderBytes + 4;
   healthy.disk->SetContent(PathOf(first), Flipped(healthy.disk->Content(PathOf(first)), 8 * byte));
   const DiskImage before = healthy.disk->Image();
@@ -171,7 +175,7 @@ TEST("S08: behind a whole segment only those that follow it are taken away") {
   CheckGoesOn(*healthy.disk, static_cast<uint32_t>(plan.cut->keeps[0].tail.index) + 1);
 }
 
-TEST("S07: what was set aside once stays when the same segment is cut again") {
+TEST("S07: repeated cuts of one segment each keep their own copy") {
   const Healthy healthy = Make(4, false);
   for (const char* suffix : {".corrupt", ".corrupt-2", ".corrupt-3"}) {
     const BlockSummary last = InspectDirectory(*healthy.disk, kDirectory, 1).blocks.back();
@@ -184,13 +188,15 @@ TEST("S07: what was set aside once stays when the same segment is cut again") {
   }
 }
 
-TEST("S01: nothing is to be cut where nothing would be kept, or what is kept would not open") {
+TEST("S01: offline repair offers no cut when the first block is damaged and nothing would remain") {
   const Healthy healthy = Make(4, false);
-  // In a record of the very first block.
   healthy.disk->SetContent(
       kFirst, Flipped(healthy.disk->Content(kFirst), 8 * (size_t{healthy.blocks.front().header.offset} + 70)));
   const RepairPlan nothing_kept = Plan(*healthy.disk);
   CHECK(!nothing_kept.inspection.verdict.ok() && !nothing_kept.cut);
+}
+
+TEST("S01: offline repair offers no cut when a segment in the middle is missing") {
   const Healthy gap = Make(16, true);
   gap.disk->Erase(kSecond);
   const RepairPlan missing = Plan(*gap.disk);
@@ -199,7 +205,7 @@ TEST("S01: nothing is to be cut where nothing would be kept, or what is kept wou
   CHECK_CODE(RepairDirectory(*gap.disk, kDirectory, Position{1, 20480}).status(), Code::kBadOption);
 }
 
-TEST("S01 S03: a header of which one copy does not hold is written anew from the other") {
+TEST("S01 S03: offline repair rewrites a damaged copy of a segment header from the intact copy") {
   const Healthy healthy = Make(3, true);
   const Bytes whole = healthy.disk->Content(kFirst);
   for (const size_t byte : {size_t{5}, size_t{70}, size_t{4096 + 5}, size_t{8191}}) {
@@ -215,15 +221,15 @@ TEST("S01 S03: a header of which one copy does not hold is written anew from the
   }
 }
 
-TEST("S41: a directory that is open is planned for and not touched") {
+TEST("S41: offline repair refuses a directory that is open") {
   const Healthy healthy = Make(3, true);
   Result<std::unique_ptr<Journal>> journal = Open(*healthy.disk);
   CHECK_OK(journal.status());
   CHECK_CODE(RepairDirectory(*healthy.disk, kDirectory, std::nullopt).status(), Code::kLocked);
 }
 
-TEST("S21 S06 S07: in a segment that is used again, torn is still told from uncertain after a cut") {
-  // Everything is dropped again and again, so that segments are let go and come back.
+TEST("S21 S06 S07: recovery still tells a torn tail from an uncertain one after a cut in a reused segment") {
+  // The log is truncated after every append, so that segments are released and reused.
   FaultFileSystem disk(7);
   CHECK_OK(Journal::Format(disk, TinyFormat()));
   Recorder recorder;
@@ -271,7 +277,7 @@ TEST("S21 S06 S07: in a segment that is used again, torn is still told from unce
   CHECK_CODE(Plan(*restarted).inspection.verdict, Code::kUncertainTail);
 }
 
-TEST("S46 S20: a crash at any operation of a cut leaves a directory that is refused or the one that was asked for") {
+TEST("S46 S20: a crash at any operation of a cut leaves a directory that is repaired or can be repaired again") {
   const Healthy healthy = MakeCorruptInTheMiddle();
   const DiskImage image = healthy.disk->Image();
   const Position at = Plan(*healthy.disk).cut->at;
@@ -286,7 +292,7 @@ TEST("S46 S20: a crash at any operation of a cut leaves a directory that is refu
     if (RepairDirectory(*disk, kDirectory, at).ok()) break;
     for (uint64_t seed = 0; seed < 4; ++seed) {
       const auto left = disk->AfterCrash(seed == 0 ? Survival::kNothing : Survival::kRandom, seed);
-      // What is not where it was has been set aside whole.
+      // Each segment must still exist unchanged, under its own name or as a .corrupt file.
       for (const std::string& path : {kFirst, kSecond, kThird}) {
         const std::vector<std::string> paths = left->Paths();
         const auto has = [&](const std::string& wanted) {
@@ -302,7 +308,7 @@ TEST("S46 S20: a crash at any operation of a cut leaves a directory that is refu
         continue;
       }
       ++refused;
-      // And it can be gone on with.
+      // Repeating the repair must finish the cut.
       const RepairPlan again = Plan(*left);
       CHECK(again.cut && again.cut->at == at);
       CHECK_OK(RepairDirectory(*left, kDirectory, at).status());

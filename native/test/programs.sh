@@ -1,7 +1,7 @@
 #!/bin/sh
-# Builds the programs that are out of date as one, since their headers take longer to compile than they do:
+# Builds all out-of-date programs as one binary, because compiling their headers takes longer than their own code:
 # programs.sh test|fuzz FOLDER "NAME…" COMPILER-AND-OBJECTS…
-# Each gets a namespace, and a link in FOLDER. The name by which the program is called chooses what it runs.
+# Each program gets a namespace, and a hard link in FOLDER. The binary chooses what to run by the name of the link.
 set -eu
 kind=$1 out=$2 names=$3
 shift 3

@@ -1,5 +1,5 @@
-// Single promises, each tried directly at the place where it could break: votes, truncations, what a later version may
-// write, clocks, and files that go away under an open journal.
+// Tests individual durability guarantees at the point where each could break: votes, truncations, records of a later
+// version, clock jumps, and files that are deleted under an open journal.
 #include "test/support/healthy.h"
 
 using namespace scriptorium;
@@ -17,7 +17,8 @@ std::string HardStateOf(Journal& journal) {
 
 std::string VoteText(uint64_t term, uint8_t vote) { return std::to_string(term) + "/" + ToHex(Incarnation(vote)); }
 
-// One batch, then a vote in a block of its own, the newest there is; sealed, or as after a kill.
+// Returns a journal with a vote and a batch, then a second vote in its own block. The journal is sealed if `closed`,
+// and otherwise looks as after a kill.
 Healthy MakeVoted(bool closed) {
   FaultFileSystem disk(7);
   CHECK_OK(Journal::Format(disk, TinyFormat()));
@@ -36,7 +37,7 @@ Healthy MakeVoted(bool closed) {
   return made;
 }
 
-// Puts another record in the place of the second vote. The seal follows the block as it then is.
+// Replaces the second vote with another record, and updates the checksums so that the seal still links to the block.
 Bytes ReplaceVote(const Healthy& healthy, RecordType type, std::span<const uint8_t> payload) {
   Bytes bytes = healthy.disk->Content(kFirst);
   BlockHeader header = healthy.blocks[1].header;
@@ -59,7 +60,7 @@ Bytes ReplaceVote(const Healthy& healthy, RecordType type, std::span<const uint8
 
 }  // namespace
 
-TEST("S22: no bit of a block with a vote turns the vote into an older one, sealed or not") {
+TEST("S22: a flipped bit in a vote's block never brings back an older vote") {
   for (const bool closed : {true, false}) {
     const Healthy healthy = MakeVoted(closed);
     const BlockSummary& block = healthy.blocks[1];
@@ -80,22 +81,26 @@ TEST("S22: no bit of a block with a vote turns the vote into an older one, seale
   }
 }
 
-TEST("S22: a vote of which nothing arrived was never given, and one that was sealed is missed") {
+static void ZeroSecondVote(const Healthy& healthy) {
+  healthy.disk->SetContent(kFirst, Patched(healthy.disk->Content(kFirst), healthy.blocks[1].header.offset,
+                                           Bytes(healthy.blocks[1].header.block_bytes)));
+}
+
+TEST("S22: recovery keeps the previous vote when no byte of an unsealed vote reached the disk") {
   const Healthy open = MakeVoted(false);
-  const auto lose = [](const Healthy& healthy) {
-    healthy.disk->SetContent(kFirst, Patched(healthy.disk->Content(kFirst), healthy.blocks[1].header.offset,
-                                             Bytes(healthy.blocks[1].header.block_bytes)));
-  };
-  lose(open);
+  ZeroSecondVote(open);
   Result<std::unique_ptr<Journal>> journal = Open(*open.disk);
   CHECK_OK(journal.status());
   CHECK_EQUAL(HardStateOf(*journal.value()), VoteText(1, 1));
+}
+
+TEST("S22: recovery refuses a journal whose sealed vote has vanished") {
   const Healthy sealed = MakeVoted(true);
-  lose(sealed);
+  ZeroSecondVote(sealed);
   CHECK_CODE(Open(*sealed.disk).status(), Code::kCorrupt);
 }
 
-TEST("S23: a crash at any operation after a vote was acknowledged, and any sectors it leaves, keeps the vote") {
+TEST("S23: an acknowledged vote survives a crash at any later operation") {
   for (const WriteMode mode : {WriteMode::kSync, WriteMode::kRing}) {
     int kept = 0;
     bool ended = false;
@@ -109,7 +114,8 @@ TEST("S23: a crash at any operation after a vote was acknowledged, and any secto
       disk.Plan(before + operation, Fault::kCrash);
       uint64_t acknowledged = 0;
       for (uint64_t term = 1; term <= 5 && recorder.failures == 0; ++term) {
-        Result<uint64_t> write_sequence = journal.value()->SaveHardState(0, {term, Incarnation(static_cast<uint8_t>(term))});
+        Result<uint64_t> write_sequence =
+            journal.value()->SaveHardState(0, {term, Incarnation(static_cast<uint8_t>(term))});
         if (!write_sequence.ok()) break;
         while (journal.value()->Drive(true)) continue;
         if (recorder.durable >= write_sequence.value()) acknowledged = term;
@@ -130,8 +136,7 @@ TEST("S23: a crash at any operation after a vote was acknowledged, and any secto
   }
 }
 
-TEST(
-    "S20 S48: a truncation that a crash interrupts happened or did not, and what was appended after it comes with it") {
+TEST("S20 S48: a crash applies a truncation fully or not at all, and never keeps later appends without it") {
   for (const WriteMode mode : {WriteMode::kSync, WriteMode::kRing}) {
     std::vector<std::string> states;
     Model model;
@@ -180,7 +185,7 @@ TEST(
   }
 }
 
-TEST("S20: segments of two histories that parted are not taken for one log") {
+TEST("S20: recovery refuses a mix of segments from two diverged copies of a journal") {
   FaultFileSystem trunk(7);
   CHECK_OK(Journal::Format(trunk, TinyFormat()));
   Recorder recorder;
@@ -190,7 +195,7 @@ TEST("S20: segments of two histories that parted are not taken for one log") {
     CHECK_OK(journal.value()->Append(MakeBatch(0, 1, index, 1, 9000)).status());
     CHECK(journal.value()->Drive(true));
   }
-  // From here on the same places hold other terms.
+  // Each branch writes a different term at the same positions.
   const auto branch = [&](uint64_t term) {
     auto disk = trunk.AfterRestart();
     Recorder of_branch;
@@ -217,7 +222,7 @@ TEST("S20: segments of two histories that parted are not taken for one log") {
   CHECK_OK(Open(*left).status());
 }
 
-TEST("S50: a record kept for snapshots, which this version does not write, is refused and changes nothing") {
+TEST("S50: a record of the type reserved for snapshots is refused as an unsupported format, with no file changed") {
   const Healthy healthy = MakeVoted(true);
   const Bytes bytes = ReplaceVote(healthy, static_cast<RecordType>(6), Bytes(24));
   const uint64_t before = healthy.disk->Image().Fingerprint();
@@ -229,7 +234,7 @@ TEST("S50: a record kept for snapshots, which this version does not write, is re
   CHECK_EQUAL(healthy.disk->Image().Fingerprint(), before);
 }
 
-TEST("S18: a record that releases every segment is refused, and one that releases none is not") {
+TEST("S18: recovery refuses a release record that would release every segment") {
   for (const uint64_t needed : {1, 2, 1000}) {
     const Healthy healthy = MakeVoted(true);
     std::array<uint8_t, kReleaseBytes> payload;
@@ -241,7 +246,7 @@ TEST("S18: a record that releases every segment is refused, and one that release
   }
 }
 
-TEST("S43: a clock that stands still, jumps ahead by decades or back to the start changes nothing that is held") {
+TEST("S43: a wall clock that stops or jumps by decades does not affect the journal's content") {
   FaultFileSystem disk(7);
   CHECK_OK(Journal::Format(disk, TinyFormat()));
   Model model;
@@ -253,7 +258,7 @@ TEST("S43: a clock that stands still, jumps ahead by decades or back to the star
     Result<std::unique_ptr<Journal>> journal = Journal::Open(disk, TinyOpen(), recorder);
     CHECK_OK(journal.status());
     if (index > 0) CHECK_EQUAL(Describe(*journal.value()), model.Describe());
-    // More than fits a segment, so that each clock makes one.
+    // Writes more than one segment, so that a segment is created under each clock value.
     for (int count = 0; count < 7; ++count) {
       ++index;
       const Bytes batch = MakeBatch(0, 1, index, 1, 9000 + index);
@@ -265,7 +270,7 @@ TEST("S43: a clock that stands still, jumps ahead by decades or back to the star
   }
 }
 
-TEST("S56: a segment that is removed under an open journal ends it at the next segment, and never sooner or later") {
+TEST("S56: an open journal fails and names the file after one of its segments is deleted") {
   for (const bool newest : {false, true}) {
     FaultFileSystem disk(7);
     CHECK_OK(Journal::Format(disk, TinyFormat()));

@@ -1,4 +1,5 @@
-// Segments that come and go: opened by their footers, let go when nothing in them lives, used again under a new nonce.
+// Tests the life cycle of segments: opening a full segment by its footer, releasing a segment without live batches, and
+// reusing its file under a new nonce.
 #include "format/free_segment.h"
 #include "format/sector_sums.h"
 #include "format/superblock.h"
@@ -52,7 +53,7 @@ bool Exists(const FaultFileSystem& disk, const std::string& name) {
 
 }  // namespace
 
-TEST("full segments are opened by their footers, to what walking them gives; a bad trailer or footer costs only time") {
+TEST("recovery gives the same log from footers as from reading every block after a trailer is damaged") {
   FaultFileSystem disk(11);
   CHECK_OK(Journal::Format(disk, TinyFormat()));
   auto journal = MustOpen(disk);
@@ -78,7 +79,8 @@ TEST("full segments are opened by their footers, to what walking them gives; a b
     CHECK_EQUAL(opened->report().records, inspection.report.records);
     CHECK_EQUAL(Describe(*opened), holds);
   }
-  // Without the trailer the segment is walked, and gets its trailer back, but for the sums: only the writer knew them.
+  // Without its trailer, the segment is read block by block. The trailer is then rewritten without the sector
+  // checksums, which only the original writer knew.
   Bytes damaged = whole;
   damaged.at(whole.size() - 4000) ^= 1;
   disk.SetContent(first, damaged);
@@ -96,7 +98,7 @@ TEST("full segments are opened by their footers, to what walking them gives; a b
   CHECK_EQUAL(MustOpen(disk)->report().footers, full);
 }
 
-TEST("S18 S49: what holds nothing that lives is let go; what is missing without a release is not") {
+TEST("S18 S49: a segment may be missing only after the journal has released it") {
   FaultFileSystem disk(12);
   CHECK_OK(Journal::Format(disk, TinyFormat()));
   auto journal = MustOpen(disk, 1);
@@ -111,7 +113,7 @@ TEST("S18 S49: what holds nothing that lives is let go; what is missing without 
   CHECK(Exists(disk, FreeSegmentName(1)));
   CHECK(!Exists(disk, FreeSegmentName(2)));
   CHECK_EQUAL(journal->stats().free_segments, 1U);
-  // A reader who had planned before is told that it is gone.
+  // A read that was planned before the release fails with kRangeGone.
   Bytes bytes(plan.value().bytes);
   CHECK_CODE(journal->Read(plan.value(), bytes.data()), Code::kRangeGone);
   Finish(*journal);
@@ -120,14 +122,14 @@ TEST("S18 S49: what holds nothing that lives is let go; what is missing without 
   journal.reset();
   CHECK_EQUAL(Describe(*MustOpen(disk)), holds);
   CHECK_OK(InspectDirectory(disk, kDirectory, 1).verdict);
-  // The same files missing, and nothing that says they may be.
+  // On the disk from before the release, the same missing file is corruption.
   before->Erase(JoinPath(kDirectory, SegmentName(1)));
   const Status missing = Journal::Open(*before, TinyOpen(), ignored).status();
   CHECK_CODE(missing, Code::kCorrupt);
   CHECK_EQUAL(missing.message(), JoinPath(kDirectory, SegmentName(1)) + ": this segment is missing");
 }
 
-TEST("S21 S06: a segment that is used again shows a torn write as torn, and no block of its earlier life") {
+TEST("S21 S06: recovery detects a torn write in a reused segment and ignores the segment's old blocks") {
   FaultFileSystem disk(13);
   CHECK_OK(Journal::Format(disk, TinyFormat()));
   auto journal = MustOpen(disk);
@@ -146,7 +148,7 @@ TEST("S21 S06: a segment that is used again shows a torn write as torn, and no b
   const std::string path = JoinPath(kDirectory, SegmentName(last.segment));
   CHECK(inspection.segments.back().used_before);
   CHECK_EQUAL(inspection.segments.back().number, last.segment);
-  // What lay there before the last block is what the first life of the file left there.
+  // The bytes after the last block are left from the file's first use.
   const Bytes whole = stopped->Content(path);
   Result<std::unique_ptr<File>> file = stopped->Open(path, OpenMode::kRead, false);
   CHECK_OK(file.status());
@@ -156,18 +158,18 @@ TEST("S21 S06: a segment that is used again shows a torn write as torn, and no b
       std::span<const uint8_t>(whole).subspan(last.header.offset + last.header.block_bytes, 4096),
       last.header.offset + last.header.block_bytes));
   CHECK_EQUAL(Describe(*MustOpen(*stopped)), after);
-  // Of the last block only the first sectors arrived; behind them still lies the earlier life.
+  // Only the first sectors of the last block reach the disk. The old content follows them.
   const Bytes old = earlier->Content(path);
   for (uint32_t kept = 0; kept * 512 < last.header.content_bytes; ++kept) {
     Bytes torn = whole;
     std::copy(old.begin() + last.header.offset + 512 * kept, old.end(), torn.begin() + last.header.offset + 512 * kept);
     stopped->SetContent(path, torn);
-    stopped->Erase(JoinPath(kDirectory, kSuperblockName));  // the power went before anybody had opened it again
+    stopped->Erase(JoinPath(kDirectory, kSuperblockName));  // Forgets what an earlier opening noted there.
     auto opened = MustOpen(*stopped);
     CHECK_EQUAL(Describe(*opened), before);
     CHECK_EQUAL(opened->report().torn, kept > 0);
   }
-  // Nothing of it arrived, and what the earlier life left there had rotted before the file was used again.
+  // No sector of the last block reaches the disk, and the old block in its place has a flipped bit.
   Bytes corrupt = whole;
   std::copy(old.begin() + last.header.offset, old.end(), corrupt.begin() + last.header.offset);
   BlockHeader left;
@@ -175,14 +177,14 @@ TEST("S21 S06: a segment that is used again shows a torn write as torn, and no b
   corrupt.at(last.header.offset + 300) ^= 1;
   stopped->SetContent(path, corrupt);
   CHECK_EQUAL(Describe(*MustOpen(*stopped)), before);
-  // One byte of the table changed: what is torn cannot be told any more, so nothing is guessed.
+  // With a damaged table of prior content, recovery cannot recognise torn writes and must refuse to guess.
   Bytes bytes = whole;
   bytes.at(8192 + 400) ^= 1;
   stopped->SetContent(path, bytes);
   CHECK_CODE(Journal::Open(*stopped, TinyOpen(), ignored).status(), Code::kCorrupt);
 }
 
-TEST("S21: the sums behind a footer are those of what lies in the segment, and count for nothing once they changed") {
+TEST("S21: the sector checksums after a footer match the segment, and are ignored once they are damaged") {
   FaultFileSystem disk(16);
   CHECK_OK(Journal::Format(disk, TinyFormat()));
   auto journal = MustOpen(disk);
@@ -218,7 +220,7 @@ TEST("S21: the sums behind a footer are those of what lies in the segment, and c
   }
 }
 
-TEST("S09 S18: where a journal starts, a batch that rotted beside the base costs that batch and not the directory") {
+TEST("S09 S18: a damaged batch in the same block as the oldest base does not prevent opening") {
   FaultFileSystem disk(17);
   CHECK_OK(Journal::Format(disk, TinyFormat()));
   auto journal = MustOpen(disk, 0);
@@ -240,14 +242,13 @@ TEST("S09 S18: where a journal starts, a batch that rotted beside the base costs
   CHECK(opened->Damage().size() <= 1);
   CHECK_EQUAL(InspectDirectory(disk, kDirectory, 100).report.damaged_blocks, 1U);
   opened.reset();
-  // Nothing vouches for what is no batch.
+  // Only batches have their own checksums, so damage to the base itself makes opening fail.
   damaged.at(first.header.offset + 64 + 30) ^= 1;
   disk.SetContent(path, damaged);
   CHECK_CODE(Journal::Open(disk, TinyOpen(), ignored).status(), Code::kCorrupt);
 }
 
-TEST(
-    "S46: one quiet batch does not keep the segments after it: it is moved, read from its new place, and found again") {
+TEST("S46: a live batch that was moved out of a released segment stays readable, also after a restart") {
   FaultFileSystem disk(15);
   CHECK_OK(Journal::Format(disk, TinyFormat()));
   auto journal = MustOpen(disk);
@@ -277,7 +278,7 @@ TEST(
   CHECK_EQUAL(Describe(*opened), holds);
 }
 
-TEST("S51: ten thousand logs share one directory, and its segments come and go") {
+TEST("S51: a journal with ten thousand logs releases segments and recovers every log") {
   FaultFileSystem disk(14);
   FormatOptions format = TinyFormat();
   format.segment_bytes = 4 << 20;

@@ -1,4 +1,4 @@
-// Damage that is found while a journal is open, and what puts it right.
+// Tests how an open journal finds damaged batches by reading and scrubbing, and how Repair replaces them.
 #include "test/support/check.h"
 #include "test/support/fixture.h"
 
@@ -25,7 +25,7 @@ constexpr uint32_t kBatches = 6;
 
 Bytes BatchAt(uint64_t index, uint64_t term = 1) { return MakeBatch(0, term, index, 1, 9000); }
 
-// A journal with one batch per index, closed once, so that reads come from the disk, and opened again.
+// Returns an open journal with one batch per index. It was reopened, so that reads come from the disk.
 std::unique_ptr<Opened> Make() {
   auto made = std::make_unique<Opened>();
   made->disk = std::make_unique<FaultFileSystem>(11);
@@ -50,7 +50,7 @@ ReadPlan::Piece PlaceOf(Journal& journal, uint64_t index) {
   return plan.value().pieces[0];
 }
 
-// Flips a bit so many bytes into the batch.
+// Flips a bit at offset `byte` of the batch at `index`.
 void Damage(Opened& opened, uint64_t index, size_t byte) {
   const ReadPlan::Piece piece = PlaceOf(*opened.journal, index);
   const std::string path = JoinPath(kDirectory, SegmentName(piece.segment));
@@ -59,7 +59,7 @@ void Damage(Opened& opened, uint64_t index, size_t byte) {
   opened.disk->SetContent(path, bytes);
 }
 
-// Reads as a reader does: what can be had of the log from `from` on.
+// Reads as much of the log as one read returns, starting at `from`.
 Result<Bytes> Read(Journal& journal, uint64_t from) {
   Result<ReadPlan> plan = journal.PlanRead(0, from, SIZE_MAX);
   if (!plan.ok()) return plan.status();
@@ -83,7 +83,7 @@ Bytes Joined(uint64_t from, uint64_t to) {
 
 }  // namespace
 
-TEST("S53: a pass of scrubbing ends where nothing is durable yet, and goes on from there in the next") {
+TEST("S53: scrubbing checks a batch only once the batch is durable") {
   FaultFileSystem disk(8);
   CHECK_OK(Journal::Format(disk, TinyFormat()));
   Recorder recorder;
@@ -98,7 +98,7 @@ TEST("S53: a pass of scrubbing ends where nothing is durable yet, and goes on fr
   CHECK_EQUAL(journal.ScrubStep(), size_t{0});
 }
 
-TEST("S09 S53: scrubbing finds a batch that rotted, tells of it once, and what surrounds it is read as before") {
+TEST("S09 S53: scrubbing reports a damaged batch once, and the neighbouring batches stay readable") {
   for (const size_t byte : {size_t{0}, size_t{24}, size_t{44}, size_t{60}, size_t{8000}}) {
     auto opened = Make();
     Journal& journal = *opened->journal;
@@ -116,14 +116,13 @@ TEST("S09 S53: scrubbing finds a batch that rotted, tells of it once, and what s
   }
 }
 
-TEST("S09 S11: a damaged batch is replaced by the same batch from elsewhere, also after the next start") {
+TEST("S09 S11: a repaired batch becomes readable once its replacement is durable") {
   auto opened = Make();
   Journal& journal = *opened->journal;
   Damage(*opened, 3, 500);
   CHECK_CODE(Read(journal, 3).status(), Code::kCorrupt);
   CHECK_OK(journal.Repair(BatchAt(3)).status());
   CHECK(journal.Damage().empty());
-  // Shown to nobody before it is durable.
   CHECK_CODE(Read(journal, 3).status(), Code::kBeyondTail);
   CHECK(journal.Drive(true));
   CHECK(Read(journal, 1).value() == Joined(1, kBatches));
@@ -132,7 +131,7 @@ TEST("S09 S11: a damaged batch is replaced by the same batch from elsewhere, als
   CHECK_OK(journal.Close());
 }
 
-TEST("R29: repair takes no other batch than the one that stood there, and none where nothing is damaged") {
+TEST("R29: Repair accepts only an identical copy of a damaged batch") {
   auto opened = Make();
   Journal& journal = *opened->journal;
   CHECK_CODE(journal.Repair(BatchAt(3)).status(), Code::kBadOption);
@@ -145,7 +144,7 @@ TEST("R29: repair takes no other batch than the one that stood there, and none w
   CHECK_CODE(journal.Repair(MakeBatch(0, 1, 3, 2, 4498)).status(), Code::kBadOption);
   CHECK_CODE(journal.Repair(MakeBatch(0, 1, 3, 1, 9000, kBatchConfiguration)).status(), Code::kBadOption);
   CHECK_CODE(journal.Repair(MakeBatch(7, 1, 3, 1, 9000)).status(), Code::kBadOption);
-  // The same in every respect but its bytes: its header, which still holds on disk, says what they were.
+  // This batch differs only in content. The intact header on disk still has the original content's checksum.
   Bytes other = BatchAt(3);
   other[100] ^= 1;
   Store<uint32_t>(&other[48], Crc32c(&other[56], other.size() - 56));
@@ -158,12 +157,12 @@ TEST("R29: repair takes no other batch than the one that stood there, and none w
   CHECK_OK(journal.Repair(BatchAt(3)).status());
 }
 
-TEST("S14: one bad read is read again and leaves nothing behind") {
+TEST("S14: a read that fails once is retried and marks no batch as damaged") {
   auto opened = Make();
   Journal& journal = *opened->journal;
   const Bytes wanted = Joined(1, kBatches);
   for (const Fault fault : {Fault::kError, Fault::kShort}) {
-    // The first operation from now on is the read of all of it.
+    // This read opens the files, so that the next disk operation is the read itself.
     CHECK(Read(journal, 1).value() == wanted);
     opened->disk->Plan(opened->disk->operations() + 1, fault);
     CHECK(Read(journal, 1).value() == wanted);
@@ -171,7 +170,7 @@ TEST("S14: one bad read is read again and leaves nothing behind") {
   }
 }
 
-TEST("R24: damage goes with the part of the log that is cut") {
+TEST("R24: truncating a damaged batch removes it from the list of damage") {
   auto opened = Make();
   Journal& journal = *opened->journal;
   for (const uint64_t index : {2, 5}) {

@@ -1,7 +1,7 @@
 #!/bin/sh
-# Builds the engine's tests and runs them: run.sh [plain|address|thread] [name…]. `address` looks for undefined behaviour
-# as well; `plain` runs the very objects that the addon is made of, where they are up to date. What is built is kept under
-# build/native-test and made again when a source is newer. With BUILD_ONLY=1 nothing is run.
+# Builds the engine's tests and runs them: run.sh [plain|address|thread] [name…]. `address` also detects undefined
+# behaviour. `plain` links the addon's own object files if they are up to date. Builds are cached in build/native-test,
+# and repeated when a source is newer. With BUILD_ONLY=1 nothing is run.
 set -eu
 cd "$(dirname "$0")/../.."
 mode=${1:-plain}
@@ -14,14 +14,14 @@ case $mode in
   thread) flags="-O$level -g1 -fsanitize=thread" ;;
   *) echo "usage: run.sh [plain|address|thread] [name…]" >&2; exit 64 ;;
 esac
-# Clang, where it is there with its runtimes, builds these in a third of the time that g++ takes.
+# Clang builds these three times as fast as g++, so use it if it is installed with its sanitizer runtimes.
 if [ "$flags" != -O2 ] && echo 'int main() {}' | clang++ $flags -x c++ - -o /dev/null 2>/dev/null; then
   compiler=clang++
 fi
 compiler="${CXX:-${compiler:-c++}} -std=c++20 -Wall -Wextra -fno-exceptions -pthread -Inative $flags"
 out=build/native-test/$mode${flags%% *}
 mkdir -p "$out"
-# Whether an object is newer than all that a unit may include.
+# Succeeds if the object is newer than every file that it could include.
 is_current() {
   [ -e "$1" ] && [ -z "$(find native -type f ! -path 'native/test/*' ! -path 'native/fuzz/*' ! -path 'native/addon/*' -newer "$1")" ]
 }

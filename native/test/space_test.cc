@@ -1,4 +1,5 @@
-// A full disk: what is refused and what still fits, that nothing else changes, and that it goes on when there is room.
+// Tests a journal without threads on a full disk: which writes are refused, which still fit into the reserve, and how
+// the journal continues when there is room again.
 #include "write/space.h"
 
 #include "test/support/check.h"
@@ -42,7 +43,7 @@ struct Fixture {
     Finish();
     return status;
   }
-  // From now on the disk is full. Appends until nothing more is taken.
+  // Makes the disk full, and appends until the journal refuses.
   void Fill() {
     disk.SetFull(true);
     Status status;
@@ -64,7 +65,7 @@ struct Fixture {
 
 }  // namespace
 
-TEST("a full disk is tried again after pauses that double up to a bound, and at once when something was freed") {
+TEST("retries on a full disk back off exponentially up to a limit, and reset when space is freed") {
   const Status full(Code::kNoSpace, "full");
   const Space::Clock::time_point now{std::chrono::hours(1)};
   Space space;
@@ -78,7 +79,7 @@ TEST("a full disk is tried again after pauses that double up to a bound, and at 
   CHECK(space.next_try() == now + 2 * Space::kFirstPause);
   CHECK(!space.Tried(Status(Code::kIoError, "another failure"), now));
   CHECK(space.is_short());
-  CHECK(space.next_try() == now + 4 * Space::kFirstPause);  // no failure is met again at once
+  CHECK(space.next_try() == now + 4 * Space::kFirstPause);  // Other failures back off too.
   for (int tries = 0; tries < 20; ++tries) CHECK(!space.Tried(full, now));
   CHECK(space.next_try() == now + Space::kLongestPause);
   space.Freed();
@@ -90,14 +91,14 @@ TEST("a full disk is tried again after pauses that double up to a bound, and at 
   CHECK(!space.Tried(Status(), now));
 }
 
-TEST("what a full journal keeps in reserve is some hundred blocks, and never much of a segment") {
+TEST("the reserve of a segment is 256 minimal blocks, but at most an eighth of the segment") {
   CHECK_EQUAL(ReservedBytes(64 << 20, 4096), uint64_t{1 << 20});
   CHECK_EQUAL(ReservedBytes(16 << 20, 4096), uint64_t{1 << 20});
   CHECK_EQUAL(ReservedBytes(16 << 20, 64 << 10), uint64_t{2 << 20});
   CHECK_EQUAL(ReservedBytes(64 << 10, 4096), uint64_t{8 << 10});
 }
 
-TEST("S27: a full disk refuses batches and nothing else, keeps what it has, and takes them again when there is room") {
+TEST("S27: a full disk refuses only batches, and only until there is room again") {
   Fixture full(31);
   full.Fill();
   const std::string before = Describe(*full.journal);
@@ -106,17 +107,17 @@ TEST("S27: a full disk refuses batches and nothing else, keeps what it has, and 
   CHECK_EQUAL(full.recorder.spaces, 1);
   CHECK(full.journal->stats().no_space);
   CHECK(full.journal->space().message().find(kDirectory) != std::string::npos);
-  // Not one byte of a batch, alone or among others, and however it is asked.
+  // Every way of appending a batch is refused.
   CHECK_CODE(full.Append(), Code::kNoSpace);
   Bytes several = MakeBatch(0, 1, tail + 1, 1, kEntryBytes);
   const Bytes second = MakeBatch(7, 1, 1, 1, kEntryBytes);
   several.insert(several.end(), second.begin(), second.end());
   CHECK_CODE(full.journal->FinishAndAppend(several).status(), Code::kNoSpace);
   CHECK_CODE(full.journal->Admit(2, several.size()), Code::kNoSpace);
-  // What could never be stored is refused as ever.
+  // An oversized batch still gets its usual error.
   CHECK_CODE(full.Append(kSegment - 8192), Code::kTooLarge);
   CHECK_EQUAL(Describe(*full.journal), before);
-  // What a scribe promises, and what lets go, finds its place.
+  // Votes and truncations still fit.
   CHECK_OK(full.journal->Admit(0, 0));
   for (uint64_t term = 2; term < 8; ++term) CHECK_OK(full.Vote(term));
   CHECK_OK(full.journal->TruncateSuffix(0, tail).status());
@@ -144,7 +145,7 @@ TEST("S27: a full disk refuses batches and nothing else, keeps what it has, and 
   CHECK_EQUAL(Describe(*full.journal), after);
 }
 
-TEST("S27: when the reserve is used up, votes are refused as well, and nothing that was promised is lost") {
+TEST("S27: votes are refused once the reserve is used up, and earlier votes are kept") {
   Fixture full(32);
   full.Fill();
   uint64_t term = 2;
@@ -164,7 +165,7 @@ TEST("S27: when the reserve is used up, votes are refused as well, and nothing t
   CHECK_OK(full.Append());
 }
 
-TEST("votes are taken when no more batches may wait for the disk, and so is a batch that was promised a place") {
+TEST("an overloaded journal still accepts votes and a batch that it has already admitted") {
   Fixture slow(35);
   const Bytes batch = MakeBatch(0, 1, 1, 1, kEntryBytes);
   uint64_t index = 0;
@@ -180,7 +181,7 @@ TEST("votes are taken when no more batches may wait for the disk, and so is a ba
   CHECK_OK(slow.journal->Admit(0, 0));
 }
 
-TEST("S27: a journal that is opened on a full disk writes in the same way as on any other") {
+TEST("S27: a full disk during the probe for write modes does not change the chosen mode") {
   OpenOptions options = TinyOpen();
   options.write_mode = std::nullopt;
   uint64_t probe_write = 0;
@@ -195,7 +196,7 @@ TEST("S27: a journal that is opened on a full disk writes in the same way as on 
   }
 }
 
-TEST("S27: what a prefix drop frees is enough to go on, on a disk that stays full") {
+TEST("S27: truncating a prefix lets appends continue on a disk that stays full") {
   Fixture full(33);
   while (full.journal->stats().segments < 3) CHECK_OK(full.Append());
   full.Fill();
@@ -210,8 +211,7 @@ TEST("S27: what a prefix drop frees is enough to go on, on a disk that stays ful
   CHECK_EQUAL(full.recorder.failures, 0);
 }
 
-TEST(
-    "S27 S46: on a full disk the room of a dropped log can be used, though each segment holds a batch of a quiet one") {
+TEST("S27 S46: a truncated log's space is reused on a full disk although every segment holds a live batch") {
   Fixture full(34);
   uint64_t quiet = 0;
   for (uint64_t segments = 0; segments < 8;) {
@@ -234,9 +234,9 @@ TEST(
   CHECK_EQUAL(Describe(*full.journal), holds);
 }
 
-TEST("S27 S46: a disk that is full from any moment on loses nothing acknowledged") {
+TEST("S27 S46: acknowledged records survive a disk that becomes full at any allocation") {
   int refusals = 0;
-  // The first time nothing is full, which tells how often space is asked for.
+  // The first run has no full disk, and counts the allocations.
   int asked = 0;
   for (int from = 0; from <= asked; ++from) {
     FaultFileSystem memory(42);
@@ -245,7 +245,7 @@ TEST("S27 S46: a disk that is full from any moment on loses nothing acknowledged
     Workload workload(disk, [&memory] { return memory.operations(); });
     const Status status = workload.Run();
     if (from == 0) asked = disk.asked();
-    // Formatting needs the first segment; later on all that cannot be had is left out.
+    // Formatting fails without the first segment. After that, the workload skips the writes that are refused.
     if (from == 1) {
       CHECK_CODE(status, Code::kNoSpace);
     } else {

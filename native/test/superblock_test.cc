@@ -1,5 +1,5 @@
-// Files of a directory that are gone, or older than the others: nothing that was acknowledged is missed without a word,
-// and what can be had from elsewhere is.
+// Tests how the superblock protects against deleted or outdated files: a loss of acknowledged data is always reported,
+// and a lost identity file is restored from its copy.
 #include "format/superblock.h"
 
 #include "test/support/healthy.h"
@@ -15,7 +15,7 @@ const std::string kSuperblock = JoinPath(kDirectory, kSuperblockName);
 
 using Damage = std::function<void(FaultFileSystem&)>;
 
-// The journal opens to all that it held, once with the damage and once more after that.
+// Checks that the damaged journal opens twice with all its content, and that its identity file ends up intact.
 void CheckOpens(const Healthy& healthy, const Damage& damage) {
   const auto disk = FaultFileSystem::FromImage(healthy.disk->Image(), 3);
   damage(*disk);
@@ -27,7 +27,7 @@ void CheckOpens(const Healthy& healthy, const Damage& damage) {
   CHECK(disk->Content(kIdentity) == healthy.disk->Content(kIdentity));
 }
 
-// Opening refuses, inspection says the same, and repair makes it open to what is left.
+// Checks that opening fails, that inspection agrees, and that offline repair makes the rest of the journal usable.
 void CheckMissed(const Healthy& healthy, const Damage& damage) {
   const auto disk = FaultFileSystem::FromImage(healthy.disk->Image(), 4);
   damage(*disk);
@@ -51,7 +51,7 @@ void CheckMissed(const Healthy& healthy, const Damage& damage) {
 
 }  // namespace
 
-TEST("S17 S18: the newest segments are missed when they are gone, emptied, or called something else") {
+TEST("S17 S18: recovery refuses a journal whose newest segments were deleted, emptied or renamed") {
   for (const bool closed : {true, false}) {
     const Healthy healthy = Make(16, closed);
     const uint64_t newest = healthy.blocks.back().segment;
@@ -73,7 +73,7 @@ TEST("S17 S18: the newest segments are missed when they are gone, emptied, or ca
   }
 }
 
-TEST("S18: what went on behind a torn end is missed as well") {
+TEST("S18: recovery refuses a journal that lost the segment following a torn tail") {
   Healthy torn = Make(4, false);
   const BlockSummary& last = torn.blocks.back();
   Bytes bytes = torn.disk->Content(kFirst);
@@ -94,7 +94,7 @@ TEST("S18: what went on behind a torn end is missed as well") {
   CheckMissed(torn, [](FaultFileSystem& disk) { disk.Erase(kSecond); });
 }
 
-TEST("S18 S40: an older copy of the newest segment is missed for what it lacks") {
+TEST("S18 S40: recovery refuses a journal whose newest segment was replaced by an older copy") {
   const Healthy older = Make(3, true);
   Healthy healthy = Make(3, true);
   Recorder recorder;
@@ -107,7 +107,7 @@ TEST("S18 S40: an older copy of the newest segment is missed for what it lacks")
   CheckMissed(healthy, [&](FaultFileSystem& disk) { disk.SetContent(kFirst, older.disk->Content(kFirst)); });
 }
 
-TEST("S03 S05: an identity that is lost, cut, zeroed, or has any bit turned is had from its copy, and written anew") {
+TEST("S03 S05: opening restores an identity file that is missing, truncated, zeroed or has a flipped bit") {
   const Healthy healthy = Make(2, true);
   const Bytes identity = healthy.disk->Content(kIdentity);
   const auto set = [](const std::string& path, const Bytes& bytes) {
@@ -120,7 +120,7 @@ TEST("S03 S05: an identity that is lost, cut, zeroed, or has any bit turned is h
   }
   for (size_t bit = 0; bit < identity.size() * 8; bit += Stride()) {
     CheckOpens(healthy, set(kIdentity, Flipped(identity, bit)));
-    // Also if the copy is lost.
+    // A single flipped bit is corrected even without the superblock's copy.
     CheckOpens(healthy, [&](FaultFileSystem& disk) {
       disk.Erase(kSuperblock);
       disk.SetContent(kIdentity, Flipped(identity, bit));
@@ -128,7 +128,7 @@ TEST("S03 S05: an identity that is lost, cut, zeroed, or has any bit turned is h
   }
 }
 
-TEST("S22: a superblock that is lost, or of which any part does not hold, keeps nobody out") {
+TEST("S22: a missing or damaged superblock does not prevent opening") {
   const Healthy healthy = Make(2, true);
   const Bytes superblock = healthy.disk->Content(kSuperblock);
   CheckOpens(healthy, [](FaultFileSystem& disk) { disk.Erase(kSuperblock); });
@@ -137,7 +137,7 @@ TEST("S22: a superblock that is lost, or of which any part does not hold, keeps 
     for (size_t bit = 8 * slot; bit < 8 * (slot + kSuperblockSlotBytes); bit += 7) {
       CheckOpens(healthy, [&](FaultFileSystem& disk) { disk.SetContent(kSuperblock, Flipped(superblock, bit)); });
     }
-    // And then the identity can still be had from the other slot.
+    // With one slot erased, the other slot still provides the identity.
     CheckOpens(healthy, [&](FaultFileSystem& disk) {
       disk.SetContent(kSuperblock, Patched(superblock, slot, Bytes(kSuperblockSlotBytes)));
       disk.Erase(kIdentity);

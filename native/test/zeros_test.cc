@@ -1,4 +1,5 @@
-// Zeros ahead of the log: who gets them, and that they never land on a block.
+// Tests the zeros that the journal writes ahead of the log to make small writes cheaper: when it writes them, and that
+// they never overwrite a block.
 #include "test/support/full_disk.h"
 #include "test/support/scratch.h"
 
@@ -70,13 +71,13 @@ struct Growing {
 
 }  // namespace
 
-TEST("large blocks get no zeros, so the disk gets their bytes once") {
+TEST("the journal writes no zeros ahead of large blocks") {
   Growing log;
   CHECK(log.Append(300, kLarge) >= 300);
   CHECK(log.journal->stats().segments >= 4);
 }
 
-TEST("small blocks that follow large ones soon land on zeros, in the same segment, and large ones end that again") {
+TEST("the journal starts writing zeros when blocks become small, and stops when they become large again") {
   Growing log;
   CHECK(log.Append(400, kSmall) > 0);
   CHECK_EQUAL(log.Append(600, kSmall), 0);
@@ -86,7 +87,7 @@ TEST("small blocks that follow large ones soon land on zeros, in the same segmen
   CHECK(Describe(*log.journal) == log.model.Describe());
 }
 
-TEST("a power cut among zeros that are not durable loses nothing, and zeros go on after it") {
+TEST("a power cut while zeros are unflushed loses no record, and zero filling resumes afterwards") {
   Growing log;
   for (uint64_t seed = 1; seed <= 3; ++seed) {
     log.Append(400, kSmall);
@@ -96,7 +97,7 @@ TEST("a power cut among zeros that are not durable loses nothing, and zeros go o
   }
 }
 
-TEST("blocks pass zeros that are stuck, until one would lie under them: that one waits, and is not overwritten") {
+TEST("a stalled write of zeros delays only a block that would overlap it") {
   if (!RingIsHere()) return;
   const Scratch scratch;
   FormatOptions format = TinyFormat();

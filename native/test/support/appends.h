@@ -1,4 +1,4 @@
-// What a leader sends to a fast path, and what it reads in the replies.
+// Builds the append messages that a leader sends to a fast path, and decodes the replies.
 #ifndef SCRIPTORIUM_TEST_APPENDS_H_
 #define SCRIPTORIUM_TEST_APPENDS_H_
 

@@ -1,4 +1,5 @@
-// A test is a function with a sentence; a program of tests runs them all and says "ok" or "not ok" per sentence.
+// A minimal test framework. TEST registers a named function, and the CHECK macros abort on failure. The program prints
+// "ok - NAME" for each test that passes, and "not ok - FILE:LINE: REASON" for the first failed check.
 #ifndef SCRIPTORIUM_TEST_CHECK_H_
 #define SCRIPTORIUM_TEST_CHECK_H_
 
@@ -28,15 +29,15 @@ struct Register {
   }
 };
 
-// A failed check ends the program: what follows would be about a broken state.
+// A failed check ends the program, because later checks would run on a broken state.
 [[noreturn]] inline void Fail(const char* file, int line, const std::string& what) {
   std::printf("not ok - %s:%d: %s\n", file, line, what.c_str());
   std::fflush(stdout);
   std::abort();
 }
 
-// Of how many cases that a test tries one after the other it takes one: each, unless the environment variable STRIDE
-// says otherwise, as it does where checkers make everything slow.
+// Tests that loop over many cases run every nth case. The default is 1, and the environment variable STRIDE raises it
+// for slow sanitizer builds.
 inline size_t Stride() {
   const char* stride = std::getenv("STRIDE");
   return stride == nullptr ? 1 : std::strtoul(stride, nullptr, 10);
@@ -91,7 +92,7 @@ std::string Text(const T& value) {
     }                                                                                                \
   } while (false)
 
-// Several files are built as one program (programs.sh), which runs the tests of the file by whose name it is called.
+// programs.sh builds several test files into one binary. It runs the tests of the file that matches its program name.
 int main() {
   const std::string file = std::string("/") + program_invocation_short_name + ".cc";
   int status = 1;

@@ -1,14 +1,13 @@
-// Every disk that a crash could leave, built from a recorded trace (file_trace.h).
+// Builds the disk images that a crash could leave, from a recorded trace of file operations (file_trace.h).
 //
-// After any number of operations the disk durably holds something, and some changes are pending: writes, lengths of
-// files, names. A crash keeps any of the pending writes, each whole, in part or not at all, sector by sector; a length
-// with or without the bytes it makes visible; and of the names in a directory any prefix of what happened to them.
-// `Visit` walks through
-//   every prefix of the names × every subset of whole pending changes, as long as there are few, else a sample;
-//   every tear of each of the last writes: each number of first sectors, of last sectors, each sector alone and each
-//   sector missing, with all and with none of the rest;
-//   random subsets of all pending sectors.
-// It shares no code with the failing disk of file_fault.h: one checks the other.
+// After any number of operations, the disk has durable content and pending changes: writes, file lengths and file
+// names. A crash can keep any sectors of the pending writes, a new length with or without the bytes that it exposes,
+// and any prefix of the pending changes to names. `Visit` enumerates:
+//   - every prefix of the name changes with every subset of the other changes, or a sample if there are many subsets;
+//   - tears of each of the last writes (every prefix of its sectors, every suffix, each sector alone and each sector
+//     missing), once with all other changes and once with none;
+//   - random subsets of all pending sectors.
+// This model of a crash is independent of the simulated disk in file_fault.h, so that each checks the other.
 #ifndef SCRIPTORIUM_TEST_CRASH_IMAGES_H_
 #define SCRIPTORIUM_TEST_CRASH_IMAGES_H_
 
@@ -37,7 +36,7 @@ class CrashImages {
     }
   }
 
-  // How many operations were done so far; Step does one more.
+  // The number of operations replayed so far. Step replays one more.
   size_t done() const { return done_; }
   bool finished() const { return done_ == trace_.operations.size(); }
   void Step() {
@@ -45,7 +44,7 @@ class CrashImages {
     ++done_;
   }
 
-  // Calls `visit` with each disk that a crash could leave now; some of them more than once.
+  // Calls `visit` with each image that a crash could leave now. An image may be visited more than once.
   void Visit(uint64_t seed, const Visitor& visit) const {
     for (size_t names = 0; names <= renames_.size(); ++names) {
       VisitSubsets(names, seed, visit);
@@ -57,8 +56,8 @@ class CrashImages {
   struct Change {
     size_t operation;
     size_t file;
-    uint64_t offset;                    // Of a length: the length.
-    const std::vector<uint8_t>* bytes;  // Null for a length.
+    uint64_t offset;                    // For a change of length, the new length.
+    const std::vector<uint8_t>* bytes;  // Null for a change of length.
     size_t sectors() const { return bytes == nullptr ? 1 : (bytes->size() + kSectorBytes - 1) / kSectorBytes; }
   };
   struct FileState {
@@ -133,7 +132,7 @@ class CrashImages {
     if (change.kind == Kind::kRename) (*names)[change.to] = change.file;
   }
 
-  // A sector beyond the length that survived is not there.
+  // Applies the surviving sectors of a change. Sectors beyond the file's surviving length are dropped.
   static void Apply(PagedBytes* content, const Change& change, const Choice& survives, size_t number) {
     if (change.bytes == nullptr) {
       if (survives(number, 0)) content->Resize(std::max(content->size(), change.offset));
@@ -154,7 +153,7 @@ class CrashImages {
     image.directories = directories_;
     for (const auto& [path, file] : surviving) {
       PagedBytes content = files_[file].durable;
-      // Lengths first: whether a sector is visible is decided by all of them.
+      // Lengths are applied first, because they decide which sectors are visible.
       for (const bool lengths : {true, false}) {
         for (size_t at = 0; at < pending_.size(); ++at) {
           const Change& change = pending_[at];
@@ -227,7 +226,7 @@ class CrashImages {
   const Trace& trace_;
   std::set<std::string> directories_;
   std::vector<FileState> files_;
-  Names names_;  // Durable ones.
+  Names names_;  // The durable names.
   std::vector<const TracedOperation*> renames_;
   std::vector<Change> pending_;
   size_t done_ = 0;

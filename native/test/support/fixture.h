@@ -1,5 +1,5 @@
-// What the native tests share: batches made by hand, a journal without threads on a disk that fails, and a model of
-// what a journal should hold that shares no code with the engine.
+// Shared helpers of the native tests: hand-built batches, options for a small journal without threads, and a model of
+// a journal's expected content that is independent of the engine.
 #ifndef SCRIPTORIUM_TEST_FIXTURE_H_
 #define SCRIPTORIUM_TEST_FIXTURE_H_
 
@@ -27,7 +27,7 @@ inline Bytes MakeBatch(uint64_t sublog, uint64_t term, uint64_t first_index, uin
   for (uint32_t entry = 0; entry < count; ++entry) {
     uint8_t* to = at + 56 + size_t{entry} * (4 + entry_bytes);
     Store<uint32_t>(to, entry_bytes);
-    // Half of the entries are mostly zeros, so that a zero sector shows nothing by itself.
+    // Half of the entries are mostly zeros, so that recovery cannot assume that a zero sector is unwritten.
     for (uint32_t byte = 0; byte < entry_bytes; ++byte) {
       to[4 + byte] = static_cast<uint8_t>((first_index + entry) % 2 == 0 || byte % 700 == 0 ? first_index + byte : 0);
     }
@@ -97,7 +97,7 @@ inline OpenOptions TinyOpen(WriteMode mode = WriteMode::kSync) {
   return options;
 }
 
-// Everything a journal says about itself, as text; batches are read back through the engine.
+// Returns the journal's whole state as comparable text. Batches are read back through the engine.
 inline std::string Describe(Journal& journal) {
   std::string text;
   for (const uint64_t sublog : journal.Sublogs()) {
@@ -122,7 +122,7 @@ inline std::string Describe(Journal& journal) {
   return text;
 }
 
-// The same text from plain facts.
+// The expected state of a journal. Model::Describe produces the same text as Describe does for a correct journal.
 class Model {
  public:
   void Append(const Bytes& batch) {

@@ -1,6 +1,5 @@
-// A disk that can be full: whatever asks for space for a new file is refused then; what was there can be read and
-// written, unless the disk copies what is written. Or no file can be opened, as in a process without descriptors.
-// Everything else is done by the file system behind it.
+// A file system wrapper that simulates a full disk. While it is full, allocations fail with ENOSPC. Existing space can
+// still be written, unless the disk is copy-on-write. It can also simulate a process without free file descriptors.
 #ifndef SCRIPTORIUM_TEST_FULL_DISK_H_
 #define SCRIPTORIUM_TEST_FULL_DISK_H_
 
@@ -14,7 +13,7 @@
 
 namespace scriptorium::test {
 
-// Makes threads late: any but the test's own that comes to a shut gate waits there until it is opened.
+// Stalls background threads. While the latch is shut, Pass blocks every thread except the one that created the latch.
 class Latch {
  public:
   void Shut() { shut_ = true; }
@@ -38,24 +37,24 @@ class Latch {
 
 class FullDisk final : public FileSystem {
  public:
-  // `copies`: nothing is written in place. Only what is written through files is refused then.
+  // `copies` simulates copy-on-write: overwrites fail too. Writes through an io_uring queue bypass this wrapper.
   explicit FullDisk(FileSystem& disk, bool copies = false) : disk_(disk), copies_(copies) {}
   void SetFull(bool full) { full_ = full; }
-  // Full, and what was reserved before is lost, as on a volume that promises more than it has.
+  // Makes the disk full even for space that was already reserved, as on an overcommitted volume.
   void BreakPromises() {
     breaks_ = true;
     full_ = true;
   }
   void SetExhausted(bool exhausted) { exhausted_ = exhausted; }
-  // Full from the time on that space is asked for as often as that, counted from 1.
+  // Makes the disk full from the allocation with this number on, counted from 1.
   void FillAt(int asked) { fill_at_ = asked; }
-  // How often space was asked for.
+  // The number of allocations so far.
   int asked() const { return asked_; }
-  // Where the journal's own thread comes by when a segment has begun, and when it asks for space for the next one.
+  // Stalls the journal's background thread when it opens the superblock or allocates the next segment.
   Latch& latch() { return latch_; }
-  // Where it comes by before it writes zeros, on a disk that `copies`.
+  // Stalls the background thread before it writes zeros. Needs `copies`.
   Latch& zeros_latch() { return zeros_latch_; }
-  // Where the writer comes by while it opens a segment.
+  // Stalls the writer thread when it lists the directory to open a segment.
   Latch& list_latch() { return list_latch_; }
 
   Result<std::unique_ptr<File>> Open(const std::string& path, OpenMode mode, bool direct) override {

@@ -1,4 +1,4 @@
-// A small journal that is whole, as the image of a disk for tests to damage by hand.
+// Builds a small, intact journal on a simulated disk, for tests that then damage chosen bytes.
 #ifndef SCRIPTORIUM_TEST_HEALTHY_H_
 #define SCRIPTORIUM_TEST_HEALTHY_H_
 
@@ -14,11 +14,12 @@ inline const std::string kThird = JoinPath(kDirectory, SegmentName(3));
 
 struct Healthy {
   std::unique_ptr<FaultFileSystem> disk;
-  std::vector<BlockSummary> blocks;  // All of them.
-  std::string holds;
+  std::vector<BlockSummary> blocks;  // Every block of the journal.
+  std::string holds;                 // The output of Describe before any damage.
 };
 
-// A journal of `batches` blocks with one batch each, of three pages and more; closed, so sealed, or as after a kill.
+// Returns a journal of `batches` blocks, each with one batch that spans three pages. The journal is sealed if `closed`,
+// and otherwise looks as after a kill.
 inline Healthy Make(uint32_t batches, bool closed) {
   FaultFileSystem disk(7);
   Healthy made;
@@ -42,7 +43,7 @@ inline Result<std::unique_ptr<Journal>> Open(FaultFileSystem& disk) {
   return Journal::Open(disk, TinyOpen(), ignored);
 }
 
-// Every batch up to the tail is either what was written or said to be damaged; how many are.
+// Checks that every batch is either intact or reported as damaged, and returns the number of damaged batches.
 inline size_t CountDamaged(Journal& journal) {
   uint64_t tail = 0;
   journal.VisitSublog(0, [&](const Sublog& log) { tail = log.tail().index; });
@@ -55,7 +56,7 @@ inline size_t CountDamaged(Journal& journal) {
       continue;
     }
     Bytes bytes(plan.value().bytes);
-    // What was opened by a footer is found damaged by whoever reads it.
+    // In a segment that was opened by its footer, only the read finds the damage.
     if (const Status status = journal.Read(plan.value(), bytes.data()); !status.ok()) {
       CHECK_CODE(status, Code::kCorrupt);
       ++damaged;

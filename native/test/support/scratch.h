@@ -1,5 +1,5 @@
-// Journals on the real disk: a directory that goes away by itself, and a caller that moves a journal on like an event
-// loop, until it has what it waits for.
+// Helpers for journals on the real disk: a temporary directory, and a loop that drives a journal as an event loop
+// would.
 #ifndef SCRIPTORIUM_TEST_SCRATCH_H_
 #define SCRIPTORIUM_TEST_SCRATCH_H_
 
@@ -16,7 +16,7 @@
 
 namespace scriptorium::test {
 
-// A directory on the disk of the checkout, gone afterwards.
+// A temporary directory under build/, which the destructor removes.
 class Scratch {
  public:
   Scratch() {
@@ -63,13 +63,13 @@ class Durable final : public JournalListener {
   Code may_fail = Code::kOk;
 };
 
-// Moves the journal on as an event loop would, until it is `done`.
+// Drives the journal as an event loop would, until `done` returns true.
 template <typename Done>
 void DriveUntil(Journal& journal, Done done) {
   while (!done()) {
     pollfd ready{journal.event_descriptor(), POLLIN, 0};
     if (journal.event_descriptor() >= 0) {
-      // What other threads append shows in no descriptor, so look again now and then.
+      // Appends by other threads do not signal the descriptor, so the poll needs a short timeout.
       poll(&ready, 1, 1);
       journal.Drive(false);
     } else {
@@ -84,7 +84,7 @@ inline void DriveUntil(Journal& journal, const Durable& durable, uint64_t write_
 
 inline bool RingIsHere() {
   if (RingWriteQueue(1).ok()) return true;
-  std::printf("# io_uring is not to be had here\n");
+  std::printf("# io_uring is not available here\n");
   return false;
 }
 

@@ -1,4 +1,4 @@
-// What must hold of any disk that a life left behind, however it ended.
+// The checks that every disk left by the workload must pass, however the workload ended.
 #ifndef SCRIPTORIUM_TEST_VERIFY_H_
 #define SCRIPTORIUM_TEST_VERIFY_H_
 
@@ -8,15 +8,15 @@ namespace scriptorium::test {
 
 inline uint64_t images_recovered = 0;
 
-// After any crash: the directory opens; what it holds is what the journal should have held after some number of
-// records, at least all that were acknowledged and none that was never appended; recovery changes nothing and gives the
-// same answer again; and the journal takes and keeps new records.
+// Checks a disk after a crash:
+//   - The directory opens, and contains a prefix of the appended records that includes all acknowledged ones.
+//   - Recovery changes no file, and gives the same result twice.
+//   - With `and_go_on`, the journal accepts new records.
 inline void Verify(FaultFileSystem& disk, const History& history, bool and_go_on) {
   ++images_recovered;
   Recorder recorder;
   if (!history.formatted()) {
-    // Formatting did not return, so either answer is right, but it must be one of these, and formatting again must work
-    // unless it had finished after all.
+    // Formatting was interrupted. The directory must either open, or count as unformatted and format again.
     Result<std::unique_ptr<Journal>> opened = Journal::Open(disk, TinyOpen(), recorder);
     if (!opened.ok()) {
       CHECK_CODE(opened.status(), Code::kNotFormatted);

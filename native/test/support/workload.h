@@ -1,8 +1,10 @@
-// One scripted life of a scribe: it formats a directory, opens it and works (votes, batches of three sublogs,
-// truncations, prefix drops, hints, several blocks to a segment, segments that are let go, used again and cleared of a
-// live batch, closing and opening again) until the end or until something fails. What a full disk has the journal refuse
-// is tried once more and then left out. It keeps what the journal should hold
-// after each record and when each record was acknowledged, so that whatever a crash leaves can be held against it.
+// A scripted workload that uses a journal as a scribe does. It formats and opens a directory, and then writes votes,
+// batches of three sublogs, truncations and commit hints. Along the way segments are released, reused and compacted,
+// and the journal is reopened. The workload stops at the first failure. A write that is refused for lack of space is
+// retried once and then skipped.
+//
+// The workload records a History: the expected state after each record, and when each record was acknowledged. Tests
+// compare the disk after a crash with this history.
 #ifndef SCRIPTORIUM_TEST_WORKLOAD_H_
 #define SCRIPTORIUM_TEST_WORKLOAD_H_
 
@@ -14,16 +16,16 @@
 
 namespace scriptorium::test {
 
-// What a journal may hold when the power goes, by a clock that counts operations of the disk.
+// The states that a journal may have after a crash. Time (`now`) is measured in disk operations.
 class History {
  public:
-  // The journal was made; this is what it held then.
+  // Records the state of the freshly formatted journal.
   void Formatted(uint64_t now, std::string state) {
     formatted_at_ = now;
     formatted_ = true;
     states_.push_back(std::move(state));
   }
-  // One record was appended, after which the journal holds this.
+  // Records the state after one more record.
   void Appended(uint64_t now, uint64_t write_sequence, std::string state) {
     appended_.push_back({now, write_sequence});
     states_.push_back(std::move(state));
@@ -47,7 +49,7 @@ class History {
     return count;
   }
   bool Knows(const std::string& held) const { return std::find(states_.begin(), states_.end(), held) != states_.end(); }
-  // Whether `held` is one of those states; says in full what is wrong if it is not.
+  // Fails the test unless `held` is one of the states that a crash at `now` may leave.
   void Check(uint64_t now, const std::string& held) const {
     const size_t first = FirstAt(now);
     const size_t last = LastAt(now);
@@ -73,8 +75,8 @@ class History {
 struct WorkloadOptions {
   WriteMode mode = WriteMode::kSync;
   int rounds = 9;
-  uint32_t extra_bytes = 0;  // Of the larger batches: shifts everything that follows.
-  bool reopens = true;       // Closes and opens again half way.
+  uint32_t extra_bytes = 0;  // Added to the large batches, to shift the positions of all later blocks.
+  bool reopens = true;       // Whether to close and reopen the journal halfway.
 };
 
 class Workload final : private JournalListener {
@@ -110,13 +112,13 @@ class Workload final : private JournalListener {
   Journal* journal() { return journal_.get(); }
   uint64_t durable() const { return durable_; }
   int failures() const { return failures_; }
-  // How often something was refused for want of space.
+  // The number of writes that were refused for lack of space.
   int refusals() const { return refusals_; }
   const Status& failure() const { return failure_; }
 
  private:
   void OnDurable(uint64_t write_sequence) override {
-    // Acknowledgements are in order and never follow a failure, whatever completes late.
+    // Acknowledgements are in order and never follow a failure, even if a write completes late.
     CHECK(write_sequence > durable_ && failures_ == 0);
     durable_ = write_sequence;
     history_.Acknowledged(clock_(), write_sequence);
@@ -131,12 +133,12 @@ class Workload final : private JournalListener {
     if (opened.ok()) journal_ = std::move(opened.value());
     return opened.status();
   }
-  // Takes one record into the model if the journal took it.
+  // Calls `append`. If the journal accepts the record, applies `change` to the model.
   Status Note(const std::function<Result<uint64_t>()>& append, const std::function<void()>& change) {
     Result<uint64_t> write_sequence = append();
     if (write_sequence.status().code() == Code::kNoSpace && failures_ == 0) {
       ++refusals_;
-      // Blocks that found no room are written again until they find some, or it is too much to ask.
+      // Gives blocks that wait for space a limited number of retries.
       for (int tries = 0; tries < kTimeout && !journal_->blocked_on_space().ok(); ++tries) (void)Flush();
       write_sequence = append();
       if (write_sequence.status().code() == Code::kNoSpace) return failure_;
@@ -144,7 +146,7 @@ class Workload final : private JournalListener {
     if (!write_sequence.ok()) return write_sequence.status();
     change();
     history_.Appended(clock_(), write_sequence.value(), model_.Describe());
-    // Every record is a block of its own, several of which are on their way at a time.
+    // With io_uring, each record gets its own block, so that several blocks are in flight.
     if (options_.mode == WriteMode::kRing) journal_->Drive(false);
     return failure_;
   }
@@ -166,7 +168,7 @@ class Workload final : private JournalListener {
     return failure_;
   }
 
-  // Where several blocks may be under way, they stay so.
+  // Ends the current block. With io_uring this does not wait, so that several blocks stay in flight.
   Status EndBlock() { return options_.mode == WriteMode::kRing ? failure_ : Flush(); }
 
   Status Work(int from, int to) {
@@ -179,10 +181,10 @@ class Workload final : private JournalListener {
             return journal_->SaveHardState(0, {term, vote});
           },
           [&] { model_.HardState(0, term, vote); });
-      // Several records to a block, then one alone, then one of several pages.
+      // Several small records share a block. Then a batch of several pages gets its own block.
       if (status.ok()) status = Append(0, term, 2, 100);
       if (status.ok()) status = Append(7, term, 1, 300);
-      // A log that is quiet from then on, whose one batch must not keep all that follows it.
+      // Sublog 9 never gets another batch, so compaction must move this batch to release the segment.
       if (status.ok() && round == 0) status = Append(9, term, 1, 200);
       if (status.ok()) status = EndBlock();
       if (status.ok()) status = Append(0, term, 1, 9000 + options_.extra_bytes + 700 * static_cast<uint32_t>(round));
@@ -191,7 +193,7 @@ class Workload final : private JournalListener {
         const uint64_t cut = model_.Tail(0);  // The last batch holds one entry.
         status = Note([&] { return journal_->TruncateSuffix(0, cut); }, [&] { model_.CutSuffix(0, cut); });
       }
-      // Everything else is dropped in between, so that whole segments are of no more use.
+      // The other sublogs are truncated regularly, so that whole segments become unneeded.
       if (status.ok() && (round % 4 == 2 || round % 6 == 5)) status = DropPrefix(7);
       if (status.ok() && round % 6 == 5) status = DropPrefix(0);
       const uint64_t hint = model_.Tail(0);
