@@ -1,4 +1,4 @@
-/** The list of a server's alarms. */
+/** Tests how a server's list of alarms raises, clears and limits alarms, with a manual clock. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Alarms } from '../../src/base/alarms/alarms.ts';
@@ -14,7 +14,7 @@ function newList() {
   return { clock, logged, alarms, shown: () => alarms.list().map(({ message, detail }) => detail ?? message) };
 }
 
-test('a job that keeps failing is one alarm, which is logged once, and which only its own success ends', async () => {
+test('a job that keeps failing raises and logs one alarm, which lasts until that job succeeds', async () => {
   const { alarms, logged, shown } = newList();
   for (const why of ['slow', 'gone'])
     await assert.rejects(alarms.attempt(FAILING_JOB, 'no mail', () => Promise.reject(new Error(why))));
@@ -24,7 +24,7 @@ test('a job that keeps failing is one alarm, which is logged once, and which onl
   assert.deepEqual([shown(), logged], [[], ['no mail', 'an alarm has ended']]);
 });
 
-test('work that has ended leaves only its events, and can neither raise nor clear', () => {
+test('after its signal aborts, a view of the alarms keeps only its timed alarms and ignores further calls', () => {
   const { alarms, clock, shown } = newList();
   const ending = new AbortController();
   const own = alarms.until(ending.signal).until(new AbortController().signal);
@@ -64,10 +64,14 @@ test('the subject of an alarm is its server, unless its kind is about the cluste
   );
 });
 
-test('a flood of one kind stays small and hides no other, and a malformed kind is refused', () => {
+test('a flood of alarms of one kind is capped in number and length, and hides no other kind', () => {
   const { alarms, shown } = newList();
   for (let key = 0; key < 100; key++) alarms.raise(FAILING_JOB, 'job', { key: `${key}`, cause: '\n'.repeat(1e4) });
   alarms.raise(FULL_PORT, 'full');
   assert.deepEqual(shown(), [...Array(16).fill(' '.repeat(1000)), 'full']);
+});
+
+test('an alarm of a malformed kind is refused', () => {
+  const { alarms } = newList();
   assert.throws(() => alarms.raise({ code: 'x' } as never, 'what'), { code: 'BAD_OPTION' });
 });

@@ -1,4 +1,4 @@
-/** Percentiles and histogram buckets of counted durations, against sorted lists of the same durations. */
+/** Compares the percentiles and buckets of the `Durations` histogram with a sorted list of the same values. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -11,7 +11,7 @@ const counted = (values: readonly number[]): Durations => {
   return durations;
 };
 
-test('a percentile is wrong by 7 % at most, and the buckets of powers of two are exact', () => {
+test('the histogram gives percentiles within 7 % and exact counts below powers of two', () => {
   fc.assert(
     fc.property(micros, fc.integer({ min: 1, max: 100 }), fc.integer({ min: 0, max: 30 }), (values, percent, power) => {
       const durations = counted(values);
@@ -24,7 +24,7 @@ test('a percentile is wrong by 7 % at most, and the buckets of powers of two are
   );
 });
 
-test('what was counted since a copy was made can be told apart', () => {
+test('since() returns only the durations recorded after the copy was made', () => {
   const durations = counted([5, 1000, 1_000_000]);
   const before = durations.copy();
   for (const value of [10, 10, 12]) durations.record(value);
@@ -32,6 +32,6 @@ test('what was counted since a copy was made can be told apart', () => {
   assert.deepEqual([recent.count, recent.sumMicros, recent.percentile(50), recent.maxMicros], [3, 32, 10, 12]);
 });
 
-test('durations that no clock should give are counted at the ends', () => {
+test('negative and huge durations are clamped to the range of the histogram', () => {
   assert.deepEqual([counted([-3]).maxMicros, counted([1e12]).maxMicros], [0, 2 ** 31 - 1]);
 });

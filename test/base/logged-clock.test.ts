@@ -1,4 +1,7 @@
-/** P34: the finer points of the log's clock. The whole-system simulation has the wrong clocks of whole clusters. */
+/**
+ * P34: Tests edge cases of the clock that stamps log entries, with a manual clock. The whole-system simulation covers
+ * clusters with wrong clocks.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LoggedClock } from '../../src/base/logged-clock.ts';
@@ -6,7 +9,7 @@ import { ManualClock } from '../harness/manual-clock.ts';
 
 const DAY = 86_400_000;
 
-/** A worker whose own clock is right. `tell` has the scribes agree on a time that is off by `error`. */
+/** Simulates a worker whose own clock is right. `tell` makes the scribes report a time that is off by `error` ms. */
 function start() {
   const clock = new ManualClock();
   const logged = new LoggedClock(clock);
@@ -15,7 +18,7 @@ function start() {
   return { clock, logged, tell };
 }
 
-test('P34 signals that were long on their way make no timestamp early', () => {
+test('P34 delayed time reports from scribes do not make a timestamp early', () => {
   const { clock, logged, tell } = start();
   tell(-30);
   clock.advance(6000);
@@ -23,7 +26,7 @@ test('P34 signals that were long on their way make no timestamp early', () => {
   assert.equal(logged.stamp(0), clock.wallMillis());
 });
 
-test('P34 a jump of all scribes is forgotten if they are set right before anything is logged', () => {
+test("P34 a jump of all scribes' clocks has no effect if it is corrected before an entry is stamped", () => {
   const { clock, logged, tell } = start();
   tell(DAY);
   assert.equal(logged.now(), clock.wallMillis() + DAY);
@@ -31,7 +34,7 @@ test('P34 a jump of all scribes is forgotten if they are set right before anythi
   assert.equal(logged.stamp(0), clock.wallMillis());
 });
 
-test('P34 a log that is ahead of all clocks goes on slower, until they have caught up', () => {
+test('P34 timestamps that are ahead of all clocks advance more slowly until the clocks catch up', () => {
   const { clock, logged, tell } = start();
   tell(0);
   const ahead = clock.wallMillis() + DAY;
@@ -42,7 +45,7 @@ test('P34 a log that is ahead of all clocks goes on slower, until they have caug
   assert.equal(logged.stamp(ahead), clock.wallMillis());
 });
 
-test('P34 among scribes that tell no time, a leader goes on from the last entry', () => {
+test("P34 a leader continues from the last entry's timestamp when the scribes report no time", () => {
   const { clock, logged } = start();
   logged.bound({ earliest: Number.NEGATIVE_INFINITY, latest: Number.POSITIVE_INFINITY });
   const last = clock.wallMillis() - DAY;
@@ -51,7 +54,7 @@ test('P34 among scribes that tell no time, a leader goes on from the last entry'
   assert.equal(logged.stamp(last), last + 5000);
 });
 
-test('P34 among scribes that tell no time, a new log begins with the clock of its leader', () => {
+test("P34 a new log starts at the leader's own time when the scribes report no time", () => {
   const { clock, logged } = start();
   clock.advance(DAY);
   assert.equal(logged.stamp(0), clock.wallMillis());

@@ -1,4 +1,4 @@
-/** The one spelling of a state machine's settings, and the values that have none. */
+/** Tests the canonical JSON encoding of a state machine's settings, and which values it refuses. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
@@ -38,7 +38,7 @@ test('a value that JSON would change is refused with its path', () => {
     assert.throws(() => encodeSettings(settings), { code: 'BAD_OPTION', message });
 });
 
-test('the bound counts bytes', () => {
+test('the size limit of settings counts bytes, not characters', () => {
   const room = MAX_SETTINGS_BYTES - '{"a":""}'.length;
   assert.equal(encodeSettings({ a: 'x'.repeat(room) })?.length, MAX_SETTINGS_BYTES);
   assert.throws(() => encodeSettings({ a: `${'x'.repeat(room - 1)}é` }), /at most 16384 bytes/);
@@ -50,7 +50,7 @@ test('a key named __proto__ stays data', () => {
   assert.equal(decodeSettings(text).isAdmin, undefined);
 });
 
-test('only the one spelling is accepted from outside', () => {
+test('isEncodedSettings accepts only the canonical encoding', () => {
   assert.equal(isEncodedSettings('{"a":1,"b":2}'), true);
   const deep = `{"a":${'['.repeat(5000)}${']'.repeat(5000)}}`;
   for (const other of ['{"b":2,"a":1}', '{ "a":1}', '{}', '[]', '{', '', deep, 7])

@@ -1,8 +1,10 @@
 /**
- * Appends to the log given to it, first small entries one after the other and then from several callers, and puts each index it
- * was told, with how its entry begins, among the marks the moment it is told. Ends when so many were acknowledged.
- * Beside the callers, log 2 goes through values, cuts and snapshots, and each step is marked too. These soon fill the small
- * first segment, so that cuts also meet reserved space and zeros on their way.
+ * The writing process of power-cut.test.ts. It appends small entries one at a time, and then entries of mixed sizes
+ * from several concurrent callers, until ENTRIES are acknowledged. After each acknowledgement it writes a mark with the
+ * entry's index and prefix to the file MARKS.
+ *
+ * Meanwhile sublog 2 runs a script of values, truncations and snapshots, and each step gets a mark too. The snapshots
+ * soon fill the small first segment, so that power cuts also hit reserved space and zeros that are being written.
  *
  *   node cut-writer.js DIRECTORY MARKS ENTRIES
  */

@@ -1,6 +1,7 @@
 /**
- * Full disks where what is written is copied first: a backup on XFS or a snapshot on btrfs shares the segments, so that space
- * which was there is space no more. The log says so, keeps what it acknowledged, and goes on when there is room.
+ * Tests a log on a full copy-on-write file system, on real loop devices. A reflink copy on XFS or a snapshot on btrfs
+ * shares the segments, so even overwriting preallocated space needs new space. The log must report the shortage, keep
+ * what it acknowledged, and continue when there is room.
  */
 import assert from 'node:assert/strict';
 import { mkdirSync, rmSync, statfsSync } from 'node:fs';
@@ -15,7 +16,7 @@ import { command, FILE_SYSTEMS, type FileSystem, mountAll, notHere } from './mou
 type WriteMode = 'io_uring' | 'dsync';
 
 const ENTRY = Buffer.alloc(3000, 'x');
-/** More than fits what a file system keeps back for itself. */
+/** More entries than fit into the space that a file system reserves for itself. */
 const MANY = 5000;
 
 const SHARED: Readonly<Record<string, (path: string) => readonly string[]>> = {
@@ -23,14 +24,14 @@ const SHARED: Readonly<Record<string, (path: string) => readonly string[]>> = {
   btrfs: (path) => ['btrfs', 'subvolume', 'snapshot', path, join(path, 'snapshot')],
 };
 
-/** Leaves no room on the disk; removing the folder gives it back. */
+/** Fills the disk with a folder of files, and returns the folder. Removing it frees the space again. */
 async function fill(path: string): Promise<string> {
   const folder = join(path, 'ballast');
   mkdirSync(folder);
   let count = 0;
   for (let bytes = statfsSync(path).bavail * 4096; bytes >= 4096; ) {
     count += 1;
-    // In steps, since what is free is not always to be had in one piece.
+    // The free space may not be available in one piece, so halve the size after each failure.
     await command(['fallocate', '-l', String(bytes), join(folder, String(count))]).catch(() => {
       rmSync(join(folder, String(count)), { force: true });
       bytes = Math.floor(bytes / 2);
@@ -60,7 +61,7 @@ class FullDisk {
   }
 }
 
-/** Opens the log at `path`; `spaceReturned` resolves when it has heard that there is room again. */
+/** Opens the log at `path`. `spaceReturned` resolves when the log reports that there is room again. */
 async function open(path: string, writeMode: WriteMode): Promise<{ log: DurableLog; spaceReturned: Promise<void> }> {
   let heard: () => void = () => {};
   const spaceReturned = new Promise<void>((resolve) => {
@@ -74,7 +75,9 @@ async function open(path: string, writeMode: WriteMode): Promise<{ log: DurableL
   };
 }
 
-/** Appends until there is no room: what was on its way may still become durable, what comes after it is not taken. */
+/**
+ * Appends until the disk is full. The append that hit the shortage may still become durable; later ones are refused.
+ */
 async function appendUntilFull(log: DurableLog): Promise<void> {
   const shortage = await (async () => {
     while (log.lastIndex < MANY) await log.append(ENTRY);
@@ -84,7 +87,7 @@ async function appendUntilFull(log: DurableLog): Promise<void> {
   assert.equal(log.stats().noSpace, true);
 }
 
-/** A journal that nobody waits for holds no process. */
+/** Keeps the process alive until `promise` settles, which an idle journal does not do. */
 async function holding<T>(promise: Promise<T>): Promise<T> {
   const alive = setInterval(() => {}, 60_000);
   return promise.finally(() => clearInterval(alive));
@@ -116,7 +119,7 @@ async function goOn(path: string, shared: readonly string[], writeMode: WriteMod
   await assertHolds(log, last);
   disk.free();
   await holding(spaceReturned);
-  assert.equal(await log.append(ENTRY), last + 2, 'what was unknown is there');
+  assert.equal(await log.append(ENTRY), last + 2, 'the append with an unknown outcome became durable');
   await log.close();
   const again = await open(path, writeMode);
   assert.equal(again.log.report.tail, 'clean');
@@ -147,10 +150,10 @@ async function closeAndOpen(path: string, shared: readonly string[], writeMode: 
 for (const fileSystem of FILE_SYSTEMS.filter(({ name }) => name in SHARED)) {
   const shared = SHARED[fileSystem.name] as (path: string) => readonly string[];
   for (const [writeMode, what, use] of [
-    ['io_uring', 'ends no log', goOn],
-    ['dsync', 'lets a log be closed and opened', closeAndOpen],
+    ['io_uring', 'continues once space is freed', goOn],
+    ['dsync', 'can be closed and reopened', closeAndOpen],
   ] as const) {
-    test(`S27: a full ${fileSystem.name} whose segments are shared with a copy of them ${what} (${writeMode})`, {
+    test(`S27: a log whose segments are shared with a copy on a full ${fileSystem.name} ${what} (${writeMode})`, {
       skip: notHere(fileSystem),
     }, async (context) => {
       const scratch = scratchDirectory();

@@ -1,4 +1,4 @@
-/** File systems on a block device, with what is laid over them, mounted and unmounted as a whole. */
+/** The real file systems that the crash tests run on, and helpers to mount them, with an overlay if they have one. */
 import { execFile } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,14 +11,14 @@ const MEBIBYTE = 1 << 20;
 
 export interface FileSystem {
   readonly name: string;
-  /** What makes it, before the device. */
+  /** The mkfs command, without the device. */
   readonly make: readonly string[];
   readonly bytes: number;
-  /** What it relies on being written whole: a sector, where everything has a journal. */
+  /** The size of a write that the file system assumes to be atomic. */
   readonly pieceBytes: number;
-  /** How a copy is mounted beside another one; absent where two copies, known by one id, would be taken for each other. */
+  /** Mount options that let two copies of one image be mounted at once. Absent if the copies would be confused. */
   readonly besides?: readonly string[];
-  /** What mounts the layers `lower`, `upper` and `work` of the first directory on the second. */
+  /** Returns the command that mounts an overlay of `lower`, `upper` and `work` in `layers` on `over`. */
   readonly lay?: (layers: string, over: string) => readonly string[];
 }
 
@@ -28,20 +28,20 @@ const layers = (path: string): string => `lowerdir=${path}/lower,upperdir=${path
 export const FILE_SYSTEMS: readonly FileSystem[] = [
   { name: 'ext4', ...EXT4 },
   { name: 'xfs', make: ['mkfs.xfs', '-q'], bytes: 320 * MEBIBYTE, pieceBytes: 512, besides: ['-o', 'loop,nouuid'] },
-  // Its superblock is a page.
+  // The superblock of btrfs takes a whole page.
   { name: 'btrfs', make: ['mkfs.btrfs', '-q'], bytes: 256 * MEBIBYTE, pieceBytes: 4096 },
   { name: 'overlay', ...EXT4, lay: (from, over) => ['mount', '-t', 'overlay', '-o', layers(from), 'overlay', over] },
   { name: 'fuse-overlayfs', ...EXT4, lay: (from, over) => ['fuse-overlayfs', '-o', layers(from), over] },
 ];
 
-/** Why there can be no such file system here, or false. */
+/** Returns the reason why this machine cannot mount the file system, or false if it can. */
 export const notHere = ({ make, lay }: FileSystem): string | false =>
   noLoopDisks() || missing(make[0] as string) || (lay !== undefined && missing(lay('', '')[0] as string));
 
 export const command = async ([program, ...given]: readonly string[]): Promise<string> =>
   (await run(program as string, given)).stdout.trim();
 
-/** Mounts a device, or an image with `options`, below `place`; resolves with where a journal may live, and how to end it. */
+/** Mounts a device or an image under `place`. Resolves with a path for a journal, and a function that unmounts all. */
 export async function mountAll(
   fileSystem: FileSystem,
   device: string,

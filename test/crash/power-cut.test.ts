@@ -1,7 +1,7 @@
 /**
- * Power cuts on real file systems. A process appends to a log on a disk that remembers every write and every flush; from that,
- * disks are made as a power cut would have left them at the moment of an acknowledgement, and mounted, and opened: all that had
- * been acknowledged is there. Where a file system cannot keep that promise, the directory must have been refused.
+ * Tests power cuts on real file systems. A process appends to a log on a disk that records every write and flush. From
+ * the recording, the test builds the disk images that a power cut could leave at the moment of an acknowledgement. It
+ * mounts each image and checks that the log contains everything that had been acknowledged.
  */
 
 import assert from 'node:assert/strict';
@@ -21,9 +21,9 @@ import { Recording, SMALL_BYTES } from './recorded-cuts.ts';
 
 const ENTRIES = 720;
 const CUTS = budget(60, 200);
-/** Cuts under an overlay outside of a soak: the disk below is one of those that get all the cuts. */
+/** Overlays get fewer cuts outside of a soak, because the ext4 below them is already tested with all cuts. */
 const CUTS_BELOW_AN_OVERLAY = budget(20, CUTS);
-/** Disks that are looked at, at a time. */
+/** How many images are checked concurrently. */
 const WORKERS = 2;
 const MEMORY_BYTES = 2 ** 31;
 const DIRECTORY = 'parents/are/missing/log';
@@ -32,7 +32,7 @@ const script = new LogScript();
 const isStep = (mark: string): boolean => mark.startsWith('step');
 const program = (name: string): string => join(import.meta.dirname, `${name}.js`);
 
-/** Has a process append on the file system and notes all that its disk sees; what the process said. */
+/** Runs cut-writer.ts on the file system and records its disk writes. Resolves with the write mode that it used. */
 async function record(fileSystem: FileSystem, folder: string, recording: string): Promise<string> {
   const served = join(folder, 'served');
   mkdirSync(served);
@@ -67,7 +67,7 @@ async function record(fileSystem: FileSystem, folder: string, recording: string)
   }
 }
 
-/** Opens the log on a disk that the power left so, and looks for what had been acknowledged. */
+/** Mounts the image of a power cut, and checks that its log contains every acknowledged entry and step. */
 async function checkAfterCut(fileSystem: FileSystem, image: string, place: string, acknowledged: readonly string[]) {
   const mounted = await mountAll(fileSystem, image, place, fileSystem.besides ?? ['-o', 'loop']);
   try {
@@ -111,7 +111,7 @@ async function cutAndInspect(fileSystem: FileSystem, folder: string, recording: 
       const at = Math.floor((cut * marks.length) / cuts);
       const after = (marks[at] as { after: number }).after;
       const image = join(folder, 'memory', `cut-${cut}`);
-      // Nothing of what was not flushed, all of it, or any part.
+      // The share of the unflushed pieces that survives.
       const share = [0, 1, 0.5, 0.1, 0.9][cut % 5] as number;
       recording.cut(after, fileSystem.bytes, () => random.chance(share), image);
       await checkAfterCut(fileSystem, image, place, texts.slice(0, at + 1)).catch((cause: unknown) => {
@@ -145,7 +145,7 @@ async function tryPowerCuts(context: TestContext, fileSystem: FileSystem): Promi
 
 for (const fileSystem of FILE_SYSTEMS) {
   test(
-    `S34 S36 S38: after a power cut on ${fileSystem.name} everything acknowledged is there`,
+    `S34 S36 S38: all acknowledged writes survive a power cut on ${fileSystem.name}`,
     {
       skip: notHere(fileSystem),
     },

@@ -1,14 +1,15 @@
 /**
- * Disks that a power cut could leave, made from what a recording disk noted. Whatever was flushed is there; of what was written
- * after the last flush any part may be, in pieces of the size that the disk writes whole or not at all.
+ * Builds the disk images that a power cut could leave, from a recording made by recording-disk.ts. Flushed writes
+ * always survive. Later writes are split into pieces of the disk's atomic size, and any subset of the pieces may
+ * survive.
  */
 import { closeSync, ftruncateSync, openSync, readFileSync, writeSync } from 'node:fs';
 
-/** Of a record: a header of 16 bytes (u32 kind, u32 bytes, u64 offset), then the bytes unless they are zeros. */
+/** Each record of a recording has this header (u32 kind, u32 length, u64 offset). Writes and marks add their bytes. */
 export const RECORD_HEADER_BYTES = 16;
 export const KIND = { write: 1, zeros: 2, flush: 3, mark: 4 } as const;
 
-/** How many marks there are first of which each was made alone: what they cost is what a durable write costs. */
+/** The writer appends this many entries one at a time at first, to measure the cost of a single durable write. */
 export const LONE_ENTRIES = 20;
 export const SMALL_BYTES = 100;
 
@@ -18,22 +19,22 @@ interface Noted {
   readonly kind: number;
   readonly offset: number;
   readonly length: number;
-  /** Null: zeros, or none. */
+  /** Null for zeros and for a flush. */
   readonly bytes: Buffer | null;
 }
 
-/** Whether a piece of what was not flushed is on the disk. */
+/** Decides whether the next unflushed piece survives the power cut. */
 export type Survives = () => boolean;
 
 export class Recording {
   readonly #notes: readonly Noted[];
   readonly #pieceBytes: number;
-  /** What is on the disk for good, without pages of zeros. */
+  /** The durable content by page number. A missing page is all zeros. */
   readonly #flushed = new Map<number, Buffer>();
   #pending: Noted[] = [];
   #done = 0;
 
-  /** `pieceBytes`: what the disk writes whole. */
+  /** `pieceBytes` is the size that the disk writes atomically. */
   constructor(path: string, pieceBytes: number) {
     this.#notes = readNotes(path);
     this.#pieceBytes = pieceBytes;
@@ -50,7 +51,7 @@ export class Recording {
     );
   }
 
-  /** Flushes, and bytes written, for one durable write: the median of those that were alone. */
+  /** Returns the flushes and bytes that one durable write costs: the median over the entries appended one at a time. */
   cost(): { readonly flushes: number; readonly bytes: number } {
     const marks = this.marks().slice(0, LONE_ENTRIES);
     const costs = marks.slice(1).map(({ after }, at) => {
@@ -64,7 +65,7 @@ export class Recording {
     return costs[Math.floor(costs.length / 2)] as (typeof costs)[number];
   }
 
-  /** Writes the disk to `path` as the power left it after so many notes, which must not be fewer than the last time. */
+  /** Writes to `path` the image of a power cut after `after` notes. `after` must not decrease between calls. */
   cut(after: number, diskBytes: number, survives: Survives, path: string): void {
     for (; this.#done < after; this.#done += 1) this.#step(this.#notes[this.#done] as Noted);
     const file = openSync(path, 'w');

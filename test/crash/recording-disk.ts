@@ -1,13 +1,15 @@
 /**
- * A disk that remembers: a file system of two files, served through /dev/fuse. `disk` is the image of a block device, which a
- * loop device puts every write and every flush through to; `marks` takes notes that stand in the same record, between the
- * writes and flushes that were over before they were made and those that began after. From the record every disk can be made
- * that a power cut at any moment could leave (recorded-cuts.ts). One thread answers one request after the other, as a disk
- * does that flushes before it answers a flush.
+ * A disk that records every write and flush, implemented as a FUSE file system with two files:
+ *
+ * - `disk` is the backing file of a loop device, which passes on every write and flush.
+ * - `marks` accepts notes from the program under test, and puts them into the same recording.
+ *
+ * One thread answers the requests in turn, so a mark follows every write and flush that had completed before it.
+ * recorded-cuts.ts turns the recording into the disk images that a power cut could leave.
  *
  *   node recording-disk.js MOUNTPOINT BYTES RECORD
  *
- * Prints a line when it serves, and ends when it is unmounted: the file RECORD is whole then.
+ * Prints a line when it is ready, and exits when it is unmounted. The file RECORD is then complete.
  */
 import { closeSync, openSync, writeSync } from 'node:fs';
 import {
@@ -82,7 +84,7 @@ function read(offset: number, length: number): void {
   }
 }
 
-/** Does what the request of so many bytes asks for: how many bytes of `answer` to send, or an error; null for nothing. */
+/** Handles a request of `bytes` bytes. Returns the length of the reply, a negative error, or null for no reply. */
 function serve(kind: number, bytes: number): number | null {
   const node = request.readBigUInt64LE(16);
   const payloadAt = OUT_HEADER_BYTES;
@@ -105,7 +107,8 @@ function serve(kind: number, bytes: number): number | null {
       return 104;
     case REQUEST.open:
       answer.fill(0, payloadAt, payloadAt + 16);
-      answer.writeUInt32LE(node === MARKS ? 1 : 2, payloadAt + 8); // marks come at once, the disk's pages stay known
+      // Marks use direct I/O (1), so that they arrive at once. The disk keeps its page cache (2).
+      answer.writeUInt32LE(node === MARKS ? 1 : 2, payloadAt + 8);
       return 16;
     case REQUEST.read: {
       const length = request.readUInt32LE(IN_HEADER_BYTES + 16);

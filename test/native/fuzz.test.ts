@@ -1,6 +1,6 @@
 /**
- * Every decoder of the engine, its index and its recovery under libFuzzer, from the kept inputs on: one second each, and in
- * a soak of eight hours half an hour each.
+ * Runs the native decoders, the index and recovery under libFuzzer, starting from the checked-in corpus. Each target
+ * gets one second, or half an hour in a soak of eight hours.
  */
 
 import assert from 'node:assert/strict';
@@ -12,7 +12,10 @@ import { build, programsOf, runScript } from './programs.ts';
 const SECONDS = Math.max(1, Math.ceil((SOAK_MINUTES * 60) / 16));
 const ENVIRONMENT = { OPTIMIZE: budget('0', '1') };
 
-test('S09 S16: no bytes lead a decoder astray', { concurrency: 1, skip: missing('clang++') }, async (context) => {
+test('S09 S16: the native decoders survive fuzzed input', {
+  concurrency: 1,
+  skip: missing('clang++'),
+}, async (context) => {
   const targets = programsOf('fuzz');
   assert.ok(targets.length >= 6);
   await build('fuzz', [], ENVIRONMENT);

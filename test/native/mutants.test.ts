@@ -1,4 +1,7 @@
-/** Bugs in the fast path are caught by the test that compares a scribe with it to one without. */
+/**
+ * Plants bugs in the fast path, and checks that test/node/scribe/fast-path.test.ts catches each of them. That test
+ * compares a scribe that uses the fast path with a scribe that does not.
+ */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -53,15 +56,15 @@ before(async () => {
   await compile('-c', join(folder, 'entry.cc'), '-o', join(folder, 'entry.o'));
 });
 
-test('the rule as it is passes', async () => {
+test('the comparison passes when the fast path has no planted bug', async () => {
   const [, find] = MUTANTS[0];
   assert.equal(await failsWith({ find, replace: find }), false);
 });
 
 for (const [name, find, replace] of MUTANTS)
-  test(`caught: ${name}`, async () => assert.ok(await failsWith({ find, replace })));
+  test(`the comparison catches ${name}`, async () => assert.ok(await failsWith({ find, replace })));
 
-test('caught: an append after a newer vote, because the grant outlives a step', async () => {
+test('the comparison catches an append after a newer vote, caused by a grant that is not revoked', async () => {
   const hook = `export async function load(url, context, next) {
     const loaded = await next(url, context);
     if (!url.endsWith('node/scribe/driver.js')) return loaded;

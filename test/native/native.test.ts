@@ -1,6 +1,6 @@
 /**
- * Builds and runs the engine's own tests (native/test), each sentence of theirs a test here: every disk a crash can leave,
- * every fault at every operation, damage by hand, many threads, the frozen format.
+ * Builds and runs the C++ tests of the journal (native/test), and reports each of them as a subtest. They cover crash
+ * images, injected faults, damaged files, concurrency and the frozen disk format.
  */
 
 import assert from 'node:assert/strict';
@@ -13,7 +13,7 @@ const ENVIRONMENT = budget<Record<string, string>>(
   { IMAGES: 'all', SEEDS: '200', EVERY: '1' },
 );
 
-test('the engine', { concurrency: 1 }, async (context) => {
+test('the C++ tests of the journal pass', { concurrency: 1 }, async (context) => {
   const programs = programsOf('test');
   assert.ok(programs.length >= 5);
   await build('test', ['plain'], ENVIRONMENT);

@@ -1,4 +1,4 @@
-/** Runs the engine's own programs of tests and of fuzzing, whose lines `ok - …` are the sentences that passed. */
+/** Builds and runs the native test and fuzz programs. Each prints a line `ok - NAME` for every test that passes. */
 
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
@@ -13,7 +13,7 @@ export interface Outcome {
   readonly status: number | null;
 }
 
-/** Runs `native/<folder>/run.sh` with these arguments to its end. */
+/** Runs `native/<folder>/run.sh` with these arguments, and waits for it to exit. */
 export async function runScript(
   folder: 'test' | 'fuzz',
   given: readonly string[],
@@ -40,7 +40,7 @@ export async function build(...[folder, given, environment]: Parameters<typeof r
   assert.equal(status, 0, output);
 }
 
-/** The programs in `native/<folder>`: what is called `*_test.cc` or `*_fuzz.cc` there. */
+/** Lists the programs in `native/<folder>`, which are the files named `*_test.cc` or `*_fuzz.cc`. */
 export function programsOf(folder: 'test' | 'fuzz'): string[] {
   return readdirSync(join(ROOT, 'native', folder))
     .filter((name) => name.endsWith(`_${folder}.cc`))

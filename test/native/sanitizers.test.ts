@@ -1,7 +1,7 @@
 /**
- * The engine's own tests once more, built to notice what a test cannot see: memory used after it was given back or beyond
- * its end, undefined behaviour, leaks (all of the tests, with fewer disks), and races (those that have threads). Outside
- * of a soak, only two programs are checked for bad memory.
+ * Runs the C++ tests of the journal again under sanitizers, with fewer cases. One build finds invalid memory accesses,
+ * leaks and undefined behaviour; outside of a soak it runs only two programs. The other build finds data races in the
+ * programs that use threads.
  */
 
 import assert from 'node:assert/strict';
@@ -9,7 +9,7 @@ import { test } from 'node:test';
 import { budget } from '../harness/tier.ts';
 import { build, programsOf, runScript } from './programs.ts';
 
-// What was freed is kept apart for a while and not refilled: most of the time is new memory otherwise.
+// ASAN_OPTIONS shrinks the quarantine and stops filling new memory. Otherwise allocation takes most of the time.
 const FEWER = {
   IMAGES: 'few',
   SEEDS: '1',
@@ -22,14 +22,14 @@ const WITH_THREADS = ['journal_test', 'driven_test', 'full_driven_test', 'fast_p
 const modes = [
   {
     mode: 'address',
-    finds: 'bad memory and undefined behaviour',
+    finds: 'memory errors or undefined behaviour',
     names: budget(['journal_test', 'fault_test'], programsOf('test')),
   },
-  { mode: 'thread', finds: 'races', names: WITH_THREADS },
+  { mode: 'thread', finds: 'data races', names: WITH_THREADS },
 ] as const;
 
 for (const { mode, finds, names } of modes) {
-  test(`S54 S55: the engine under a checker for ${finds}`, { concurrency: 1 }, async (context) => {
+  test(`S54 S55: the ${mode} sanitizer finds no ${finds} in the journal`, { concurrency: 1 }, async (context) => {
     assert.ok(names.length > 0);
     await build('test', [mode, ...names], FEWER);
     for (const name of names) {

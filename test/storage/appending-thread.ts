@@ -1,4 +1,4 @@
-/** A worker thread that appends to the journal given to it until it is terminated, telling what is durable. */
+/** A worker thread that appends to the given journal until it is terminated, and posts the last durable index. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { makeBatch, TestJournal } from './temporary.ts';
 

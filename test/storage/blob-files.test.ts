@@ -1,4 +1,4 @@
-/** The files of blobs: their bytes, what damage does to them, and data blobs that lie in kept segments. */
+/** Tests blob files on a real disk: their format, how damage is detected, and data blobs that lie in kept segments. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { constants, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
@@ -39,7 +39,7 @@ const VALUES = randomBytes(9 * BLOB_BLOCK_BYTES);
 const valuesFrom = (block: number, blocks: number) =>
   VALUES.subarray(block * BLOB_BLOCK_BYTES, (block + blocks) * BLOB_BLOCK_BYTES);
 
-/** Has three blocks of data blob 60 lie in a segment of their own, as the journal would. */
+/** Writes three blocks of data blob 60 into their own segment, as the journal would, and registers them. */
 async function addRun(files: BlobFiles, segment: number, block: number, position = 1000): Promise<void> {
   const [piece] = encodePieces([valuesFrom(block, 3)]);
   toggleSalt(pieceIn(piece!).sums, 60, block);
@@ -48,7 +48,7 @@ async function addRun(files: BlobFiles, segment: number, block: number, position
   files.addRun({ dataBlob: 60, block, blocks: 3, index: 60 + block, segment, position });
 }
 
-test('a blob and each kind of metadata are written and read as committed', async () => {
+test('a blob and each kind of metadata file match their golden files and are read back', async () => {
   const { files, open } = await stored();
   await files.retain(CATALOG);
   await addRun(files, 5, 0);
@@ -72,9 +72,13 @@ test('a blob and each kind of metadata are written and read as committed', async
   assert.deepEqual(await read(again, ID, 0, 1), Buffer.concat([RECORDS], BLOB_BLOCK_BYTES));
 });
 
-test("a blob that is cut, changed in one bit, misnamed or another cluster's is damaged", async () => {
-  const { open, path, files } = await stored();
+test('reading a blob of another cluster fails as corrupt', async () => {
+  const { open } = await stored();
   await assert.rejects(read(await open('ab'.repeat(16)), ID, 0, 1), { code: 'CORRUPT' });
+});
+
+test('a blob that is truncated or has a flipped bit is marked as damaged', async () => {
+  const { open, path } = await stored();
   const good = readFileSync(path);
   const offsets = [...good.keys()].filter((at) => at % 500 === 0 || at >= BLOB_BLOCK_BYTES - 1);
   for (const bytes of offsets.flatMap((at) => [good.subarray(0, at), good.with(at, good[at]! ^ (1 << (at % 8)))])) {
@@ -83,40 +87,61 @@ test("a blob that is cut, changed in one bit, misnamed or another cluster's is d
     await again.verify(ID).catch(({ code }) => assert.equal(code, 'CORRUPT'));
     assert.equal(again.find(ID)?.isDamaged, true);
   }
-  writeFileSync(files.folder.pathOf(blobFileName(42)), good);
+});
+
+test("reading a blob that is stored under another blob's name fails as corrupt", async () => {
+  const { open, path, files } = await stored();
+  writeFileSync(files.folder.pathOf(blobFileName(42)), readFileSync(path));
   await assert.rejects(read(await open(), 42, 0, 1), { code: 'CORRUPT' });
 });
 
-test('a catalog outlasts any one wrong bit; one that is cut or foreign counts as none, so it deletes nothing', async () => {
+async function catalogIn({ folder }: BlobFiles, bytes: Uint8Array) {
+  writeFileSync(folder.pathOf('CATALOG'), bytes);
+  return await folder.readMetadata('CATALOG', DATA_BLOB_CATALOG);
+}
+
+test('a truncated catalog counts as no catalog', async () => {
+  const { files } = await stored();
+  for (const bytes of prefixes(golden('catalog-v1.hex'))) assert.equal(await catalogIn(files, bytes), null);
+});
+
+test('a catalog is read correctly despite any single flipped bit', async () => {
+  const { files } = await stored();
+  for (const { bytes } of bitFlips(golden('catalog-v1.hex'))) assert.deepEqual(await catalogIn(files, bytes), CATALOG);
+});
+
+test('the catalog of another cluster counts as no catalog', async () => {
   const { files, open } = await stored();
-  const good = golden('catalog-v1.hex');
-  const catalogIn = (bytes: Uint8Array) => {
-    writeFileSync(files.folder.pathOf('CATALOG'), bytes);
-    return files.folder.readMetadata('CATALOG', DATA_BLOB_CATALOG);
-  };
-  for (const bytes of prefixes(good)) assert.equal(await catalogIn(bytes), null);
-  for (const { bytes } of bitFlips(good)) assert.deepEqual(await catalogIn(bytes), CATALOG);
+  writeFileSync(files.folder.pathOf('CATALOG'), golden('catalog-v1.hex'));
   assert.equal((await open('ab'.repeat(16))).catalog, NO_CATALOG);
 });
 
-test('a data blob is read across segments, wherever the journal has put them, and a gap is no damage', async () => {
+test('a data blob that is spread over several segments', async (context) => {
   const { files, open } = await stored();
   await addRun(files, 5, 0);
   await addRun(files, 7, 6);
-  await assert.rejects(read(files, 60, 2, 2), { code: 'CORRUPT' });
-  assert.deepEqual([files.find(60)?.isWhole, files.find(60)?.isDamaged], [false, false]);
+  await context.test('a gap makes the blob incomplete but not damaged', async () => {
+    await assert.rejects(read(files, 60, 2, 2), { code: 'CORRUPT' });
+    assert.deepEqual([files.find(60)?.isWhole, files.find(60)?.isDamaged], [false, false]);
+  });
   await addRun(files, 6, 3);
-  assert.equal((await open()).find(60), undefined);
+  await context.test('a restart does not find the blob before the indexes of its segments are saved', async () => {
+    assert.equal((await open()).find(60), undefined);
+  });
   await files.kept.save();
   renameSync(...files.kept.pathsOf(5));
   const again = await open();
-  assert.deepEqual(await read(again, 60, 1, 7), valuesFrom(1, 7));
+  await context.test('a read spans segments, also after the journal has released one of them', async () => {
+    assert.deepEqual(await read(again, 60, 1, 7), valuesFrom(1, 7));
+  });
   await again.close();
-  renameSync(files.kept.pathsOf(6)[0], files.kept.pathsOf(5)[1]);
-  await assert.rejects(read(again, 60, 0, 1), { code: 'CORRUPT' }, 'sound blocks in the place of others');
+  await context.test('a read refuses intact blocks that are in the place of other blocks', async () => {
+    renameSync(files.kept.pathsOf(6)[0], files.kept.pathsOf(5)[1]);
+    await assert.rejects(read(again, 60, 0, 1), { code: 'CORRUPT' });
+  });
 });
 
-test('a segment goes when its data blobs have files of their own, and such a data blob still grows', async () => {
+test('a kept segment is deleted once its data blob has its own file, and the blob can still grow', async () => {
   const { files, open } = await stored();
   await addRun(files, 5, 0);
   await addRun(files, 6, 3, 100_000);
@@ -140,7 +165,7 @@ test('a segment goes when its data blobs have files of their own, and such a dat
 });
 
 for (const loss of ['damaged', 'gone'])
-  test(`a segment whose index is ${loss} stays until nothing is known to be missing`, async () => {
+  test(`a kept segment whose index is ${loss} is not deleted until forgetUnknown is called`, async () => {
     const { files, open } = await stored();
     await addRun(files, 5, 0);
     renameSync(...files.kept.pathsOf(5));
@@ -154,7 +179,7 @@ for (const loss of ['damaged', 'gone'])
   });
 
 for (const sectorBytes of [16 * 1024, 2 ** 30])
-  test(`a data blob is stored and read where direct I/O wants multiples of ${sectorBytes} bytes`, async (context) => {
+  test(`a data blob is stored and read when direct I/O needs multiples of ${sectorBytes} bytes`, async (context) => {
     const { files, path } = await stored();
     const handle = await openFile(path);
     const prototype = Object.getPrototypeOf(handle);
@@ -184,7 +209,7 @@ for (const sectorBytes of [16 * 1024, 2 ** 30])
     await files.verify(ID);
   });
 
-test('an out-of-line value that the log has elsewhere than its index says is read there, also after a restart', async () => {
+test('an out-of-line value that has moved to another segment is read from there after a restart', async () => {
   const { files, open } = await stored();
   await addRun(files, 5, 0);
   await files.kept.save();
@@ -206,7 +231,7 @@ test('a segment that only stays because its index was damaged is not compacted',
   assert.deepEqual(files.kept.victims(), []);
 });
 
-test('a directory with the data blobs of an earlier build is refused, and not taken for one without any', async () => {
+test("opening refuses a directory that has data blobs in an earlier build's layout", async () => {
   const { files, open } = await stored();
   mkdirSync(join(files.folder.directory, 'packs'));
   await assert.rejects(open(), { code: 'UNSUPPORTED_FORMAT' });

@@ -1,4 +1,4 @@
-/** The durable log as a program that embeds it sees it: the real addon on a real disk. */
+/** Tests `DurableLog` through its public interface, with the real addon on a real disk. */
 
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
@@ -31,7 +31,7 @@ async function collect(entries: AsyncIterable<LogEntry>): Promise<[number, strin
   return found;
 }
 
-test('entries get dense indexes in order, and are there again after a restart', async (context) => {
+test('appended entries get consecutive indexes in call order and survive a restart', async (context) => {
   const { log, directory } = await freshLog(context);
   assert.equal(log.report.tail, 'clean');
   assert.equal(log.lastIndex, 0);
@@ -42,7 +42,7 @@ test('entries get dense indexes in order, and are there again after a restart', 
   });
   const first = log.appendBatch([bytes('d'), bytes('e')]);
   const last = log.append(bytes('f'));
-  assert.equal(log.lastIndex, 0, 'nothing is told before it is durable');
+  assert.equal(log.lastIndex, 0, 'lastIndex counts only durable entries');
   await Promise.all(appends);
   assert.deepEqual(settled, [1, 2, 3]);
   assert.deepEqual([await first, await last], [4, 6]);
@@ -53,12 +53,12 @@ test('entries get dense indexes in order, and are there again after a restart', 
   const again = await DurableLog.open({ directory });
   context.after(() => again.close());
   assert.equal(again.report.sealed, true);
-  assert.equal(again.report.batches, 1, 'one turn, one batch');
+  assert.equal(again.report.batches, 1, 'the appends of one tick share a batch');
   assert.deepEqual(await collect(again.read({ from: 5 })), expected.slice(4));
   assert.equal(await again.append(bytes('g')), 7);
 });
 
-test('of several callers that want the same index, one gets it', async (context) => {
+test('an append with `at` succeeds only if that index is the next one', async (context) => {
   const { log } = await freshLog(context);
   const attempts = ['a', 'b', 'c'].map((word) => log.append(bytes(word), { at: 1 }));
   const outcomes = await Promise.allSettled(attempts);
@@ -75,7 +75,7 @@ test('of several callers that want the same index, one gets it', async (context)
   ]);
 });
 
-test('encoded entries are appended all or none, among others of the same tick', async (context) => {
+test('appendEncoded appends all of its entries or none, in order with other appends', async (context) => {
   const { log } = await freshLog(context);
   const records = Buffer.from('\x02\0\0\0hi\x01\0\0\0,\x03\0\0\0you');
   await assert.rejects(log.appendEncoded(records.subarray(0, -1)), { code: 'BAD_OPTION', outcome: 'not-executed' });
@@ -98,23 +98,33 @@ test('an entry is copied before append returns', async (context) => {
   assert.deepEqual(await collect(log.read()), [[1, 'before']]);
 });
 
-test('nothing is made without being asked for, and nothing is formatted over', async (context) => {
+test('open refuses an empty or absent directory without `create`', async () => {
   const directory = temporaryDirectory();
   await assert.rejects(DurableLog.open({ directory }), { code: 'NOT_FORMATTED', outcome: 'not-executed' });
   await assert.rejects(DurableLog.open({ directory: join(directory, 'absent') }), { code: 'NOT_FORMATTED' });
+});
+
+test('open with `create` refuses a directory that holds other files, and leaves it unchanged', async () => {
+  const directory = temporaryDirectory();
   writeFileSync(join(directory, 'letter.txt'), 'dear all');
   await assert.rejects(DurableLog.open({ directory, create: true }), { code: 'NOT_EMPTY' });
   assert.deepEqual(readdirSync(directory), ['letter.txt']);
-  const scribe = join(directory, 'scribe');
+});
+
+test("open with `create` refuses a scribe's directory", async () => {
+  const scribe = join(temporaryDirectory(), 'scribe');
   mkdirSync(scribe);
   await (await freshJournal(scribe)).journal.close();
   await assert.rejects(DurableLog.open({ directory: scribe, create: true }), { code: 'WRONG_IDENTITY' });
+});
+
+test('open with `create` refuses a log that is already open, which keeps working', async (context) => {
   const { log, directory: taken } = await freshLog(context);
   await assert.rejects(DurableLog.open({ directory: taken, create: true }), { code: 'LOCKED' });
   assert.equal(await log.append(bytes('still here')), 1);
 });
 
-test('many logs of one directory share a group commit and keep apart what they hold', async (context) => {
+test('the sublogs of one directory share group commits but keep their entries separate', async (context) => {
   const { log, directory } = await freshLog(context);
   const appends = [];
   for (let round = 1; round <= 3; round += 1)
@@ -136,7 +146,7 @@ test('many logs of one directory share a group commit and keep apart what they h
   );
 });
 
-test('entries of every size up to the limit come back, over many batches; beyond is TOO_LARGE', async (context) => {
+test('entries of every size up to the limit are read back unchanged', async (context) => {
   const { log } = await freshLog(context);
   const sizes = [0, 1, 255, 4096, 65_536, 300_000, 1 << 20];
   const appended = await Promise.all(sizes.map((size, at) => log.append(Buffer.alloc(size, at))));
@@ -150,17 +160,30 @@ test('entries of every size up to the limit come back, over many batches; beyond
     at += 1;
   }
   assert.equal(at, sizes.length);
+});
+
+test('an entry or a batch above the size limit is refused as TOO_LARGE', async (context) => {
+  const { log } = await freshLog(context);
   await assert.rejects(log.append(new Uint8Array((1 << 20) + 1)), { code: 'TOO_LARGE', outcome: 'not-executed' });
   const mebibyte = new Uint8Array(1 << 20);
   await assert.rejects(log.appendBatch([mebibyte, mebibyte, mebibyte, mebibyte]), { code: 'TOO_LARGE' });
-  await assert.rejects(log.appendBatch([]), { code: 'BAD_OPTION' });
-  await assert.rejects(log.append('text' as unknown as Uint8Array), { code: 'BAD_OPTION' });
-  const open = log.append(mebibyte.subarray(1 << 19));
-  const large = log.appendBatch([mebibyte, mebibyte, mebibyte, mebibyte.subarray(1 << 17)]);
-  assert.deepEqual([await open, await large], [8, 9]);
 });
 
-test('what waits is bounded: beyond, appends are OVERLOADED, take no index, and fit again later', async (context) => {
+test('an empty batch and an entry that is not bytes are refused as BAD_OPTION', async (context) => {
+  const { log } = await freshLog(context);
+  await assert.rejects(log.appendBatch([]), { code: 'BAD_OPTION' });
+  await assert.rejects(log.append('text' as unknown as Uint8Array), { code: 'BAD_OPTION' });
+});
+
+test('a batch near the size limit is accepted after another append in the same tick', async (context) => {
+  const { log } = await freshLog(context);
+  const mebibyte = new Uint8Array(1 << 20);
+  const open = log.append(mebibyte.subarray(1 << 19));
+  const large = log.appendBatch([mebibyte, mebibyte, mebibyte, mebibyte.subarray(1 << 17)]);
+  assert.deepEqual([await open, await large], [1, 2]);
+});
+
+test('appends beyond maxPendingBytes are refused as OVERLOADED and use no index', async (context) => {
   const { log } = await freshLog(context, { maxPendingBytes: 4 << 20 });
   const mebibyte = new Uint8Array((1 << 20) - 4);
   const outcomes = await Promise.allSettled(Array.from({ length: 6 }, () => log.append(mebibyte)));
@@ -171,7 +194,7 @@ test('what waits is bounded: beyond, appends are OVERLOADED, take no index, and 
   assert.equal(await log.append(mebibyte), 5);
 });
 
-test('reading ends at what was durable when it began, or goes on with what becomes durable', async (context) => {
+test('read ends at the last entry that was durable when it began, or at its limit', async (context) => {
   const { log } = await freshLog(context);
   await log.appendBatch([bytes('1'), bytes('2')]);
   const still = log.read();
@@ -179,6 +202,11 @@ test('reading ends at what was durable when it began, or goes on with what becom
   await log.append(bytes('3'));
   assert.deepEqual(await collect(still), [[2, '2']]);
   assert.deepEqual(await collect(log.read({ from: 2, limit: 1 })), [[2, '2']]);
+});
+
+test('follow yields entries as they become durable, until the log is closed', async (context) => {
+  const { log } = await freshLog(context);
+  await log.appendBatch(['1', '2', '3'].map(bytes));
   const live = log.follow({ from: 3 });
   assert.equal((await live.next()).value?.index, 3);
   const fourth = live.next();
@@ -187,29 +215,38 @@ test('reading ends at what was durable when it began, or goes on with what becom
   const end = live.next();
   await log.close();
   assert.deepEqual(await end, { done: true, value: undefined });
+});
+
+test('read refuses to start at index 0', async (context) => {
+  const { log } = await freshLog(context);
   assert.throws(() => log.read({ from: 0 }), { code: 'BAD_OPTION' });
 });
 
-test('a signal means "stop waiting": before anything it refuses, afterwards it leaves the outcome open', async (context) => {
+test('an abort signal', async (context) => {
   const { log } = await freshLog(context);
-  const gone = AbortSignal.abort();
-  await assert.rejects(log.append(bytes('no'), { signal: gone }), {
-    code: 'DEADLINE_BEFORE_SEND',
-    outcome: 'not-executed',
+  await context.test('an append whose signal is already aborted is not executed', async () => {
+    await assert.rejects(log.append(bytes('no'), { signal: AbortSignal.abort() }), {
+      code: 'DEADLINE_BEFORE_SEND',
+      outcome: 'not-executed',
+    });
   });
-  const controller = new AbortController();
-  const appended = log.append(bytes('yes'), { signal: controller.signal });
-  controller.abort();
-  await assert.rejects(appended, { code: 'ABORTED', outcome: 'unknown' });
-  assert.equal(await log.append(bytes('after')), 2, 'what was handed over took its index all the same');
-  const reading = new AbortController();
-  const live = log.follow({ from: 3, signal: reading.signal });
-  const next = live.next();
-  reading.abort();
-  assert.deepEqual(await next, { done: true, value: undefined });
+  await context.test('an append that is aborted after the call has an unknown outcome', async () => {
+    const controller = new AbortController();
+    const appended = log.append(bytes('yes'), { signal: controller.signal });
+    controller.abort();
+    await assert.rejects(appended, { code: 'ABORTED', outcome: 'unknown' });
+    assert.equal(await log.append(bytes('after')), 2, 'the aborted append still used an index');
+  });
+  await context.test('a waiting follower ends when its signal aborts', async () => {
+    const reading = new AbortController();
+    const live = log.follow({ from: 3, signal: reading.signal });
+    const next = live.next();
+    reading.abort();
+    assert.deepEqual(await next, { done: true, value: undefined });
+  });
 });
 
-test('a prefix is dropped, durably, and reading below it says RANGE_GONE', async (context) => {
+test('truncatePrefix durably drops entries, and reading them fails with RANGE_GONE', async (context) => {
   const { log, directory } = await freshLog(context);
   await log.appendBatch(['1', '2', '3', '4'].map(bytes));
   await assert.rejects(log.truncatePrefix(5), { code: 'BEYOND_TAIL' });
@@ -230,7 +267,7 @@ test('a prefix is dropped, durably, and reading below it says RANGE_GONE', async
   assert.equal(await again.append(bytes('5')), 5);
 });
 
-test('S46: entries that a few quiet logs still want do not keep what a busy one dropped, and nobody has to append', async (context) => {
+test("S46: an idle log frees a truncated sublog's segments although each holds a live entry", async (context) => {
   const { log, directory } = await freshLog(context);
   const segments = (): number => readdirSync(directory).filter((name) => name.startsWith('segment-')).length;
   const entry = new Uint8Array(1 << 20);
@@ -244,10 +281,10 @@ test('S46: entries that a few quiet logs still want do not keep what a busy one 
   for (let quiet = 1; quiet <= 5; quiet += 1) assert.deepEqual(await collect(log.sublog(quiet).read()), [[1, 'order']]);
 });
 
-test('S51: the log that is one too many is refused alone, before and after a restart, and emptied ones go on', async (context) => {
+test('S51: only appends to sublogs beyond the limit of 65,536 are refused, also after a restart', async (context) => {
   const { log, directory } = await freshLog(context);
   const max = 65_536;
-  // Log 0 among them.
+  // Sublog 0 counts towards the limit.
   const appended = await Promise.all(Array.from({ length: max }, (_, sublog) => log.sublog(sublog).append(bytes('a'))));
   assert.ok(appended.every((index) => index === 1));
   const tooMany = { code: 'TOO_MANY_LOGS', outcome: 'not-executed', retriable: false };
@@ -267,7 +304,7 @@ test('S51: the log that is one too many is refused alone, before and after a res
   assert.equal(await again.sublog(5).append(bytes('another use')), 2, 'an index is never given twice');
 });
 
-test('closing makes durable what was appended, refuses what comes later, and can be done twice', async (context) => {
+test('close finishes the pending appends and refuses later calls', async (context) => {
   const { log, directory } = await freshLog(context);
   const appended = log.append(bytes('last'));
   const closing = log.close();
@@ -281,7 +318,7 @@ test('closing makes durable what was appended, refuses what comes later, and can
   await again[Symbol.asyncDispose]();
 });
 
-test('S46: after kill -9 every entry whose index was told is there, at that index', async (context) => {
+test('S46: every acknowledged entry is at its index after kill -9', async (context) => {
   const directory = join(temporaryDirectory(), 'log');
   const program = join(import.meta.dirname, 'log-writer.js');
   const writer = spawn(process.execPath, [program, directory], { stdio: ['ignore', 'pipe', 'inherit'] });
@@ -303,7 +340,7 @@ test('S46: after kill -9 every entry whose index was told is there, at that inde
   assert.equal(await log.append(bytes('next')), log.lastIndex);
 });
 
-test('the example is a queue: in order, at least once, over restarts', async () => {
+test('the example queue delivers tasks in order and at least once across a restart', async () => {
   const directory = join(temporaryDirectory(), 'queue');
   const first = await DurableQueue.open(directory);
   await Promise.all(['one', 'two', 'three'].map((task) => first.put(task)));
@@ -331,7 +368,7 @@ test('the example is a queue: in order, at least once, over restarts', async () 
   await second.close();
 });
 
-test('the example is a program: it works on what was put before, and ends', () => {
+test('the example queue, run as a program, processes the stored tasks once and exits', () => {
   const directory = join(temporaryDirectory(), 'queue');
   const program = fileURLToPath(new URL('../../examples/durable-queue.js', import.meta.url));
   const queue = (...args: string[]): string =>

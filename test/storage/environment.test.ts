@@ -1,4 +1,7 @@
-/** What the operating system can refuse or take away while a journal works: files, descriptors, lengths, inodes. */
+/**
+ * Tests a journal against a hostile operating system, for real: files that are deleted or moved, limits on file size,
+ * descriptors and inodes, and file systems that cannot make writes durable.
+ */
 
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
@@ -27,7 +30,7 @@ import { formattedDirectory, freshJournal, makeBatch, SEGMENT_BYTES, TestJournal
 const MEBIBYTE = 1 << 20;
 const HOLDER = join(import.meta.dirname, 'holder.js');
 
-/** Appends until the journal fails; more than a few segments is a failure of the test. */
+/** Appends until the journal fails, and returns the failure. Rejects if the journal still works after four segments. */
 async function appendUntilFailure(opened: TestJournal): Promise<Error & { code?: string }> {
   const appending = (async () => {
     let index = opened.journal.sublog(0).tail.index;
@@ -35,12 +38,12 @@ async function appendUntilFailure(opened: TestJournal): Promise<Error & { code?:
       await opened.durable(opened.journal.append(makeBatch({ firstIndex: ++index, entryBytes: MEBIBYTE })));
     throw new Error('it never failed');
   })();
-  // The append that meets the failure may throw before it is told of.
+  // An append may throw before onFailure is called.
   appending.catch(() => {});
   return Promise.race([opened.failure, appending]);
 }
 
-test('S56: a segment unlinked under an open journal is noticed when the next one begins', async () => {
+test('S56: an open journal fails and names the file after one of its segments is unlinked', async () => {
   const directory = temporaryDirectory();
   const opened = await freshJournal(directory);
   await opened.durable(opened.journal.append(makeBatch({ firstIndex: 1 })));
@@ -52,7 +55,7 @@ test('S56: a segment unlinked under an open journal is noticed when the next one
   await assert.rejects(opened.journal.close(), { code: 'JOURNAL_FAILED' });
 });
 
-test('S56: a directory renamed under an open journal ends it, and opens where it is now', async () => {
+test('S56: an open journal fails when its directory is renamed, and reopens at the new path', async () => {
   const folder = temporaryDirectory();
   const directory = join(folder, 'before');
   const opened = await freshJournal(directory);
@@ -68,7 +71,7 @@ test('S56: a directory renamed under an open journal ends it, and opens where it
   await again.journal.close();
 });
 
-test('S56: a directory that is moved while another takes its place is noticed, and the other is left as it is', async () => {
+test('S56: an open journal fails when its directory is replaced, and never writes to the replacement', async () => {
   const folder = temporaryDirectory();
   const directory = join(folder, 'journal');
   const opened = await freshJournal(directory);
@@ -76,7 +79,7 @@ test('S56: a directory that is moved while another takes its place is noticed, a
   renameSync(directory, join(folder, 'moved'));
   cpSync(join(folder, 'moved'), directory, { recursive: true });
   await opened.durable(opened.journal.append(makeBatch({ firstIndex: 2 })));
-  // It is looked for as long as something is written, and nobody has to fill a segment for it.
+  // The journal checks its directory periodically after writes, so it fails without having to fill a segment.
   const alive = setInterval(() => {}, 60_000);
   const failure = await opened.failure;
   clearInterval(alive);
@@ -93,7 +96,7 @@ test('S56: a directory that is moved while another takes its place is noticed, a
   assert.deepEqual(tails, [2, 1]);
 });
 
-test('S18: the newest segment is missed if anything was in it, and one that was only made ahead is not', async () => {
+test('S18: the newest segment may be missing only if it was prepared ahead and never used', async () => {
   const directory = temporaryDirectory();
   const opened = await freshJournal(directory);
   let index = 0;
@@ -101,7 +104,7 @@ test('S18: the newest segment is missed if anything was in it, and one that was 
     for (let more = 0; more < count; more += 1)
       await opened.durable(opened.journal.append(makeBatch({ firstIndex: ++index, entryBytes: MEBIBYTE })));
   };
-  // More than one segment, and so much of the next that another one is made ahead.
+  // Fills one segment, and enough of the second that a third is prepared ahead.
   await appendMebibytes(24);
   while (opened.journal.stats().segments < 3)
     await opened.durable(opened.journal.append(makeBatch({ firstIndex: ++index })));
@@ -122,7 +125,7 @@ test('S18: the newest segment is missed if anything was in it, and one that was 
   });
 });
 
-test('S41: a directory has one owner, whatever becomes of its file LOCK and whichever way leads there', async () => {
+test('S41: an open directory stays locked through a symlink and without its original LOCK file', async () => {
   const folder = temporaryDirectory();
   const directory = join(folder, 'journal');
   const link = join(folder, 'link');
@@ -146,15 +149,15 @@ test('S41: a directory has one owner, whatever becomes of its file LOCK and whic
   await journal.close();
 });
 
-/** Runs the program that appends, under a limit of the shell. */
+/** Runs holder.ts in `append` mode under a shell limit such as `ulimit -f`. */
 const limited = (directory: string, limit: string): { status: number | null; stderr: string } =>
   spawnSync('sh', ['-c', `${limit} && exec "$0" "$1" "$2" append`, process.execPath, HOLDER, directory], {
     encoding: 'utf8',
   });
 
-test('S28: a limit on the length of files (EFBIG) is an error with a code, and the directory stays as good as it was', async () => {
+test('S28: a file size limit (EFBIG) fails the writer and leaves the directory intact', async () => {
   const directory = await formattedDirectory();
-  // Half a segment, in blocks of 512 bytes: the next one cannot be made.
+  // The limit is half a segment, in blocks of 512 bytes, so the next segment cannot be created.
   const { status, stderr } = limited(directory, `ulimit -f ${SEGMENT_BYTES / 512 / 2}`);
   assert.notEqual(status, 0);
   assert.match(stderr, /File too large/);
@@ -163,7 +166,7 @@ test('S28: a limit on the length of files (EFBIG) is an error with a code, and t
   await journal.close();
 });
 
-test('S28: no descriptors left (EMFILE) is an error with a code, and none is lost over many tries', async () => {
+test('S28: opening without free descriptors (EMFILE) fails as RESOURCE_EXHAUSTED and leaks none', async () => {
   const directory = await formattedDirectory();
   const script = `
     const { openSync, readdirSync, closeSync } = await import('node:fs');
@@ -185,7 +188,7 @@ test('S28: no descriptors left (EMFILE) is an error with a code, and none is los
     }
     while (held.length > 0) closeSync(held.pop());
     await (await open()).close();
-    // A journal that is not needed any more lets go of its ring when it is collected.
+    // A closed journal releases its io_uring descriptor only when it is garbage collected.
     gc();
     await new Promise(setImmediate);
     console.log(JSON.stringify({ codes: [...codes], lost: count() - before }));`;
@@ -208,7 +211,7 @@ test('S28: no descriptors left (EMFILE) is an error with a code, and none is los
   for (const code of codes) assert.match(code, /^(opened|RESOURCE_EXHAUSTED)$/);
 });
 
-test('S28: a program that has used up its descriptors for a moment keeps its log', () => {
+test('S28: a log keeps working while its process has temporarily used up all descriptors', () => {
   const script = `
     const { openSync, closeSync } = await import('node:fs');
     const { DurableLog } = await import(process.argv[1]);
@@ -217,13 +220,13 @@ test('S28: a program that has used up its descriptors for a moment keeps its log
     const held = [];
     const takeAll = () => { try { for (;;) held.push(openSync('/dev/null')); } catch {} };
     const entry = Buffer.alloc(1 << 20);
-    // The reserve is enough for as many files as are needed, and for what is read.
+    // The reserved descriptors are enough for new segments and for reads.
     takeAll();
     for (let entries = 0; entries < 40; entries++) await log.append(entry);
     for await (const { index } of log.read()) if (index === 40) break;
     const during = log.stats().shortage;
     while (held.length > 0) closeSync(held.pop());
-    // A log that cannot be opened now is there a little later.
+    // Opening another log waits until descriptors are free again.
     takeAll();
     setTimeout(() => { while (held.length > 0) closeSync(held.pop()); }, 150);
     const other = await DurableLog.open({ directory: directory + '-other', create: true, segmentBytes: ${SEGMENT_BYTES} });
@@ -241,7 +244,7 @@ test('S28: a program that has used up its descriptors for a moment keeps its log
   assert.deepEqual(JSON.parse(stdout), { during: null, last: 40 });
 });
 
-/** Leaves no inode on the disk; removing the folder gives them back. */
+/** Uses up the disk's inodes with a folder of files, and returns the folder. Removing it frees the inodes again. */
 function takeInodes(disk: LoopDisk): string {
   const folder = join(disk.path, 'ballast');
   mkdirSync(folder);
@@ -254,7 +257,7 @@ function takeInodes(disk: LoopDisk): string {
   return folder;
 }
 
-test('S57: a full table of inodes is a full disk, and nothing is lost by it', {
+test('S57: the journal treats a disk without free inodes as full, and continues when inodes are freed', {
   skip: noLoopDisks(),
 }, async (context: TestContext) => {
   const disk = LoopDisk.create(join(temporaryDirectory(), 'disk'), 160, 64);
@@ -277,7 +280,7 @@ test('S57: a full table of inodes is a full disk, and nothing is lost by it', {
     { code: 'NO_SPACE', outcome: 'not-executed' },
   );
   rmSync(ballast, { recursive: true });
-  // A journal that nobody waits for holds no process.
+  // An idle journal does not keep the process alive.
   const alive = setInterval(() => {}, 60_000);
   await again;
   clearInterval(alive);
@@ -288,7 +291,7 @@ test('S57: a full table of inodes is a full disk, and nothing is lost by it', {
   await reopened.journal.close();
 });
 
-// What a directory lies on, for real: overlays, FUSE and memory, mounted for the test. Skipped where mounting is not allowed.
+// The following tests mount real overlay, FUSE and tmpfs file systems. They are skipped where mounting is not allowed.
 
 const create = { create: true, segmentBytes: SEGMENT_BYTES } as const;
 
@@ -299,7 +302,7 @@ function overlay(context: TestContext, under: string, ...options: string[]): str
     mkdirSync(path);
     return path;
   }) as [string, string, string, string];
-  // As the kernel wants them: what stands in an option escapes its commas.
+  // The kernel requires backslashes, commas and colons in a mount option to be escaped.
   const escaped = (path: string): string => path.replace(/[\\,:]/g, '\\$&');
   const layers = [`lowerdir=${escaped(lower)}`, `upperdir=${escaped(upper)}`, `workdir=${escaped(work)}`];
   return mount(context, merged, '-t', 'overlay', '-o', [...options, ...layers].join(','), 'overlay') ? merged : null;
@@ -311,7 +314,7 @@ const refused = (reason: RegExp) => (error: Error & { code?: string }) => {
   return true;
 };
 
-test('S32: an overlay over memory is refused like memory, and the error says what lies there', async (context) => {
+test('S32: an overlay on tmpfs is refused as tmpfs unless allowBuffered is set', async (context) => {
   const memory = join(temporaryDirectory(), 'in memory, they say');
   mkdirSync(memory);
   if (!mountMemory(context, memory, 64 << 20)) return;
@@ -319,7 +322,7 @@ test('S32: an overlay over memory is refused like memory, and the error says wha
   if (merged === null) return;
   const directory = join(merged, 'log');
   await assert.rejects(DurableLog.open({ directory, ...create }), refused(/tmpfs.*in memory, they say.*use a disk/));
-  // Neither does another way to it help.
+  // A bind mount of the overlay is refused too.
   const again = temporaryDirectory();
   if (!mount(context, again, '--bind', merged)) return;
   await assert.rejects(DurableLog.open({ directory: join(again, 'log'), ...create }), refused(/tmpfs/));
@@ -329,11 +332,11 @@ test('S32: an overlay over memory is refused like memory, and the error says wha
   await log.close();
 });
 
-test('S32: an overlay that is mounted volatile is refused, one on a disk is as good as the disk', async (context) => {
+test('S32: an overlay on a disk is refused only if it is mounted volatile', async (context) => {
   const careless = overlay(context, temporaryDirectory(), 'volatile');
   if (careless === null) return;
   await assert.rejects(DurableLog.open({ directory: join(careless, 'log'), ...create }), refused(/volatile/));
-  // On top of it, where the same path means another mount.
+  // Mounts a normal overlay over the volatile one, so that the same path now leads to another mount.
   const careful = overlay(context, temporaryDirectory());
   if (careful === null || !mount(context, careless, '--bind', careful)) return;
   const log = await DurableLog.open({ directory: join(careless, 'log'), ...create });
@@ -342,7 +345,7 @@ test('S32: an overlay that is mounted volatile is refused, one on a disk is as g
   await log.close();
 });
 
-/** How often the disk under a path was told to empty its cache. */
+/** Returns how many cache flushes the block device under `path` has completed. */
 function flushesOf(path: string): number {
   const { dev } = statSync(path);
   const fields = readFileSync(`/sys/dev/block/${dev >> 8}:${dev & 0xff}/stat`, 'utf8')
@@ -351,7 +354,7 @@ function flushesOf(path: string): number {
   return Number(fields[15]);
 }
 
-test('S32 S39: on FUSE every acknowledgement follows a flush, and a mode that has none is refused', {
+test('S32 S39: a log on FUSE uses only fdatasync, so that a flush precedes every acknowledgement', {
   skip: noLoopDisks() || missing('fuse-overlayfs'),
 }, async (context) => {
   const scratch = scratchDirectory();
@@ -384,7 +387,7 @@ test('S32 S39: on FUSE every acknowledgement follows a flush, and a mode that ha
   }
 });
 
-test('S39: a disk that is mounted without barriers, or that is a file in memory, is used and doubted', {
+test('S39: a log gives a durability warning on a disk that is backed by memory or mounted without barriers', {
   skip: noLoopDisks(),
 }, async (context) => {
   const memory = temporaryDirectory();

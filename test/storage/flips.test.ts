@@ -1,4 +1,4 @@
-/** Journals with one turned bit, or one cut, at a time. */
+/** Applies one random bit flip or file truncation at a time to a journal on the real disk. flips.ts has the checks. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -21,13 +21,13 @@ async function sample(victim: Victim, rounds: number, seed: number): Promise<Rec
   return counts;
 }
 
-test('S09 S15: of a small journal, any bit turned or any cut is refused or changes no record', async () => {
+test('S09 S15: a bit flip or truncation in a small journal is detected or changes no record', async () => {
   const counts = await sample(await Victim.make(temporaryDirectory(), 40, 6), budget(120, 2500), 1);
-  // Half of them hit the identity, which is had from its copy.
+  // Half of the damage hits the identity file, which is restored from its copy.
   assert.ok(counts.refused > 10);
 });
 
-test('S09 S15: the same in full segments, where it may show only when the record is read', async () => {
+test('S09 S15: a bit flip or truncation in full segments is detected or changes no record', async () => {
   const victim = await Victim.make(temporaryDirectory(), 1_500_000, 7);
   assert.ok(victim.used.size >= 3, 'several segments');
   const counts = await sample(victim, budget(40, 2500), 2);

@@ -1,7 +1,8 @@
 /**
- * Damage of a closed or killed journal, one bit or one cut at a time, through the interface a program uses: whatever is
- * done to a file, opening refuses by name, or every record is read as it was written or refused as corrupt, and none is
- * missing without a word. Works on a copy, which is made whole again after each round.
+ * Damages a closed journal with one bit flip or one truncated file at a time, and checks it through the public
+ * interface. Either opening fails with an error that names the directory, or each record is read back unchanged or
+ * refused as corrupt. No record may be silently missing. The damage is done to a copy, which is restored after each
+ * round.
  */
 import {
   closeSync,
@@ -23,7 +24,7 @@ import { inspectDirectory } from '../../src/storage/journal.ts';
 import type { Random } from '../../src/tools/stress/random.ts';
 import { freshJournal, makeBatch, TestJournal } from './temporary.ts';
 
-/** A bit of a file turned, or a file cut to a length. */
+/** A flipped bit of a file, or a file truncated to a length. */
 export interface Damage {
   readonly file: string;
   readonly kind: 'bit' | 'cut';
@@ -31,7 +32,7 @@ export interface Damage {
   readonly at: number;
 }
 
-/** What opening and reading came to; a defect is thrown. */
+/** The acceptable results of opening and reading a damaged journal. Any other result throws. */
 export type Verdict = 'refused' | 'corrupt' | 'whole';
 
 interface Written {
@@ -56,7 +57,7 @@ export class Victim {
   readonly #copy: string;
   readonly #written: readonly Written[];
   readonly #state: string;
-  /** Behind the last byte that says anything, by file. */
+  /** The end of the used bytes of each file, by file name. */
   readonly used: ReadonlyMap<string, number>;
 
   private constructor(folder: string, written: readonly Written[], state: string, used: ReadonlyMap<string, number>) {
@@ -68,7 +69,7 @@ export class Victim {
     copyFiles(this.#healthy, this.#copy);
   }
 
-  /** A journal in `folder`, which exists and is empty; with `entryBytes` large enough one of several segments. */
+  /** Creates a journal in the existing, empty `folder`. A large `entryBytes` makes it span several segments. */
   static async make(folder: string, entryBytes: number, batches: number): Promise<Victim> {
     const directory = join(folder, 'healthy');
     const opened = await freshJournal(directory);
@@ -94,7 +95,7 @@ export class Victim {
     return new Victim(folder, written, state, used);
   }
 
-  /** Damage somewhere: mostly where something stands, now and then anywhere. */
+  /** Picks random damage, mostly within the used part of a file. */
   draw(random: Random): Damage {
     const files = [...this.used.keys()];
     const file = random.pick(files);
@@ -105,7 +106,7 @@ export class Victim {
       : { file, kind: 'bit', at: random.integer(0, bytes * 8) };
   }
 
-  /** Does the damage, opens, reads everything, and takes the damage back. */
+  /** Applies the damage, opens the journal, reads everything, and restores the copy. */
   async try(damage: Damage): Promise<Verdict> {
     applyDamage(join(this.#copy, damage.file), damage);
     try {
@@ -169,7 +170,7 @@ function applyDamage(path: string, { kind, at }: Damage): void {
   }
 }
 
-/** Makes `to` hold what `from` holds, copying only files that were written since the last time. */
+/** Makes directory `to` equal to `from`. Only files that have changed since the last call are copied. */
 function copyFiles(from: string, to: string): void {
   mkdirSync(to, { recursive: true });
   const names = readdirSync(from).filter((name) => name !== 'LOCK');
@@ -177,7 +178,7 @@ function copyFiles(from: string, to: string): void {
   for (const name of names) {
     const original = statSync(join(from, name));
     const copy = statSync(join(to, name), { throwIfNoEntry: false });
-    // A copy is dated back when it is made; whatever is written to it dates it anew.
+    // Each copy gets an old modification time, so a newer time shows that the file was written.
     if (copy?.mtimeMs === COPIED.getTime() && copy.size === original.size) continue;
     copyFileSync(join(from, name), join(to, name), constants.COPYFILE_FICLONE);
     utimesSync(join(to, name), COPIED, COPIED);

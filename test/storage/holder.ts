@@ -1,7 +1,9 @@
 /**
- * A program that opens the journal given to it and works on it until it is stopped: `hold` keeps it open, `append` writes
- * one batch after the other and prints the index of each that is durable, and why it ended if the journal failed, `exit`
- * calls process.exit in the middle of that.
+ * A program that opens the given journal, in one of three modes:
+ *
+ * - `hold` only keeps the journal open.
+ * - `append` appends until it is killed, and prints the last durable index, or the error if the journal fails.
+ * - `exit` appends likewise, and calls process.exit while appends are in flight.
  */
 import { makeBatch, TestJournal } from './temporary.ts';
 

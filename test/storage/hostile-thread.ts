@@ -1,6 +1,6 @@
 /**
- * A worker thread that opens the journal given to it and goes away in the middle of its work, in the way it is told: by
- * process.exit, by an exception that nobody catches, or by ending its code without closing anything.
+ * A worker thread that opens the given journal and ends in the middle of its work. `end` chooses how: by process.exit,
+ * by an uncaught exception, or by reaching the end of its code without awaiting the close.
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { makeBatch, TestJournal } from './temporary.ts';
@@ -20,7 +20,7 @@ for (let round = 0; round < 20; round++) {
     parentPort?.postMessage(index);
   }
 }
-// Under way: appends, reads, and a closing that nobody waits for.
+// Appends and reads are still in flight here.
 if (end === 'leave') void opened.journal.close();
 if (end === 'exit') process.exit(0);
 if (end === 'throw') throw new Error('on purpose');

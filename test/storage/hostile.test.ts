@@ -1,4 +1,7 @@
-/** Programs that treat the addon badly: memory taken away, threads that end at once, closing at every wrong moment. */
+/**
+ * Tests that the addon is memory-safe and loses no durable data when its caller misbehaves: buffers are detached,
+ * threads and processes end abruptly, and journals are closed while in use.
+ */
 
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -12,7 +15,7 @@ import { inspectDirectory, Journal } from '../../src/storage/journal.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { formattedDirectory, freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
 
-test('S54: batches that are overwritten, detached and collected right after append are stored as they were', async () => {
+test('S54: a batch is stored intact when its buffer is overwritten, detached or collected', async () => {
   const directory = temporaryDirectory();
   const { journal } = await freshJournal(directory);
   const expected: Buffer[] = [];
@@ -31,7 +34,7 @@ test('S54: batches that are overwritten, detached and collected right after appe
   await again.journal.close();
 });
 
-test('S54: a detached or empty buffer, and what is no buffer, are refused', async (context) => {
+test('S54: append refuses a detached buffer, an empty buffer and a value that is not a buffer', async (context) => {
   const { journal } = await freshJournal(temporaryDirectory());
   context.after(() => journal.close());
   const batch = makeBatch({ firstIndex: 1 });
@@ -42,7 +45,7 @@ test('S54: a detached or empty buffer, and what is no buffer, are refused', asyn
   assert.equal(journal.sublog(0).tail.index, 0);
 });
 
-test('S54: reads whose results nobody keeps fill no memory that was given back', async () => {
+test('S54: reads in flight stay memory-safe when their results are garbage collected', async () => {
   const directory = temporaryDirectory();
   const opened = await freshJournal(directory);
   let writeSequence = 0;
@@ -58,7 +61,7 @@ test('S54: reads whose results nobody keeps fill no memory that was given back',
   await opened.journal.close();
 });
 
-test('S55: threads that exit, throw or end their code in the middle of writing leave what was durable', async () => {
+test('S55: durable batches survive a thread that exits, throws or returns in the middle of writing', async () => {
   const ends = ['exit', 'throw', 'leave'] as const;
   const directories = ends.map(() => temporaryDirectory());
   for (const directory of directories) await (await freshJournal(directory)).journal.close();
@@ -92,7 +95,7 @@ test('S55: threads that exit, throw or end their code in the middle of writing l
   }
 });
 
-test('S55: an environment that ends while journals are being made, opened and looked at ends cleanly', async () => {
+test('S55: a thread can be terminated while it formats, opens and inspects journals', async () => {
   const directory = await formattedDirectory();
   for (let round = 0; round < 5; round++) {
     const worker = new Worker(new URL('./starting-thread.js', import.meta.url), {
@@ -105,7 +108,7 @@ test('S55: an environment that ends while journals are being made, opened and lo
   await journal.close();
 });
 
-test('S55: closing twice at once, closing with reads under way, and using what is closed', async () => {
+test('S55: concurrent calls of close keep all appended batches, and later writes throw CLOSED', async () => {
   const directory = temporaryDirectory();
   const opened = await freshJournal(directory);
   for (let index = 1; index <= 200; index++) opened.journal.append(makeBatch({ firstIndex: index }));
@@ -124,7 +127,7 @@ test('S55: closing twice at once, closing with reads under way, and using what i
   await again.journal.close();
 });
 
-test('S41 S55: a journal that is opened twice in one process is refused the second time, and is whole afterwards', async () => {
+test('S41 S55: a second open in the same process is refused and does not harm the open journal', async () => {
   const directory = temporaryDirectory();
   const first = await freshJournal(directory);
   const attempts = await Promise.allSettled(Array.from({ length: 8 }, () => TestJournal.open(directory)));
@@ -138,7 +141,7 @@ test('S41 S55: a journal that is opened twice in one process is refused the seco
   assert.equal((await inspectDirectory(directory)).verdict, 'clean');
 });
 
-// Journals whose process, thread or memory goes away while the disk works.
+// The following tests end a journal's process or thread, or reuse its memory, while writes are in flight.
 
 function startHolder(directory: string, mode: string): { child: ChildProcess; lines: AsyncIterator<string> } {
   const child = spawn(process.execPath, [join(import.meta.dirname, 'holder.js'), directory, mode], {
@@ -147,7 +150,7 @@ function startHolder(directory: string, mode: string): { child: ChildProcess; li
   return { child, lines: createInterface(child.stdout)[Symbol.asyncIterator]() };
 }
 
-test('S41 S42: a second process is refused naming the first, and welcome as soon as that one was killed', async () => {
+test("S41 S42: opening is refused with the pid of the lock's owner until that process is killed", async () => {
   const directory = await formattedDirectory();
   const { child, lines } = startHolder(directory, 'hold');
   assert.equal((await lines.next()).value, 'open');
@@ -164,7 +167,7 @@ test('S41 S42: a second process is refused naming the first, and welcome as soon
 
 for (const mode of ['append', 'exit'] as const) {
   const end = mode === 'append' ? 'kill -9' : 'process.exit';
-  test(`S46 S55: after ${end} in the middle of appending, everything that was durable is there`, async () => {
+  test(`S46 S55: durable batches survive ${end} in the middle of appending`, async () => {
     const directory = await formattedDirectory();
     for (let round = 0; round < 3; round++) {
       const { child, lines } = startHolder(directory, mode);
@@ -206,7 +209,7 @@ test('S55: a worker thread that is terminated while it appends and reads leaves 
   }
 });
 
-test('S54: the bytes of a batch are the caller’s again as soon as append returns', async (context) => {
+test('S54: the caller may reuse the buffer of a batch as soon as append returns', async (context) => {
   const directory = temporaryDirectory();
   const { journal } = await freshJournal(directory);
   context.after(() => journal.close());
@@ -225,7 +228,7 @@ test('S54: the bytes of a batch are the caller’s again as soon as append retur
   await again.journal.close();
 });
 
-test('reads that were asked for before closing are answered, and nothing is possible afterwards', async () => {
+test('close lets earlier reads finish and refuses later appends and reads', async () => {
   const directory = temporaryDirectory();
   const opened = await freshJournal(directory);
   await opened.durable(opened.journal.append(makeBatch({ firstIndex: 1 })));
@@ -238,7 +241,7 @@ test('reads that were asked for before closing are answered, and nothing is poss
   assert.equal(opened.journal.sublog(0).tail.index, 1);
 });
 
-test('what the engine writes while the journal is being opened is reported afterwards, and crashes nothing', async () => {
+test('a write that completes while the journal is being opened is reported after open resolves', async () => {
   const home = temporaryDirectory('/dev/shm'); // only a very fast disk writes before `open` has ended
   const child = spawn(process.execPath, [join(import.meta.dirname, 'reopener.js'), home], { stdio: 'inherit' });
   assert.deepEqual(await once(child, 'exit'), [0, null]);

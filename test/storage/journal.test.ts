@@ -1,4 +1,4 @@
-/** The journal as TypeScript sees it: the real addon on a real disk. */
+/** Tests `Journal`, the TypeScript interface of the native journal, with the real addon on a real disk. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -7,14 +7,14 @@ import { inspectDirectory, Journal } from '../../src/storage/journal.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
 
-test('CRC32C has the check value of its definition and continues over pieces', () => {
+test('crc32c gives the standard check value and validates its byte range', () => {
   const digits = new TextEncoder().encode('123456789');
   assert.equal(crc32c(digits), 0xe3069283);
   assert.equal(crc32c(digits, 3, 3), 0);
   assert.throws(() => crc32c(digits, 4, 2), { code: 'BAD_OPTION' });
 });
 
-test('what was appended is durable, read back byte for byte, and there again after a restart', async (context) => {
+test('batches, hard state and commit hint are read back unchanged after a restart', async (context) => {
   const directory = join(temporaryDirectory(), 'scribe-1');
   const genesis = makeBatch({ kind: 2, firstIndex: 1 });
   const first = await freshJournal(directory, { genesis: [genesis], hardState: { sublog: 0, term: 1 } });
@@ -59,32 +59,43 @@ test('what was appended is durable, read back byte for byte, and there again aft
   await assert.rejects(second.journal.read(0, 0, 1), { code: 'RANGE_GONE' });
 });
 
-test('a suffix is cut at a batch border only, a prefix anywhere, and both survive a restart', async (context) => {
+test('truncation of a journal', async (context) => {
   const directory = temporaryDirectory();
   const first = await freshJournal(directory);
   for (let index = 1; index <= 30; index += 3) first.journal.append(makeBatch({ firstIndex: index, count: 3 }));
-  assert.throws(() => first.journal.truncateSuffix(0, 24), { code: 'BAD_OPTION' });
-  first.journal.truncateSuffix(0, 25);
-  assert.deepEqual(first.journal.sublog(0).tail, { index: 24, term: 1 });
+  await context.test('truncateSuffix cuts only at the start of a batch', () => {
+    assert.throws(() => first.journal.truncateSuffix(0, 24), { code: 'BAD_OPTION' });
+    first.journal.truncateSuffix(0, 25);
+    assert.deepEqual(first.journal.sublog(0).tail, { index: 24, term: 1 });
+  });
   first.journal.append(makeBatch({ firstIndex: 25, term: 2 }));
-  assert.throws(() => first.journal.truncatePrefix(0, 8, 2), { code: 'BAD_OPTION' });
-  await first.durable(first.journal.truncatePrefix(0, 8, 1));
-  await assert.rejects(first.journal.read(0, 8, 1), { code: 'RANGE_GONE' });
-  assert.deepEqual(Buffer.from(await first.journal.read(0, 9, 1)), Buffer.from(makeBatch({ firstIndex: 7, count: 3 })));
+  await context.test("truncatePrefix cuts inside a batch when it is given the entry's term", async () => {
+    assert.throws(() => first.journal.truncatePrefix(0, 8, 2), { code: 'BAD_OPTION' });
+    await first.durable(first.journal.truncatePrefix(0, 8, 1));
+    await assert.rejects(first.journal.read(0, 8, 1), { code: 'RANGE_GONE' });
+    assert.deepEqual(
+      Buffer.from(await first.journal.read(0, 9, 1)),
+      Buffer.from(makeBatch({ firstIndex: 7, count: 3 })),
+    );
+  });
   const before = first.journal.sublog(0);
   await first.journal.close();
   const second = await TestJournal.open(directory);
   context.after(() => second.journal.close());
-  assert.deepEqual(second.journal.sublog(0), before);
-  assert.deepEqual(before.logStart, { index: 8, term: 1 });
-  assert.deepEqual(before.tail, { index: 25, term: 2 });
-  assert.equal(before.bytes, (await second.journal.read(0, 9, 2 ** 20)).length);
-  second.journal.truncatePrefix(0, 1000, 7);
-  assert.deepEqual(second.journal.sublog(0).tail, { index: 1000, term: 7 });
-  second.journal.append(makeBatch({ firstIndex: 1001, term: 7 }));
+  await context.test('both truncations survive a restart', async () => {
+    assert.deepEqual(second.journal.sublog(0), before);
+    assert.deepEqual(before.logStart, { index: 8, term: 1 });
+    assert.deepEqual(before.tail, { index: 25, term: 2 });
+    assert.equal(before.bytes, (await second.journal.read(0, 9, 2 ** 20)).length);
+  });
+  await context.test('truncatePrefix beyond the tail makes the log continue from that index', () => {
+    second.journal.truncatePrefix(0, 1000, 7);
+    assert.deepEqual(second.journal.sublog(0).tail, { index: 1000, term: 7 });
+    second.journal.append(makeBatch({ firstIndex: 1001, term: 7 }));
+  });
 });
 
-test('sublogs share the stream and nothing else', async (context) => {
+test('sublogs share group commits but keep their own tail and hard state', async (context) => {
   const directory = temporaryDirectory();
   const first = await freshJournal(directory);
   for (let sublog = 0; sublog < 50; sublog++) {
@@ -102,7 +113,7 @@ test('sublogs share the stream and nothing else', async (context) => {
   }
 });
 
-test('what must not be stored is refused with its code, and nothing changes', async (context) => {
+test('append refuses a batch that is damaged or does not continue the log', async (context) => {
   const directory = temporaryDirectory();
   const { journal } = await freshJournal(directory);
   context.after(() => journal.close());
@@ -113,6 +124,13 @@ test('what must not be stored is refused with its code, and nothing changes', as
   assert.throws(() => journal.append(makeBatch({ firstIndex: 2, term: 5 }).subarray(0, 70)), { code: 'BAD_BATCH' });
   assert.throws(() => journal.append(makeBatch({ firstIndex: 3, term: 5 })), { code: 'BAD_OPTION' });
   assert.throws(() => journal.append(makeBatch({ firstIndex: 2, term: 4 })), { code: 'BAD_OPTION' });
+  assert.deepEqual(journal.sublog(0).tail, { index: 1, term: 5 });
+});
+
+test('saveHardState refuses an older term, a second vote and numbers out of range', async (context) => {
+  const { journal } = await freshJournal(temporaryDirectory());
+  context.after(() => journal.close());
+  journal.append(makeBatch({ firstIndex: 1, term: 5 }));
   journal.saveHardState(0, { term: 6, votedFor: '01'.repeat(16) });
   assert.throws(() => journal.saveHardState(0, { term: 5, votedFor: null }), { code: 'BAD_OPTION' });
   assert.throws(() => journal.saveHardState(0, { term: 6, votedFor: '02'.repeat(16) }), { code: 'BAD_OPTION' });
@@ -122,7 +140,7 @@ test('what must not be stored is refused with its code, and nothing changes', as
   assert.deepEqual(journal.sublog(0).hardState, { term: 6, votedFor: '01'.repeat(16) });
 });
 
-test('many segments are filled, and all of them are read back', async (context) => {
+test('batches that fill several segments are all read back after a restart', async (context) => {
   const directory = temporaryDirectory();
   const first = await freshJournal(directory);
   const entryBytes = 3 * 1024 * 1024;
@@ -141,7 +159,7 @@ test('many segments are filled, and all of them are read back', async (context) 
   }
 });
 
-test('more than maxPendingBytes waiting for the disk is refused as OVERLOADED, and what was taken is kept', async (context) => {
+test('appends beyond maxPendingBytes are refused as OVERLOADED, and the accepted ones are kept', async (context) => {
   const directory = temporaryDirectory();
   await Journal.format({ directory, identity: IDENTITY, segmentBytes: SEGMENT_BYTES });
   const { journal } = await TestJournal.open(directory, { maxPendingBytes: 8 * 1024 * 1024 });
@@ -163,7 +181,7 @@ test('more than maxPendingBytes waiting for the disk is refused as OVERLOADED, a
   assert.equal(again.journal.sublog(0).tail.index, taken);
 });
 
-test('inspection tells identity, segments, blocks and the verdict without touching the directory', async () => {
+test("inspection reports a journal's identity, segments, blocks and verdict", async () => {
   const directory = temporaryDirectory();
   const { journal } = await freshJournal(directory, { genesis: [makeBatch({ firstIndex: 1 })] });
   await journal.close();
@@ -178,5 +196,8 @@ test('inspection tells identity, segments, blocks and the verdict without touchi
       { sequence: 2, durableThrough: 1 },
     ],
   );
-  assert.equal((await inspectDirectory(`${directory}/absent`)).failure?.error.code, 'NOT_FORMATTED');
+});
+
+test('inspection reports an absent directory as NOT_FORMATTED', async () => {
+  assert.equal((await inspectDirectory(`${temporaryDirectory()}/absent`)).failure?.error.code, 'NOT_FORMATTED');
 });

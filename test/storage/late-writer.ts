@@ -1,6 +1,6 @@
 /**
- * A program that appends large entries to the log given to it from several callers, printing the index and the content's
- * first bytes of each that was acknowledged, until it is killed.
+ * A program that appends large entries to the given log from several callers until it is killed. It prints the index
+ * and the first bytes of each acknowledged entry.
  */
 import { randomBytes } from 'node:crypto';
 import { DurableLog } from '../../src/journal.ts';

@@ -1,7 +1,7 @@
 /**
- * The late-writes run. A process that is killed on a slow disk leaves writes that the kernel had accepted; they land while the
- * next process, which is not slow, recovers and acknowledges. Each round kills one in the middle of its writes and goes on
- * at once without the limit.
+ * Tests late writes. A process that is killed on a slow disk leaves writes that the kernel has already accepted. They
+ * could land after the next process has recovered the log and acknowledged new entries. Each round kills a writer whose
+ * I/O is throttled by a control group, and at once continues in this process, which is not throttled.
  */
 
 import assert from 'node:assert/strict';
@@ -26,10 +26,10 @@ const ACKNOWLEDGED_BEFORE_KILL = 20;
 const APPENDED_AFTERWARDS = 60;
 const KEPT = 100;
 
-/** What was acknowledged: the first bytes of each entry by its index. */
+/** The first bytes of each acknowledged entry, by index. */
 type Acknowledged = Map<number, string>;
 
-/** Has a process append under the limit, and kills it in the middle. */
+/** Starts late-writer.ts in the throttled control group, and kills it while it appends. */
 async function killWriter(directory: string, limit: ControlGroup, acknowledged: Acknowledged): Promise<void> {
   const join = 'echo $$ > "$0" && exec "$@"';
   const program = `${import.meta.dirname}/late-writer.js`;
@@ -60,13 +60,15 @@ async function check(log: DurableLog, acknowledged: Acknowledged): Promise<void>
   assert.equal(found, acknowledged.size, 'acknowledged entries are gone');
 }
 
-/** Ends when no direct write to any file of the directory is on its way: reserving what is reserved waits for them. */
+/**
+ * Waits until no direct write to the directory's files is in flight. Even a redundant fallocate waits for those writes.
+ */
 function settle(directory: string): void {
   for (const name of readdirSync(directory).filter((file) => /\.(log|seg|tmp)$/.test(file)))
     execFileSync('fallocate', ['--keep-size', '--length', String(SEGMENT_BYTES), join(directory, name)]);
 }
 
-test(`S38 S42: what a killed process left to a slow disk touches nothing of the next one, ${ROUNDS} times`, {
+test(`S38 S42: late writes of a killed process never overwrite entries of the next process (${ROUNDS} rounds)`, {
   skip: noLoopDisks(),
 }, async (context) => {
   const scratch = scratchDirectory();
@@ -93,7 +95,7 @@ test(`S38 S42: what a killed process left to a slow disk touches nothing of the 
     settle(directory);
     const again = await DurableLog.open({ directory });
     await check(again, acknowledged);
-    // Old segments are used again.
+    // Truncates the log, so that old segments are reused.
     await again.truncatePrefix(Math.max(again.firstIndex - 1, again.lastIndex - KEPT));
     await again.close();
   }

@@ -1,22 +1,23 @@
-/** An endless script of all changes to one log, and what the log holds after each step. */
+/** An endless, deterministic script of every kind of change to one log, with the expected content after each step. */
 import { createHash } from 'node:crypto';
 import type { LogReader, Sublog } from '../../src/journal.ts';
 
-/** Such a piece is written before the next, so a crash can fall between them. */
+/** A snapshot piece of this size is written before the next piece is taken, so a crash can fall between the two. */
 const PIECE_BYTES = 256 * 1024;
 
 const digest = (pieces: Uint8Array[]): string => createHash('sha1').update(Buffer.concat(pieces)).digest('hex');
 const text = (bytes: Uint8Array | null): string | null => bytes && Buffer.from(bytes).toString();
 
 export async function contentOf(log: LogReader): Promise<string> {
-  const [pieces, entries]: [Uint8Array[], unknown[]] = [[], []];
+  const pieces: Uint8Array[] = [];
+  const entries: unknown[] = [];
   for await (const piece of log.snapshot ?? []) pieces.push(piece);
   for await (const { bytes } of log.read()) entries.push(text(bytes));
   return JSON.stringify([log.firstIndex, entries, text(log.value), digest(pieces)]);
 }
 
 export class LogScript {
-  /** By the number of steps that were taken. */
+  /** The expected content, indexed by the number of steps taken. */
   readonly #contents: string[] = [];
   #firstIndex = 1;
   readonly #entries: string[] = [];
@@ -27,13 +28,13 @@ export class LogScript {
     this.#note();
   }
 
-  /** What `contentOf` gives after so many steps. */
+  /** Returns the result that `contentOf` must give after this many steps. */
   contentAfter(steps: number): string {
     while (this.#contents.length <= steps) void this.step();
     return this.#contents[steps]!;
   }
 
-  /** Takes the next step, also in `log`, and resolves with its number when that is acknowledged. */
+  /** Takes the next step, and applies it to `log` if given. Resolves with the step's number once it is acknowledged. */
   async step(log?: Sublog): Promise<number> {
     const step = this.#contents.length;
     const done = step % 7 === 0 ? this.#saveSnapshot(step, log) : this.#change(step, log);

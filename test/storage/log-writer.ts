@@ -1,4 +1,4 @@
-/** A program that appends to the log given to it from many callers, printing each index it was told, until it is killed. */
+/** A program that appends to the given log from many callers until it is killed, and prints each acknowledged entry. */
 import { DurableLog } from '../../src/journal.ts';
 import { SEGMENT_BYTES } from './temporary.ts';
 

@@ -1,4 +1,6 @@
-/** Disks that are full or read-only, for real: file systems mounted for the test. Skipped where mounting is not allowed. */
+/**
+ * Tests journals on real file systems that are full or read-only. The tests are skipped where mounting is not allowed.
+ */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
@@ -12,7 +14,7 @@ import { IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts'
 
 const MEBIBYTE = 1 << 20;
 
-/** What `onSpace` was told, one after the other. */
+/** Queues the calls of `onSpace`. Pass `told` as the callback, and await `next` for each change in turn. */
 function spaceChanges() {
   const waiting: (ScriptoriumError | null)[] = [];
   let wake = (): void => {};
@@ -22,7 +24,7 @@ function spaceChanges() {
       wake();
     },
     async next(): Promise<ScriptoriumError | null> {
-      // A journal that nobody waits for holds no process.
+      // An idle journal does not keep the process alive.
       const alive = setInterval(() => {}, 60_000);
       while (waiting.length === 0) {
         await new Promise<void>((resolve) => {
@@ -35,7 +37,7 @@ function spaceChanges() {
   };
 }
 
-/** A tmpfs with room for so many segments and a little more; null if there is none to be had here. */
+/** Mounts a tmpfs with room for this many segments and 1 MiB more. Returns null if mounting is not allowed. */
 function smallDisk(context: TestContext, segments: number): string | null {
   const directory = temporaryDirectory();
   return mountMemory(context, directory, segments * SEGMENT_BYTES + MEBIBYTE) ? directory : null;
@@ -65,7 +67,7 @@ function assertNoSpace(error: unknown): void {
   }, noSpace);
 }
 
-test('S27: a full disk refuses batches, keeps votes and reads, and takes batches again as soon as there is room', async (context) => {
+test('S27: a full disk refuses only batches, and only until there is room again', async (context) => {
   const directory = smallDisk(context, 1);
   if (directory === null) return;
   await Journal.format({ directory, identity: IDENTITY, segmentBytes: SEGMENT_BYTES, allowBuffered: true });
@@ -94,7 +96,7 @@ test('S27: a full disk refuses batches, keeps votes and reads, and takes batches
   await again.journal.close();
 });
 
-test('S27: a journal on a full disk is opened, says so, and takes what its reserve is for', async (context) => {
+test('S27: a journal opened on a full disk reports the shortage and still stores votes', async (context) => {
   const directory = smallDisk(context, 1);
   if (directory === null) return;
   await Journal.format({ directory, identity: IDENTITY, segmentBytes: SEGMENT_BYTES, allowBuffered: true });
@@ -111,7 +113,7 @@ test('S27: a journal on a full disk is opened, says so, and takes what its reser
   await again.journal.close();
 });
 
-test('S27: a log on a full disk rejects appends as not executed, and goes on when a prefix was dropped', async (context) => {
+test('S27: a log on a full disk rejects appends as not executed until a prefix is truncated', async (context) => {
   const directory = smallDisk(context, 3);
   if (directory === null) return;
   const options = { directory, create: true, segmentBytes: SEGMENT_BYTES, allowBuffered: true };
@@ -137,7 +139,7 @@ test('S27: a log on a full disk rejects appends as not executed, and goes on whe
   await again.close();
 });
 
-test('S27 S46: the room of a dropped log can be used on a full disk, though each segment holds an entry of a quiet one', async (context) => {
+test('S27 S46: a full disk reuses truncated space although every segment holds a live entry', async (context) => {
   const directory = smallDisk(context, 4);
   if (directory === null) return;
   const changes = spaceChanges();
@@ -154,7 +156,7 @@ test('S27 S46: the room of a dropped log can be used on a full disk, though each
   assertNoSpace(await changes.next());
   await log.truncatePrefix(last);
   assert.equal(await changes.next(), null);
-  // Segments are given back one after the other. Until then an append may find no room again, and is repeated.
+  // Segments are freed one at a time. Until all are free, an append may find no room again and must be repeated.
   const repeated = async (append: () => Promise<number>): Promise<number> => {
     for (;;) {
       try {
@@ -193,7 +195,7 @@ for (const restarts of [false, true]) {
   });
 }
 
-test('S27: more than a segment holds is taken as a whole, or not at all if the disk has no room for it', async (context) => {
+test('S27: an append larger than a segment is refused until the disk has room for all of it', async (context) => {
   const directory = smallDisk(context, 1);
   if (directory === null) return;
   await Journal.format({ directory, identity: IDENTITY, segmentBytes: SEGMENT_BYTES, allowBuffered: true });
@@ -210,7 +212,7 @@ test('S27: more than a segment holds is taken as a whole, or not at all if the d
   await open.journal.close();
 });
 
-test('S33: a read-only file system is refused by name, and can still be inspected and read', async (context) => {
+test('S33: a journal on a read-only file system can be inspected and read, but not written', async (context) => {
   const directory = temporaryDirectory();
   await using log = await DurableLog.open({ directory, create: true });
   await Promise.all([log.append(Buffer.from('a')), log.close()]);

@@ -1,4 +1,4 @@
-/** Snapshots and bundles on one disk: when they count, when they go, and what damage and restarts do to them. */
+/** Tests `ObjectStore`, which keeps a scribe's snapshots and bundles, on a real disk with damage and restarts. */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
@@ -29,7 +29,7 @@ async function open(directory = temporaryDirectory()) {
   return { directory, store, folder: store.files.folder, put, restart };
 }
 
-test('objects are written side by side, dropped one by one, and found after a restart', async () => {
+test('a restart finds exactly the objects that were stored concurrently and not dropped', async () => {
   const { store, put, restart, folder } = await open();
   await Promise.all([50, 60, 70, 70].map((index) => put(index, verificationAt(1))));
   store.drop(idAt(60));
@@ -37,7 +37,7 @@ test('objects are written side by side, dropped one by one, and found after a re
   assert.equal(readdirSync(folder.pathOf()).length, 4);
 });
 
-test('a snapshot is offered only once its verification is durable, and the later evidence counts', async () => {
+test('a snapshot is offered only once its verification is durable, and the newest verification wins', async () => {
   const { store, put, restart } = await open();
   await put(50);
   const marking = store.markVerified(idAt(50), verificationAt(2));
@@ -48,6 +48,11 @@ test('a snapshot is offered only once its verification is durable, and the later
     store.markVerified(idAt(50), verificationAt(1)),
   ]);
   assert.deepEqual((await restart()).store.find(idAt(50))?.verification, verificationAt(3));
+});
+
+test('markVerified fails with RANGE_GONE for a snapshot that is not stored', async () => {
+  const { store, put } = await open();
+  await put(50);
   await assert.rejects(store.markVerified(idAt(60), verificationAt(1)), { code: 'RANGE_GONE' });
 });
 
@@ -59,8 +64,8 @@ test('snapshots that are never verified do not pile up', async () => {
   assert.deepEqual(indexesIn(store), [70]);
 });
 
-test('P24: an upload that fails, is described wrongly or is interrupted leaves nothing behind', async () => {
-  const { put, restart, folder } = await open();
+test('P24: an upload that fails or does not match its description leaves no file behind', async () => {
+  const { put, folder } = await open();
   function* failing() {
     yield* piecesOf(Buffer.alloc(2_000_000));
     throw new Error('the link has ended');
@@ -68,6 +73,10 @@ test('P24: an upload that fails, is described wrongly or is interrupted leaves n
   await assert.rejects(put(50, null, failing()), /the link has ended/);
   await assert.rejects(put(50, null, piecesOf(BLOCKS[0]!)), { code: 'BAD_SNAPSHOT' });
   assert.deepEqual(readdirSync(folder.pathOf()), []);
+});
+
+test('P24: a restart deletes the files of an interrupted upload', async () => {
+  const { put, restart, folder } = await open();
   await put(50);
   rmSync(folder.pathOf(`${idAt(50)}.label`));
   writeFileSync(folder.pathOf('7.unfinished'), 'half');
@@ -75,19 +84,25 @@ test('P24: an upload that fails, is described wrongly or is interrupted leaves n
   assert.deepEqual(readdirSync(folder.pathOf()), []);
 });
 
-test('S09: a damaged snapshot is not offered but serves its other blocks; a new copy keeps its verification', async () => {
+test('S09: a snapshot with one damaged block', async (context) => {
   const { directory, store, put, restart } = await open();
   await put(50, verificationAt(1));
   damage(directory, BLOCKS[1]!);
-  await assert.rejects(store.files.verify(idAt(50)), { code: 'CORRUPT' });
-  assert.deepEqual([store.newest, store.atStart(50)?.id.index], [null, 50]);
-  await store.files.read([{ id: idAt(50), block: 0, blocks: 64 }]);
-  await put(50);
-  await store.files.verify(idAt(50));
-  assert.equal((await restart()).store.newest?.id.index, 50);
+  await context.test('the store stops offering the snapshot once the damage is found', async () => {
+    await assert.rejects(store.files.verify(idAt(50)), { code: 'CORRUPT' });
+    assert.deepEqual([store.newest, store.atStart(50)?.id.index], [null, 50]);
+  });
+  await context.test('the intact blocks stay readable', async () => {
+    await store.files.read([{ id: idAt(50), block: 0, blocks: 64 }]);
+  });
+  await context.test('a new copy repairs the snapshot and keeps its verification', async () => {
+    await put(50);
+    await store.files.verify(idAt(50));
+    assert.equal((await restart()).store.newest?.id.index, 50);
+  });
 });
 
-test('S09: one damaged copy of a label is repaired, and an object without any is not taken for unfinished', async () => {
+test('S09: a label with one damaged copy stays readable, and scrubbing repairs it', async () => {
   const { put, restart, folder } = await open();
   await put(50, verificationAt(1));
   const path = folder.pathOf(`${idAt(50)}.label`);
@@ -96,12 +111,18 @@ test('S09: one damaged copy of a label is repaired, and an object without any is
   assert.equal((await restart()).store.newest?.id.index, 50);
   await folder.scrub();
   assert.deepEqual(readFileSync(path), sound);
-  writeFileSync(path, Buffer.alloc(sound.length));
+});
+
+test('S09: an object whose label is unreadable is kept as unknown instead of being deleted as unfinished', async () => {
+  const { put, restart, folder } = await open();
+  await put(50, verificationAt(1));
+  const path = folder.pathOf(`${idAt(50)}.label`);
+  writeFileSync(path, Buffer.alloc(statSync(path).size));
   const { store } = await restart();
   assert.deepEqual([store.all, [...store.unknown], store.files.ids], [[], [idAt(50)], [idAt(50)]]);
 });
 
-test('S27: a snapshot is written into the reserve, and gives back what it does not need', async () => {
+test('S27: a snapshot is written into the reserved file, and frees the space that it does not need', async () => {
   const { store, put, folder } = await open();
   assert.ok(await folder.reserve(2 ** 22));
   const reserve = statSync(folder.pathOf('RESERVE'));

@@ -1,4 +1,4 @@
-/** Objects for tests, and damage to the disks that hold them. */
+/** Builds snapshots for tests, and damages the files that hold them. */
 import assert from 'node:assert/strict';
 import { closeSync, existsSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
@@ -29,7 +29,10 @@ export async function collect(blocks: AsyncIterable<Uint8Array>): Promise<Buffer
   return all;
 }
 
-/** Changes a byte of the last `copies` places with this content in a scribe's blobs and labels, or else in its first segment. */
+/**
+ * Flips a bit in each of the last `copies` occurrences of `content`. Uses the first file that has the content, among a
+ * scribe's blobs and labels and then its first segment.
+ */
 export function damage(directory: string, content: Uint8Array, copies = 1): void {
   const blobs = existsSync(join(directory, 'blobs')) ? readdirSync(join(directory, 'blobs')) : [];
   const files = [

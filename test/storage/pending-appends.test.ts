@@ -1,4 +1,4 @@
-/** The ring of promises, against what a plain array would do. */
+/** Compares `PendingAppends`, a ring buffer of promises, with a plain array over random sequences of operations. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -11,7 +11,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('reject' as const), by: fc.nat(5) }) },
 );
 
-test('every append is settled once, in order, after its log was told, with its own index or an error', async () => {
+test('PendingAppends settles every append once and in order, with its index or an error', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 400 }), async (steps) => {
       const pending = new PendingAppends();
@@ -23,7 +23,7 @@ test('every append is settled once, in order, after its log was told, with its o
         (log): AppendOwner => ({ durableThrough: (index) => void told.push(`${log}:${index}`) }),
       );
       const last = [0, 0, 0];
-      /** By place: what was added there and neither resolved nor taken back. */
+      /** The model: appends that are neither resolved nor rejected, in order of their place in the ring. */
       let waiting: { place: number; name: string; abandoned: boolean }[] = [];
       for (const { kind, by } of steps) {
         if (kind === 'add') {

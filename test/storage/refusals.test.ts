@@ -1,4 +1,7 @@
-/** Directories that must not be opened or formatted, on a real file system. */
+/**
+ * Tests on a real file system which directories a journal refuses to open or format, and how it handles damaged
+ * batches.
+ */
 
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -11,7 +14,6 @@ import {
   readFileSync,
   readSync,
   renameSync,
-  rmSync,
   statfsSync,
   symlinkSync,
   writeFileSync,
@@ -24,12 +26,12 @@ import { temporaryDirectory } from '../harness/temporary.ts';
 import { formattedDirectory, freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal } from './temporary.ts';
 
 const FIRST = 'segment-0000000000000001.log';
-/** Behind the headers and the room for a checksum of every sector. */
+/** The offset of the first block, which follows the headers and the table with a checksum for each sector. */
 const FIRST_BLOCK = 8192 + SEGMENT_BYTES / 128;
 const TMPFS_MAGIC = 0x01021994;
 const hasTmpfs = existsSync('/dev/shm') && statfsSync('/dev/shm').type === TMPFS_MAGIC;
 
-test('S04 S05: a directory of another cluster, scribe or storage is refused, both named', async () => {
+test('S04 S05: opening refuses another cluster id, scribe id or storage uuid, and names both ids', async () => {
   const directory = await formattedDirectory();
   const other = 'ab'.repeat(16);
   for (const [key, value] of [
@@ -45,22 +47,32 @@ test('S04 S05: a directory of another cluster, scribe or storage is refused, bot
   }
 });
 
-test('a directory that is absent, foreign or half made is not a journal; none is formatted over', async () => {
+test('opening refuses an absent or empty directory as NOT_FORMATTED', async () => {
   const directory = temporaryDirectory();
   await assert.rejects(TestJournal.open(join(directory, 'absent')), { code: 'NOT_FORMATTED' });
   await assert.rejects(TestJournal.open(directory), { code: 'NOT_FORMATTED' });
+});
+
+test('formatting refuses a directory that holds other files, and leaves it unchanged', async () => {
+  const directory = temporaryDirectory();
   writeFileSync(join(directory, 'letter.txt'), 'dear all');
   await assert.rejects(Journal.format({ directory, identity: IDENTITY }), { code: 'NOT_EMPTY' });
   assert.deepEqual(readdirSync(directory), ['letter.txt']);
-  rmSync(join(directory, 'letter.txt'));
-  await (await freshJournal(directory)).journal.close();
+});
+
+test('formatting refuses a directory that holds a journal', async () => {
+  const directory = await formattedDirectory();
   await assert.rejects(Journal.format({ directory, identity: IDENTITY }), { code: 'NOT_EMPTY' });
+});
+
+test('a directory whose formatting was interrupted does not open, and can be formatted again', async () => {
+  const directory = await formattedDirectory();
   renameSync(join(directory, 'IDENTITY'), join(directory, 'FORMATTING'));
   await assert.rejects(TestJournal.open(directory), { code: 'NOT_FORMATTED' });
   await (await freshJournal(directory)).journal.close();
 });
 
-test('S08 S09: a flipped bit below the tail is refused with file and offset, and inspection agrees', async () => {
+test('S08 S09: opening and inspection report an unrecoverable bit flip with its file and offset', async () => {
   const directory = temporaryDirectory();
   const { journal } = await freshJournal(directory, { genesis: [makeBatch({ firstIndex: 1 })] });
   await journal.close();
@@ -113,7 +125,7 @@ test('S32: a file system without direct I/O is refused by name, unless buffering
   await journal.close();
 });
 
-test('S28: refusals leave no file open', async () => {
+test('S28: refused calls of open and format leak no file descriptor', async () => {
   const directory = await formattedDirectory();
   const identity = { ...IDENTITY, scribeId: 'scribe-2' };
   const path = join(directory, FIRST);
@@ -131,7 +143,7 @@ test('S28: refusals leave no file open', async () => {
   assert.ok(openFiles() <= before);
 });
 
-test('options out of bounds are refused by name', async () => {
+test('an invalid option is refused with an error that names the option', async () => {
   const directory = temporaryDirectory();
   const format = { directory, identity: IDENTITY };
   await assert.rejects(Journal.format({ ...format, segmentBytes: 1 << 20 }), {
@@ -150,13 +162,13 @@ test('options out of bounds are refused by name', async () => {
   await assert.rejects(TestJournal.open(directory, { maxPendingBytes: 2 ** 53 }), { message: /maxPendingBytes/ });
 });
 
-// Damage on a real disk: found, listed, survived by everything around it, and repaired.
+// The following tests damage one batch on a real disk, and check that the journal finds, reports and repairs it.
 
 const BATCHES = 20;
 
 const batchAt = (firstIndex: number): Uint8Array => makeBatch({ firstIndex, entryBytes: 5000 });
 
-/** Where the bytes of a batch stand in the only segment. */
+/** Returns the offset of a batch within the first MiB of a segment file. */
 function findBatch(file: string, batch: Uint8Array): number {
   const descriptor = openSync(file, 'r');
   const bytes = Buffer.alloc(1 << 20);
@@ -173,7 +185,7 @@ function overwrite(file: string, offset: number, bytes: Uint8Array): void {
   closeSync(descriptor);
 }
 
-/** A closed journal of which the content of batch 7 was overwritten. */
+/** Returns a closed journal in which part of batch 7 is overwritten, and the offset of that batch. */
 async function damagedDirectory(): Promise<{ directory: string; offset: number }> {
   const directory = await soundDirectory();
   const file = join(directory, 'segment-0000000000000001.log');
@@ -198,7 +210,7 @@ async function open(context: TestContext, directory: string, options: Partial<Jo
   return opened;
 }
 
-test('S08 S09 O08: a directory with a corrupt batch opens, says so, and inspection says the same', async (context) => {
+test('S08 S09 O08: opening and inspection both report a single damaged batch', async (context) => {
   const { directory, offset } = await damagedDirectory();
   const inspected = await inspectDirectory(directory);
   const { journal } = await open(context, directory, { scrubBytesPerSecond: 0 });
@@ -214,13 +226,18 @@ test('S08 S09 O08: a directory with a corrupt batch opens, says so, and inspecti
   assert.deepEqual(Buffer.from(await journal.read(0, 8, 1)), Buffer.from(batchAt(8)));
 });
 
-test('S09 S11: repair takes the very batch that was lost and nothing else, and outlives a restart', async (context) => {
+test('S09 S11: repair refuses any batch that differs from the damaged one', async (context) => {
   const { directory } = await damagedDirectory();
-  const first = await TestJournal.open(directory, { scrubBytesPerSecond: 0 });
+  const first = await open(context, directory, { scrubBytesPerSecond: 0 });
   const refused = { code: 'BAD_OPTION', outcome: 'not-executed' };
   assert.throws(() => first.journal.repair(batchAt(8)), refused);
   assert.throws(() => first.journal.repair(makeBatch({ firstIndex: 7, entryBytes: 5000, term: 2 })), refused);
   assert.throws(() => first.journal.repair(makeBatch({ firstIndex: 7, entryBytes: 5001 })), refused);
+});
+
+test('S09 S11: a repaired batch is readable, also after a restart', async (context) => {
+  const { directory } = await damagedDirectory();
+  const first = await TestJournal.open(directory, { scrubBytesPerSecond: 0 });
   await first.durable(first.journal.repair(batchAt(7)));
   assert.deepEqual(first.journal.damage(), []);
   assert.equal(first.journal.stats().repaired, 1);
@@ -232,11 +249,11 @@ test('S09 S11: repair takes the very batch that was lost and nothing else, and o
   assert.deepEqual(Buffer.from(await second.journal.read(0, 1, 1 << 24)), all);
 });
 
-test('S53: the scrubber finds what rots while the journal is open, and tells of it', async (context) => {
+test('S53: the scrubber reports a batch that is damaged while the journal is open', async (context) => {
   const directory = await soundDirectory();
   const file = join(directory, 'segment-0000000000000001.log');
   const offset = findBatch(file, batchAt(BATCHES));
-  // An open journal that nobody waits for keeps no process alive.
+  // An idle journal does not keep the process alive.
   const alive = setInterval(() => {}, 1000);
   context.after(() => clearInterval(alive));
   const found = new Promise<DamagedRange>((resolve) => {

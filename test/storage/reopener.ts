@@ -1,6 +1,7 @@
 /**
- * Opens copies of a journal with a torn tail, again and again. Compaction then writes while the journal is still being opened.
- * Ends with 0 if each time the listener heard of that write, and only after `open` had resolved.
+ * A program that repeatedly opens copies of a journal with a torn tail. Compaction then writes while the journal is
+ * still being opened. The program exits with 0 if `onDurable` reported that write each time, and only after `open`
+ * resolved.
  */
 import assert from 'node:assert/strict';
 import { closeSync, cpSync, openSync, rmSync, writeSync } from 'node:fs';

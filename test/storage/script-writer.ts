@@ -1,4 +1,7 @@
-/** Runs the script of log-script.ts in log 2 of the given directory until it is killed, and prints each acknowledged step. */
+/**
+ * Runs the script of log-script.ts in log 2 of the given directory until it is killed, and prints each acknowledged
+ * step.
+ */
 import { DurableLog } from '../../src/journal.ts';
 import { LogScript } from './log-script.ts';
 import { SEGMENT_BYTES } from './temporary.ts';

@@ -1,4 +1,4 @@
-/** A worker thread that is terminated while a journal is being opened, another one made, and a third looked at. */
+/** A worker thread that starts to open, format and inspect journals, so that a test can terminate it in the middle. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { inspectDirectory, Journal } from '../../src/storage/journal.ts';
 import { IDENTITY, SEGMENT_BYTES, TestJournal } from './temporary.ts';

@@ -1,10 +1,10 @@
-/** Journals for tests, and batches to put into them. */
+/** Helpers that create journals in temporary directories, and batches to append to them. */
 
 import { crc32c } from '../../src/base/addon/addon.ts';
 import { Journal, type JournalIdentity, type JournalOptions } from '../../src/storage/journal.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 
-/** The smallest segments there are: tests make many. */
+/** The smallest allowed segment size, because tests create many segments. */
 export const SEGMENT_BYTES = 16 * 1024 * 1024;
 
 export const IDENTITY: JournalIdentity = {
@@ -23,7 +23,7 @@ export interface BatchShape {
   readonly entryBytes?: number;
 }
 
-/** A batch built by hand from docs/internals/disk-format.md, sharing no code with the one that ships. */
+/** Builds a batch by hand from docs/internals/disk-format.md, independently of the production encoder. */
 export function makeBatch(shape: BatchShape): Uint8Array {
   const { sublog = 0, kind = 1, term = 1, firstIndex, count = 1, entryBytes = 32 } = shape;
   const bytes = new Uint8Array(56 + count * (4 + entryBytes));
@@ -92,7 +92,7 @@ export class TestJournal {
   }
 }
 
-/** Formats and opens in one. */
+/** Formats a journal and opens it. */
 export async function freshJournal(
   directory: string,
   format: Partial<Parameters<typeof Journal.format>[0]> = {},

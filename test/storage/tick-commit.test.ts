@@ -1,11 +1,11 @@
-/** What becomes of appends when the journal refuses or fails: the journal is played, so that it can be made to. */
+/** Tests the outcomes that `TickCommit` reports when the journal refuses appends or fails, using a fake journal. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ScriptoriumError } from '../../src/base/errors.ts';
 import type { Journal } from '../../src/storage/journal.ts';
 import { type Appender, TickCommit } from '../../src/storage/tick-commit.ts';
 
-/** Takes everything, or throws what `refusal` is. */
+/** A fake journal that accepts every append, unless `refusal` is set to an error to throw. */
 class PlayedJournal {
   refusal: ScriptoriumError | null = null;
   lastWriteSequence = 0;
@@ -29,7 +29,7 @@ function play(): { journal: PlayedJournal; commit: TickCommit; log: Appender; du
 const entry = Buffer.from('entry');
 const endOfTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-test('S27: what the journal refuses was not executed, and its indexes are given to what comes next', async () => {
+test('S27: appends that the journal refuses are not executed, and later appends reuse their indexes', async () => {
   const { journal, commit, log, durable } = play();
   const first = commit.append(log, entry);
   await endOfTurn();
@@ -45,7 +45,7 @@ test('S27: what the journal refuses was not executed, and its indexes are given 
   assert.equal(commit.pendingBytes, 0);
 });
 
-test('S27: nobody is kept waiting for room: what was handed over is unknown, and is there when it became durable', async () => {
+test('S27: appends that wait for space are rejected with an unknown outcome, and keep their indexes', async () => {
   const { journal, commit, log, durable } = play();
   const handed = [commit.append(log, entry), commit.append(log, entry)];
   await endOfTurn();
@@ -61,7 +61,7 @@ test('S27: nobody is kept waiting for room: what was handed over is unknown, and
   assert.equal(commit.pendingBytes, 0);
 });
 
-test('S24: after a failure what was handed over is unknown, what was not is not executed, and nothing is taken', async () => {
+test('S24: a journal failure gives submitted appends an unknown outcome, and all others not-executed', async () => {
   const { journal, commit, log, durable } = play();
   const handed = commit.append(log, entry);
   await endOfTurn();

@@ -1,4 +1,7 @@
-/** What makes the durable log a whole write-ahead log: reads by index, cuts, values, snapshots, and readers beside it. */
+/**
+ * Tests the features that make `DurableLog` a complete write-ahead log: reads by index, truncation, values, snapshots
+ * and read-only views. The tests use the real addon on a real disk.
+ */
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -49,36 +52,44 @@ const snapshotOf = async (log: LogReader): Promise<string> => (await all(log.sna
 const next = async (entries: AsyncGenerator<LogEntry, void>): Promise<string | null> =>
   text((await entries.next()).value?.bytes);
 
-/** Flips a bit `offset` bytes from where the first segment has `word`. */
+/** Flips a bit in the first segment, `offset` bytes after the first occurrence of `word`. */
 function damage(directory: string, word: string, offset = 0): void {
   const file = readFileSync(join(directory, FIRST_SEGMENT));
   file[file.indexOf(word) + offset]! ^= 1;
   writeFileSync(join(directory, FIRST_SEGMENT), file);
 }
 
-test('a new log makes its parents, takes at most 1 MiB, and grows in steps into the segments that it was made for', async () => {
+test('a new log', async (context) => {
   const directory = join(temporaryDirectory(), 'a', 'b', 'log');
   await (await open(directory, { segmentBytes: 48 * MEBIBYTE })).close();
   await using log = await DurableLog.open({ directory });
-  const taken = ['.', ...readdirSync(directory)].reduce(
-    (sum, name) => sum + statSync(join(directory, name)).blocks * 512,
-    0,
-  );
-  assert.ok(taken <= MEBIBYTE, `${taken} bytes`);
+  await context.test('an empty log takes at most 1 MiB, in a directory whose parents were created for it', () => {
+    const taken = ['.', ...readdirSync(directory)].reduce(
+      (sum, name) => sum + statSync(join(directory, name)).blocks * 512,
+      0,
+    );
+    assert.ok(taken <= MEBIBYTE, `${taken} bytes`);
+  });
   await log.appendBatch(Array(3).fill(Buffer.alloc(MEBIBYTE)), { value: bytes('first') });
   await log.close();
   await using again = await DurableLog.open({ directory });
   for (let count = 0; count < 22; count += 1) await again.append(Buffer.alloc(MEBIBYTE));
   await again.close();
-  const sizes = readdirSync(directory)
-    .filter((name) => name.startsWith('segment'))
-    .map((name) => statSync(join(directory, name)).size / MEBIBYTE);
-  assert.deepEqual(sizes.slice(-3), [8, 16, 32]);
-  assert.ok(again.stats().blockBytes < 23 * MEBIBYTE, 'compaction does not take small segments for nearly empty ones');
-  await assert.rejects(open(join(directory, 'IDENTITY', 'a', 'log')), { code: 'BAD_OPTION' });
+  await context.test('segments double in size as the log grows', () => {
+    const sizes = readdirSync(directory)
+      .filter((name) => name.startsWith('segment'))
+      .map((name) => statSync(join(directory, name)).size / MEBIBYTE);
+    assert.deepEqual(sizes.slice(-3), [8, 16, 32]);
+  });
+  await context.test('compaction does not mistake small segments for nearly empty ones', () => {
+    assert.ok(again.stats().blockBytes < 23 * MEBIBYTE);
+  });
+  await context.test('open refuses a path that leads through a file', async () => {
+    await assert.rejects(open(join(directory, 'IDENTITY', 'a', 'log')), { code: 'BAD_OPTION' });
+  });
 });
 
-test('random appends, cuts and trims that nobody awaits read like an array, in every way and after restarts', async () => {
+test('every kind of read agrees with an array after random concurrent appends, truncations and restarts', async () => {
   const directory = temporaryDirectory();
   const random = new Random(1);
   const below = (bound: number): number => random.integer(0, bound);
@@ -127,7 +138,7 @@ test('random appends, cuts and trims that nobody awaits read like an array, in e
   }
 });
 
-test('a reader that has passed a cut is told, and one that has not never sees what was cut off', async () => {
+test('truncateSuffix fails readers that have passed the cut, and hides the cut entries from others', async () => {
   await using log = await open();
   await log.appendBatch(letters('abcde'));
   const early = log.follow();
@@ -147,6 +158,12 @@ test('a reader that has passed a cut is told, and one that has not never sees wh
     ['b', 'ab', 'b', null],
   );
   for (const reader of [late, backwards]) await assert.rejects(reader.next(), gone);
+});
+
+test('truncateSuffix and a reverse read refuse an index outside the log', async () => {
+  await using log = await open();
+  await log.appendBatch(letters('abcde'));
+  await Promise.all([log.truncateSuffix(3), log.appendBatch(letters('XYZ'))]);
   await log.truncatePrefix(1);
   await assert.rejects(log.truncateSuffix(1), { code: 'RANGE_GONE' });
   await assert.rejects(log.truncateSuffix(7), { code: 'BEYOND_TAIL' });
@@ -154,7 +171,7 @@ test('a reader that has passed a cut is told, and one that has not never sees wh
   assert.equal(await joined(log.read()), 'bXYZ');
 });
 
-test('a read outlives a cut that takes its segment away, and yields nothing that the log does not yet call durable', async () => {
+test('a follower whose read fails because of a truncation retries, and yields only durable entries', async () => {
   const state = { logStart: { index: 0, term: 0 }, tail: { index: 3, term: 1 } };
   const read = async (): Promise<Uint8Array> => {
     if (log.lastIndex < 3) return makeBatch({ firstIndex: 1, count: 3 });
@@ -168,30 +185,41 @@ test('a read outlives a cut that takes its segment away, and yields nothing that
   await assert.rejects(entries.next(), /waits/);
 });
 
-test('a batch tells its first index although its array is reused, and a follower that is reading ends with the log', async () => {
+test('appendBatch resolves with its first index even if the caller empties the array', async () => {
   await using log = await open(undefined, { windowBytes: 0 });
   const entries = letters('abc');
   const first = log.appendBatch(entries);
   entries.length = 0;
   assert.equal(await first, 1);
+});
+
+test('followers that are reading from the disk end without an error when the log closes', async () => {
+  await using log = await open(undefined, { windowBytes: 0 });
+  await log.appendBatch(letters('abc'));
   await Promise.all([...Array.from({ length: 50 }, () => all(log.follow())), log.close()]);
 });
 
-test('a snapshot is described in the bytes of version 1, and an older directory is raised to format 3', async () => {
+test('the stored format of an embedded log', async (context) => {
   const golden = readFileSync(join(ROOT, 'test/golden/disk/snapshot-v1.hex'), 'utf8').trim();
   const directory = temporaryDirectory();
   await Journal.format({ directory, identity: { scribeId: 'durable-log' }, segmentBytes: SEGMENT_BYTES });
   await using log = await open(directory);
-  assert.equal(readFileSync(join(directory, 'IDENTITY')).readUInt32LE(8), 3);
+  await context.test('opening raises an older directory to format 3', () => {
+    assert.equal(readFileSync(join(directory, 'IDENTITY')).readUInt32LE(8), 3);
+  });
   await log.saveSnapshot(0, [bytes('two'), bytes('pieces')]);
   await log.close();
   const { journal } = await TestJournal.open(directory);
   const value = Buffer.from(journal.sublog(2 ** 52).value!);
-  assert.equal(value.toString('hex'), golden);
+  await context.test('the description of a snapshot matches the golden file of version 1', () => {
+    assert.equal(value.toString('hex'), golden);
+  });
   journal.apply({ sublog: 2 ** 52, value: value.fill(2, 0, 1) });
   await journal.close();
-  await using later = await open(directory);
-  assert.throws(() => later.snapshot, { code: 'UNSUPPORTED_FORMAT' });
+  await context.test('a snapshot whose description has a later version is refused', async () => {
+    await using later = await open(directory);
+    assert.throws(() => later.snapshot, { code: 'UNSUPPORTED_FORMAT' });
+  });
 });
 
 test('inspection lists a log that has only a snapshot, also when its first segment is gone', async () => {
@@ -225,41 +253,49 @@ test('a repeated truncatePrefix does not resolve before the first is durable', a
   assert.equal(await Promise.race(calls), 'first');
 });
 
-test('a value shows with its append, is refused with it, and outlives its segment', async () => {
+test('the value of a log', async (context) => {
   const directory = temporaryDirectory();
   await using log = await open(directory);
   const value = bytes('one');
-  const before = log.append(bytes('a'));
-  const refused = log.append(bytes('x'), { value: Buffer.alloc(1025) });
-  const after = log.appendEncoded(bytes('\x01\0\0\0b'), { value });
-  value.fill(0);
-  assert.equal(log.value, null);
-  await assert.rejects(refused, { code: 'TOO_LARGE', outcome: 'not-executed' });
-  assert.deepEqual([await before, await after, text(log.value)], [1, 2, 'one']);
-  const many = await Promise.allSettled(
-    Array.from({ length: 2048 }, (_, at) => log.sublog(at + 1).setValue(Buffer.alloc(1024, at))),
-  );
-  assert.deepEqual(
-    many.flatMap((it) => (it.status === 'rejected' ? [it.reason.code] : [])),
-    ['TOO_LARGE'],
-  );
+  await context.test('a value and its append take effect together or are refused together', async () => {
+    const before = log.append(bytes('a'));
+    const refused = log.append(bytes('x'), { value: Buffer.alloc(1025) });
+    const after = log.appendEncoded(bytes('\x01\0\0\0b'), { value });
+    value.fill(0);
+    assert.equal(log.value, null);
+    await assert.rejects(refused, { code: 'TOO_LARGE', outcome: 'not-executed' });
+    assert.deepEqual([await before, await after, text(log.value)], [1, 2, 'one']);
+  });
+  await context.test('a value is refused when the values of all sublogs would exceed their total limit', async () => {
+    const many = await Promise.allSettled(
+      Array.from({ length: 2048 }, (_, at) => log.sublog(at + 1).setValue(Buffer.alloc(1024, at))),
+    );
+    assert.deepEqual(
+      many.flatMap((it) => (it.status === 'rejected' ? [it.reason.code] : [])),
+      ['TOO_LARGE'],
+    );
+  });
   await log.sublog(1).setValue(bytes(''));
   await log.sublog(2048).setValue(Buffer.alloc(1024));
   await log.truncatePrefix(2);
   while (readdirSync(directory).includes(FIRST_SEGMENT)) await log.append(bytes('c'));
   await log.close();
   await using again = await open(directory);
-  assert.deepEqual(
-    [text(again.value), again.sublog(1).value, again.sublog(8).value],
-    ['one', null, Buffer.alloc(1024, 7)],
-  );
-  await assert.rejects(
-    again.setValue(Buffer.alloc(1024)).then(() => again.sublog(1).setValue(value)),
-    { code: 'TOO_LARGE' },
-  );
+  await context.test('values survive the release of their segment and a restart', () => {
+    assert.deepEqual(
+      [text(again.value), again.sublog(1).value, again.sublog(8).value],
+      ['one', null, Buffer.alloc(1024, 7)],
+    );
+  });
+  await context.test('the total limit still applies after a restart', async () => {
+    await assert.rejects(
+      again.setValue(Buffer.alloc(1024)).then(() => again.sublog(1).setValue(value)),
+      { code: 'TOO_LARGE' },
+    );
+  });
 });
 
-test('a snapshot larger than a segment is streamed beside appends, and the old one stays until it is whole', async () => {
+test('a large snapshot is streamed during appends, and replaces the old one only when complete', async () => {
   const directory = temporaryDirectory();
   await using log = await open(directory);
   await log.appendBatch(letters('abc'));
@@ -288,7 +324,7 @@ test('a snapshot larger than a segment is streamed beside appends, and the old o
   assert.equal(await joined(again.read()), 'cd');
 });
 
-test('a snapshot that fails changes nothing, and none leaves a gap before the log', async () => {
+test('snapshots that fail', async (context) => {
   const directory = temporaryDirectory();
   await using log = await open(directory);
   await log.appendBatch(letters('abc'));
@@ -297,49 +333,53 @@ test('a snapshot that fails changes nothing, and none leaves a gap before the lo
     yield Buffer.alloc(300_000);
     await by();
   }
-  await assert.rejects(
-    log.saveSnapshot(
-      2,
-      interrupted(() => Promise.reject(new Error('mine'))),
-    ),
-    /mine/,
-  );
-  const replace = () => Promise.all([log.truncateSuffix(3), log.append(bytes('X'))]);
-  await assert.rejects(log.saveSnapshot(3, interrupted(replace)), { code: 'RANGE_GONE' });
-  await assert.rejects(log.saveSnapshot(0, []), { code: 'RANGE_GONE' });
-  await assert.rejects(log.saveSnapshot(4, []), { code: 'BEYOND_TAIL' });
-  for (const wrong of [bytes(''), '', ['text']])
-    await assert.rejects(log.saveSnapshot(2, wrong as never), { code: 'BAD_OPTION' });
-  await assert.rejects(log.truncatePrefix(2), { code: 'BAD_OPTION' });
-  await assert.rejects(
-    log.saveSnapshot(
-      2,
-      interrupted(() => log.close()),
-    ),
-    { code: 'CLOSED' },
-  );
-  await (await open(directory)).close();
-  const { journal } = await TestJournal.open(directory);
-  await journal.close();
-  assert.equal(journal.sublog(2 ** 52).batches, 1, 'no unfinished snapshot keeps its space');
+  await context.test('saveSnapshot rejects with the error of its source', async () => {
+    const pieces = interrupted(() => Promise.reject(new Error('mine')));
+    await assert.rejects(log.saveSnapshot(2, pieces), /mine/);
+  });
+  await context.test('saveSnapshot fails when its last entry is replaced while it is written', async () => {
+    const replace = () => Promise.all([log.truncateSuffix(3), log.append(bytes('X'))]);
+    await assert.rejects(log.saveSnapshot(3, interrupted(replace)), { code: 'RANGE_GONE' });
+  });
+  await context.test('saveSnapshot refuses an index outside the log', async () => {
+    await assert.rejects(log.saveSnapshot(0, []), { code: 'RANGE_GONE' });
+    await assert.rejects(log.saveSnapshot(4, []), { code: 'BEYOND_TAIL' });
+  });
+  await context.test('saveSnapshot refuses a source that does not yield byte arrays', async () => {
+    for (const wrong of [bytes(''), '', ['text']])
+      await assert.rejects(log.saveSnapshot(2, wrong as never), { code: 'BAD_OPTION' });
+  });
+  await context.test('truncatePrefix refuses to leave a gap between the snapshot and the log', async () => {
+    await assert.rejects(log.truncatePrefix(2), { code: 'BAD_OPTION' });
+  });
+  await context.test('saveSnapshot fails when the log is closed while it is written', async () => {
+    const pieces = interrupted(() => log.close());
+    await assert.rejects(log.saveSnapshot(2, pieces), { code: 'CLOSED' });
+  });
+  await context.test('reopening frees the space of unfinished snapshots', async () => {
+    await (await open(directory)).close();
+    const { journal } = await TestJournal.open(directory);
+    await journal.close();
+    assert.equal(journal.sublog(2 ** 52).batches, 1);
+  });
   await using again = await open(directory);
-  assert.deepEqual([await snapshotOf(again), await joined(again.read())], ['old', 'bX']);
-  // As a Raft follower installs a snapshot: it keeps what it has acknowledged until that is whole.
+  await context.test('the failures leave the old snapshot and the entries in place', async () => {
+    assert.deepEqual([await snapshotOf(again), await joined(again.read())], ['old', 'bX']);
+  });
+  // A Raft follower installs a snapshot with skipAhead. It must keep its acknowledged entries until that is complete.
   const skipAhead = true;
-  await assert.rejects(
-    again.saveSnapshot(
-      4,
-      interrupted(() => again.append(bytes('y'))),
-      { skipAhead },
-    ),
-    { code: 'BEYOND_TAIL' },
-  );
-  assert.equal(await joined(again.read()), 'bXy');
-  await again.saveSnapshot(100, [bytes('new')], { skipAhead });
-  assert.deepEqual([await snapshotOf(again), await again.append(bytes('z'))], ['new', 101]);
+  await context.test('a snapshot with skipAhead fails when an entry is appended while it is written', async () => {
+    const pieces = interrupted(() => again.append(bytes('y')));
+    await assert.rejects(again.saveSnapshot(4, pieces, { skipAhead }), { code: 'BEYOND_TAIL' });
+    assert.equal(await joined(again.read()), 'bXy');
+  });
+  await context.test('a later snapshot with skipAhead moves the log to its index', async () => {
+    await again.saveSnapshot(100, [bytes('new')], { skipAhead });
+    assert.deepEqual([await snapshotOf(again), await again.append(bytes('z'))], ['new', 101]);
+  });
 });
 
-test('damage in a snapshot is never yielded and is named; a repair that cuts it brings back the one before', async () => {
+test('a damaged snapshot', async (context) => {
   const directory = temporaryDirectory();
   await using log = await open(directory);
   await log.sublog(7).appendBatch(letters('abc'));
@@ -351,43 +391,63 @@ test('damage in a snapshot is never yielded and is named; a repair that cuts it 
   await using damaged = await open(directory, { scrubBytesPerSecond: 0, onDamage: (range) => told.push(range) });
   await using view = await DurableLog.openReadOnly({ directory });
   damage(directory, 'the newer');
-  for (const each of [damaged, view])
-    await assert.rejects(all(each.sublog(7).snapshot), { code: 'CORRUPT', message: /snapshot of log 7/ });
+  await context.test("reading fails with an error that names the snapshot's log", async () => {
+    for (const each of [damaged, view])
+      await assert.rejects(all(each.sublog(7).snapshot), { code: 'CORRUPT', message: /snapshot of log 7/ });
+  });
   await damaged.close();
   const found = await inspectDirectory(directory);
-  assert.deepEqual(
-    found.logs.map((it) => [it.sublog, it.snapshotBytes]),
-    [[7, 9]],
-  );
+  await context.test('inspection still lists the size of the snapshot', () => {
+    assert.deepEqual(
+      found.logs.map((it) => [it.sublog, it.snapshotBytes]),
+      [[7, 9]],
+    );
+  });
   damage(directory, 'he newer', -65); // the record's ordinal, which nothing can reconstruct
   const { cut } = await planRepair(directory);
-  for (const ranges of [told, found.damage, cut?.loses.batches]) assert.deepEqual(named(ranges), [[7, true]]);
-  await repairDirectory(directory, cut);
-  await using again = await open(directory);
-  assert.deepEqual([await snapshotOf(again.sublog(7)), await joined(again.sublog(7).read())], ['older', 'bc']);
+  await context.test('onDamage, inspection and the repair plan attribute the damage to the snapshot', () => {
+    for (const ranges of [told, found.damage, cut?.loses.batches]) assert.deepEqual(named(ranges), [[7, true]]);
+  });
+  await context.test('a repair that cuts off the snapshot brings back the previous one', async () => {
+    await repairDirectory(directory, cut);
+    await using again = await open(directory);
+    assert.deepEqual([await snapshotOf(again.sublog(7)), await joined(again.sublog(7).read())], ['older', 'bc']);
+  });
 });
 
-test('a read-only log changes no byte, keeps no writer out, and stays as it was until its segment goes', async () => {
+test("openReadOnly refuses an unformatted directory and a scribe's directory", async () => {
   const directory = temporaryDirectory();
   await assert.rejects(DurableLog.openReadOnly({ directory }), { code: 'NOT_FORMATTED' });
   await assert.rejects(DurableLog.openReadOnly({ directory: await formattedDirectory() }), { code: 'WRONG_IDENTITY' });
+});
+
+test('a read-only view', async (context) => {
+  const directory = temporaryDirectory();
   await using first = await open(directory);
   await Promise.all([first.appendBatch(letters('abc')), first.close()]);
   const files = () => readdirSync(directory).map((name) => [name, readFileSync(join(directory, name))]);
   const before = files();
   await using view = await DurableLog.openReadOnly({ directory });
-  assert.deepEqual([await joined(view.read()), view.sublogs(), files()], ['abc', [0], before]);
+  await context.test('the view reads the log without changing any file', async () => {
+    assert.deepEqual([await joined(view.read()), view.sublogs(), files()], ['abc', [0], before]);
+  });
   await using log = await open(directory);
-  await Promise.all([log.truncateSuffix(2), log.append(Buffer.alloc(MEBIBYTE))]);
-  assert.equal(await joined(view.read()), 'abc');
-  await log.truncatePrefix(2);
-  while (readdirSync(directory).includes(FIRST_SEGMENT)) await log.append(bytes('d'));
-  await assert.rejects(view.get(1), { code: 'RANGE_GONE' });
-  await view.close();
-  await assert.rejects(view.get(1), { code: 'CLOSED' });
+  await context.test('the view keeps its content while a writer changes the log', async () => {
+    await Promise.all([log.truncateSuffix(2), log.append(Buffer.alloc(MEBIBYTE))]);
+    assert.equal(await joined(view.read()), 'abc');
+  });
+  await context.test('a read fails with RANGE_GONE after the writer has released the segment', async () => {
+    await log.truncatePrefix(2);
+    while (readdirSync(directory).includes(FIRST_SEGMENT)) await log.append(bytes('d'));
+    await assert.rejects(view.get(1), { code: 'RANGE_GONE' });
+  });
+  await context.test('a read fails with CLOSED after the view is closed', async () => {
+    await view.close();
+    await assert.rejects(view.get(1), { code: 'CLOSED' });
+  });
 });
 
-test('beside a process that writes and reuses segments, each read-only log is one of its states, and no old one', async (context) => {
+test('a view beside a writing process shows a consistent state with all acknowledged changes', async (context) => {
   const directory = temporaryDirectory();
   const writer = spawn(process.execPath, [join(import.meta.dirname, 'script-writer.js'), directory], {
     stdio: ['ignore', 'pipe', 'inherit'],

@@ -1,4 +1,4 @@
-/** Every way of making blocks durable keeps the same promise, on the real disk. */
+/** Tests the journal's write path on the real disk: each write mode, lingering, the read cache and batched appends. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isScriptoriumError } from '../../src/base/errors.ts';
@@ -18,7 +18,7 @@ async function formatted(): Promise<string> {
   return directory;
 }
 
-/** Null where this machine does not offer the mode: containers often forbid io_uring. */
+/** Opens a new journal in this mode. Returns null if io_uring is unavailable, as it often is in containers. */
 async function openIn(writeMode: (typeof MODES)[number], options: Partial<JournalOptions> = {}) {
   const directory = await formatted();
   try {
@@ -30,13 +30,13 @@ async function openIn(writeMode: (typeof MODES)[number], options: Partial<Journa
 }
 
 for (const writeMode of MODES) {
-  test(`S30 S37: with ${writeMode} all that is acknowledged, block by block, is there again`, async (context) => {
+  test(`S30 S37: acknowledged batches survive a restart in write mode ${writeMode}`, async (context) => {
     const made = await openIn(writeMode);
-    if (made === null) return context.skip('not to be had on this machine');
+    if (made === null) return context.skip('not available on this machine');
     const { directory, opened } = made;
     assert.equal(opened.journal.stats().writeMode, writeMode);
     assert.equal(opened.journal.stats().blocksInFlight, writeMode === 'io_uring' ? 4 : 1);
-    // A block for each tick, so that several are on their way.
+    // Each tick makes its own block, so that several blocks are in flight.
     for (const batch of BATCHES) {
       opened.journal.append(batch);
       await new Promise(setImmediate);
@@ -54,18 +54,21 @@ for (const writeMode of MODES) {
   });
 }
 
-test('the mode is the first that works unless one is demanded, and nonsense is refused', async (context) => {
+test('the journal chooses a write mode when none is given', async (context) => {
   const directory = await formatted();
   const { journal } = await TestJournal.open(directory);
   context.after(() => journal.close());
   assert.ok(MODES.includes(journal.stats().writeMode));
+});
+
+test('opening refuses an unknown write mode and write options out of range', async () => {
   const other = await formatted();
   for (const wrong of [{ writeMode: 'fsync' }, { blocksInFlight: 0 }, { blocksInFlight: 65 }, { lingerMicros: 1e7 }]) {
     await assert.rejects(TestJournal.open(other, wrong as object), { code: 'BAD_OPTION' });
   }
 });
 
-test('blocks that linger leave when enough bytes wait, and by themselves when nothing more comes', async () => {
+test('a lingering block collects the appends of several ticks before it is written', async () => {
   for (const writeMode of MODES) {
     // Eleven turns of the event loop must fit in, also on a busy machine.
     const made = await openIn(writeMode, { lingerMicros: 500_000, lingerBytes: 5000 });
@@ -83,7 +86,7 @@ test('blocks that linger leave when enough bytes wait, and by themselves when no
   }
 });
 
-test('recent batches are read from memory, older ones from the disk, and both are the same', async (context) => {
+test('reads return the appended bytes for both recent batches in memory and older ones on disk', async (context) => {
   const opened = await TestJournal.open(await formatted(), { windowBytes: 300_000 });
   const { journal } = opened;
   context.after(() => journal.close());
@@ -93,7 +96,7 @@ test('recent batches are read from memory, older ones from the disk, and both ar
   }
 });
 
-test('batches of several sublogs are sealed and appended in one call, all or none', async (context) => {
+test('finishAndAppend checksums and appends the batches of several sublogs, all or none', async (context) => {
   const opened = await freshJournal(temporaryDirectory());
   const { journal } = opened;
   context.after(() => journal.close());

@@ -1,4 +1,8 @@
-/** A process whose memory is held: prints the holder's id and a port, and then does as it is told on its standard input. */
+/**
+ * A child process for memory-holder.test.ts. It starts a memory holder and prints the holder's pid and a listening
+ * port. Then it reads commands from standard input: `exit` exits with code 7, and any other runs a child process and a
+ * thread.
+ */
 import { execFileSync } from 'node:child_process';
 import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';

@@ -1,4 +1,7 @@
-/** A process whose memory another one holds, and how the two end. */
+/**
+ * Tests the memory holder with real processes (held.ts). The holder is a helper process that shares a server's memory,
+ * so that a killed server's sockets close before the kernel spends time on freeing that memory.
+ */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -10,12 +13,12 @@ import { test } from 'node:test';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { missing } from '../../harness/missing.ts';
 
-/** The process, begun by `under` if anything, and what it says of itself first. */
+/** Starts held.ts, under the wrapper command `under` if there is one. `first` is the first line that it prints. */
 async function launch(...under: readonly string[]) {
   const [program = '', ...rest] = [...under, process.execPath, join(import.meta.dirname, 'held.js')];
   const child = spawn(program, rest, {
     stdio: ['pipe', 'pipe', 'inherit'],
-    detached: true, // a group of its own, to be killed as one
+    detached: true, // its own process group, so that a test can kill the group
   });
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
   const said = async () => JSON.parse((await lines.next()).value as string);
@@ -25,17 +28,17 @@ async function launch(...under: readonly string[]) {
 async function start() {
   const { child, said, first } = await launch();
   const { holder, again, port } = first;
-  assert.ok(holder > 0 && holder === again, 'one holder, however often it is asked for');
+  assert.ok(holder > 0 && holder === again, 'a second call returns the same holder');
   const ended = until('the holder to end', () => (existsSync(`/proc/${holder}`) ? undefined : true));
   return { child, said, port: port as number, exited: once(child, 'exit'), ended };
 }
 
 for (const whom of ['the process', 'its whole group'] as const) {
-  test(`R9: when ${whom} is killed its sockets close, and its holder ends after it`, async () => {
+  test(`R9: the sockets of a process close before its memory holder exits when ${whom} is killed`, async () => {
     const { child, port, exited, ended } = await start();
     const socket = connect(port, '127.0.0.1');
     await once(socket, 'data');
-    socket.on('error', () => {}); // a reset is an end as well
+    socket.on('error', () => {}); // the kill may reset the connection
     const closed = once(socket, 'close').then(() => 'closed');
     process.kill(whom === 'the process' ? child.pid! : -child.pid!, 'SIGKILL');
     assert.equal(await Promise.race([closed, ended.then(() => 'holder ended')]), 'closed');
@@ -44,7 +47,7 @@ for (const whom of ['the process', 'its whole group'] as const) {
   });
 }
 
-test('a process whose memory is held has children and threads as ever, and ends with its own code', async () => {
+test('a process with a memory holder can still start children and threads, and exits with its own code', async () => {
   const { child, said, exited, ended } = await start();
   child.stdin.write('work\n');
   assert.deepEqual(await said(), { child: '42', length: 1e5 });
@@ -53,8 +56,9 @@ test('a process whose memory is held has children and threads as ever, and ends 
   await ended;
 });
 
-// Only since Linux 5.9 can the holder close what it was given; one that kept it would keep the pipe it waits on as well.
-test('on a kernel that cannot close a range of files there is no holder', { skip: missing('strace') }, async () => {
+// The holder needs close_range (Linux 5.9) to close the descriptors that it inherits. Without that, it would keep open
+// the very pipe whose closing it waits for.
+test('no memory holder is started on a kernel without close_range', { skip: missing('strace') }, async () => {
   const inject = ['-f', '-e', 'inject=close_range:error=ENOSYS', '-o', '/dev/null'];
   const { child, first } = await launch('strace', ...inject);
   assert.deepEqual([first.holder, first.again], [0, 0]);

@@ -1,10 +1,10 @@
-/** What a client uses in place of the native binary. */
+/** Compares the JavaScript fallback that clients use without the native addon with the addon itself. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { addon, plainCrc32c } from '../../../src/base/addon/addon.ts';
 
-test('the checksum in JavaScript is that of the binary', () => {
+test('the JavaScript CRC32C gives the same checksums as the native one', () => {
   assert.equal(plainCrc32c(Buffer.from('123456789')), 0xe3069283);
   assert.throws(() => plainCrc32c(Buffer.alloc(4), 1, 5), RangeError);
   fc.assert(
