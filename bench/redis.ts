@@ -69,15 +69,15 @@ async function compare(cluster: Cluster): Promise<void> {
 
 /** The time between two answers for a client of the other worker, which writes all the time and connects again at once. */
 async function gap(cluster: Cluster): Promise<number> {
-  const { leader, follower } = await roles(cluster);
-  const writer = await RedisClient.connect(follower.redis);
+  const { leader, learner } = await roles(cluster);
+  const writer = await RedisClient.connect(learner.redis);
   let count = 0;
   let lastAnswer = 0;
   const writing = (async () => {
     while (typeof (await writer.call('INCR', 'n').catch(() => null)) === 'number')
       [count, lastAnswer] = [count + 1, performance.now()];
     for (;;) {
-      const again = await RedisClient.connect(follower.redis);
+      const again = await RedisClient.connect(learner.redis);
       const reply = await again.call('INCR', 'n').catch(() => null);
       again.close();
       if (typeof reply === 'number') return performance.now() - lastAnswer;

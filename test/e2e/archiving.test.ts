@@ -1,4 +1,4 @@
-/** An operator turns an archive on, moves it and turns it off, with real processes and folders. */
+/** Tests how an operator manages an archive and restores clusters from it, with real processes and folders. */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,7 +22,7 @@ import { listingOf } from '../ops/archive/listing.ts';
 import { damage, filesOf } from '../ops/operator/archive/archived.ts';
 import { NEEDS_REDIS, portOf, roles, withEngine } from './engine/servers.ts';
 
-test('the log decides where the archive is, and nothing is uploaded without its key', async () => {
+test('an operator can turn an archive on, move it and turn it off', async (context) => {
   const path = temporaryDirectory();
   const at = (name: string): string => join(path, name);
   for (const name of ['key', 'other-key']) await succeed('archive', 'key', at(name));
@@ -31,46 +31,72 @@ test('the log decides where the archive is, and nothing is uploaded without its 
     const where = ['--cluster', cluster.clusterFile];
     const status = async () => (await cluster.workerStatus('w1'))!;
     await until('the archive is set', async () => archiveStats(await status())?.progress?.index || undefined);
-    assert.match(await succeed('status', ...where), /archive .*first; encrypted; through entry/);
-    assert.match((await scriptorium('bench', ...where)).stderr, /has an archive.*nothing was written/);
+    await context.test('`status` shows the archive that the worker was started with', async () => {
+      assert.match(await succeed('status', ...where), /archive .*first; encrypted; through entry/);
+    });
 
-    const mixed = await scriptorium('archive', 'set', at('first'), '--archive-key', at('other-key'), ...where);
-    assert.match(mixed.stderr, /a new key needs a new URL/);
-    const keyless = await scriptorium('archive', 'set', at('sealed'), '--archive-key', at('other-key'), ...where);
-    assert.equal(keyless.code, 5);
-    assert.equal(existsSync(at('sealed')), false);
-    assert.match((await scriptorium('check', ...where)).stdout, /lacks the key of the archive/);
+    await context.test('`bench` refuses a cluster that has an archive', async () => {
+      assert.match((await scriptorium('bench', ...where)).stderr, /has an archive.*nothing was written/);
+    });
 
-    writeFileSync(at('file'), '');
-    const broken = await scriptorium('archive', 'set', at('file'), '--archive-key', at('key'), ...where);
-    assert.match(broken.stdout, /FAILS: .*ENOTDIR/);
+    await context.test('`archive set` refuses a new key for the same URL', async () => {
+      const mixed = await scriptorium('archive', 'set', at('first'), '--archive-key', at('other-key'), ...where);
+      assert.match(mixed.stderr, /a new key needs a new URL/);
+    });
 
-    await succeed('snapshot', 'take', '--compact', ...where);
-    assert.match(await succeed('archive', 'set', at('second'), '--archive-days', '7', ...where), /encrypted; keeps 7/);
-    assert.match((await scriptorium('check', ...where)).stdout, /started with another archive/);
-    assert.match(
-      await succeed('archive', 'set', '--archive-tiering', 'on', ...where),
-      /second; encrypted; keeps 7 days; tiering/,
-    );
-    assert.match(await succeed('archive', 'set', '--archive-days', '0', ...where), /second; encrypted; tiering/);
+    await context.test('a worker uploads nothing to an archive whose key it lacks', async () => {
+      const keyless = await scriptorium('archive', 'set', at('sealed'), '--archive-key', at('other-key'), ...where);
+      assert.equal(keyless.code, 5);
+      assert.equal(existsSync(at('sealed')), false);
+      assert.match((await scriptorium('check', ...where)).stdout, /lacks the key of the archive/);
+    });
 
-    // A planned stop leaves nothing behind, although no other leader follows.
+    await context.test('`archive set` reports a store that cannot be written', async () => {
+      writeFileSync(at('file'), '');
+      const broken = await scriptorium('archive', 'set', at('file'), '--archive-key', at('key'), ...where);
+      assert.match(broken.stdout, /FAILS: .*ENOTDIR/);
+    });
+
+    await context.test("the archive's settings in the log override the worker's flags", async () => {
+      await succeed('snapshot', 'take', '--compact', ...where);
+      assert.match(
+        await succeed('archive', 'set', at('second'), '--archive-days', '7', ...where),
+        /encrypted; keeps 7/,
+      );
+      assert.match((await scriptorium('check', ...where)).stdout, /started with another archive/);
+      assert.match(
+        await succeed('archive', 'set', '--archive-tiering', 'on', ...where),
+        /second; encrypted; keeps 7 days; tiering/,
+      );
+      assert.match(await succeed('archive', 'set', '--archive-days', '0', ...where), /second; encrypted; tiering/);
+    });
+
     await using client = await Client.connect({ workers: [cluster.workers[0]!.address] });
-    const { firstIndex } = await client.proposeSyntheticBatch([Buffer.alloc(10)]);
-    await cluster.process('w1').stop();
-    const verified = await succeed('archive', 'verify', at('second'), '--archive-key', at('key'), '--json');
-    assert.ok(JSON.parse(verified).spans.at(-1).last.index >= firstIndex, verified);
+    await context.test(
+      'a leader archives all its entries before a planned stop, even without a successor',
+      async () => {
+        const { firstIndex } = await client.proposeSyntheticBatch([Buffer.alloc(10)]);
+        await cluster.process('w1').stop();
+        const verified = await succeed('archive', 'verify', at('second'), '--archive-key', at('key'), '--json');
+        assert.ok(JSON.parse(verified).spans.at(-1).last.index >= firstIndex, verified);
+      },
+    );
 
-    await cluster.startWorker('w1');
-    await succeed('archive', 'off', ...where);
-    await cluster.process('w1').stop();
-    await cluster.startWorker('w1');
-    await client.proposeSyntheticBatch([Buffer.alloc(10)]);
-    assert.match(await succeed('status', ...where), /archive OFF, although a worker names .*first/);
+    await context.test(
+      "`archive off` stays in force after a restart, although the worker's flags name an archive",
+      async () => {
+        await cluster.startWorker('w1');
+        await succeed('archive', 'off', ...where);
+        await cluster.process('w1').stop();
+        await cluster.startWorker('w1');
+        await client.proposeSyntheticBatch([Buffer.alloc(10)]);
+        assert.match(await succeed('status', ...where), /archive OFF, although a worker names .*first/);
+      },
+    );
   });
 });
 
-test('a Redis engine is archived, by workers that started without an archive', NEEDS_REDIS, async () => {
+test('a Redis engine is archived when the archive is set after its workers have started', NEEDS_REDIS, async () => {
   const path = temporaryDirectory();
   await withCluster(withEngine({ scribes: 1 }), async (cluster) => {
     const { leader } = await roles(cluster);
@@ -89,14 +115,17 @@ test('a Redis engine is archived, by workers that started without an archive', N
   });
 });
 
-// `init --from` brings back each kind of state machine as it was before a wrong command, from what real workers have
-// archived.
+// Each of the following tests restores one kind of state machine with `init --from`, to its state before an unwanted
+// command. Real workers write the archives.
 
 const SMALL = { scribes: 1, workers: 1 };
 
 const commitIndexOf = async (cluster: Cluster): Promise<number> => (await cluster.workerStatus('w1'))!.commitIndex;
 
-/** Runs `live` on a cluster that archives, and ends it when the archive has all and is verified. Returns the archive's URL. */
+/**
+ * Runs `live` on a cluster with an archive. Ends the cluster when the archive is complete and verified, and returns the
+ * archive's URL.
+ */
 async function archiveOf(
   options: ClusterOptions,
   live: (cluster: Cluster, archive: Archive) => Promise<void>,
@@ -133,7 +162,7 @@ async function withClient<T>(cluster: Cluster, use: (client: Client) => Promise<
   return await use(client).finally(() => client.close());
 }
 
-test('a state machine with TLS, across a change of its code, and with one scribe restored on another host', async () => {
+test('a cluster with TLS is restored across a code upgrade, with one scribe formatted separately', async () => {
   const writeTill = (price: number) => (directory: string) => {
     const path = join(directory, 'till.mjs');
     writeFileSync(
@@ -186,7 +215,7 @@ test('a state machine with TLS, across a change of its code, and with one scribe
   assert.equal((await scriptorium('archive', 'verify', url, '--json')).code, 5);
 });
 
-test('named logs, whose records are in data blobs, with expiry held', async () => {
+test('named logs are restored from archived data blobs', async (context) => {
   const options = { ...SMALL, machine: 'scriptorium/logs' };
   const records = Array.from({ length: 300 }, (_, number) => `${number}`.padEnd(64 * 1024, '.'));
   const withLog = <T>(cluster: Cluster, use: (log: NamedLog) => Promise<T>) =>
@@ -211,65 +240,77 @@ test('named logs, whose records are in data blobs, with expiry held', async () =
       await log.delete();
     }),
   );
-  await Cluster.with(restoring(options, url, index, '--hold'), (cluster) =>
-    withLog(cluster, async (log) => {
-      await log.setRetention({ maxAgeMillis: 1 });
-      assert.match((await scriptorium('check', '--cluster', cluster.clusterFile)).stdout, /expiry and timers are held/);
-      const read: string[] = [];
-      for await (const { bytes } of log.read()) read.push(Buffer.from(bytes).toString());
-      assert.ok(read.length === records.length && read.every((record, at) => record === records[at]));
-      assert.match(await operate(cluster, 'release'), /^released/);
-      await until('retention', async () => (await log.status()).firstIndex > records.length || undefined);
+  await context.test('`--hold` keeps records from expiring until `release`', () =>
+    Cluster.with(restoring(options, url, index, '--hold'), (cluster) =>
+      withLog(cluster, async (log) => {
+        await log.setRetention({ maxAgeMillis: 1 });
+        assert.match(
+          (await scriptorium('check', '--cluster', cluster.clusterFile)).stdout,
+          /expiry and timers are held/,
+        );
+        const read: string[] = [];
+        for await (const { bytes } of log.read()) read.push(Buffer.from(bytes).toString());
+        assert.ok(read.length === records.length && read.every((record, at) => record === records[at]));
+        assert.match(await operate(cluster, 'release'), /^released/);
+        await until('retention', async () => (await log.status()).firstIndex > records.length || undefined);
 
-      const where = { clusterId: cluster.clusterId, scribes: [cluster.scribes[0]!.address] };
-      await assert.rejects(committedCommands({ ...where, from: index + 2 }).next(), /was restored up to entry/);
-      for await (const command of committedCommands({ ...where, from: index + 1 })) assert.ok(command.index > 2 ** 31);
-    }),
+        const where = { clusterId: cluster.clusterId, scribes: [cluster.scribes[0]!.address] };
+        await assert.rejects(committedCommands({ ...where, from: index + 2 }).next(), /was restored up to entry/);
+        for await (const command of committedCommands({ ...where, from: index + 1 }))
+          assert.ok(command.index > 2 ** 31);
+      }),
+    ),
   );
 
-  damage(firstDataBlob);
-  const made = ['--dir', temporaryDirectory(), '--scribe', 'a=127.0.0.1:1', '--segment-mebibytes', '16'];
-  const init = ['init', ...made, '--from', url, '--until', `${index}`];
-  const refused = await scriptorium(...init);
-  assert.ok(refused.code !== 0 && refused.stderr.includes('--without-lost-data-blobs'), refused.stderr);
-  const { code, stderr } = await scriptorium(...init, '--without-lost-data-blobs');
-  assert.equal(code, 0, stderr);
-  assert.match(stderr, /log orders has records in lost data blobs, between 1 and \d+/);
+  await context.test('a restore with a damaged data blob needs a flag, and names the affected log', async () => {
+    damage(firstDataBlob);
+    const made = ['--dir', temporaryDirectory(), '--scribe', 'a=127.0.0.1:1', '--segment-mebibytes', '16'];
+    const init = ['init', ...made, '--from', url, '--until', `${index}`];
+    const refused = await scriptorium(...init);
+    assert.ok(refused.code !== 0 && refused.stderr.includes('--without-lost-data-blobs'), refused.stderr);
+    const { code, stderr } = await scriptorium(...init, '--without-lost-data-blobs');
+    assert.equal(code, 0, stderr);
+    assert.match(stderr, /log orders has records in lost data blobs, between 1 and \d+/);
+  });
 });
 
-test('the Redis engine, where a transaction that spans entries is there whole or not at all', NEEDS_REDIS, async () => {
-  const options = withEngine(SMALL);
-  const large = 'x'.repeat(1536 * 1024);
-  let index = 0;
-  const url = await archiveOf(options, async (cluster, archive) => {
-    const redis = await RedisClient.connect(cluster.workers[0]!.redis);
-    await redis.call('SET', 'first', '1');
-    await operate(cluster, 'snapshot', 'take');
-    await until('the snapshot in the archive', async () => (await listingOf(archive)).snapshots[0]);
-    for (const words of [
-      ['SET', 'second', '2'],
-      ['MULTI'],
-      ['SET', 'small', '3'],
-      ['SET', 'large', large],
-      ['EXEC'],
-      ['FLUSHALL'],
-    ])
-      await redis.call(...(words as [string]));
-    redis.close();
-    for await (const entry of committedCommands({
-      clusterId: cluster.clusterId,
-      scribes: [cluster.scribes[0]!.address],
-    }))
-      if (entry.command[0] === KIND.unfinished) ({ index } = entry);
-  });
-  for (const [last, keys] of [
-    [index, 2],
-    [index + 1, 4],
-  ] as const)
-    await Cluster.with(restoring(options, url, last), async (cluster) => {
+test(
+  'a restore of the Redis engine keeps all or nothing of a transaction that spans entries',
+  NEEDS_REDIS,
+  async () => {
+    const options = withEngine(SMALL);
+    const large = 'x'.repeat(1536 * 1024);
+    let index = 0;
+    const url = await archiveOf(options, async (cluster, archive) => {
       const redis = await RedisClient.connect(cluster.workers[0]!.redis);
-      assert.equal(await redis.call('SET', 'new', '4'), 'OK');
-      assert.equal(await redis.call('DBSIZE'), keys + 1);
+      await redis.call('SET', 'first', '1');
+      await operate(cluster, 'snapshot', 'take');
+      await until('the snapshot in the archive', async () => (await listingOf(archive)).snapshots[0]);
+      for (const words of [
+        ['SET', 'second', '2'],
+        ['MULTI'],
+        ['SET', 'small', '3'],
+        ['SET', 'large', large],
+        ['EXEC'],
+        ['FLUSHALL'],
+      ])
+        await redis.call(...(words as [string]));
       redis.close();
+      for await (const entry of committedCommands({
+        clusterId: cluster.clusterId,
+        scribes: [cluster.scribes[0]!.address],
+      }))
+        if (entry.command[0] === KIND.unfinished) ({ index } = entry);
     });
-});
+    for (const [last, keys] of [
+      [index, 2],
+      [index + 1, 4],
+    ] as const)
+      await Cluster.with(restoring(options, url, last), async (cluster) => {
+        const redis = await RedisClient.connect(cluster.workers[0]!.redis);
+        assert.equal(await redis.call('SET', 'new', '4'), 'OK');
+        assert.equal(await redis.call('DBSIZE'), keys + 1);
+        redis.close();
+      });
+  },
+);

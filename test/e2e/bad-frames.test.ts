@@ -1,6 +1,6 @@
 /**
- * What strangers may send to the ports of a running cluster. Every case ends that one link, for a reason that is said where
- * the protocol has words for it, and is nothing to anybody else: the cluster goes on in its term, with its memory bounded.
+ * Sends malformed input to the ports of a running cluster. The server must close only that link, with a close code
+ * where the protocol has one. The cluster must keep serving in the same term, with bounded memory.
  */
 
 import assert from 'node:assert/strict';
@@ -22,7 +22,7 @@ import { RedisClient } from '../harness/redis-client.ts';
 
 const SEED = 7_101;
 const FOREIGN_CLUSTER = 'f'.repeat(32);
-/** What one server may grow by through all of this. */
+/** The most by which the memory of one server may grow over all tests. */
 const MAX_GROWTH_KIBIBYTES = 64 * 1024;
 
 /** Sends frames over a fresh link and resolves to the code the other side closes it with. */
@@ -46,7 +46,7 @@ async function closedAfter(address: string, bytes: Uint8Array | string): Promise
   if (!socket.closed) await new Promise((resolve) => socket.once('close', resolve)); // a reset closes it too
 }
 
-describe('a running cluster that is sent', () => {
+describe('a server of a running cluster', () => {
   let cluster: Cluster;
   let clusterId = '';
   let term = 0;
@@ -69,7 +69,7 @@ describe('a running cluster that is sent', () => {
   });
   after(() => cluster?.end());
 
-  test('garbage instead of a handshake closes the link (N03)', async () => {
+  test('closes a link that sends garbage instead of a handshake (N03)', async () => {
     for (const { address } of servers())
       for (const length of [0, 1, 3, 4, 12, 64, 511, 4096, 65_536]) {
         const code = await closeCodeAfter(address, [randomBytes(length)]);
@@ -77,7 +77,7 @@ describe('a running cluster that is sent', () => {
       }
   });
 
-  test('a handshake cut short or with one bit changed closes the link or is refused (N02, N03)', async () => {
+  test('closes a link whose handshake is truncated or has a flipped bit (N02, N03)', async () => {
     const good = identify('worker', clusterId);
     for (let round = 0; round < 64; round += 1) {
       const { address } = random.pick(servers());
@@ -87,7 +87,7 @@ describe('a running cluster that is sent', () => {
     }
   });
 
-  test('garbage after a good handshake closes the link (N03, N05)', async () => {
+  test('closes a link that sends garbage after a valid handshake (N03, N05)', async () => {
     for (const { address } of servers())
       for (let round = 0; round < 16; round += 1) {
         const role = random.pick(['worker', 'client'] as const);
@@ -96,28 +96,30 @@ describe('a running cluster that is sent', () => {
       }
   });
 
-  test('a text frame closes the link (N16)', async () => {
+  test('closes a link that sends a text frame (N16)', async () => {
     for (const { address } of servers()) assert.equal(await closeCodeAfter(address, ['hello']), 1003);
   });
 
-  test('a frame beyond the limit closes the link before it is read (N01)', async () => {
+  test('closes a link that sends a frame above the size limit (N01)', async () => {
     for (const { address } of servers()) {
       const code = await closeCodeAfter(address, [new Uint8Array(MAX_FRAME_BYTES + 1)]);
-      // The side that closes while it is being written to may lose its last word.
+      // A server that closes while data is still arriving resets the connection, so its close frame may be lost.
       assert.ok([1009, 1006].includes(code), `closed with ${code}`);
     }
   });
 
-  test('no HTTP at all, or a request for something else, closes the connection (N17)', async () => {
+  test('closes a connection that does not send a WebSocket upgrade (N17)', async () => {
     const requests = ['\r\n\r\n', 'GET / HTTP/1.1\r\nHost: x\r\n\r\n', `GET /${'x'.repeat(100_000)} HTTP/1.1\r\n\r\n`];
     for (const { address } of servers())
       for (const request of [...requests, randomBytes(1000)]) await closedAfter(address, request);
   });
 
-  test('a handshake from another cluster is refused, and its worker learns nothing (N06)', async () => {
+  test('refuses a handshake from another cluster (N06)', async () => {
     for (const { address } of servers())
       assert.equal(await closeCodeAfter(address, [identify('worker', FOREIGN_CLUSTER)]), 1008);
+  });
 
+  test('reveals no term, leader or log to a worker of another cluster (N06)', async () => {
     const addresses = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
     const [listen = '', admin = ''] = addresses;
     const scribes = cluster.scribes.map(({ address }) => address).join(',');
@@ -134,7 +136,7 @@ describe('a running cluster that is sent', () => {
     }
   });
 
-  test('all that serves on, in the term it was in and in the memory it had', async (context) => {
+  test('still serves in the same term after all the malformed input', async () => {
     const status = await cluster.workerStatus('w1');
     assert.equal(status?.role, 'leader');
     assert.equal(status.term, term);
@@ -142,6 +144,9 @@ describe('a running cluster that is sent', () => {
     assert.equal(await redis.call('SET', 'still', 'here'), 'OK');
     assert.equal(await redis.call('GET', 'still'), 'here');
     redis.close();
+  });
+
+  test('has grown by less than 64 MiB after all the malformed input', (context) => {
     for (const { id } of servers()) {
       const grown = residentKibibytes(cluster.process(id).pid) - memory.get(id)!;
       context.diagnostic(`${id} grew by ${grown} KiB`);

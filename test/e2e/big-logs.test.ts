@@ -1,6 +1,6 @@
 /**
- * Many named logs, written in turn: in a soak far more than the workers' memory holds. Memory and space are checked, and
- * speeds are printed. As root, the workers' memory is limited.
+ * Writes to many named logs in turn, in a soak far more than fits in the workers' memory. Checks the use of memory and
+ * disk space, and prints the speeds. When the test runs as root, a control group limits the workers' memory.
  */
 
 import assert from 'node:assert/strict';
@@ -24,16 +24,16 @@ const GIBIBYTES = budget(1 / 16, 8);
 const LOGS = budget(1000, 100_000);
 const WORKER_BYTES = 512 * MIB;
 const RECORD_BYTES = 4096;
-/** Of each log. A multiple of ten, for the trim. */
+/** Records in each log. A multiple of ten, because nine tenths are trimmed. */
 const RECORDS = 10 * Math.max(1, Math.round((GIBIBYTES * 1024 * MIB) / LOGS / RECORD_BYTES / 10));
 const SIZE = Math.ceil((GIBIBYTES * 1024 * MIB) / LOGS / RECORDS);
 const OLD_LOG_BYTES = budget(8, 1024) * MIB;
-/** See docs/operating/log-retention.md. In small, the log between two snapshots lies in at most four segments. */
+/** See docs/operating/log-retention.md. In a small run, the log between two snapshots takes at most four segments. */
 const LOG_BOUND_BYTES = budget(64 * MIB, 2 * DEFAULT_SNAPSHOT_LOG_BYTES);
 const SETTLE_SECONDS = 120 + 60 * GIBIBYTES;
 const deadlineMillis = 120_000;
 
-/** The default sizes are for many GiB. */
+/** Scales the cluster down for a small run. The default sizes are meant for many GiB. */
 const IN_PROPORTION = {
   scribes: 1,
   initFlags: ['--segment-mebibytes', '16'],
@@ -58,7 +58,7 @@ function peakResidentBytes(id: string): number {
   return 1024 * Number(/VmHWM:\s*(\d+)/.exec(status)?.[1]);
 }
 
-/** Runs `work` for 0 to `count` - 1, so many at a time. Returns the seconds. */
+/** Runs `work` for 0 to `count` - 1, with `callers` calls at a time. Returns the seconds that this took. */
 async function each(count: number, callers: number, work: (at: number) => Promise<unknown>) {
   const start = performance.now();
   let next = 0;
@@ -82,11 +82,11 @@ async function withLogs(workers: readonly string[], use: (logs: NamedLogs) => Pr
   await use(new NamedLogs(client, { deadlineMillis }));
 }
 
-/** The most that any scribe takes on its disk. */
+/** Returns the disk space of the scribe that uses the most. */
 function scribeBytes(): number {
   // The six free segments that a journal may keep would hide all data blobs of a small run.
   const command = `du -sk ${budget('--exclude=spare-*', '')} "$0" 2>&-; true`;
-  // `du` fails if a file goes while it counts.
+  // `du` fails if a file is deleted while it counts.
   const du = (directory: string): string => execFileSync('sh', ['-c', command, directory]).toString();
   return Math.max(...cluster.scribes.map(({ directory }) => 1024 * Number.parseInt(du(directory), 10)));
 }
@@ -168,7 +168,7 @@ class MemoryLimit {
     this.#group = group;
   }
 
-  /** Why there can be no limit here, or the limit. */
+  /** Returns the limit, or the reason why this machine allows none. */
   static create(name: string, bytes: number): MemoryLimit | string {
     try {
       const groups = readFileSync('/proc/self/cgroup', 'utf8');
@@ -190,7 +190,7 @@ class MemoryLimit {
     }
   }
 
-  /** What `start` starts is limited from its first instruction, so Node.js sizes its heap as in a container. */
+  /** Limits the processes that `start` spawns from their first instruction, so Node.js sizes its heap to the limit. */
   async around(start: () => Promise<void>): Promise<void> {
     writeFileSync(`${this.#group}/cgroup.procs`, `${process.pid}`);
     await start().finally(() => writeFileSync(`${this.#home}/cgroup.procs`, `${process.pid}`));
@@ -203,7 +203,9 @@ class MemoryLimit {
   }
 }
 
-test('named logs take bounded memory, and a trim frees their space', { skip: missing('fio') }, async () => {
+test('many named logs need bounded memory, and free their disk space when they are trimmed', {
+  skip: missing('fio'),
+}, async () => {
   cluster = await Cluster.create({ workers: 2, machine: 'scriptorium/logs', ...budget<object>(IN_PROPORTION, {}) });
   const limits: MemoryLimit[] = [];
   try {

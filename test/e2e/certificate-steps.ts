@@ -18,7 +18,7 @@ export const untilOut = (client: Client): Promise<boolean> =>
     ),
   );
 
-/** Gives certificates to a cluster that has none, and to the writers. */
+/** Moves a running cluster, and the writers, from plain connections to TLS with certificates. */
 export async function changeOver(cluster: Cluster, writers: Writers): Promise<void> {
   await operate(cluster, 'certificate', 'init');
   for (const { id } of cluster.workers) await cluster.certify('worker', id);

@@ -1,4 +1,4 @@
-/** What real clusters tell of their faults. `check` finds nothing wrong with a good one, and ten faults at once in another. */
+/** Plants faults in real clusters, and tests what `check`, `status`, the logs and /readyz report about them. */
 
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
@@ -26,7 +26,7 @@ import { connect } from './certificate-steps.ts';
 const SECRET = 'a-password-that-nobody-must-see';
 const DISK_MEBIBYTES = 64;
 
-/** A copy of the program that takes itself for an old version. Returns its script. */
+/** Makes a copy of the program that reports an old version number. Returns the path of its main script. */
 function oldProgram(directory: string): string {
   cpSync(join(ROOT, 'dist', 'src'), join(directory, 'dist', 'src'), { recursive: true });
   for (const name of ['node_modules', 'build', 'package.json']) symlinkSync(join(ROOT, name), join(directory, name));
@@ -34,12 +34,12 @@ function oldProgram(directory: string): string {
   return join(directory, 'dist', 'src', 'cli', 'main.js');
 }
 
-/** From dist/test/harness back to the sources. */
+/** The script is in the sources, because the compiler does not copy it. */
 const SCRIPT = join(ROOT, 'test', 'harness', 'lossy_relay.py');
 
 /**
- * A relay in front of a server that loses packets, so that TCP has to send them again (see lossy_relay.py). Listens at
- * a port of loopback and passes on to another one. Loses so many percent of what clients send. Returns its end.
+ * Starts a relay that drops `percent` of the packets from clients, so that TCP has to retransmit (see lossy_relay.py).
+ * The relay listens at `port` on loopback and forwards to `behind`. Returns a function that stops the relay.
  */
 async function startLossyRelay(port: number, behind: number, percent: number): Promise<() => void> {
   const relay = spawn('python3', [SCRIPT, `${port}`, `${behind}`, `${percent}`], {
@@ -53,7 +53,7 @@ async function startLossyRelay(port: number, behind: number, percent: number): P
   return () => relay.kill();
 }
 
-/** What was planted, to be removed in the opposite order. */
+/** Plants faults in a cluster, and removes them in reverse order. */
 class Planted {
   readonly cluster: Cluster;
   readonly #undo: (() => unknown)[] = [];
@@ -100,7 +100,7 @@ class Planted {
     return { small, lazy };
   }
 
-  /** Puts a relay that loses packets before `a`, and one that can cut before `b`. */
+  /** Puts a relay that drops packets in front of scribe `a`, and a relay that can cut links in front of `b`. */
   async network(): Promise<Relay> {
     const [lossy = 0, cutting = 0] = await freePorts(2);
     const a = this.cluster.scribes[0]!;
@@ -132,7 +132,7 @@ async function writeUntilFull(cluster: Cluster, id: string): Promise<void> {
   });
 }
 
-/** Returns the alarms that must follow, each as its code and subject. */
+/** Plants ten faults. Returns the expected alarms, each as its code and subject. */
 async function plantTen(planted: Planted): Promise<readonly string[]> {
   const { cluster } = planted;
   const { small, lazy } = await planted.disks();
@@ -176,7 +176,7 @@ const NINE = [
 ];
 
 describe('check', () => {
-  test('finds nothing wrong with a good cluster that is busy, and names a worker that does not answer', () =>
+  test('reports on a healthy cluster under load', (context) =>
     withCluster({ workers: 1 }, async (cluster) => {
       await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
       const command = encodeCommand(['SET', SECRET, SECRET].map((word) => Buffer.from(word)));
@@ -191,12 +191,18 @@ describe('check', () => {
       const [good, bad] = await Promise.all([check('--out', report), check('--workers', nobody)]);
       isOver = true;
       await Promise.all(writing);
-      assert.deepEqual([good.code, good.stdout], [0, 'good: nothing is wrong with 3 scribes and 1 worker\n']);
-      assert.equal(bad.code, 5);
-      assert.match(bad.stdout, /^bad: silent-server: .*ECONNREFUSED.*Cost: .*Remedy: .*\n$/);
-      const text = readFileSync(report, 'utf8');
-      assert.ok(!text.includes(SECRET));
-      assert.equal(JSON.parse(text).cluster.scribes.length, 3);
+      await context.test('it finds nothing wrong', () => {
+        assert.deepEqual([good.code, good.stdout], [0, 'good: nothing is wrong with 3 scribes and 1 worker\n']);
+      });
+      await context.test('it names a given worker that does not answer', () => {
+        assert.equal(bad.code, 5);
+        assert.match(bad.stdout, /^bad: silent-server: .*ECONNREFUSED.*Cost: .*Remedy: .*\n$/);
+      });
+      await context.test('its report file describes the scribes and contains no user data', () => {
+        const text = readFileSync(report, 'utf8');
+        assert.ok(!text.includes(SECRET));
+        assert.equal(JSON.parse(text).cluster.scribes.length, 3);
+      });
     }));
 
   test('finds ten faults at once', {
@@ -233,11 +239,11 @@ describe('check', () => {
   });
 });
 
-// What an operator sees of an outage: its story in a few lines of the logs at their default level, a `status` that fails, and
-// workers that say that they are not ready, and why. Ordinary clients leave no trace.
+// What an operator sees of an outage: a few log lines at the default level, a `status` that fails, and workers that
+// report why they are not ready.
 
 const CLIENTS = 40;
-/** Of all processes together, from the loss of a leader and a scribe to the last word of their return. */
+/** The most lines that all processes together may log between the loss of a leader and a scribe and their return. */
 const MAX_LINES = 14;
 const DEADLINE_MILLIS = 20_000;
 
@@ -247,7 +253,7 @@ interface Line {
   readonly msg: string;
 }
 
-/** What was logged from the moment this was made. */
+/** The lines that the servers of a cluster have logged since this object was created. */
 class Story {
   readonly #cluster: Cluster;
   readonly #told = new Map<ServerProcess, number>();
@@ -295,7 +301,7 @@ const allReady = (cluster: Cluster): Promise<true> =>
     return told.every((answer) => answer === '200 ok\n') ? true : undefined;
   });
 
-test('O06 P31: an outage is told in a few lines, and a lost quorum by every worker, `status` and /readyz', () =>
+test('O06 P31: an operator can follow an outage in the logs, in `status` and at /readyz', (context) =>
   withCluster({}, async (cluster) => {
     await allReady(cluster);
     for (const { id } of cluster.workers)
@@ -303,43 +309,51 @@ test('O06 P31: an outage is told in a few lines, and a lost quorum by every work
         /leads|follows/.test(cluster.process(id).output) ? true : undefined,
       );
     const outage = new Story(cluster);
-    for (let client = 0; client < CLIENTS; client++) await write(cluster);
-    assert.deepEqual(outage.lines, [], 'clients that come and go are no news');
+    await context.test('clients that connect and disconnect cause no log lines', async () => {
+      for (let client = 0; client < CLIENTS; client++) await write(cluster);
+      assert.deepEqual(outage.lines, [], 'clients that come and go are no news');
+    });
 
-    const { id: leader } = await cluster.leader();
-    await Promise.all([leader, 'c'].map((id) => cluster.process(id).killHard()));
-    await cluster.leader([leader]);
-    await write(cluster);
-    await outage.hears('scribe lost', 2);
-    await outage.hears('leads: the leader before was lost', 1);
-    await cluster.startScribe('c');
-    await cluster.startWorker(leader);
-    await outage.hears('scribe back', 2);
-    await outage.hears('follows a leader', 2);
-    await allReady(cluster);
-    assert.ok(outage.lines.length <= MAX_LINES, JSON.stringify(outage.lines, null, 1));
+    await context.test('the loss and return of a leader and a scribe take only a few log lines', async () => {
+      const { id: leader } = await cluster.leader();
+      await Promise.all([leader, 'c'].map((id) => cluster.process(id).killHard()));
+      await cluster.leader([leader]);
+      await write(cluster);
+      await outage.hears('scribe lost', 2);
+      await outage.hears('leads: the leader before was lost', 1);
+      await cluster.startScribe('c');
+      await cluster.startWorker(leader);
+      await outage.hears('scribe back', 2);
+      await outage.hears('follows a leader', 2);
+      await allReady(cluster);
+      assert.ok(outage.lines.length <= MAX_LINES, JSON.stringify(outage.lines, null, 1));
+    });
 
     const lost = new Story(cluster);
-    await Promise.all(['b', 'c'].map((id) => cluster.process(id).killHard()));
-    await lost.hears('quorum lost', 3);
-    for (const { admin } of cluster.workers) {
-      assert.match(await ask(admin, '/readyz'), /^503 not ready: NO_QUORUM: .*only 1 of 3 scribes/);
-      assert.equal(await ask(admin, '/livez'), '200 ok\n');
-    }
-    const status = await scriptorium('status', '--cluster', cluster.clusterFile);
-    assert.equal(status.code, 4);
-    assert.match(status.stdout, /leader none/);
-    for (const { id } of cluster.workers) assert.match(status.stdout, new RegExp(`^${id} .*NO_QUORUM`, 'm'));
-    assert.match(status.stderr, /^scriptorium: NO_QUORUM: only 1 of 3 scribes/);
-
-    for (const id of ['b', 'c']) await cluster.startScribe(id);
-    await lost.hears('quorum back', 3);
-    await allReady(cluster);
-    assert.deepEqual([lost.count('quorum lost'), lost.count('quorum back')], [3, 3], 'each once');
-    const healed = await until('`status` to end with 0', async () => {
-      const finished = await scriptorium('status', '--cluster', cluster.clusterFile, '--json');
-      return finished.code === 0 ? finished : undefined;
+    await context.test('a lost quorum is reported by every worker, by /readyz and by `status`', async () => {
+      await Promise.all(['b', 'c'].map((id) => cluster.process(id).killHard()));
+      await lost.hears('quorum lost', 3);
+      for (const { admin } of cluster.workers) {
+        assert.match(await ask(admin, '/readyz'), /^503 not ready: NO_QUORUM: .*only 1 of 3 scribes/);
+        assert.equal(await ask(admin, '/livez'), '200 ok\n');
+      }
+      const status = await scriptorium('status', '--cluster', cluster.clusterFile);
+      assert.equal(status.code, 4);
+      assert.match(status.stdout, /leader none/);
+      for (const { id } of cluster.workers) assert.match(status.stdout, new RegExp(`^${id} .*NO_QUORUM`, 'm'));
+      assert.match(status.stderr, /^scriptorium: NO_QUORUM: only 1 of 3 scribes/);
     });
-    const { workers, quorum } = JSON.parse(healed.stdout) as { workers: unknown[]; quorum: boolean };
-    assert.deepEqual([workers.length, quorum], [3, true]);
+
+    await context.test('every worker logs the return of the quorum once, and `status` succeeds again', async () => {
+      for (const id of ['b', 'c']) await cluster.startScribe(id);
+      await lost.hears('quorum back', 3);
+      await allReady(cluster);
+      assert.deepEqual([lost.count('quorum lost'), lost.count('quorum back')], [3, 3], 'each once');
+      const healed = await until('`status` to end with 0', async () => {
+        const finished = await scriptorium('status', '--cluster', cluster.clusterFile, '--json');
+        return finished.code === 0 ? finished : undefined;
+      });
+      const { workers, quorum } = JSON.parse(healed.stdout) as { workers: unknown[]; quorum: boolean };
+      assert.deepEqual([workers.length, quorum], [3, true]);
+    });
   }));

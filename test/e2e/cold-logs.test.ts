@@ -1,4 +1,7 @@
-/** With an archive, named logs hold more than the scribes' disks do, each of which is a file system of its own. */
+/**
+ * Tests tiering: with an archive, named logs can hold more than fits on the scribes' disks. Each scribe gets a small
+ * file system of its own.
+ */
 
 import assert from 'node:assert/strict';
 import { mkdirSync, rmSync } from 'node:fs';
@@ -28,7 +31,7 @@ const FILLINGS = budget(1, 4);
 const LOGS = 16;
 const BATCH = 16;
 const RECORD_BYTES = 16_384;
-/** Of each log. */
+/** Records in each log. */
 const RECORDS = BATCH * Math.ceil((FILLINGS * DISK_MIB * MIB) / LOGS / BATCH / RECORD_BYTES);
 const TOTAL = LOGS * RECORDS * RECORD_BYTES;
 /** The defaults are for disks of many GiB: the log between two snapshots alone would be larger than these. */
@@ -41,7 +44,7 @@ const SCRIBES = budget(['a', 'b'], ['a', 'b', 'c']);
 const mib = (bytes: number): string => `${Math.round(bytes / MIB)} MiB`;
 const recordOf = (log: number, index: number): Buffer => Buffer.alloc(RECORD_BYTES, `${log}:${index};`);
 
-/** Mounts a disk for each scribe, and lets `use` make a cluster on them. All of it is gone afterwards. */
+/** Mounts a disk for each scribe, and lets `use` make a cluster on them. Removes cluster and disks afterwards. */
 async function onSmallDisks(directory: string, use: (site: Site) => Promise<void>): Promise<void> {
   mkdirSync(directory);
   const site = new Site(directory, await freePorts(12));
@@ -118,7 +121,7 @@ async function readAll(cluster: LocalCluster, worker: number, records: number, w
   console.log(`all is read back ${what}: ${mib((LOGS * records * RECORD_BYTES) / seconds)}/s`);
 }
 
-/** Waits until the archive is level, and the summary of the logs is too. */
+/** Waits until the archive has caught up with the log, and the worker's statistics count at least `bytes`. */
 const settled = ({ clusterId, workers }: LocalCluster, bytes: number): Promise<WorkerStatus> =>
   until('the archive to have all', async () => {
     const status = await askStatus(workers[0]!.address, { clusterId });
@@ -160,7 +163,7 @@ async function restore(site: Site, from: string, archive: string): Promise<void>
 
 for (const store of budget(['folder'], ['folder', 'minio'])) {
   const skip = noLoopDisks() || (store === 'minio' && noS3Server(store));
-  test(`logs that outgrow the disks are read and restored from ${store}`, { skip }, async () => {
+  test(`logs larger than the scribes' disks are read and restored from an archive (${store})`, { skip }, async () => {
     const scratch = temporaryDirectory();
     await using server = store === 'minio' ? await startS3Server('minio') : null;
     if (server !== null) useEndpoint(server.endpoint);

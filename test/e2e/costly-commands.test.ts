@@ -1,6 +1,6 @@
 /**
- * Requests that are each within all limits, and would together cost the key-value store too much time or memory. After each kind,
- * both workers still have their first state machine, and the cluster serves. Runs in a soak.
+ * Sends requests that are each within all limits, but could together cost a state machine too much time or memory.
+ * After each kind of request, no state machine may have been restarted, and the cluster must still serve.
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -28,26 +28,26 @@ const refused = (call: Promise<unknown>): Promise<void> => assert.rejects(call, 
 const HUGE_COUNT = [0xff, 0xff, 0xff, 0x7f];
 
 const VARIANTS: Readonly<Record<string, (redis: RedisClient, client: Client) => Promise<unknown>>> = {
-  'one large value, 20,000 times in one reply': (redis) =>
+  'a transaction reads one large value 20,000 times': (redis) =>
     transaction(
       redis,
       times(20_000, () => ['GET', 'large']),
     ),
-  'a large value that is taken for a number': (redis) =>
+  'a transaction increments a very long number 20,000 times': (redis) =>
     transaction(
       redis,
       times(20_000, () => ['INCR', 'digits']),
     ),
-  'a large value that grows and is read in turns': (redis) =>
+  'a transaction appends to a very long number and increments it in turns': (redis) =>
     transaction(
       redis,
       times(20_000, (number) => (number % 2 === 0 ? ['APPEND', 'digits', '1'] : ['INCR', 'digits'])),
     ),
-  'a command and a query that announce two billion words': async (_, client) => {
+  'a command and a query announce two billion words': async (_, client) => {
     await refused(client.propose(Buffer.from([ENTRY.pipeline, ...HUGE_COUNT, ...HUGE_COUNT])));
     await refused(client.read(Buffer.from([QUERY.commands, ...HUGE_COUNT])));
   },
-  'more values than the heap can hold': async (redis) => {
+  'a client writes more values than the heap can hold': async (redis) => {
     const keys = times(200, (number) => `full:${number}`);
     for (const key of keys)
       if (/OOM/.test(String(await redis.call('SET', key, MEGABYTE)))) return await redis.call('DEL', ...keys);
@@ -55,7 +55,7 @@ const VARIANTS: Readonly<Record<string, (redis: RedisClient, client: Client) => 
   },
 };
 
-test('M03 M04: no client ends the workers', (context) =>
+test("M03 M04: the workers' state machines survive costly requests", (context) =>
   withCluster(
     { workers: 2, workerNodeFlags: ['--max-old-space-size=150'], workerFlags: ['--election-timeout-millis', '3000'] },
     async (cluster) => {
@@ -90,11 +90,11 @@ const CALLERS = 32;
 const deadlineMillis = 60_000;
 const SMALL_HEAP = ['--max-old-space-size=40'];
 const LARGE_HEAP = ['--max-old-space-size=400'];
-/** With these texts, a later measurement finds the heap full too. */
+/** Texts that are forced in after the first refusal, so that later measurements also find the heap full. */
 const FURTHER = 200;
 const TEXT = Buffer.alloc(16 * 1024, 'x');
 
-test('M15: a leader refuses commands before its heap is full, reads go on, and there are two ways back', async (context) => {
+test('M15: a leader refuses commands before its heap is full', async (context) => {
   const cluster = await createCluster({
     scribes: 1,
     workers: 2,
@@ -107,7 +107,7 @@ test('M15: a leader refuses commands before its heap is full, reads go on, and t
     const numberIn = (answer: Uint8Array): number => Number(Buffer.from(answer).toString());
     const propose = async (command: Uint8Array, evenIfFull = false): Promise<number> =>
       numberIn((await client.propose(command, { deadlineMillis, evenIfFull })).result);
-    /** Undefined if the leader's memory is full. Any other error is none that it may give. */
+    /** Resolves with undefined if the leader's memory is full. Any other error fails the test. */
     const write = (): Promise<number | undefined> =>
       propose(TEXT).catch((error: ScriptoriumError) => {
         assert.deepEqual([error.code, error.outcome], ['MEMORY_FULL', 'not-executed'], String(error));
@@ -123,18 +123,27 @@ test('M15: a leader refuses commands before its heap is full, reads go on, and t
     context.diagnostic(`${acknowledged} writes were accepted`);
     await Promise.all(Array.from({ length: FURTHER }, () => propose(TEXT, true)));
     const kept = acknowledged + FURTHER;
-    assert.equal(numberIn(await client.read(new Uint8Array(0), { deadlineMillis })), kept);
-    const reason = /the state needs \d+ % of the 40(\.0)? MiB/;
-    await assertRefused(['status', '--cluster', cluster.clusterFile], { exit: 4, code: 'MEMORY_FULL', reason });
+    await context.test('reads are still answered', async () => {
+      assert.equal(numberIn(await client.read(new Uint8Array(0), { deadlineMillis })), kept);
+    });
 
-    await cluster.startWorker('w2', LARGE_HEAP);
-    assert.equal(await accepted(), kept + 1);
-    assert.equal((await cluster.leader()).id, 'w2');
+    await context.test('`status` reports the full memory', async () => {
+      const reason = /the state needs \d+ % of the 40(\.0)? MiB/;
+      await assertRefused(['status', '--cluster', cluster.clusterFile], { exit: 4, code: 'MEMORY_FULL', reason });
+    });
 
-    await cluster.process('w2').killHard();
-    await assert.rejects(propose(TEXT), { code: 'MEMORY_FULL' });
-    assert.equal(await propose(Buffer.from('drop'), true), 0);
-    assert.equal(await accepted(), 1);
+    await context.test('a worker with a larger heap takes over and accepts commands', async () => {
+      await cluster.startWorker('w2', LARGE_HEAP);
+      assert.equal(await accepted(), kept + 1);
+      assert.equal((await cluster.leader()).id, 'w2');
+    });
+
+    await context.test('commands are accepted again after a command with `evenIfFull` has removed data', async () => {
+      await cluster.process('w2').killHard();
+      await assert.rejects(propose(TEXT), { code: 'MEMORY_FULL' });
+      assert.equal(await propose(Buffer.from('drop'), true), 0);
+      assert.equal(await accepted(), 1);
+    });
     assert.doesNotMatch(cluster.output(), /died/);
   });
 });

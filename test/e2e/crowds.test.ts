@@ -1,6 +1,6 @@
 /**
- * Crowds at the ports of a cluster with certificates: connections that say nothing or half of something, and slow ones. Meanwhile
- * writes go on, and a scribe that was away finds its way back through the crowd.
+ * Floods the ports of a cluster with connections that are silent, stop halfway through a handshake, or send very
+ * slowly. Writes must continue meanwhile, and a restarted server must be able to connect again.
  */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -37,7 +37,7 @@ function keysIn(directory: string): ConnectionOptions {
   return { key, cert, ca, checkServerIdentity: () => undefined };
 }
 
-/** Connections to one port that say nothing, half of something, or a byte every second. */
+/** Many connections to one port, which send nothing, half a handshake, or one byte every second. */
 class Crowd {
   readonly #target: { readonly host: string; readonly port: number };
   readonly #keys: ConnectionOptions | null;
@@ -72,7 +72,7 @@ class Crowd {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  /** From one of many addresses of this machine, so that the crowd is not a single host. */
+  /** Connects without TLS from one of many local addresses, so that the crowd does not look like a single host. */
   #anonymous(number: number): Promise<Socket> {
     return this.#join(connect({ ...this.#target, localAddress: `127.0.1.${1 + (number % 100)}` }), 'connect');
   }
@@ -94,7 +94,7 @@ class Crowd {
   }
 }
 
-test('N11 N12 N14: crowds of silent and slow connections end no service, and lock no member out', (context) =>
+test('N11 N12 N14: crowds of silent and slow connections neither stop a server nor lock a member out', (context) =>
   withCluster({ workers: 2, tls: true }, async (cluster) => {
     const shop = await cluster.certify('client', 'shop');
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address), tls: shop });
@@ -113,7 +113,7 @@ test('N11 N12 N14: crowds of silent and slow connections end no service, and loc
       await crowd.addSilent(CROWD);
       await write();
       if (address === scribe!.address) {
-        // The worker that leads has to get through the crowd again.
+        // A restarted worker has to connect to the scribe through the crowd.
         await cluster.process(leader.id).killHard();
         await cluster.startWorker(leader.id);
         await until(
@@ -134,7 +134,7 @@ test('N11 N12 N14: crowds of silent and slow connections end no service, and loc
     }
   }));
 
-// Somebody opens more sockets to every port than a server has descriptors, and says nothing, or half of something.
+// An attacker opens more sockets to every port than a server has file descriptors, and sends nothing or half a request.
 
 const DESCRIPTORS = 256;
 const SOCKETS = 400;
@@ -157,7 +157,7 @@ async function open(address: string, text: string): Promise<Socket> {
   return socket;
 }
 
-test('N12 O07: idle sockets beyond the descriptors lock nobody out and end no server', () =>
+test('N12 O07: servers keep accepting clients when idle sockets outnumber their file descriptors', () =>
   withCluster({ workers: 1, descriptors: DESCRIPTORS }, async (cluster) => {
     const { address, redis } = await cluster.leader();
     const ports = [...cluster.scribes.map((scribe) => scribe.address), address, redis];

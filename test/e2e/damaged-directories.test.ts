@@ -1,6 +1,6 @@
 /**
- * Directories that a scribe must not simply go on with: another's, a torn one, a corrupt one. Each is a real one, left behind
- * by kill -9 of a scribe under writes, and the cluster goes on without it.
+ * Tests how a scribe treats a directory that is foreign, torn or corrupt. Each directory is a real one, left behind by
+ * a scribe that was killed with SIGKILL, and then changed by the test.
  */
 
 import assert from 'node:assert/strict';
@@ -18,10 +18,10 @@ import { assertRefused, snapshot } from './refusals.ts';
 
 const WRITES = 100;
 const SECTOR_BYTES = 512;
-/** Its block takes more than one sector. */
+/** A value of this size makes a block of more than one sector. */
 const LONG_VALUE_BYTES = 6_000;
 
-describe('a cluster one of whose scribes lost its directory', () => {
+describe('a scribe whose directory is wrong or damaged', () => {
   let cluster: Cluster;
   let redis: RedisClient;
   /** Values acknowledged under `key:0`, `key:1`, … */
@@ -35,7 +35,7 @@ describe('a cluster one of whose scribes lost its directory', () => {
   };
   const directoryOf = (id: string): string => join(cluster.directory, id);
 
-  /** Kills scribe `id`, damages its directory, hands it to `use`, and brings the undamaged one back. */
+  /** Kills scribe `id`, damages its directory, calls `use`, and restarts the scribe on an undamaged copy. */
   const withDamaged = async (
     id: string,
     damage: (found: Inspection) => void,
@@ -104,10 +104,10 @@ describe('a cluster one of whose scribes lost its directory', () => {
     await caughtUp('a');
   });
 
-  test('refuses a bit flipped in the middle with its position, and changes nothing (S08, S09)', async () => {
+  test('refuses a flipped bit in the middle of its log, names the position, and changes no file (S08, S09)', async () => {
     let position: { readonly file: string; readonly offset: number } | undefined;
     const flip = ({ segments, blocks }: Inspection): void => {
-      // One that holds something: under load, seals stand between them.
+      // Choose a block with entries. Under load, there are also blocks that only seal earlier ones.
       const holding = blocks.filter(({ contentBytes }) => contentBytes > 100);
       const block = holding[holding.length >> 1]!;
       const file = join(directoryOf('b'), segments.find(({ number }) => number === block.segment)!.name);
@@ -126,12 +126,12 @@ describe('a cluster one of whose scribes lost its directory', () => {
     await caughtUp('b');
   });
 
-  test('goes on from a torn tail after the power failed everywhere, and gets the rest from the others (S06)', async () => {
+  test('recovers from a torn tail after all servers lost power, and catches up from the others (S06)', async () => {
     assert.equal(await redis.call('SET', 'long', 'x'.repeat(LONG_VALUE_BYTES)), 'OK');
     const servers = [...cluster.scribes, ...cluster.workers];
     await Promise.all(servers.map(({ id }) => cluster.process(id).killHard()));
 
-    // It failed while a block of many sectors was written: the first got there, the rest and what follows did not.
+    // Imitate a power cut during the write of a long block: only its first sector has reached the disk.
     const { segments, blocks } = await inspect(directoryOf('c'));
     const block = blocks.findLast(({ contentBytes }) => contentBytes > SECTOR_BYTES)!;
     const last = blocks.at(-1)!;
@@ -144,21 +144,21 @@ describe('a cluster one of whose scribes lost its directory', () => {
 
     await cluster.startAll();
     await caughtUp('c');
-    // Now it is one of the two that are needed.
+    // Without `a`, every write needs the recovered scribe.
     await cluster.process('a').killHard();
     redis = await RedisClient.connect((await cluster.leader()).redis);
     await write(WRITES);
     assert.equal(await redis.call('STRLEN', 'long'), LONG_VALUE_BYTES);
   });
 
-  test('has lost nothing of what it acknowledged through all this', async () => {
+  test('has cost the cluster no acknowledged write in the tests above', async () => {
     for (let position = 0; position < written; position += 1)
       assert.equal(await redis.call('GET', `key:${position}`), `value ${position}`);
   });
 });
 
-// Disks that rot under a running cluster: a scribe serves around what it cannot read, gets it again from the others, and where
-// no scribe has it the cluster stops at that entry and says so.
+// Bit rot in a running cluster. A scribe keeps serving and fetches the damaged batches from other scribes. If no scribe
+// can read an entry, the cluster halts at that entry and reports it.
 
 const VALUE_BYTES = 6_000;
 const VALUES = 20;
@@ -168,7 +168,7 @@ interface Place {
   readonly offset: number;
 }
 
-describe('a cluster whose disks rot', () => {
+describe('a cluster with bit rot on its disks', () => {
   let cluster: Cluster;
 
   const directoryOf = (id: string): string => join(cluster.directory, id);
@@ -180,7 +180,7 @@ describe('a cluster whose disks rot', () => {
     const { name } = segments.find(({ number }) => number === block.segment)!;
     return { file: join(directoryOf(id), name), offset: block.offset + (VALUE_BYTES >> 1) };
   };
-  /** Doing it again undoes it. */
+  /** Flips one bit. A second call restores it. */
   const flipAt = ({ file, offset }: Place): void =>
     alter(file, offset, 1, (bytes) => {
       bytes[0]! ^= 0x10;
@@ -210,21 +210,21 @@ describe('a cluster whose disks rot', () => {
     await cluster?.end();
   });
 
-  test('repairs what one disk cannot read from another scribe, and is whole afterwards (S08, S09, S11, R29)', async () => {
+  test('repairs a damaged batch on one scribe from another scribe (S08, S09, S11, R29)', async () => {
     await kill(['b']);
     await flip('b', 5);
     await cluster.startScribe('b');
     await healed('b', 1);
     await checkAll();
     await cluster.process('b').killHard();
-    // The corrupt block lies where it lay, but no log needs it any more.
+    // The corrupt block is still on the disk, but the log no longer refers to it.
     const verified = await scriptorium('verify', '--dir', directoryOf('b'));
     assert.match(verified.stdout, /: clean, 1 damaged blocks .*, repaired: /);
     assert.equal(verified.code, 0);
     await cluster.startScribe('b');
   });
 
-  test('starts a scribe that cannot read who is a member, and makes it one again when it is repaired (S08, R29)', async () => {
+  test('repairs the damaged configuration entry of a scribe, which then votes again (S08, R29)', async () => {
     await kill(['b']);
     const { segments } = await inspect(directoryOf('b'));
     const file = join(directoryOf('b'), segments[0]!.name);
@@ -240,7 +240,7 @@ describe('a cluster whose disks rot', () => {
     await cluster.startScribe('c');
   });
 
-  test('heals two disks that rot at different places from each other (S11, R29, P15)', async () => {
+  test('repairs all scribes when each is damaged at a different entry (S11, R29, P15)', async () => {
     await kill(['a', 'b', 'c', 'w1']);
     await flip('a', 7);
     await flip('b', 9);
@@ -250,7 +250,7 @@ describe('a cluster whose disks rot', () => {
     await checkAll();
   });
 
-  test('stops at an entry that no disk can read, says so, and goes on when one can (S11, R31)', async () => {
+  test('halts at an entry that no scribe can read, until one copy is readable again (S11, R31)', async () => {
     await kill(['a', 'b', 'c', 'w1']);
     const place = await placeIn('a', 13);
     for (const id of ['a', 'b', 'c']) await flip(id, 13);

@@ -1,4 +1,7 @@
-/** A request whose client has left is not executed later, neither by the key-value store nor by a Redis server behind the log. */
+/**
+ * Tests that a waiting request is dropped when its client disconnects. Runs against the key-value store and against
+ * the Redis engine.
+ */
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -22,7 +25,10 @@ async function send(address: string, requests: string): Promise<Socket> {
   return socket;
 }
 
-/** One client that closes, one that resets, and one that stays. Only the write of the last one may be executed. */
+/**
+ * Sends three writes between `begin` and `end`, while the worker cannot execute them. One client closes its connection,
+ * one resets it, and one stays. Only the write of the client that stays may be executed.
+ */
 async function onlyWhoStays(address: string, key: string, begin: () => unknown, end: () => unknown): Promise<void> {
   await begin();
   const [closes, resets, stays] = await Promise.all(
@@ -31,7 +37,7 @@ async function onlyWhoStays(address: string, key: string, begin: () => unknown, 
   await pause(FROZEN_MILLIS);
   closes!.destroy();
   resets!.resetAndDestroy();
-  await pause(100); // nothing tells when the worker has seen that
+  await pause(100); // no event shows when the worker has noticed the closed connections
   await end();
   assert.equal(`${(await once(stays!, 'data'))[0]}`, ':100\r\n');
   stays!.destroy();
@@ -41,12 +47,12 @@ async function onlyWhoStays(address: string, key: string, begin: () => unknown, 
 }
 
 async function cases(context: TestContext, cluster: Cluster): Promise<void> {
-  for (const role of ['leader', 'follower'] as const) {
-    await context.test(`a client that only ends its side is served by the ${role}`, async () => {
+  for (const role of ['leader', 'learner'] as const) {
+    await context.test(`the ${role} answers a client that has only half-closed its connection`, async () => {
       const socket = connect(splitAddress((await roles(cluster))[role].redis)).end(`INCR half-${role}\r\n`);
       assert.equal(`${Buffer.concat(await socket.toArray())}`, ':1\r\n');
     });
-    await context.test(`the request lay in the socket of a frozen ${role}`, async () => {
+    await context.test(`a frozen ${role} drops the requests of departed clients when it resumes`, async () => {
       const { id, redis } = (await roles(cluster))[role];
       const worker = cluster.process(id);
       await onlyWhoStays(
@@ -57,8 +63,8 @@ async function cases(context: TestContext, cluster: Cluster): Promise<void> {
       );
     });
   }
-  await context.test('the request waited at the next leader', async () => {
-    const { leader, follower } = await roles(cluster);
+  await context.test('a new leader drops the requests of clients that left during the election', async () => {
+    const { leader, learner } = await roles(cluster);
     const signal = (name: NodeJS.Signals): void => {
       for (const { id } of cluster.scribes.slice(1)) cluster.process(id).kill(name);
     };
@@ -66,15 +72,16 @@ async function cases(context: TestContext, cluster: Cluster): Promise<void> {
       signal('SIGSTOP');
       await cluster.process(leader.id).killHard();
       await until('no leader', async () =>
-        (await cluster.workerStatus(follower.id))?.leader === null ? true : undefined,
+        (await cluster.workerStatus(learner.id))?.leader === null ? true : undefined,
       );
     };
-    await onlyWhoStays(follower.redis, 'waited', begin, () => signal('SIGCONT'));
+    await onlyWhoStays(learner.redis, 'waited', begin, () => signal('SIGCONT'));
   });
 }
 
-test('clients that leave the key-value store', (context) => withCluster(OPTIONS, (cluster) => cases(context, cluster)));
+test('the key-value store executes no request of a departed client', (context) =>
+  withCluster(OPTIONS, (cluster) => cases(context, cluster)));
 
-test('clients that leave a Redis server', NEEDS_REDIS, (context) =>
+test('the Redis engine executes no request of a departed client', NEEDS_REDIS, (context) =>
   withCluster(withEngine(OPTIONS), (cluster) => cases(context, cluster)),
 );

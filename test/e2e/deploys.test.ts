@@ -1,4 +1,4 @@
-/** Rolling deploys under load, and those that must be refused. */
+/** Tests rolling deploys on real workers: deploys under load, and deploys that must be refused. */
 import assert from 'node:assert/strict';
 import { copyFileSync } from 'node:fs';
 import { test } from 'node:test';
@@ -19,7 +19,7 @@ const NOTHING = new Uint8Array(0);
 const refusalOf = (worker: WorkerNode): Promise<string> =>
   until('a refusal', () => worker.status().deploy?.refusal ?? undefined);
 
-test('rolling deploys under load fail no call, and a replay contradicts no answer', async (context) => {
+test('rolling deploys under load fail no call, and a replay of the log gives the same state', async (context) => {
   const cluster = await startCluster(context, { scribes: 3 });
   const prices = [1, 1000];
   const releases = prices.map((price) => release(price));
@@ -63,7 +63,7 @@ test('rolling deploys under load fail no call, and a replay contradicts no answe
   context.diagnostic(`${answers.length} calls during ${DEPLOYS} deploys`);
 });
 
-test('code that does not restore its own snapshot is refused, and the old code serves', async (context) => {
+test('a deploy is refused if the new code does not restore its own snapshot correctly', async (context) => {
   const cluster = await startCluster(context);
   await buy(await cluster.start(0, release(10)));
   const worker = await cluster.start(0, release(1, SAVING.lossy));
@@ -72,7 +72,7 @@ test('code that does not restore its own snapshot is refused, and the old code s
 });
 
 for (const saving of ['none', 'lossy'] as const)
-  test(`old code whose snapshot is ${saving} is replaced only by a replay with the same answers`, async (context) => {
+  test(`old code with ${saving === 'none' ? 'no' : 'a lossy'} snapshot is replaced only if a replay gives the same answers`, async (context) => {
     const cluster = await startCluster(context);
     await buy(await cluster.start(0, release(10, SAVING[saving])));
     const other = release(1);
@@ -90,7 +90,7 @@ for (const saving of ['none', 'lossy'] as const)
     assert.equal(await buy(await cluster.start(0, corrected)), '40');
   });
 
-test('a code upgrade outlasts the command lines from before it, until they have caught up', async (context) => {
+test('a worker that restarts with its old command line does not undo a code upgrade', async (context) => {
   const cluster = await startCluster(context);
   const first = release(10);
   await buy(await cluster.start(0, first));

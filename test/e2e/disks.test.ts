@@ -1,4 +1,4 @@
-/** Disks on which a scribe cannot do its work: it says so, and the cluster goes on without it. */
+/** Tests scribes on unsuitable, read-only and full disks. Most of the disks are small loop devices. */
 
 import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
@@ -38,7 +38,7 @@ async function withDisk(cluster: Cluster, use: (disk: LoopDisk) => Promise<void>
 }
 
 describe('a scribe', () => {
-  test('refuses tmpfs, and takes it when it is allowed to (S32)', async () => {
+  test('refuses tmpfs unless buffered I/O is allowed (S32)', async () => {
     const directory = temporaryDirectory('/dev/shm');
     const init = ['init', '--dir', directory, '--scribe', 'a=127.0.0.1:7101', ...SMALL_SEGMENTS];
     await assertRefused(init, { exit: 4, code: 'NO_DIRECT_IO', reason: /tmpfs.*allow buffered/ });
@@ -64,14 +64,14 @@ describe('a scribe', () => {
     });
   });
 
-  test('goes on reading and answering when its disk is full, and catches up when there is room again (S27)', {
+  test('keeps serving reads while its disk is full, and catches up when space is freed (S27)', {
     skip: noLoopDisks(),
   }, async () => {
     const cluster = await createCluster({ workers: 1, initFlags: SMALL_SEGMENTS });
     await cluster.endAfter(() => withDisk(cluster, (disk) => fillAndFree(cluster, disk)));
   });
 
-  test('keeps room on a disk that is full of log for the snapshot that frees it', { skip: noLoopDisks() }, async () => {
+  test('can still store a snapshot when the log has filled its disk', { skip: noLoopDisks() }, async () => {
     const workerFlags = ['--snapshot-log-mib', '0'];
     const cluster = await createCluster({ scribes: 1, workers: 1, initFlags: SMALL_SEGMENTS, workerFlags });
     await cluster.endAfter(() => withDisk(cluster, (disk) => fillWithLog(cluster, disk)));
@@ -121,7 +121,7 @@ async function fillAndFree(cluster: Cluster, disk: LoopDisk): Promise<void> {
     for (let position = 0; position < VALUES; position += 1)
       assert.equal(await redis.call('STRLEN', `key:${position}`), VALUE_BYTES);
   };
-  // More than its one segment holds: the other two acknowledge.
+  // Write more than the one segment of `c` holds. The other two scribes acknowledge the writes.
   for (let position = 0; position < VALUES; position += 1)
     assert.equal(await redis.call('SET', `key:${position}`, value), 'OK');
   const full = await until('c to run out of space', async () => {
@@ -131,7 +131,7 @@ async function fillAndFree(cluster: Cluster, disk: LoopDisk): Promise<void> {
   assert.equal(full.state, 'ok');
   const { tailIndex } = (await cluster.workerStatus((await cluster.leader()).id))!;
   assert.ok(full.durableIndex < tailIndex, 'its log stands still');
-  // A new leader is heard and its term kept.
+  // Even with a full disk, `c` must follow a new leader and store its term.
   await cluster.process('w1').killHard();
   await cluster.startWorker('w1');
   const again = await cluster.leader();
@@ -141,7 +141,7 @@ async function fillAndFree(cluster: Cluster, disk: LoopDisk): Promise<void> {
     return status !== undefined && status.term > full.term && status.leader?.workerId === again.id ? true : undefined;
   });
   await checkAll(); // the first entry of the new term is committed now, which takes both of the others
-  // With one of the others gone it is needed: for reads it is enough, for writes not before there is room.
+  // Without `a`, the quorum needs `c`. Reads work at once, but writes must wait until `c` has space.
   await cluster.process('a').killHard();
   await checkAll();
   // On a slow disk, a new segment takes longer than the Redis port lets a command wait.

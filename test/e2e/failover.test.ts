@@ -1,7 +1,6 @@
 /**
- * The promise of the whole system, on real processes: whatever is killed, nothing acknowledged is lost, every history is
- * linearizable, and errors tell the truth. `not-executed` writes that show, and acknowledged ones that do not, both make the
- * history invalid.
+ * Kills, stops and freezes real servers under load, and checks that the clients' history is linearizable. The history
+ * is invalid if an acknowledged write is lost, or if a write that failed as `not-executed` becomes visible.
  */
 
 import assert from 'node:assert/strict';
@@ -14,7 +13,7 @@ import { withCluster } from '../harness/cluster.ts';
 import { budget } from '../harness/tier.ts';
 import { type Fault, idsOf, killLeader, restart, survive } from './survive.ts';
 
-/** How often something is killed: in a soak, more often. */
+/** How many times a fault is repeated. */
 const ROUNDS = budget(2, 10);
 const FEWER = budget(2, 5);
 
@@ -23,7 +22,7 @@ async function killAndRestart(cluster: Cluster, scribes: readonly string[], work
   await cluster.leader();
 }
 
-/** A planned stop; resolves to whether the next leader had been asked to take over, and not come by an ordinary election. */
+/** Stops the leader with SIGTERM and restarts it. Resolves with whether it has handed leadership over. */
 async function stopLeader(cluster: Cluster): Promise<boolean> {
   const { id } = await cluster.leader();
   assert.equal((await cluster.process(id).stop()).code, 0);
@@ -48,7 +47,7 @@ async function stopLeaders(context: TestContext, options: ClusterOptions): Promi
   };
   await survive(context, stop, FEWER, options);
   context.diagnostic(`${transferred} of ${FEWER} handed over`);
-  // A machine that is busy for a whole election timeout makes a leader give up handing over; not each time.
+  // A leader gives up the handover if the test machine stalls for an election timeout, but that cannot happen always.
   assert.ok(transferred > 0);
 }
 
@@ -66,7 +65,7 @@ describe('three scribes, three workers, eight clients', () => {
   }
 });
 
-// Leaders that read on a lease (R22), on real processes: what they read is current, however they go and come back.
+// Leaders that answer reads on a lease (R22) must never return stale data, however they fail and return.
 
 const LEASE_MILLIS = 250;
 const LEASES = {
@@ -79,7 +78,7 @@ const holdsLease = (cluster: Cluster, id: string): Promise<true> =>
     (await cluster.workerStatus(id))?.lease.held === true ? true : undefined,
   );
 
-/** Frozen with a lease in its hand, and let go when another leads: its clock went on, and so must it know. */
+/** Freezes a leader that holds a lease, and resumes it when another worker leads. It must notice the expired lease. */
 const freezeLeader: Fault = async (cluster) => {
   const { id } = await cluster.leader();
   await holdsLease(cluster, id);
@@ -95,7 +94,7 @@ describe('three scribes, three workers, eight clients, leases', () => {
 
   test('survive kill -9 of the leader (R9, R22)', (context) => survive(context, killLeader, 1, LEASES));
 
-  test('where scribes promise less than is asked, or nothing, a leader has no lease and asks a quorum', async () => {
+  test('a leader holds no lease when the scribes grant less time than it asks for', async () => {
     await withCluster(
       { workerFlags: LEASES.workerFlags, scribeFlags: ['--max-lease-millis', '100'] },
       async (cluster) => {
@@ -111,15 +110,15 @@ describe('three scribes, three workers, eight clients, leases', () => {
   });
 });
 
-// More workers than a leader feeds: the others read the log from scribes, and miss nothing, whoever leads (§3).
+// With more workers than the leader sends its log to, the remaining workers read the log from the scribes (§3).
 
 const FED = workerTiming({}).maxFedLearners;
-/** A leader, those it feeds, and two that it does not. */
+/** A leader, the learners that it feeds, and two more learners. */
 const WORKERS = 1 + FED + 2;
-/** In a soak, every worker that is fed, and might be, is killed. */
+/** A soak kills as many learners as there are. */
 const KILLS = budget(1, WORKERS - 1);
 
-/** Every worker has applied what the leader has committed by now. */
+/** Waits until every worker has applied what the leader has committed by now. */
 async function allApply(cluster: Cluster): Promise<void> {
   const { id } = await cluster.leader();
   const { commitIndex } = (await cluster.workerStatus(id))!;
@@ -132,7 +131,7 @@ async function allApply(cluster: Cluster): Promise<void> {
 }
 
 describe(`three scribes, ${WORKERS} workers, of which a leader feeds ${FED}`, () => {
-  test('all of them apply everything through kill -9 of the leader (P24)', (context) =>
+  test('all workers apply every entry after kill -9 of the leader (P24)', (context) =>
     survive(
       context,
       async (cluster) => {
@@ -143,7 +142,7 @@ describe(`three scribes, ${WORKERS} workers, of which a leader feeds ${FED}`, ()
       { workers: WORKERS },
     ));
 
-  test('those that are not fed go on when others are killed one after the other (P24)', (context) =>
+  test('all workers apply every entry when learners are killed one after another (P24)', (context) =>
     survive(
       context,
       async (cluster, round) => {

@@ -1,4 +1,4 @@
-/** What a scribe asks of its disk under load, as the kernel sees it: one fsync for many acknowledged entries. */
+/** Tests group commit by counting a scribe's system calls with strace: one fsync must cover many entries. */
 
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
@@ -13,10 +13,10 @@ import { missing } from '../harness/missing.ts';
 const OUTSTANDING = 1000;
 const ENTRIES = 50_000;
 const CALLS = 'fdatasync,fsync,pwrite64,pwritev2,pwritev,io_uring_enter';
-/** One block made durable, in whichever write mode: a ring is given one write at a time. */
+/** Matches a system call that makes one block durable, in any write mode. An io_uring gets one write at a time. */
 const DURABLE = /\b(fdatasync\(|fsync\(|pwritev2\(.*RWF_DSYNC|io_uring_enter\(\d+, 1,)/;
 
-/** Follows a process and its threads until it is interrupted; resolves when it is attached. */
+/** Attaches strace to a process and its threads. Resolves with a function that detaches it. */
 async function attachStrace(pid: number, output: string): Promise<() => Promise<void>> {
   const strace = spawn('strace', ['-f', '-e', `trace=${CALLS}`, '-o', output, '-p', String(pid)], {
     stdio: ['ignore', 'ignore', 'pipe'],
@@ -51,7 +51,7 @@ test('a scribe syncs far less often than it acknowledges', { skip: missing('stra
   });
 });
 
-/** The bytes are no command of the key-value store: committed, applied and answered with an error (R33). */
+/** The bytes are not a valid command, so the key-value store answers each committed entry with an error (R33). */
 function ignoreRefusedCommand(error: unknown): void {
   if (!(error instanceof Error && 'code' in error && error.code === 'COMMAND_FAILED')) throw error;
 }

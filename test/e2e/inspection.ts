@@ -1,4 +1,4 @@
-/** What lies where in a scribe's directory, as `scriptorium inspect` tells it, and how to change some of it. */
+/** Helpers that locate blocks in a scribe's directory with `scriptorium inspect`, and damage them. */
 import assert from 'node:assert/strict';
 import { closeSync, openSync, readSync, writeSync } from 'node:fs';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
@@ -17,7 +17,7 @@ export interface Inspection {
   readonly report: { readonly tail: string; readonly tornBytes: number };
 }
 
-/** A directory that no scribe holds open. */
+/** Inspects a directory. No scribe may have it open. */
 export async function inspect(directory: string): Promise<Inspection> {
   const { stdout, stderr } = await scriptorium('inspect', '--json', '--blocks', '100000', '--dir', directory);
   assert.notEqual(stdout, '', stderr);

@@ -1,6 +1,6 @@
 /**
- * The tutorial and the counter in an empty folder, with the packed package, its dependencies from the registry, and no compiler on the PATH.
- * The variable TARBALL names a package to try instead of this checkout's.
+ * Installs the npm package into an empty folder, with its dependencies from the registry and no compiler on the PATH,
+ * and runs the tutorial and the counter example. The variable TARBALL names a package to test instead of this checkout.
  */
 
 import assert from 'node:assert/strict';
@@ -34,9 +34,9 @@ test('the tutorial does what it says with the installed package', async () => {
   await walkThrough('docs/tutorial.md', folder, await reservePortBlock(), withTarball, env);
 });
 
-test('three copies of the counter lose nothing by kills, a lost disk and a rolling restart', async (context) => {
+test('three copies of the counter example lose no write through kills, a lost disk and a rolling restart', async (context) => {
   cpSync(join(ROOT, 'dist/examples/counter'), join(folder, 'counter'), { recursive: true });
-  // A bundler must not miss the optional peers, which only an installed package lacks.
+  // Bundling must work without the optional peer dependencies. Only an installed package lacks them.
   await build({
     entryPoints: [join(folder, 'counter/server.js')],
     bundle: true,
@@ -62,7 +62,7 @@ test('three copies of the counter lose nothing by kills, a lost disk and a rolli
   };
   for (const copy of copies) copy.start();
   for (const copy of copies) await add(copy);
-  // The counter handles no signal, so a rolling restart is a kill of each. That of the third ends this one.
+  // The counter handles no signal, so a rolling restart kills each copy. The third copy is killed after this loop.
   for (const copy of budget([first, second], [...copies, first, second])) {
     await copy.end(copy === first ? 'SIGTERM' : 'SIGKILL');
     await add(copy === third ? first : third);
@@ -79,7 +79,7 @@ test('three copies of the counter lose nothing by kills, a lost disk and a rolli
   for (const copy of copies) await add(copy);
 });
 
-describe('the package alone', () => {
+describe('the package without its optional peer dependencies', () => {
   const alone = join(scratch, 'alone');
   const modules = join(alone, 'node_modules');
   const program = join(modules, '.bin', 'scriptorium');
@@ -89,7 +89,7 @@ describe('the package alone', () => {
     () => void outputOf('npm', 'install', '--prefix', alone, '--silent', '--no-audit', '--prefer-offline', tarball),
   );
 
-  test('has declarations that compile without the optional peers', async () => {
+  test('has type declarations that compile', async () => {
     const entries = ['', '/journal', '/machine', '/logs', '/service', '/testing'];
     writeFileSync(join(alone, 'all.mts'), entries.map((name) => `import 'scriptorium${name}';`).join('\n'));
     const compilerOptions = {
@@ -104,7 +104,7 @@ describe('the package alone', () => {
     assert.doesNotMatch(stdout, /error TS/);
   });
 
-  test('refuses a bucket before a node waits for its peers, or makes its directory', async () => {
+  test('refuses an S3 archive before a node waits for its peers or creates its directory', async () => {
     const peers = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
     const directory = join(alone, 'node');
     const options = { directory, address: peers[0], peers, archive: { url: 's3://bucket' } };
@@ -120,29 +120,35 @@ describe('the package alone', () => {
     assert.ok(!existsSync(directory));
   });
 
-  test('refuses a bucket with the remedy, and `check` names a worker that cannot use the one in the log', async (context) => {
+  test('names the package to install when a cluster needs an S3 archive', async (context) => {
     const archive = ['--archive', 's3://bucket'];
     useEndpoint('http://127.0.0.1:1');
     await Cluster.with({ scribes: 1, workers: 1, workerFlags: archive }, async ({ clusterFile }) => {
       const cluster = ['--cluster', clusterFile];
       const worker = ['worker', ...cluster, '--id', 'light', '--listen', `127.0.0.1:${await reservePortBlock()}`];
       const fleet = ['fleet', 'up', '--dir', '/mnt', '--out-dir', alone, '--ssh', 'a.invalid', '--from', 's3://bucket'];
-      for (const args of [[...worker, ...archive], fleet]) {
-        const { code, stderr } = await runCommand(program, ...args);
-        assert.match(stderr, REMEDY);
-        assert.equal(code, 2);
-      }
+      await context.test('`worker` and `fleet up` refuse to start', async () => {
+        for (const args of [[...worker, ...archive], fleet]) {
+          const { code, stderr } = await runCommand(program, ...args);
+          assert.match(stderr, REMEDY);
+          assert.equal(code, 2);
+        }
+      });
       const started = spawn(program, worker, { stdio: 'ignore' });
       context.after(() => started.kill('SIGKILL'));
-      const alarm = await until('the alarm', async () => {
-        await pause(1000); // each question takes a process
-        const { stdout } = await runCommand(program, 'check', ...cluster);
-        return stdout.split('\n').find((line) => REMEDY.test(line));
+      await context.test("`check` names a worker that cannot use the cluster's archive", async () => {
+        const alarm = await until('the alarm', async () => {
+          await pause(1000); // each question takes a process
+          const { stdout } = await runCommand(program, 'check', ...cluster);
+          return stdout.split('\n').find((line) => REMEDY.test(line));
+        });
+        assert.match(alarm, /unreachable-archive: worker light|failing-archive/); // the second, if it has taken the lead
       });
-      assert.match(alarm, /unreachable-archive: worker light|failing-archive/); // the second, if it has taken the lead
-      const { stdout } = await runCommand(program, 'status', ...cluster);
-      assert.match(stdout, /^links of .*light/m);
-      assert.doesNotMatch(stdout, /uWebSockets/);
+      await context.test('`status` shows that this worker does not use uWebSockets.js', async () => {
+        const { stdout } = await runCommand(program, 'status', ...cluster);
+        assert.match(stdout, /^links of .*light/m);
+        assert.doesNotMatch(stdout, /uWebSockets/);
+      });
     });
   });
 });

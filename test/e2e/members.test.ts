@@ -1,6 +1,6 @@
 /**
- * Changing the scribes of a running cluster from the command line, on real processes under load: nothing acknowledged is lost
- * by it, and a scribe that was replaced while it was down disturbs nobody when it comes back.
+ * Changes the members of a running cluster from the command line, with real processes under load. No acknowledged
+ * write may be lost, and a scribe that was replaced while it was down must not disturb the cluster when it returns.
  */
 
 import assert from 'node:assert/strict';
@@ -37,18 +37,18 @@ async function members(cluster: Cluster, ...args: readonly string[]): Promise<Li
   return JSON.parse(await operate(cluster, 'members', ...args, '--json')) as Listed;
 }
 
-/** `a voter ok` for each, or what it is instead. */
+/** Returns a line such as `a voter ok` for each member. */
 const described = ({ members: all }: Listed): string[] =>
   all.map(({ scribeId, part, state }) => `${scribeId} ${part} ${state}`).toSorted();
 
-/** From its next start on it listens at `to`, or at a port that is free. No file is told. */
+/** Makes a scribe listen at `to`, or at a free port, from its next start. The cluster file is not updated. */
 async function moveScribe({ scribes }: Cluster, id: string, to?: string): Promise<{ address: string }> {
   const at = scribes.findIndex((it) => it.id === id);
   scribes[at] = { ...scribes[at]!, address: to ?? `127.0.0.1:${(await freePorts(1))[0]}` };
   return scribes[at];
 }
 
-/** Runs `use` under load, and checks everything that was said. */
+/** Runs `use` under load, and then checks that the clients' history is linearizable. */
 async function underLoad(cluster: Cluster, use: (load: Load) => Promise<void>): Promise<string> {
   const addresses = cluster.workers.map((worker) => worker.address);
   const redis = cluster.workers.map((worker) => worker.redis);
@@ -82,7 +82,7 @@ describe('the members of a running cluster', () => {
         assert.deepEqual(described(changed), ['a voter ok', 'b voter ok', 'c voter ok']);
         assert.equal(changed.changing, false);
         await load.moreWrites(WRITES_BETWEEN);
-        // From here on nothing is written without the non-voter.
+        // From here on, every write needs the new scribe.
         await cluster.process('b').killHard();
         await load.moreWrites(WRITES_BETWEEN);
         await cluster.startScribe('b');
@@ -90,7 +90,7 @@ describe('the members of a running cluster', () => {
       context.diagnostic(counts);
     }));
 
-  test('P27 R27: a scribe replaced while it was down comes back to disturb nobody, also when everything starts anew', () =>
+  test('P27 R27: a scribe that was replaced while it was down does not disturb the cluster when it returns', () =>
     withCluster({}, async (cluster) => {
       await underLoad(cluster, async (load) => {
         await cluster.process('c').killHard();
@@ -104,7 +104,7 @@ describe('the members of a running cluster', () => {
         await load.moreWrites(WRITES_BETWEEN);
         assert.deepEqual(await leaderOf(cluster), { id, term });
         assert.deepEqual(described(await members(cluster, 'list')), ['a voter ok', 'b voter ok', 'd voter ok']);
-        // Workers that know no more than the cluster file meet the old one first: its word is no longer the newest.
+        // Restarted workers know only the cluster file, and reach the old scribe first. Its configuration is outdated.
         const ids = cluster.workers.map((worker) => worker.id);
         await Promise.all([...ids, 'a', 'b', 'd'].map((one) => cluster.process(one).killHard()));
         await Promise.all(ids.map((one) => cluster.startWorker(one)));
@@ -114,7 +114,7 @@ describe('the members of a running cluster', () => {
       });
     }));
 
-  test('P21 R26: a disk that is lost is not made again under its old uuid while anybody remembers it', () =>
+  test('P21 R26: `init` refuses to format a lost disk again under a uuid that the cluster remembers', () =>
     withCluster({ workers: 1 }, async (cluster) => {
       const lost = cluster.scribes[1]!;
       await cluster.process('b').killHard();
@@ -133,7 +133,7 @@ describe('the members of a running cluster', () => {
       assert.ok(!existsSync(lost.directory));
     }));
 
-  test('R26: what is no non-voter is refused: a directory of another scribe, a strange one, a disk that voted before', () =>
+  test('R26: unsafe changes of the members are refused', (context) =>
     withCluster({ workers: 1 }, async (cluster) => {
       const { clusterFile } = cluster;
       const c = cluster.scribes[2]!;
@@ -151,20 +151,30 @@ describe('the members of a running cluster', () => {
         '--listen',
         c.address,
       ];
-      await assertRefused(join(c.directory), { exit: 3, code: 'WRONG_IDENTITY', reason: /scribe/ });
-      assert.deepEqual(snapshot(c.directory), before);
-      await assertRefused(join(cluster.directory), { exit: 3, code: 'NOT_EMPTY', reason: /empty/ });
+      await context.test("`--join` refuses another scribe's directory, and leaves it unchanged", async () => {
+        await assertRefused(join(c.directory), { exit: 3, code: 'WRONG_IDENTITY', reason: /scribe/ });
+        assert.deepEqual(snapshot(c.directory), before);
+      });
+      await context.test('`--join` refuses a directory that holds other files', async () => {
+        await assertRefused(join(cluster.directory), { exit: 3, code: 'NOT_EMPTY', reason: /empty/ });
+      });
       await cluster.startScribe('c');
       const add = ['members', 'add', '--cluster', clusterFile, '--non-voter'];
-      await assertRefused([...add, c.address], { exit: 3, code: 'NOT_EMPTY', reason: /start it on a blank one/ });
-      await assertRefused([...add, cluster.workers[0]!.address], {
-        exit: 2,
-        code: 'BAD_OPTION',
-        reason: /is a worker/,
+      await context.test('`members add` refuses a disk that has voted before', async () => {
+        await assertRefused([...add, c.address], { exit: 3, code: 'NOT_EMPTY', reason: /start it on a blank one/ });
       });
-      await members(cluster, 'remove', '--id', 'b');
-      const remove = ['members', 'remove', '--cluster', clusterFile, '--id', 'a'];
-      await assertRefused(remove, { exit: 1, code: 'CHANGE_REFUSED', reason: /the last scribe/ });
+      await context.test("`members add` refuses a worker's address", async () => {
+        await assertRefused([...add, cluster.workers[0]!.address], {
+          exit: 2,
+          code: 'BAD_OPTION',
+          reason: /is a worker/,
+        });
+      });
+      await context.test('`members remove` refuses to remove the last scribe', async () => {
+        await members(cluster, 'remove', '--id', 'b');
+        const remove = ['members', 'remove', '--cluster', clusterFile, '--id', 'a'];
+        await assertRefused(remove, { exit: 1, code: 'CHANGE_REFUSED', reason: /the last scribe/ });
+      });
     }));
 });
 
@@ -173,8 +183,8 @@ async function leaderOf(cluster: Cluster): Promise<{ id: string; term: number | 
   return { id, term: (await cluster.workerStatus(id))?.term };
 }
 
-// Scribes that come back at other addresses: their disks say who they are, and the configuration learns where they are now,
-// whether or not anybody tells the workers (N18, R26, R28).
+// Scribes that restart at other addresses. Their disks identify them, and the configuration learns the new addresses
+// with or without an operator's command (N18, R26, R28).
 
 const DEADLINE_MILLIS = 20_000;
 
@@ -183,7 +193,7 @@ async function write(cluster: Cluster): Promise<void> {
   await client.propose(encodeCommand([Buffer.from('incr'), Buffer.from('n')]), { deadlineMillis: DEADLINE_MILLIS });
 }
 
-/** The addresses of the scribes by the word of whoever leads, once they are those where the scribes are. */
+/** Waits until the leader's configuration has the current address of every scribe. */
 async function untilLearned(cluster: Cluster): Promise<void> {
   const wanted = cluster.scribes.map(({ id, address }) => `${id} ${address}`).toSorted();
   await until(`the configuration to say ${wanted.join(', ')}`, async () => {
@@ -201,13 +211,13 @@ async function move(cluster: Cluster, ...ids: readonly string[]): Promise<void> 
 }
 
 describe('scribes that have moved', () => {
-  test('N18: are found and learned without a word to anybody: one, then two of three, then two that swap', () =>
+  test('N18: are found without a command when one moves, two of three move, or two swap addresses', () =>
     withCluster({ workers: 2 }, async (cluster) => {
       await write(cluster);
       await move(cluster, 'c');
       await untilLearned(cluster);
       await cluster.process('b').killHard();
-      await write(cluster); // not without c
+      await write(cluster); // the quorum now needs c
       await cluster.startScribe('b');
       await move(cluster, 'a', 'b');
       await untilLearned(cluster);
@@ -220,13 +230,13 @@ describe('scribes that have moved', () => {
       for (const id of ['a', 'b']) await cluster.startScribe(id);
       await untilLearned(cluster);
       await write(cluster);
-      // The file knows none of them any more; what is said twice is no error, and noted there.
+      // All addresses in the cluster file are outdated. The command updates the file, although the cluster knows them.
       const where = ['--scribe', cluster.scribes.map(({ id, address }) => `${id}=${address}`).join()];
       await operate(cluster, 'members', 'moved', ...where);
       await operate(cluster, 'verify');
     }));
 
-  test('N18: all of them at once find the workers again, and one command tells the file', () =>
+  test('N18: rejoin the cluster when all of them move at once', () =>
     withCluster({ workers: 2 }, async (cluster) => {
       await write(cluster);
       await until('the scribes to know the workers', () =>
@@ -237,7 +247,7 @@ describe('scribes that have moved', () => {
       assert.equal(lost.code, 4, lost.stdout);
       await write(cluster);
       await untilLearned(cluster);
-      // Workers are somewhere else, too, and know only the file.
+      // Restarted workers know only the outdated cluster file, so they need `members moved`.
       for (const { id } of cluster.workers) await cluster.process(id).killHard();
       await move(cluster, 'a', 'b', 'c');
       const scribes = cluster.scribes.map(({ id, address }) => `${id}=${address}`).join();
@@ -249,7 +259,7 @@ describe('scribes that have moved', () => {
       await untilLearned(cluster);
     }));
 
-  test('N18 R26: `members moved` says where one is; a copy of its directory and a strange scribe are not believed', () =>
+  test('N18 R26: are recorded by `members moved`, which trusts no copied directory and no foreign scribe', () =>
     withCluster({ workers: 1 }, async (cluster) => {
       await write(cluster);
       const known = cluster.scribes[2]!.address;

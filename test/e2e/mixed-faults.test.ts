@@ -1,7 +1,7 @@
 /**
- * Faults that `scriptorium stress` does not know: a disk is full, idle connections crowd in, a lock file is
- * deleted, and everything is killed in between. After every round the histories are checked and the logs compared; at the
- * end every process answers SIGTERM.
+ * Injects faults that `scriptorium stress` does not have: a full disk, crowds of idle connections and a deleted lock
+ * file, with kills of all servers in between. After every round, the history is checked and the scribes' logs are
+ * compared. At the end, every process must exit cleanly on SIGTERM.
  */
 
 import assert from 'node:assert/strict';
@@ -22,7 +22,7 @@ import { budget, SOAK_MINUTES } from '../harness/tier.ts';
 import { assertRefused } from './refusals.ts';
 import { eightClients, idsOf, restart } from './survive.ts';
 
-/** In a round, after each fault has come once. */
+/** Random faults in each round, after every fault has been injected once. */
 const RANDOM_FAULTS = budget(0, 8);
 const WRITES_BETWEEN = 100;
 /** A soak needs room for the log of a whole day. */
@@ -34,7 +34,7 @@ type Fault = (cluster: Cluster, random: Random, disk: LoopDisk) => Promise<void>
 async function crowd(address: string): Promise<Socket> {
   const split = address.lastIndexOf(':');
   const socket = connect({ host: address.slice(0, split), port: Number(address.slice(split + 1)) });
-  socket.on('error', () => {}); // being sent away is an answer
+  socket.on('error', () => {}); // the server may close the connection
   await Promise.race([once(socket, 'connect'), once(socket, 'close')]);
   return socket;
 }
@@ -44,7 +44,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   'lock deleted': async (cluster, random) => {
     const { directory, address } = random.pick(cluster.scribes);
     rmSync(join(directory, 'LOCK'), { force: true });
-    // Which process has the directory stands in that file, until it makes it again nobody can tell.
+    // The lock file names the owning process. Until the owner has recreated the file, the error cannot name it.
     const second = ['scribe', '--dir', directory, '--listen', address];
     await assertRefused(second, { exit: 3, code: 'LOCKED', reason: /open in (process \d+|another process)/ });
   },
@@ -63,7 +63,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   },
 };
 
-/** Faults under load; then everything that was said is checked, and the logs are compared. */
+/** Injects faults under load. Then checks the clients' history, and compares the scribes' logs. */
 async function round(context: TestContext, cluster: Cluster, disk: LoopDisk, seed: number): Promise<void> {
   const random = new Random(seed);
   const names = Object.keys(FAULTS);
@@ -84,7 +84,7 @@ async function round(context: TestContext, cluster: Cluster, disk: LoopDisk, see
   context.diagnostic(`seed ${seed}: ${done.join(', ')}`);
 }
 
-test('mixed faults: nothing acknowledged is lost, and every process answers SIGTERM (P23, P24, O02)', {
+test('a cluster under mixed faults loses no acknowledged write, and still stops cleanly (P23, P24, O02)', {
   skip: noLoopDisks(),
 }, async (context) => {
   const end = Date.now() + (SOAK_MINUTES / 4) * 60_000;

@@ -19,7 +19,7 @@ const WRITERS = 3;
 const RECORDS = 60;
 const deadlineMillis = 60_000;
 
-test('C01: one of several writers wins each index, and readers see what it wrote, over a killed leader', () =>
+test('C01: exactly one of several writers wins each index of a named log, also when the leader is killed', () =>
   withCluster({ scribes: 1, workers: 2, machine: 'scriptorium/logs' }, async (cluster) => {
     const workers = cluster.workers.map(({ address }) => address);
     await using client = await Client.connect({ workers });
@@ -62,7 +62,7 @@ test('C01: one of several writers wins each index, and readers see what it wrote
 const JOBS = 60;
 const isPoison = (index: number): boolean => index % 20 === 0;
 
-test('each job is acknowledged once or a dead letter once, over a killed leader', () =>
+test('a consumer group acknowledges or dead-letters each job exactly once, also when the leader is killed', () =>
   withCluster({ scribes: 1, workers: 2, machine: 'scriptorium/logs' }, async (cluster) => {
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
     const logs = new NamedLogs(client, { deadlineMillis: 60_000 });
@@ -101,7 +101,7 @@ test('each job is acknowledged once or a dead letter once, over a killed leader'
 
 const BYTE = Buffer.from('x');
 
-test('more followers than a link has requests outlive a worker that is cut off, and end with their client', () =>
+test('thousands of followers on one client keep receiving records when their worker is cut off', (context) =>
   withCluster({ scribes: 1, workers: 2, machine: 'scriptorium/logs', relayed: 'all' }, async (cluster) => {
     const leader = await cluster.leader();
     const other = cluster.workers.find(({ id }) => id !== leader.id);
@@ -124,9 +124,11 @@ test('more followers than a link has requests outlive a worker that is cut off, 
     await cluster.leader([leader.id]);
     await Promise.all([second, ...names.map((name) => written.log(name).append(BYTE))]);
 
-    const ends = Promise.all(follows.map((follow) => assert.rejects(follow.next(), { code: 'CLOSED' })));
-    await reader.close();
-    await ends;
+    await context.test('closing the client ends all followers', async () => {
+      const ends = Promise.all(follows.map((follow) => assert.rejects(follow.next(), { code: 'CLOSED' })));
+      await reader.close();
+      await ends;
+    });
   }));
 
 test('a link that is full of waiting reads still takes appends', () =>
@@ -140,7 +142,7 @@ test('a link that is full of waiting reads still takes appends', () =>
     assert.ok((await reads).every((page) => Buffer.from(page).includes('woken')));
   }));
 
-test("with a client's certificate, data blobs are read from the scribes with a read token, and in no other way", (context) => {
+test("a client's certificate allows reading data blobs from the scribes only with a read token", (context) => {
   const workerFlags = ['--flushing', JSON.stringify({ flushMillis: 200 })];
   return Cluster.with(
     { scribes: 1, workers: 1, tls: true, machine: 'scriptorium/logs', workerFlags },

@@ -1,4 +1,7 @@
-/** A call takes effect once and gets its first answer, although connections break and leaders die while it is under way. */
+/**
+ * Tests that a call takes effect exactly once and gets its first answer, although connections break and leaders die
+ * while it is in flight. The change feed of the same run is tested too.
+ */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -17,7 +20,7 @@ const deadlineMillis = 60_000;
 const words = (...all: readonly string[]): Uint8Array[] => all.map((word) => Buffer.from(word));
 const INCREMENT = encodeCommand(words('incr', 'n'));
 
-test('C01: a counter counts each call once, over broken connections and killed leaders', (context) =>
+test('C01: a counter counts each call once while connections break and leaders are killed', (context) =>
   withCluster({ workers: 3, relayed: true }, async (cluster) => {
     await cluster.leader();
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
@@ -61,13 +64,18 @@ test('C01: a counter counts each call once, over broken connections and killed l
     const expected = answers.map((_, position) => `:${position + 1}\r\n`);
     assert.deepEqual(new Set(answers), new Set(expected), 'every number was answered, and to one caller');
     assert.equal(indexes.size, answers.length, 'every call has an index of its own');
-    const committed = new Set<number>();
-    await increments(false, following.signal, committed);
-    assert.deepEqual(committed, indexes, 'calls that were sent again are in the log twice, and were read once');
-    await until('the live reader to have read them', () => (followed.size === indexes.size ? true : undefined));
-    following.abort();
-    await follower;
-    assert.deepEqual(followed, indexes);
+    await context.test(
+      'the change feed delivers each call once, although retried calls are in the log twice',
+      async () => {
+        const committed = new Set<number>();
+        await increments(false, following.signal, committed);
+        assert.deepEqual(committed, indexes, 'calls that were sent again are in the log twice, and were read once');
+        await until('the live reader to have read them', () => (followed.size === indexes.size ? true : undefined));
+        following.abort();
+        await follower;
+        assert.deepEqual(followed, indexes);
+      },
+    );
 
     const since = async (time: number | Date): Promise<CommittedCommand[]> => {
       const commands: CommittedCommand[] = [];
@@ -76,17 +84,22 @@ test('C01: a counter counts each call once, over broken connections and killed l
     };
     const everything = await since(0);
     const time = everything[everything.length >> 1]!.timestampMillis;
-    const late = everything.filter(({ timestampMillis }) => timestampMillis >= time);
-    assert.deepEqual(await since(new Date(time)), late);
-    const workers = cluster.workers.map(({ address }) => address);
-    await compactLog({ clusterId }, await takeSnapshot({ clusterId, scribes, workers }));
-    await until('the scribes to have dropped these commands, and to say so', () =>
-      since(time).then(
-        () => undefined,
-        ({ code }) => code === 'RANGE_GONE' || undefined,
-      ),
-    );
-    assert.deepEqual(await since(Date.now() + 60_000), []);
+    await context.test('the change feed can start at a point in time', async () => {
+      const late = everything.filter(({ timestampMillis }) => timestampMillis >= time);
+      assert.deepEqual(await since(new Date(time)), late);
+    });
+
+    await context.test('the change feed fails with RANGE_GONE for a time whose entries were compacted', async () => {
+      const workers = cluster.workers.map(({ address }) => address);
+      await compactLog({ clusterId }, await takeSnapshot({ clusterId, scribes, workers }));
+      await until('the scribes to have dropped these commands, and to say so', () =>
+        since(time).then(
+          () => undefined,
+          ({ code }) => code === 'RANGE_GONE' || undefined,
+        ),
+      );
+      assert.deepEqual(await since(Date.now() + 60_000), []);
+    });
 
     const value = await client.read(encodeQuery([words('get', 'n')]), { deadlineMillis });
     assert.match(Buffer.from(value).toString('latin1'), new RegExp(`\\r\\n${answers.length}\\r\\n$`));

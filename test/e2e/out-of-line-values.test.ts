@@ -59,7 +59,7 @@ const sizesIn = (directory: string, pattern: RegExp): number[] =>
     ),
   );
 
-test('the out-of-line values of commands outlast the log and all servers, and go when they are deleted', async (context) => {
+test('out-of-line values survive log compaction and a restart of all servers, until they are deleted', async (context) => {
   const rig = await startRig(context, { scribes: 2 });
   const start = (id: string) => rig.startWorker(id, { machine: DOCUMENTS, services: { documents: documentService } });
   const workers = [await start('w1'), await start('w2')];
@@ -89,7 +89,7 @@ test('the out-of-line values of commands outlast the log and all servers, and go
   await until('the data blobs to go', () => rig.scribes.every((it) => it.status().dataBlobs.held === 0) || undefined);
 });
 
-test('a catalog that forgets the open data blob, or is malformed, is refused', async (context) => {
+test('a catalog of data blobs is refused if it is malformed or omits the open data blob', async (context) => {
   let store!: DataBlobStore;
   const documents: BuiltInServiceFactory = ({ openDataBlobs, readApplied }) => {
     store = openDataBlobs();
@@ -123,35 +123,39 @@ test('an unsafe recovery finds the out-of-line values on a scribe that has misse
   assert.deepEqual((await planRecovery([rig.pathOf('s2')], true)).dataBlobs, { found: 1, lost: 0 });
 });
 
-test('a record of 16 MiB is read back, and a reader whose records are trimmed and gone is told just that', () =>
+test('named logs store large records as out-of-line values', (context) =>
   withCluster(ONE_SCRIBE, async (cluster) => {
     await using client = await connect(cluster);
     const logs = new NamedLogs(client, LONG);
     const long = logs.log('long');
     const log = logs.log('a');
-    const record = randomBytes(16 * MIB);
-    await long.append(record);
-    await assert.rejects(long.append(Buffer.alloc(16 * MIB + 1)), { code: 'TOO_LARGE' });
-    assert.ok(record.equals((await long.read().next()).value!.bytes));
-    assert.ok(record.equals((await long.group('g').receive())[0]!.bytes));
+    await context.test('a record of 16 MiB is read back, and a larger record is refused', async () => {
+      const record = randomBytes(16 * MIB);
+      await long.append(record);
+      await assert.rejects(long.append(Buffer.alloc(16 * MIB + 1)), { code: 'TOO_LARGE' });
+      assert.ok(record.equals((await long.read().next()).value!.bytes));
+      assert.ok(record.equals((await long.group('g').receive())[0]!.bytes));
+    });
     await long.delete();
-    await fill([log], 20);
-    const trim = async (): Promise<void> => {
-      await log.truncatePrefix(19);
-      await until(
-        'the data blobs to go',
-        async () => (await cluster.scribeStatus('a'))?.dataBlobs.held === 1 || undefined,
+    await context.test('a reader gets RANGE_GONE when the records ahead of it are trimmed and deleted', async () => {
+      await fill([log], 20);
+      const trim = async (): Promise<void> => {
+        await log.truncatePrefix(19);
+        await until(
+          'the data blobs to go',
+          async () => (await cluster.scribeStatus('a'))?.dataBlobs.held === 1 || undefined,
+        );
+      };
+      await assert.rejects(
+        checkRecords(log, (index) => index === 3 && trim()),
+        { code: 'RANGE_GONE' },
       );
-    };
-    await assert.rejects(
-      checkRecords(log, (index) => index === 3 && trim()),
-      { code: 'RANGE_GONE' },
-    );
+    });
   }));
 
 for (const fault of budget(['power cut'], ['power cut', 'kill']))
   test(
-    `the only scribe loses no out-of-line value by a ${fault} in any step of keeping and compacting`,
+    `a single scribe loses no out-of-line value through a ${fault} at any step of keeping and compacting segments`,
     { skip: noLazyDisk() ?? false },
     () =>
       withCluster({ ...ONE_SCRIBE, lazyDisk: true }, async (cluster) => {
@@ -226,7 +230,7 @@ test(
     }),
 );
 
-test('a wiped scribe fetches all out-of-line values while more are written, and no server holds them in memory', (context) =>
+test('a wiped scribe fetches all out-of-line values under load, while every server stays below 512 MiB', (context) =>
   withCluster({ workers: 1, machine: 'scriptorium/logs', initFlags: budget(SMALL_SEGMENTS, []) }, async (cluster) => {
     await using client = await connect(cluster);
     const logs = new NamedLogs(client, LONG);

@@ -1,6 +1,6 @@
 /**
- * The package is an ordinary one for npm and for pnpm. Each installs it into an empty project, from the registry. Their
- * lists of dependencies name every library that runs, and the installed files stay as they were installed.
+ * Installs the package into an empty project with npm and with pnpm, with dependencies from the registry. Each
+ * manager's list of dependencies must name every library that is loaded, and no installed file may change.
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -23,7 +23,7 @@ const MANAGERS = [
   {
     name: 'npm',
     program: 'npm',
-    // The level is named because `npm test --silent` passes its own on, and npm would then hide the scripts that it runs.
+    // The level is named because npm inherits that of `npm test --silent`, and would then hide the scripts it runs.
     install: ['install', '--no-audit', '--prefer-offline', '--foreground-scripts', '--loglevel=notice'],
     list: ['ls', '--all', '--parseable'],
   },
@@ -83,7 +83,7 @@ for (const manager of MANAGERS)
       filesAfterInstall = installedFiles();
     });
 
-    test('has run no script of the package, and was offered none', () => {
+    test('has run no install script of the package', () => {
       assert.match(printedByInstall, /added \d+/);
       assert.doesNotMatch(printedByInstall, /^> scriptorium|node-gyp rebuild|build scripts:.*scriptorium/m);
     });
@@ -112,7 +112,7 @@ for (const manager of MANAGERS)
       );
     });
 
-    test('keeps node_modules as it was installed, whatever has run', async () => {
+    test('keeps node_modules unchanged when commands run', async () => {
       await Cluster.with({ scribes: 1, workers: 1 }, async ({ clusterFile }) => {
         assert.match(scriptorium('status', '--cluster', clusterFile), /lease ms/);
       });

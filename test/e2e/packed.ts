@@ -18,10 +18,10 @@ function pack(directory: string): string {
   return tarball;
 }
 
-/** Returns the path of the package that the variable TARBALL names. Without it, packs this checkout into `directory`. */
+/** Returns the path in the variable TARBALL. Without that variable, runs `npm pack` into `directory`. */
 export const packageToTry = (directory: string): string => resolve(process.env.TARBALL ?? pack(directory));
 
-/** Makes a directory for the PATH that has Node.js, npm, a shell and the tools that the documents call, but no compiler. */
+/** Makes a directory for the PATH with Node.js, npm, a shell and the tools that the docs call, but no compiler. */
 export function pathWithoutCompiler(directory: string): string {
   mkdirSync(directory, { recursive: true });
   symlinkSync(process.execPath, join(directory, 'node'));

@@ -1,6 +1,6 @@
 /**
- * Quorums that are not majorities, chosen and changed from the command line on real processes: what is gained by a small commit
- * quorum, and what the large vote quorum costs. The engine syncs each write as ever.
+ * Tests quorums that are not majorities, set and changed from the command line on real processes. A small commit
+ * quorum lets writes continue with fewer scribes, at the price of a large vote quorum.
  */
 
 import assert from 'node:assert/strict';
@@ -24,7 +24,7 @@ const set = async (client: Client, key: string, deadlineMillis = 10_000) =>
 const members = (cluster: Cluster, ...args: readonly string[]) => operate(cluster, 'members', ...args);
 
 describe('quorums that are not majorities', () => {
-  test('P27 P30: one of three scribes commits while its leader lives, and nobody leads again without all three', () =>
+  test('P27 P30: with a commit quorum of 1, one scribe commits alone, but an election needs all three', () =>
     withCluster({ workers: 2, initFlags: ONE_OF_THREE }, async (cluster) => {
       assert.match(await members(cluster, 'list'), /^quorums: 1 of 3 commit, 3 elect \(by choice\)$/m);
       const workers = cluster.workers.map(({ address }) => address);
@@ -42,30 +42,38 @@ describe('quorums that are not majorities', () => {
       assert.match(String(await get(client, 'alone')), /there/);
     }));
 
-  test('P27: numbers come and go while the cluster serves; what is unsafe, or not said, is refused and changes nothing', () =>
+  test('P27: quorums can be changed while the cluster serves', (context) =>
     withCluster({ workers: 2 }, async (cluster) => {
       assert.match(await members(cluster, 'list'), /^quorums: 2 of 3 commit, 2 elect \(by majorities\)$/m);
       const change = ['members', 'quorums', '--cluster', cluster.clusterFile];
-      await assertRefused([...change, '--commit-quorum', '1', '--vote-quorum', '2'], {
-        exit: 1,
-        code: 'CHANGE_REFUSED',
-        reason: /takes a vote quorum of at least 3$/,
+      await context.test('quorums that need not overlap are refused', async () => {
+        await assertRefused([...change, '--commit-quorum', '1', '--vote-quorum', '2'], {
+          exit: 1,
+          code: 'CHANGE_REFUSED',
+          reason: /takes a vote quorum of at least 3$/,
+        });
       });
-      assert.match(
-        await members(cluster, 'quorums', ...ONE_OF_THREE),
-        /^quorums: 1 of 3 commit, 3 elect \(by choice\)$/m,
-      );
-      const remove = ['members', 'remove', '--cluster', cluster.clusterFile, '--id', 'c'];
-      await assertRefused(remove, {
-        exit: 1,
-        code: 'CHANGE_REFUSED',
-        reason: /were chosen for 3 scribes: say .* for 2, /,
+      await context.test('overlapping quorums are accepted', async () => {
+        assert.match(
+          await members(cluster, 'quorums', ...ONE_OF_THREE),
+          /^quorums: 1 of 3 commit, 3 elect \(by choice\)$/m,
+        );
       });
-      await members(cluster, 'quorums', ...ONE_OF_THREE); // asked twice
-      const fewer = await members(cluster, 'remove', '--id', 'c', '--commit-quorum', '1', '--vote-quorum', '2');
-      assert.match(fewer, /^quorums: 1 of 2 commit, 2 elect \(by choice\)$/m);
-      const listed = JSON.parse(await members(cluster, 'quorums', '--majorities', '--json'));
-      assert.deepEqual([listed.quorums, listed.changing], [{ commit: 2, vote: 2, chosen: false }, false]);
+      await context.test('a change of the members must name new quorums if they were chosen', async () => {
+        const remove = ['members', 'remove', '--cluster', cluster.clusterFile, '--id', 'c'];
+        await assertRefused(remove, {
+          exit: 1,
+          code: 'CHANGE_REFUSED',
+          reason: /were chosen for 3 scribes: say .* for 2, /,
+        });
+        await members(cluster, 'quorums', ...ONE_OF_THREE); // asked twice
+        const fewer = await members(cluster, 'remove', '--id', 'c', '--commit-quorum', '1', '--vote-quorum', '2');
+        assert.match(fewer, /^quorums: 1 of 2 commit, 2 elect \(by choice\)$/m);
+      });
+      await context.test('`--majorities` restores majority quorums', async () => {
+        const listed = JSON.parse(await members(cluster, 'quorums', '--majorities', '--json'));
+        assert.deepEqual([listed.quorums, listed.changing], [{ commit: 2, vote: 2, chosen: false }, false]);
+      });
       await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
       await set(client, 'after');
       await operate(cluster, 'verify');

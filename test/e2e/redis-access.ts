@@ -1,4 +1,4 @@
-/** The key-value store over Redis' protocol, as a client of the checker's model sees it. */
+/** Gives the load of the linearizability checker access to the key-value store over the Redis protocol. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Reply } from '../../src/apps/resp/reply-parser.ts';
 import type { Action } from '../../src/tools/stress/linearizability/history.ts';

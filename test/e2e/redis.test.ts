@@ -1,4 +1,4 @@
-/** Redis' own programs and the most used client, as they come, against a real cluster: leader and learner alike. */
+/** Runs unmodified redis-benchmark, redis-cli and ioredis against the key-value store, at a leader and a learner. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -38,9 +38,9 @@ test('redis-benchmark runs to its end without an error on the leader', {
   });
 });
 
-test('redis-cli writes on a learner and reads on the leader what it wrote', {
+test('redis-cli reads on each worker what it wrote on the other', {
   skip: missing('redis-cli'),
-}, async () => {
+}, async (context) => {
   await withCluster(TWO_WORKERS, async (cluster) => {
     const [leader = '', learner = ''] = await redisPorts(cluster);
     const cli = async (port: string, ...words: string[]): Promise<string> => {
@@ -52,15 +52,21 @@ test('redis-cli writes on a learner and reads on the leader what it wrote', {
     assert.equal(await cli(leader, 'get', 'color'), 'green');
     assert.equal(await cli(leader, 'append', 'color', 'ish'), '8');
     assert.equal(await cli(learner, 'get', 'color'), 'greenish');
-    assert.match(await cli(leader, 'incr', 'color'), /^ERR value is not an integer or out of range/);
-    assert.match(await cli(leader, 'info', 'replication'), /role:master/);
-    assert.match(await cli(learner, 'info', 'replication'), /role:master[\s\S]*scriptorium_role:learner/);
-    const upgradeCode = ['upgrade-code', '--cluster', cluster.clusterFile, '--machine', import.meta.filename];
-    await assertRefused(upgradeCode, { exit: 2, code: 'BAD_OPTION', reason: /cannot be replaced/ });
+    await context.test('INCR of a text fails with the error of Redis', async () => {
+      assert.match(await cli(leader, 'incr', 'color'), /^ERR value is not an integer or out of range/);
+    });
+    await context.test('INFO reports the role master on every worker', async () => {
+      assert.match(await cli(leader, 'info', 'replication'), /role:master/);
+      assert.match(await cli(learner, 'info', 'replication'), /role:master[\s\S]*scriptorium_role:learner/);
+    });
+    await context.test('`upgrade-code` refuses to replace the key-value store', async () => {
+      const upgradeCode = ['upgrade-code', '--cluster', cluster.clusterFile, '--machine', import.meta.filename];
+      await assertRefused(upgradeCode, { exit: 2, code: 'BAD_OPTION', reason: /cannot be replaced/ });
+    });
   });
 });
 
-test('ioredis connects as it comes, and is told what needs an engine', async () => {
+test('ioredis works with its default options, except for commands that need the Redis engine', async () => {
   await withCluster(TWO_WORKERS, async (cluster) => {
     for (const port of await redisPorts(cluster)) {
       const redis = new Redis({ port: Number(port), host: '127.0.0.1' });

@@ -1,6 +1,6 @@
 /**
- * How calls, commands and workers refuse. A command prints one line on standard error that begins with the code, has a
- * documented exit code, and shows no stack.
+ * Helpers that check how calls, commands and workers refuse. A refused command prints one line with the error code on
+ * standard error, exits with a documented code, and shows no stack trace.
  */
 import assert from 'node:assert/strict';
 import { readdirSync, statSync } from 'node:fs';
@@ -11,7 +11,7 @@ import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 
-/** Runs `scriptorium ARGS` and checks that it is refused with `exit` and a line `scriptorium: CODE: …` matching `reason`. */
+/** Runs `scriptorium ARGS`. It must exit with `exit`, and print `scriptorium: CODE: …` that matches `reason`. */
 export async function assertRefused(
   args: readonly string[],
   expected: { readonly exit: number; readonly code: string; readonly reason: RegExp },
@@ -20,7 +20,7 @@ export async function assertRefused(
   const said = `${args.join(' ')} ended with ${code} and said: ${stdout}${stderr}`;
   assert.equal(code, expected.exit, said);
   const lines = stderr.trimEnd().split('\n');
-  // A server's log, JSON lines, may stand before it.
+  // A server may log JSON lines before the error.
   assert.ok(
     lines.slice(0, -1).every((line) => line.startsWith('{')),
     said,
@@ -29,7 +29,7 @@ export async function assertRefused(
   assert.match(lines.at(-1) ?? '', expected.reason, said);
 }
 
-/** Names, sizes and times of all files of a directory: a refusal must leave them as they were. The lock is not data. */
+/** Lists the name, size and time of each file but the lock file, to check that a refusal has changed nothing. */
 export function snapshot(directory: string): readonly string[] {
   return readdirSync(directory)
     .filter((name) => name !== 'LOCK')
@@ -39,7 +39,7 @@ export function snapshot(directory: string): readonly string[] {
     });
 }
 
-/** How a call ended: `done`, or the outcome that its error claims. */
+/** Resolves with `done` if the call succeeds, or else with the outcome that its error reports. */
 export async function ending(call: Promise<unknown>): Promise<string> {
   try {
     await call;
@@ -50,10 +50,7 @@ export async function ending(call: Promise<unknown>): Promise<string> {
   }
 }
 
-/**
- * Workers that have stopped before a log entry that their state machines cannot apply. Resolves with the index of the
- * entry before which all workers have stopped.
- */
+/** Waits until all workers have stopped before the same poison entry. Resolves with the index of that entry. */
 export const whereAllStopped = (cluster: Cluster): Promise<number> =>
   until('all workers have stopped before one entry', async () => {
     const statuses = await Promise.all(cluster.workers.map(({ address }) => workerStatus(address)));

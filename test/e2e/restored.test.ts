@@ -1,4 +1,4 @@
-/** A majority of scribes is started on old copies of their directories, and the third one knows what they have lost. */
+/** Starts scribes on old copies of their directories, and tests that the cluster detects the lost entries. */
 import assert from 'node:assert/strict';
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ import { INCREMENT } from './writers.ts';
 
 const VALUES = 100;
 
-test('S40 R31: a scribe that knows of acknowledged entries which a restored majority has lost halts everything', () =>
+test('S40 R31: the cluster halts when one scribe has committed entries that a rolled-back majority has lost', () =>
   withCluster({ workers: 1 }, async (cluster) => {
     const worker = cluster.workers[0]!;
     const restored = cluster.scribes.slice(0, 2);
@@ -63,7 +63,7 @@ test('S40 R31: a scribe that knows of acknowledged entries which a restored majo
 const OPTIONS = {
   workers: 1,
   initFlags: ['--segment-mebibytes', '16'],
-  // Only the leader that was told of the entries knows that they are lost, so it must go on leading.
+  // Only the leader that received the acknowledgements knows that the entries are lost, so it must stay the leader.
   workerFlags: ['--election-timeout-millis', '3000'],
 };
 

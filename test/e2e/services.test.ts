@@ -1,4 +1,4 @@
-/** Users' services on real workers, and what the packed package needs to run a worker. */
+/** Tests users' services on real workers, and that the npm package contains what a worker needs. */
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -42,7 +42,7 @@ test('code that requires a service which the worker lacks neither starts nor pas
   assert.deepEqual([await buy(worker), worker.metrics.restarts], ['2', 0]);
 });
 
-test('a cache that has missed a change answers nothing stale, and `check` tells of it', async (context) => {
+test('a service whose hook has failed returns no stale answer, and `check` reports the failure', async (context) => {
   const rig = await startRig(context);
   const report =
     "report() { const fault = this.seen === owed ? 0 : (this.seen = owed); if (fault === 3) throw new Error('no report'); return { cache: fault === 4 ? now : owed }; }";
@@ -72,7 +72,7 @@ test('a cache that has missed a change answers nothing stale, and `check` tells 
   assert.equal(worker.metrics.restarts, 0);
 });
 
-test('a service knows the state that was restored from a snapshot, and may propose while it flushes', async (context) => {
+test('a service receives the report of a state that was restored from a snapshot', async (context) => {
   const rig = await startRig(context);
   const module = release(1, `${SAVING.sound}, requiredServices: ['echo'], report: () => ({ echo: owed })`);
   const reports: unknown[] = [];
@@ -83,11 +83,13 @@ test('a service knows the state that was restored from a snapshot, and may propo
   const leader = await rig.startWorker('a', { machine: { module }, services: { echo: () => ({}) } });
   await buy(leader);
   await leader.takeSnapshot({ compact: true });
-  const follower = await rig.startWorker('b', { machine: { module }, services: { echo } });
-  await follower.read(NOTHING, LONG);
+  const learner = await rig.startWorker('b', { machine: { module }, services: { echo } });
+  await learner.read(NOTHING, LONG);
   assert.deepEqual(reports.slice(0, 1), [1]);
-  await follower.stop();
-  assert.equal(await buy(leader), '3');
+  await context.test('the service may propose while it flushes at a stop', async () => {
+    await learner.stop();
+    assert.equal(await buy(leader), '3');
+  });
 });
 
 test('commands that a service holds back do not get into the log by a failover', async (context) => {
@@ -98,13 +100,13 @@ test('commands that a service holds back do not get into the log by a failover',
   for (const id of ['a', 'b']) workers.push(await rig.startWorker(id, { machine: { module: release(1) }, services }));
   await Promise.all(workers.map((worker) => worker.ready(LONG)));
   const leader = await until('a leader', () => workers.find((worker) => worker.status().role === 'leader'));
-  const follower = workers.find((worker) => worker !== leader)!;
+  const learner = workers.find((worker) => worker !== leader)!;
   const leaving = new AbortController();
-  const held = follower.propose(NOTHING, { ...LONG, signal: leaving.signal }).catch(() => {});
+  const held = learner.propose(NOTHING, { ...LONG, signal: leaving.signal }).catch(() => {});
   await until('the hold', () => refusals || undefined);
   await leader.kill();
-  assert.equal(text((await follower.propose(NOTHING, { ...LONG, evenIfFull: true })).result), '1');
-  assert.equal(text(await follower.read(NOTHING, LONG)), '1');
+  assert.equal(text((await learner.propose(NOTHING, { ...LONG, evenIfFull: true })).result), '1');
+  assert.equal(text(await learner.read(NOTHING, LONG)), '1');
   leaving.abort();
   await held;
 });
@@ -132,7 +134,10 @@ test('data blobs are written and deleted only by the one service that says which
   }
 });
 
-/** A scribe, and a user's folder with its cluster file and what `npm pack` makes. Dependencies and binary are the checkout's. */
+/**
+ * Starts a scribe, and makes a user's folder with the cluster file and the contents of `tarball`. The dependencies and
+ * the addon are links to those of the checkout.
+ */
 async function install(context: TestContext, tarball: string) {
   const folder = writeTree({ 'package.json': '{ "type": "module" }' });
   const installed = join(folder, 'node_modules', 'scriptorium');
@@ -153,7 +158,7 @@ async function install(context: TestContext, tarball: string) {
   return { folder, dist: join(installed, 'dist'), rig, runWorker };
 }
 
-describe('the packed package', () => {
+describe('the npm package', () => {
   const packed = temporaryDirectory();
   let tarball = '';
   before(() => {
@@ -161,7 +166,7 @@ describe('the packed package', () => {
     tarball = join(packed, readdirSync(packed)[0]!);
   });
 
-  test("runs the example's service, which repeats a delivery that fails, also after a crash", async (context) => {
+  test('runs the reminders example, whose service retries a failed delivery even after a crash', async (context) => {
     const { folder, rig, runWorker } = await install(context, tarball);
     cpSync(join(ROOT, 'dist', 'examples', 'reminders'), folder, { recursive: true });
     const received = new Set<string>();

@@ -1,6 +1,6 @@
 /**
- * Snapshots keep the logs of scribes short, under load. A scribe that was away too long, a new scribe and new workers start
- * from a snapshot, and each call still takes effect once.
+ * Tests snapshots on real processes under load. A scribe that was down for too long, a new scribe and restarted workers
+ * all start from a snapshot, and each call still takes effect once.
  */
 
 import assert from 'node:assert/strict';
@@ -22,7 +22,7 @@ const INCREMENT = encodeCommand(words('incr', 'n'));
 /** Makes the log grow, but not the state. */
 const FILL = encodeCommand(words('set', 'fill', Buffer.alloc(16_384, 'x')));
 
-test('R24 R25 P37 S49: logs are dropped under load; what was away, is new or has died starts from a snapshot', (context) =>
+test('R24 R25 P37 S49: lagging, new and restarted servers start from a snapshot when the log is compacted under load', (context) =>
   withCluster(
     { workers: 2, workerFlags: ['--snapshot-log-mib', '1', '--retain-log-mib', '0', '--retain-log-hours', '0'] },
     async (cluster) => {
@@ -104,7 +104,7 @@ function writeHesitant(directory: string): string {
   return path;
 }
 
-test('a worker that restores a snapshot says so, and does not blame the scribes', () =>
+test('a worker reports that it is restoring a snapshot as the reason why it is not ready', () =>
   withCluster({ scribes: 1, workers: 1, machine: writeHesitant }, async (cluster) => {
     const go = join(cluster.machineDirectory, 'go');
     writeFileSync(go, ''); // the verification of the snapshot restores it too

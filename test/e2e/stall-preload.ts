@@ -1,4 +1,4 @@
-/** Loaded into a worker's process before its program: a signal makes its event loop stand still, as a program's own work would. */
+/** Preloaded into a worker's process. SIGUSR2 then blocks its event loop, as an application's own work could. */
 import { isMainThread } from 'node:worker_threads';
 
 /** Several election timeouts. */

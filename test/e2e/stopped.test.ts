@@ -1,4 +1,4 @@
-/** Servers that live and do not answer in time: stopped, held up, crashing again and again, cut off, or behind a slow link. */
+/** Tests live servers that do not answer in time: frozen, stalled, crash-looping, cut off or on a slow link. */
 
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -33,14 +33,14 @@ async function termOf(cluster: Cluster, id: string): Promise<number> {
 const write = (client: Client, key: string, deadlineMillis: number): Promise<string> =>
   ending(client.propose(set(key), { deadlineMillis }));
 
-test('P19: two of three scribes are stopped: nothing is acknowledged, every error says what is known, and writes go on when they do', () =>
+test('P19: no write is acknowledged while two of three scribes are frozen, and each error has the right outcome', () =>
   withCluster({ workers: 2 }, async (cluster) => {
     await using client = await Client.connect({ workers: addressesOf(cluster) });
     assert.equal(await write(client, 'before', 20_000), 'done', 'from here on it is linked to the leader');
     for (const id of ['b', 'c']) cluster.process(id).kill('SIGSTOP');
     const early = Array.from({ length: 20 }, (_, key) => write(client, `early:${key}`, 1_500));
     assert.deepEqual(new Set(await Promise.all(early)), new Set(['unknown']), 'they had reached the leader');
-    // By now no majority has answered for so long that nobody leads; but what is just being refused when its time is over is unknown.
+    // By now the leader has stepped down. But a call whose deadline ends while it is being refused is still unknown.
     let attempt = 0;
     const refused = await until('writes to be refused', async () => {
       attempt += 1;
@@ -59,7 +59,7 @@ test('P19: two of three scribes are stopped: nothing is acknowledged, every erro
     await operate(cluster, 'verify');
   }));
 
-test('P35: a leader whose event loop stands still for two seconds costs one election at most, and acknowledges nothing false', async (context) => {
+test('P35: a leader whose event loop is blocked for two seconds causes at most one election, and loses no write', async (context) => {
   const cluster = await createCluster({ workers: 2 });
   await cluster.endAfter(async () => {
     await Promise.all(cluster.scribes.map(({ id }) => cluster.startScribe(id)));
@@ -89,15 +89,15 @@ test('P35: a leader whose event loop stands still for two seconds costs one elec
   });
 });
 
-// Processes that stop and go on, crash again and again, or run twice, beside a leader that goes on leading: it must keep its
-// term, writes must go through, and whoever comes back must catch up. One cluster for all of it; each test leaves it whole.
+// Servers other than the leader freeze, crash repeatedly or run twice. The leader must keep its term, writes must
+// succeed, and a returning server must catch up. The tests share one cluster, and each leaves it healthy.
 
-/** More than a leader keeps for those that lag, 32 MiB, and has on its way to each, 8 MiB. */
+/** More than the 32 MiB that a leader keeps for lagging followers, plus the 8 MiB in flight to each. */
 const LARGE_WRITES = 60;
 const LARGE_BYTES = 1_000_000;
 const CRASHES = 3;
 
-describe('three scribes and two workers, the leader left in peace', () => {
+describe('a cluster with a healthy leader and faulty followers', () => {
   let cluster: Cluster;
   let client: Client;
   let leader: LocalWorker;
@@ -136,7 +136,7 @@ describe('three scribes and two workers, the leader left in peace', () => {
       );
   };
 
-  test('P19 P20: a scribe and a learner are stopped for longer than the leader keeps its log: both read the rest from scribes', async () => {
+  test('P19 P20: a frozen scribe and learner catch up from the scribes when the leader has dropped their entries', async () => {
     for (const id of ['c', learner.id]) cluster.process(id).kill('SIGSTOP');
     const large = (key: number) => set(`large:${key}`, `${key}`.padEnd(LARGE_BYTES));
     for (let write = 0; write < LARGE_WRITES; write += 4) await Promise.all([0, 1, 2, 3].map(large));
@@ -151,7 +151,7 @@ describe('three scribes and two workers, the leader left in peace', () => {
     reader.close();
   });
 
-  test('P14: a second worker under the id of the leader follows it; both say so, and so does a scribe', async () => {
+  test("P14: a second worker with the leader's id is reported, and does not disturb the leader", async () => {
     const same = ['--id', leader.id, '--listen', `127.0.0.1:${(await freePorts(1))[0]}`];
     const duplicate = await ServerProcess.start([
       'worker',
@@ -171,7 +171,7 @@ describe('three scribes and two workers, the leader left in peace', () => {
     await undisturbed();
   });
 
-  test('P22: a scribe and a worker that crash as soon as they take part again: no election, and writes go on', async () => {
+  test('P22: a scribe and a learner that crash repeatedly cause no election and no failed write', async () => {
     const crashes = async (id: string, start: () => Promise<void>, takesPart: () => Promise<boolean>) => {
       for (let crash = 0; crash < CRASHES; crash += 1) {
         await until(`${id} to take part`, async () => ((await takesPart()) ? true : undefined));
@@ -194,15 +194,13 @@ describe('three scribes and two workers, the leader left in peace', () => {
   });
 });
 
-// Workers whose links to the scribes are cut, slow or long.
-
-// A leader that the network cuts off from the scribes, while clients reach it as before: it acknowledges nothing, reads
-// nothing that is not current, and says so in time; whoever knows of other workers goes on with them.
+// The network cuts a leader off from the scribes, while clients still reach it. That leader must acknowledge no write
+// and answer no read. Clients that know another worker must continue there.
 
 const WRITES_BETWEEN = 100;
 const words = (...all: readonly string[]): Uint8Array[] => all.map((word) => Buffer.from(word));
 
-test('P06 P09: clients of a leader that is cut off hear the truth in time, and go to the next one if they can', () =>
+test('P06 P09: a leader that is cut off from the scribes answers nothing, and its clients move to the next leader', () =>
   withCluster({ workers: 2, relayed: true }, async (cluster) => {
     const { id, address, redis } = await cluster.leader();
     const other = cluster.workers.find((worker) => worker.id !== id)!;
@@ -229,11 +227,11 @@ test('P06 P09: clients of a leader that is cut off hear the truth in time, and g
     cluster.cutOff(id);
     const early = await Promise.all([read(1_000), ...[0, 1, 2, 3].map((key) => write(`early:${key}`, 1_000))]);
     assert.ok(!early.includes('done'), 'what it cannot ask a quorum about, it does not answer');
-    // Whoever has the other worker's address goes on without the old leader.
+    // Clients that have the other worker's address continue without the old leader.
     assert.equal((await cluster.leader([id])).id, other.id);
     load.nextKeySet();
     await load.moreWrites(WRITES_BETWEEN);
-    // What is under way when its time is over is unknown even then; but no call stays there.
+    // A call that is in flight at its deadline is still unknown. Eventually, all calls must be refused outright.
     await until('the old leader to take in nothing more', async () => {
       const late = await Promise.all([read(200), write('late', 200)]);
       assert.ok(!late.includes('done'), 'nobody told it who leads');
@@ -253,11 +251,11 @@ test('P06 P09: clients of a leader that is cut off hear the truth in time, and g
     await operate(cluster, 'verify');
   }));
 
-// Workers that reach the scribes over a link that is slow, or long, but sound: nobody is taken for dead on it.
+// Workers reach the scribes over a slow but working link. No server may be mistaken for dead.
 
 const MEBIBYTE = 1024 * 1024;
 
-test('N19 P07: the heartbeats of a leader are not missed behind its large appends', () =>
+test('N19 P07: a leader keeps its term while large appends fill a slow link', () =>
   withCluster({ workers: 2, relayed: true, speed: { bytesPerSecond: MEBIBYTE } }, async (cluster) => {
     const leader = await cluster.leader();
     await using client = await Client.connect({ workers: [leader.address] });
@@ -269,7 +267,7 @@ test('N19 P07: the heartbeats of a leader are not missed behind its large append
     const after = (await cluster.workerStatus(leader.id))!;
     assert.deepEqual([after.role, after.term], ['leader', term]);
 
-    // Workers that begin anew read all of it from the scribes, over the same links.
+    // Restarted workers read the whole log from the scribes, over the same slow links.
     for (const { id } of cluster.workers) await cluster.process(id).killHard();
     for (const { id } of cluster.workers) await cluster.startWorker(id);
     await write(0);

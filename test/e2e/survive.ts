@@ -1,4 +1,7 @@
-/** Rounds of one fault on a cluster of real processes under load; then everything that was said is checked, and read again. */
+/**
+ * The harness of the failover tests. It repeats one fault on a cluster of real processes under load. Then it checks
+ * that the clients' history is linearizable, and verifies the scribes' logs.
+ */
 
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
@@ -25,7 +28,7 @@ export const killLeader = async (cluster: Cluster): Promise<void> => {
   await cluster.startWorker(id);
 };
 
-/** Kills all of them at once, and starts them again. */
+/** Kills the given servers at the same time, and starts them again. */
 export async function restart(cluster: Cluster, scribes: readonly string[], workers: readonly string[]): Promise<void> {
   await Promise.all([...scribes, ...workers].map((id) => cluster.process(id).killHard()));
   await Promise.all(scribes.map((id) => cluster.startScribe(id)));
@@ -74,7 +77,7 @@ async function eightWithCertificates(cluster: Cluster): Promise<Load> {
   );
 }
 
-/** Runs `fault` `times` times under load, then checks everything that was said and reads everything again. */
+/** Injects `fault` `times` times under load. Then checks the clients' history and verifies the scribes' logs. */
 export async function survive(
   context: TestContext,
   fault: Fault,

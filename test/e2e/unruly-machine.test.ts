@@ -1,4 +1,4 @@
-/** State machines that throw and that end their thread, in a real cluster. */
+/** Tests state machines that throw, exit their thread or diverge, in real clusters. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
@@ -20,7 +20,7 @@ const propose = async (client: Client, text: string): Promise<string> =>
 const read = async (client: Client, query = ''): Promise<string> =>
   Buffer.from(await client.read(Buffer.from(query))).toString();
 
-/** What a call failed with. */
+/** Resolves with the error of a call that must fail. */
 async function failureOf(call: Promise<unknown>): Promise<ScriptoriumError> {
   const error: unknown = await call.then(
     (value) => assert.fail(`it answered ${value}`),
@@ -31,7 +31,7 @@ async function failureOf(call: Promise<unknown>): Promise<ScriptoriumError> {
 }
 
 describe('a state machine', () => {
-  test('that throws: that is the result, everywhere, and the log goes on (M01, R33)', () =>
+  test('that throws fails only that call, and all workers continue with the same state (M01, R33)', () =>
     withCluster({ workers: 2, machine }, async (cluster) => {
       await using client = await connect(cluster);
       assert.equal(await propose(client, 'one'), '1');
@@ -40,7 +40,7 @@ describe('a state machine', () => {
       assert.match(error.message, /told to throw/);
       assert.equal((await failureOf(read(client, 'throw'))).code, 'COMMAND_FAILED');
       assert.equal(await propose(client, 'two'), '2');
-      // It has no snapshots, so the load of a benchmark stays in the log. It never sees that load.
+      // This machine takes no snapshots, so a benchmark's load stays in the log. The machine never sees that load.
       const load = ['bench', '--workers', cluster.workers[0]!.address, '--seconds', '1'];
       await assertRefused(load, { exit: 2, code: 'BAD_OPTION', reason: /takes no snapshots.*--allow-log-growth/ });
       await succeed(...load, '--allow-log-growth', '--outstanding', '1', '--warmup-seconds', '0');
@@ -52,7 +52,7 @@ describe('a state machine', () => {
       assert.equal(await propose(client, 'three'), '3');
     }));
 
-  test('that ends its thread at one command: all workers stop before it, until it is skipped (M06, R33)', () =>
+  test('that exits its thread at a command stops all workers until that entry is skipped (M06, R33)', () =>
     withCluster({ workers: 2, machine }, async (cluster) => {
       await using client = await connect(cluster);
       assert.equal(await propose(client, 'one'), '1');
@@ -70,12 +70,12 @@ describe('a state machine', () => {
       assert.equal(await read(client), 'one,two');
 
       for (const { id } of cluster.workers) await cluster.process(id).killHard();
-      await cluster.startWorker('w1'); // it meets the entry before the order to skip it
+      await cluster.startWorker('w1'); // its replay reaches the poison entry before the order to skip it
       assert.equal(await read(client), 'one,two');
       await operate(cluster, 'verify');
     }));
 
-  test('that is none is refused before anything starts', async () => {
+  test('whose module is missing or exports no factory is refused before the worker starts', async () => {
     const cluster = await createCluster({ scribes: 1, workers: 1 });
     await cluster.endAfter(async () => {
       const [worker] = cluster.workers;
@@ -99,10 +99,10 @@ test('M14: a worker whose state differs stops, and `status` says after which ent
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
     const { index } = await client.propose(Buffer.from('drift'));
     const leader = await cluster.leader();
-    const [follower] = cluster.workers.filter(({ id }) => id !== leader.id);
-    const found = await until('the follower to stop', async () => {
-      const status = await cluster.workerStatus(follower!.id);
-      // It restarts on the way, and has no port for a moment. The alarm comes after that.
+    const [learner] = cluster.workers.filter(({ id }) => id !== leader.id);
+    const found = await until('the learner to stop', async () => {
+      const status = await cluster.workerStatus(learner!.id);
+      // The worker restarts first, and has no port for a moment. The alarm is raised after that.
       if (!status?.alarms?.some(({ code }) => code === 'diverged-replay')) return undefined;
       return /^HALTED: entries \d+ to (\d+) /.exec(status.notReady ?? '')?.[1];
     });

@@ -1,4 +1,4 @@
-/** A state machine that keeps a list of texts, and does on command what none should. */
+/** A state machine that keeps a list of texts. The command `throw` makes it throw, and `exit` ends its thread. */
 import type { StateMachine } from '../../src/node/machine/contract.ts';
 
 export default function createUnrulyMachine(): StateMachine {

@@ -1,4 +1,4 @@
-/** A quorum that is lost for ever: writes are refused, and the log of the best survivor becomes a cluster of its own. */
+/** Tests `unsafe-recover` on real processes: after the loss of a quorum, a survivor's log becomes a new cluster. */
 
 import assert from 'node:assert/strict';
 import { existsSync, rmSync } from 'node:fs';
@@ -16,7 +16,7 @@ import { assertRefused } from './refusals.ts';
 
 const VALUES = 20;
 
-test('P31 R26: when two of three scribes are lost for ever, the third becomes a cluster of its own, after two confirmations', () =>
+test('P31 R26: `unsafe-recover` makes a new cluster from the last of three scribes', (context) =>
   withCluster({ workers: 1 }, async (cluster) => {
     const [a, b] = cluster.scribes;
     const worker = cluster.workers[0]!;
@@ -27,24 +27,32 @@ test('P31 R26: when two of three scribes are lost for ever, the third becomes a 
       if (key === VALUES / 2) await operate(cluster, 'snapshot', 'take', '--compact');
     }
     const from = ['unsafe-recover', '--from', a!.directory];
-    await assertRefused(from, { exit: 3, code: 'LOCKED', reason: /open in process/ });
+    await context.test('a directory whose scribe still runs is refused', async () => {
+      await assertRefused(from, { exit: 3, code: 'LOCKED', reason: /open in process/ });
+    });
     await Promise.all(['b', 'c'].map((id) => cluster.process(id).killHard()));
     await using client = await Client.connect({ workers: [worker.address] });
-    // What was under way when they were lost may be told unknown; from here on nothing is executed, and that is said.
-    const refusal = await until('a refusal', async () => {
-      const said = String(await redis.call('SET', 'key:0', 'late'));
-      return said.includes('UNKNOWN') ? undefined : said;
+    await context.test('the old cluster refuses writes without a quorum', async () => {
+      // A write in flight when the scribes died may end as unknown. Later writes must be reported as not executed.
+      const refusal = await until('a refusal', async () => {
+        const said = String(await redis.call('SET', 'key:0', 'late'));
+        return said.includes('UNKNOWN') ? undefined : said;
+      });
+      assert.match(refusal, /CLUSTERDOWN no quorum: only 1 of 3 scribes are reached, not b at .*, c at /);
+      redis.close();
+      const late = client.propose(new Uint8Array(1), { deadlineMillis: 500 });
+      await assert.rejects(late, { code: 'NO_QUORUM', outcome: 'not-executed' });
     });
-    assert.match(refusal, /CLUSTERDOWN no quorum: only 1 of 3 scribes are reached, not b at .*, c at /);
-    redis.close();
-    const late = client.propose(new Uint8Array(1), { deadlineMillis: 500 });
-    await assert.rejects(late, { code: 'NO_QUORUM', outcome: 'not-executed' });
     await Promise.all(['a', 'w1'].map((id) => cluster.process(id).killHard()));
 
-    const quorum = [...from, '--from', b!.directory];
-    await assertRefused(quorum, { exit: 1, code: 'CHANGE_REFUSED', reason: /are a quorum.*start/ });
+    await context.test('directories that still make a quorum are refused', async () => {
+      const quorum = [...from, '--from', b!.directory];
+      await assertRefused(quorum, { exit: 1, code: 'CHANGE_REFUSED', reason: /are a quorum.*start/ });
+    });
     await cluster.startScribe('b');
-    await assertRefused(from, { exit: 1, code: 'CHANGE_REFUSED', reason: /scribe b runs/ });
+    await context.test('a recovery is refused while another scribe runs', async () => {
+      await assertRefused(from, { exit: 1, code: 'CHANGE_REFUSED', reason: /scribe b runs/ });
+    });
     await cluster.process('b').killHard();
     for (const id of ['b', 'c']) rmSync(join(cluster.directory, id), { recursive: true });
 
@@ -58,17 +66,19 @@ test('P31 R26: when two of three scribes are lost for ever, the third becomes a 
     const { clusterId } = plan.chosen.identity;
     const into = join(cluster.directory, 'recovered');
     const confirmed = [...from, '--into', into, '--confirm-cluster', clusterId];
-    await assertRefused(confirmed, { exit: 2, code: 'BAD_OPTION', reason: /go together/ });
-    const wrongPlan = [...confirmed, '--confirm-plan', '0'.repeat(12)];
-    await assertRefused(wrongPlan, { exit: 2, code: 'BAD_OPTION', reason: /not what was confirmed/ });
-    const wrongCluster = [...from, '--into', into, '--confirm-cluster', '0'.repeat(32)];
-    const reason = /are of cluster/;
-    await assertRefused([...wrongCluster, '--confirm-plan', plan.confirmation], {
-      exit: 2,
-      code: 'BAD_OPTION',
-      reason,
+    await context.test('nothing is written unless both the cluster and the plan are confirmed', async () => {
+      await assertRefused(confirmed, { exit: 2, code: 'BAD_OPTION', reason: /go together/ });
+      const wrongPlan = [...confirmed, '--confirm-plan', '0'.repeat(12)];
+      await assertRefused(wrongPlan, { exit: 2, code: 'BAD_OPTION', reason: /different from what was confirmed/ });
+      const wrongCluster = [...from, '--into', into, '--confirm-cluster', '0'.repeat(32)];
+      const reason = /are of cluster/;
+      await assertRefused([...wrongCluster, '--confirm-plan', plan.confirmation], {
+        exit: 2,
+        code: 'BAD_OPTION',
+        reason,
+      });
+      assert.ok(!existsSync(into));
     });
-    assert.ok(!existsSync(into));
 
     await succeed(...confirmed, '--confirm-plan', plan.confirmation);
     const kept = await scriptorium(...from, '--json');
@@ -90,7 +100,7 @@ test('P31 R26: when two of three scribes are lost for ever, the third becomes a 
       assert.match(status.stdout, new RegExp(`recovered unsafely from cluster ${clusterId}`));
       const { index } = plan.snapshot!.snapshot.id;
       assert.match(status.stdout, new RegExp(`^a .* ok .* \\d+ KiB +${index} +0$`, 'm'), 'its log and its snapshot');
-      // Nobody of the old cluster gets in.
+      // The old cluster file gives no access to the new cluster.
       const old = await scriptorium('status', '--cluster', cluster.clusterFile);
       assert.match(old.stderr, /WRONG_CLUSTER/);
     } finally {

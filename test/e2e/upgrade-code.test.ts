@@ -1,4 +1,4 @@
-/** The state machine of a running cluster is replaced by another module, under load. */
+/** Tests code upgrades and migrations in running clusters under load, including those that must be refused. */
 
 import assert from 'node:assert/strict';
 import { copyFileSync, rmSync } from 'node:fs';
@@ -33,7 +33,7 @@ const CALLERS = 16;
 const deadlineMillis = 60_000;
 const modules = join(import.meta.dirname, 'tally');
 
-test('M07 M08: all workers change their code at one entry: no call is lost, and none is answered by both', async (context) => {
+test('M07 M08: a code upgrade under load takes effect at one entry on all workers, and loses no call', async (context) => {
   const directory = temporaryDirectory();
   for (const name of ['tally', 'tally-1', 'tally-2', 'tally-refusing', 'tally-mute', 'tally-dying'])
     await copyFile(join(modules, `${name}.js`), join(directory, `${name}.js`));
@@ -64,12 +64,18 @@ test('M07 M08: all workers change their code at one entry: no call is lost, and 
     all.catch(() => {}); // awaited below, unless something else fails first
     await until('some answers', () => (answers.length > CALLERS ? true : undefined));
 
-    for (const [name, reason] of [
-      ['tally-refusing.js', /copy of the state: the new code cannot take over: \d+ is too much for me/],
-      ['tally-mute.js', /I keep it/],
-      ['tally-dying.js', /died at index/],
+    for (const [flaw, name, reason] of [
+      [
+        'refuses the state',
+        'tally-refusing.js',
+        /copy of the state: the new code cannot take over: \d+ is too much for me/,
+      ],
+      ['cannot write a snapshot', 'tally-mute.js', /I keep it/],
+      ['exits on a command', 'tally-dying.js', /died at index/],
     ] as const)
-      await assertRefused(upgradeTo(name), { exit: 1, code: 'CHANGE_REFUSED', reason });
+      await context.test(`the dry run rejects code that ${flaw}`, () =>
+        assertRefused(upgradeTo(name), { exit: 1, code: 'CHANGE_REFUSED', reason }),
+      );
     longestMillis = 0;
     const upgraded = await throttle.fullDuring(scriptorium(...upgradeTo('tally-2.js')));
     assert.equal(upgraded.code, 0, upgraded.stdout + upgraded.stderr);
@@ -84,25 +90,28 @@ test('M07 M08: all workers change their code at one entry: no call is lost, and 
     assert.deepEqual(byCount, expected, 'all are counted once, first by the old code, then by the new');
     context.diagnostic(`${first} calls before, ${answers.length - first} after; the longest took ${longestMillis} ms`);
 
-    // From now on, a worker runs the new module, though its command line still names the old one.
-    for (const { id } of cluster.workers) await cluster.process(id).killHard();
-    await cluster.startWorker('w1');
     const read = async (): Promise<string> =>
       Buffer.from(await client.read(new Uint8Array(0), { deadlineMillis })).toString();
-    assert.equal(await read(), `2 ${answers.length}`);
-    assert.equal(
-      (await workerStatus(cluster.workers[0]!.address))?.code,
-      (await bundleModule(pathToFileURL(join(modules, 'tally-2.js')))).hash,
-    );
+    await context.test('a restarted worker runs the new code, although its command line names the old', async () => {
+      for (const { id } of cluster.workers) await cluster.process(id).killHard();
+      await cluster.startWorker('w1');
+      assert.equal(await read(), `2 ${answers.length}`);
+      assert.equal(
+        (await workerStatus(cluster.workers[0]!.address))?.code,
+        (await bundleModule(pathToFileURL(join(modules, 'tally-2.js')))).hash,
+      );
+    });
 
-    rmSync(join(directory, 'tally-2.js'));
-    await cluster.process('w1').killHard();
-    await cluster.startWorker('w2');
-    assert.equal(await read(), `2 ${answers.length}`, 'the scribes have the code');
+    await context.test('a worker that lacks the file of the new code fetches it from the scribes', async () => {
+      rmSync(join(directory, 'tally-2.js'));
+      await cluster.process('w1').killHard();
+      await cluster.startWorker('w2');
+      assert.equal(await read(), `2 ${answers.length}`, 'the scribes have the code');
+    });
   });
 });
 
-test('M06 M07: if all workers fail to hand over the state, the code upgrade can be skipped, and the old code goes on', () =>
+test('M06 M07: a code upgrade that fails on all workers can be skipped, and the old code continues', () =>
   withCluster({ workers: 2, machine: join(modules, 'tally-1.js') }, async (cluster) => {
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
     const count = async (): Promise<string> =>
@@ -111,7 +120,8 @@ test('M06 M07: if all workers fail to hand over the state, the code upgrade can 
     const { clusterId } = await readClusterFile(cluster.clusterFile);
     const leader = await connectTo((await cluster.leader()).address, { clusterId });
     const code = (await CodeLibrary.open({ module: pathToFileURL(join(modules, 'tally-refusing.js')) })).own;
-    const order = leader.request((request) => encodeRequest({ kind: 'codeUpgrade', request, step: 'order', code })); // no dry run before
+    // The order is sent directly, because a dry run would refuse this code.
+    const order = leader.request((request) => encodeRequest({ kind: 'codeUpgrade', request, step: 'order', code }));
     order.catch(() => {}); // the leader may close the link before it answers
     await operate(cluster, 'skip', '--index', String(await whereAllStopped(cluster)));
     assert.equal(await count(), '1 2');
@@ -144,7 +154,7 @@ async function deployed(worker: WorkerNode): Promise<void> {
   while (worker.status().code !== worker.status().startedCode) await pause(20);
 }
 
-test('under load, a migration that throws leaves the old version serving, a sound one runs at one entry', async (context) => {
+test('a migration under load runs at one entry, after a migration that throws was refused', async (context) => {
   const cluster = await startCluster(context, { scribes: 3 });
   const roll = async (module: URL) => [await cluster.start(0, module), await cluster.start(1, module)];
   let workers = await roll(release());
@@ -182,19 +192,21 @@ test('under load, a migration that throws leaves the old version serving, a soun
     Array.from({ length: sold }, (_, at) => ({ sale: at + 1, version: at < migratedAt ? 1 : 2 })),
   );
 
-  const { security } = await openSecurity(undefined);
-  const http = await startStreamsServer({
-    service: workers[0]!,
-    alarms: workers[0]!.alarms,
-    host: '127.0.0.1',
-    port: 0,
-    security,
-    log: silentLogger,
+  await context.test('the emitted events can be read as a JSON stream over HTTP', async () => {
+    const { security } = await openSecurity(undefined);
+    const http = await startStreamsServer({
+      service: workers[0]!,
+      alarms: workers[0]!.alarms,
+      host: '127.0.0.1',
+      port: 0,
+      security,
+      log: silentLogger,
+    });
+    context.after(() => http.close());
+    const response = await fetch(`http://${http.address}/v1/stream/sales?offset=-1`);
+    assert.equal(response.headers.get('content-type'), 'application/json');
+    assert.deepEqual(((await response.json()) as unknown[]).slice(0, 10), events.slice(0, 10));
   });
-  context.after(() => http.close());
-  const response = await fetch(`http://${http.address}/v1/stream/sales?offset=-1`);
-  assert.equal(response.headers.get('content-type'), 'application/json');
-  assert.deepEqual(((await response.json()) as unknown[]).slice(0, 10), events.slice(0, 10));
 });
 
 test('a migration that throws only on what was written after its dry run is refused too', async (context) => {

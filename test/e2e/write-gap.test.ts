@@ -1,6 +1,6 @@
 /**
- * Writes go on after the leader is gone, without anybody's help. The gaps are printed, not checked: a test that asserts on time
- * tests the machine. `npm run bench -- failover` prints more of them.
+ * Tests that writes resume by themselves after the leader is killed or frozen. The gaps are printed but not checked,
+ * because an assertion on time would test the machine. `npm run bench -- failover` measures more of them.
  */
 
 import assert from 'node:assert/strict';

@@ -1,7 +1,7 @@
 /**
- * How long nothing can be written when the leader goes: a client writes one value after the other, the leader is killed or
- * frozen, and the gap is the longest time between two acknowledgements around that moment. The client learns of it as any
- * client does; nobody tells it.
+ * Measures how long no write succeeds after the leader fails. A client writes one value after another, and the leader
+ * is killed or frozen. The gap is the longest time between two acknowledgements around that moment. The client has to
+ * detect the failure by itself.
  */
 
 import { encodeCommand } from '../../src/apps/kv/format.ts';
@@ -13,7 +13,7 @@ import { until } from '../../src/tools/cluster/until.ts';
 /** Acknowledgements that must come before the leader goes, and after. */
 const STEADY_WRITES = 300;
 
-/** Writes without a pause; keeps the longest time between two acknowledgements since it was last asked. */
+/** Writes without a pause, and records the longest time between two acknowledgements since `forget` was called. */
 class Writer {
   readonly #client: Client;
   #lastAt = performance.now();
@@ -53,7 +53,7 @@ class Writer {
       try {
         await this.#client.propose(command);
       } catch {
-        continue; // lost with the leader, or refused while there is none: the next one shows how long that lasts
+        continue; // the write was lost with the leader or refused; the next acknowledgement ends the gap
       }
       const now = performance.now();
       this.#longestMillis = Math.max(this.#longestMillis, now - this.#lastAt);
@@ -63,7 +63,7 @@ class Writer {
   }
 }
 
-/** One way in which a leader goes, and how it comes back. */
+/** One way in which a leader fails, and how it is brought back. */
 export interface Loss {
   readonly name: string;
   leave(cluster: Cluster, id: string): void;
@@ -100,7 +100,7 @@ export async function writeGaps(cluster: Cluster, loss: Loss, rounds: number): P
       await writer.more(STEADY_WRITES);
       writer.forget();
       loss.leave(cluster, id);
-      await writer.more(STEADY_WRITES); // nobody is asked who leads before that: it would cost the time that is measured
+      await writer.more(STEADY_WRITES); // asking who leads first would add to the measured time
       gaps.push(writer.longestMillis);
       await loss.comeBack(cluster, id);
     }
@@ -110,7 +110,7 @@ export async function writeGaps(cluster: Cluster, loss: Loss, rounds: number): P
   return gaps;
 }
 
-/** `median`, `max` and all of them, in whole milliseconds. */
+/** Formats the median, the maximum and all gaps, in whole milliseconds. */
 export function describeGaps(loss: Loss, gaps: readonly number[]): string {
   const sorted = gaps.map(Math.round).toSorted((left, right) => left - right);
   return `${loss.name}: median ${median(sorted)} ms, max ${sorted.at(-1)} ms of ${sorted.join(', ')}`;

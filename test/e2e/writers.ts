@@ -1,4 +1,4 @@
-/** Clients that count while something changes around them. Each of their calls must take effect once. */
+/** Callers that increment a counter while a test changes the cluster. Each call must take effect exactly once. */
 
 import assert from 'node:assert/strict';
 import { encodeCommand } from '../../src/apps/kv/format.ts';

@@ -1,4 +1,4 @@
-/** Zones and a spare on real processes with certificates, from the command line and under load. */
+/** Tests zones and a spare on real processes with certificates, from the command line and under load. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

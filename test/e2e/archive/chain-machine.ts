@@ -1,4 +1,7 @@
-/** A state machine whose state is a count and a hash of all commands in their order. Every command and query answers with it. */
+/**
+ * A state machine whose state is the number of its commands and a hash of all of them, in order. Every command and
+ * query returns that state.
+ */
 import { createHash } from 'node:crypto';
 import type { StateMachine } from '../../../src/node/machine/contract.ts';
 

@@ -1,6 +1,6 @@
 /**
- * A cluster under load archives, encrypted, to a store that fails. Then all its servers are destroyed, and it is restored to
- * its end and to random indexes.
+ * A cluster under load writes an encrypted archive to a store that fails. Then all its servers are destroyed. The
+ * archive is restored to its end and to random indexes, and each state is compared with the answers that clients got.
  */
 
 import assert from 'node:assert/strict';
@@ -56,7 +56,10 @@ interface Acknowledged {
   readonly state: string;
 }
 
-/** Writes to a cluster of chain-machine.ts, and notes what it was told. So it knows the state at each index without an archive. */
+/**
+ * Writes to a cluster that runs chain-machine.ts, and records the answers. The answers give the expected state at each
+ * index, independently of the archive.
+ */
 class ChainLoad {
   /** The nth command of the log is at n - 1. */
   readonly acknowledged: Acknowledged[] = [];
@@ -103,7 +106,7 @@ class ChainLoad {
   }
 }
 
-// A real store that can be made to fail.
+// Real stores into which faults can be injected.
 
 type Condition = 'good' | 'away' | 'slow' | 'erring';
 
@@ -139,7 +142,10 @@ async function failingBucket(kind: S3Kind): Promise<FailingStore> {
   };
 }
 
-/** The URL is a link. While it leads to no directory, every call fails, also one that is half done. It cannot be slow. */
+/**
+ * An archive in a folder that is reached through a symbolic link. While the link points to no directory, every call
+ * fails, even a call that has already begun. This store cannot be made slow.
+ */
 function failingFolder(directory: string): FailingStore {
   const url = join(directory, 'archive');
   const real = join(directory, 'real');
@@ -186,7 +192,10 @@ async function replaceLeader(cluster: Cluster, load: ChainLoad, store: FailingSt
   assert.equal(load.failures, 0);
 }
 
-/** Resolves with an index that the leader had reported as archived. The directories go with the cluster. */
+/**
+ * Writes under each condition of the store, replaces the leader, and then kills all servers. Resolves with an index
+ * that the leader had reported as archived.
+ */
 async function runAndDestroy(cluster: Cluster, load: ChainLoad, store: FailingStore): Promise<number> {
   for (const condition of store.conditions) await writeWhile(cluster, load, store, condition);
   await replaceLeader(cluster, load, store);
@@ -206,7 +215,7 @@ async function verify(store: FailingStore): Promise<number> {
   return spans.at(-1)?.last.index ?? 0;
 }
 
-/** The state of a new cluster that begins with the archive. */
+/** Restores a new cluster from the archive, and resolves with its state. */
 async function restore(store: FailingStore, scribes: number, ...flags: readonly string[]): Promise<string> {
   const cluster = await Cluster.start({
     scribes,
@@ -224,7 +233,7 @@ async function restore(store: FailingStore, scribes: number, ...flags: readonly 
 
 for (const kind of budget<readonly ('folder' | S3Kind)[]>(['minio'], ['folder', ...S3_KINDS])) {
   const skip = kind !== 'folder' && noS3Server(kind);
-  test(`writes go on while ${kind} fails, and each restored state is one that a client was told`, {
+  test(`writes continue while the archive's store (${kind}) fails, and restores give the acknowledged states`, {
     skip,
   }, async () => {
     await using store = kind === 'folder' ? failingFolder(scratch) : await failingBucket(kind);

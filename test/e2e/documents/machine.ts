@@ -1,4 +1,7 @@
-/** Keeps documents by name. Their bytes come as out-of-line values and stay on the scribes, so the state has only their places. */
+/**
+ * A state machine that stores documents by name. Their bytes are out-of-line values and stay on the scribes, so the
+ * state holds only their locations.
+ */
 
 import type { DataBlobRange } from '../../../src/core/types.ts';
 import { type BuiltInStateMachine, outOfLineValueOf } from '../../../src/node/machine/built-in-contract.ts';
@@ -9,7 +12,7 @@ export const decode = (bytes: Uint8Array) => JSON.parse(Buffer.from(bytes).toStr
 
 export default function documents(): BuiltInStateMachine {
   let stored = new Map<string, DataBlobRange>();
-  /** The entry of the last change, the newest data blob, and the one that may still get out-of-line values, or 0. */
+  /** The index of the last change, the newest data blob, and the data blob that is still open (0 if none is). */
   let dataBlobs = { index: 0, through: 0, open: 0 };
   const catalog = (): DataBlobCatalog => ({
     ...dataBlobs,
@@ -31,7 +34,7 @@ export default function documents(): BuiltInStateMachine {
     packOpened(open, { index }) {
       dataBlobs = { index, through: Math.max(dataBlobs.through, open), open };
     },
-    /** The place of a document; for an empty query, which data blobs are needed. */
+    /** Returns the location of a document. An empty query returns the catalog of the data blobs that are needed. */
     read: (query) => encode(query.length === 0 ? catalog() : (stored.get(decode(query)) ?? null)),
     report: () => ({ documents: dataBlobs.index }),
     snapshot: () => [dataBlobs, ...stored].map(encode),

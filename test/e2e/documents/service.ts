@@ -1,4 +1,7 @@
-/** Takes the out-of-line values of documents, tells clients where to read them, and lets the scribes delete what is not needed. */
+/**
+ * The service of the document store. It accepts documents as out-of-line values, gives clients read tokens for them,
+ * and lets the scribes delete the data blobs that are no longer needed.
+ */
 
 import type { DataBlobRange } from '../../../src/core/types.ts';
 import { type Client, ScriptoriumError } from '../../../src/index.ts';

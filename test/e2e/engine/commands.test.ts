@@ -1,4 +1,4 @@
-/** What clients can do with Redis servers behind the log, and that it outlives all workers. */
+/** Tests Redis commands on real clusters with the Redis engine, and that their effects reach all workers. */
 
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -29,7 +29,7 @@ const POLLING_LIBRARY = `#!lua name=polling
 redis.register_function('poll', function(keys) redis.call('XREADGROUP', 'GROUP', 'all', 'ann', 'STREAMS', keys[1], '0') end)`;
 const LARGE = 'x'.repeat(5 * 1024 * 1024);
 
-/** Commands whose effects depend on randomness, on the time and on scripts, and a value that is larger than a log entry. */
+/** Sends commands that depend on randomness, on the time and on scripts, and a value larger than a log entry. */
 async function writeAllKinds(redis: RedisClient): Promise<void> {
   const replies = await Promise.all([
     redis.call('SADD', 'cards', ...'abcdefghijklmnopqrstuvwxyz'),
@@ -62,20 +62,20 @@ const logWasDropped = (cluster: Cluster, after: number): Promise<number> =>
     return Math.min(...starts) > after ? Math.min(...starts) : undefined;
   });
 
-test('Redis servers behind the log', NEEDS_REDIS, (context) =>
+test('the Redis engine executes commands and replicates their effects', NEEDS_REDIS, (context) =>
   withCluster(withEngine(), async (cluster) => {
-    const { leader, follower } = await roles(cluster);
+    const { leader, learner } = await roles(cluster);
     const direct = await RedisClient.connect(leader.redis);
-    const passed = await RedisClient.connect(follower.redis);
+    const passed = await RedisClient.connect(learner.redis);
 
-    await context.test('randomness, time and scripts are decided once, through whichever worker', async () => {
+    await context.test('commands that depend on randomness, time or scripts leave all servers equal', async () => {
       await writeAllKinds(direct);
       await writeAllKinds(passed);
       assert.equal(await passed.call('GET', 'large'), LARGE + LARGE);
       assert.notEqual(await sameState(cluster), '0'.repeat(40));
     });
 
-    await context.test('a key expires on the leader, and the log tells the others', async () => {
+    await context.test('a key that expires on the leader is removed from all servers', async () => {
       await direct.call('SET', 'brief', 'yes', 'PX', '20');
       await until('the expiry', async () => ((await direct.call('GET', 'brief')) === null ? true : undefined));
       await sameState(cluster);
@@ -85,7 +85,7 @@ test('Redis servers behind the log', NEEDS_REDIS, (context) =>
       const popped = passed.call('BLPOP', 'jobs', '0');
       await direct.call('RPUSH', 'jobs', 'first');
       assert.deepEqual(await popped, ['jobs', 'first']);
-      const subscriber = await RedisClient.connect(follower.redis);
+      const subscriber = await RedisClient.connect(learner.redis);
       await subscriber.call('PSUBSCRIBE', '*');
       const message = subscriber.pushed();
       await direct.call('PUBLISH', 'news', 'hello');
@@ -93,13 +93,16 @@ test('Redis servers behind the log', NEEDS_REDIS, (context) =>
       subscriber.close();
     });
 
-    await context.test('WAIT counts the log as one replica, and every worker is a master', async () => {
+    await context.test('WAIT counts the log as one replica', async () => {
       assert.deepEqual(await Promise.all([passed.call('INCR', 'n'), passed.call('WAIT', '1', '0')]), [1, 1]);
       assert.equal(await passed.call('WAIT', '2', '10'), 1);
+    });
+
+    await context.test('INFO reports the role master through a learner', async () => {
       assert.match(String(await passed.call('INFO', 'replication')), /role:master/);
     });
 
-    await context.test('no client can take the server from its worker', async () => {
+    await context.test("a client cannot take control of the worker's Redis server", async () => {
       for (const words of ['REPLICAOF 127.0.0.1 1', 'SHUTDOWN', 'MONITOR', 'ACL SETUSER default +@all'])
         assert.match(String(await passed.call(...words.split(' '))), /NOPERM/, words);
       const server = serverOf(cluster, leader.id);
@@ -108,7 +111,7 @@ test('Redis servers behind the log', NEEDS_REDIS, (context) =>
       assert.equal(serverOf(cluster, leader.id), server);
     });
 
-    await context.test('a script that does not end is reported, and can be killed', async () => {
+    await context.test('an endless script makes the server answer BUSY, and can be killed', async () => {
       await direct.call('CONFIG', 'SET', 'busy-reply-threshold', '10');
       const endless = passed.call('EVAL', 'while true do end', '0');
       await until('a busy server', async () =>
@@ -120,7 +123,7 @@ test('Redis servers behind the log', NEEDS_REDIS, (context) =>
     });
 
     await context.test('commands and code for a state machine are refused', async () => {
-      await using client = await Client.connect({ workers: [follower.address] });
+      await using client = await Client.connect({ workers: [learner.address] });
       await assert.rejects(client.propose(Buffer.of(3)), { code: 'BAD_OPTION', outcome: 'not-executed' });
       await assert.rejects(client.read(Buffer.of(3)), { code: 'BAD_OPTION' });
       const upgradeCode = ['upgrade-code', '--cluster', cluster.clusterFile, '--machine', import.meta.filename];
@@ -129,7 +132,7 @@ test('Redis servers behind the log', NEEDS_REDIS, (context) =>
 
     await context.test('R25: new workers get the state from a snapshot and the log after it', async () => {
       await direct.call('FUNCTION', 'LOAD', POLLING_LIBRARY);
-      // The stream of effects names a database only when it changes, so a snapshot must remember it.
+      // The replication stream names a database only when it changes, so a snapshot must record the current one.
       await direct.call('SELECT', '5');
       await direct.call('SET', 'before', 'snapshot');
       await takeSnapshot(cluster);
@@ -142,8 +145,8 @@ test('Redis servers behind the log', NEEDS_REDIS, (context) =>
         servers.some((pid) => /\) [^Z]/.test(statOf(pid))) ? undefined : true,
       );
 
-      await cluster.startWorker(follower.id);
-      const alone = await RedisClient.connect(follower.redis);
+      await cluster.startWorker(learner.id);
+      const alone = await RedisClient.connect(learner.redis);
       assert.equal(await alone.call('DEBUG', 'DIGEST'), digest);
       assert.equal(await alone.call('FCALL', 'answer', '0'), 42);
 
@@ -162,51 +165,51 @@ test('Redis servers behind the log', NEEDS_REDIS, (context) =>
       assert.equal(await askOwnServer(cluster, leader.id, 'get', 'counted'), `${counted}`);
     });
 
+    await context.test('a stream consumer is replicated when a function from an earlier term creates it', async () => {
+      const redis = await RedisClient.connect((await cluster.leader()).redis);
+      await redis.call('XGROUP', 'CREATE', 'events', 'all', '$');
+      await redis.call('FCALL', 'poll', '1', 'events');
+      await redis.call('SET', 'polled', 'yes');
+      await sameState(cluster);
+      for (const { id } of cluster.workers)
+        assert.match(await askOwnServer(cluster, id, 'xinfo', 'consumers', 'events', 'all'), /ann/);
+    });
+
     await context.test(
-      'a consumer reaches all servers although a function of an earlier term has made it',
+      "M07: a worker does not start if its server lacks capabilities of the log's writer",
       async () => {
-        const redis = await RedisClient.connect((await cluster.leader()).redis);
-        await redis.call('XGROUP', 'CREATE', 'events', 'all', '$');
-        await redis.call('FCALL', 'poll', '1', 'events');
-        await redis.call('SET', 'polled', 'yes');
-        await sameState(cluster);
-        for (const { id } of cluster.workers)
-          assert.match(await askOwnServer(cluster, id, 'xinfo', 'consumers', 'events', 'all'), /ann/);
+        await cluster.process(leader.id).killHard();
+        const { stderr } = await scriptorium(
+          ...[
+            'worker',
+            '--cluster',
+            cluster.clusterFile,
+            '--id',
+            'less',
+            '--listen',
+            leader.address,
+            '--resp',
+            leader.redis,
+          ],
+          ...['--engine', REDIS_SERVER, '--engine-config', join(SOURCES, 'few-databases.conf')],
+        );
+        assert.match(
+          stderr,
+          /CODE_MISSING: the snapshot was written by a server with .*databases=16, and this one has .*databases=2/,
+        );
       },
     );
-
-    await context.test('M07: a worker whose server can do less than the writer of the log does not start', async () => {
-      await cluster.process(leader.id).killHard();
-      const { stderr } = await scriptorium(
-        ...[
-          'worker',
-          '--cluster',
-          cluster.clusterFile,
-          '--id',
-          'less',
-          '--listen',
-          leader.address,
-          '--resp',
-          leader.redis,
-        ],
-        ...['--engine', REDIS_SERVER, '--engine-config', join(SOURCES, 'few-databases.conf')],
-      );
-      assert.match(
-        stderr,
-        /CODE_MISSING: the snapshot was written by a server with .*databases=16, and this one has .*databases=2/,
-      );
-    });
   }),
 );
 
-// An entry of the log that ends every Redis server which is fed with it.
+// A poison entry: it crashes every Redis server that executes it.
 
 /** Only the leader's server learns that the string is gone, so no other one can execute the `RPUSH`. */
 const HALF_HIDDEN = `redis.set_repl(redis.REPL_NONE) redis.call('DEL', 'name')
 redis.set_repl(redis.REPL_ALL) return redis.call('RPUSH', 'name', 'ann')`;
 
 test(
-  'M06: the worker stops before such an entry, and goes on in the right database when it is skipped',
+  'M06: a worker stops before a poison entry, and continues in the right database when the entry is skipped',
   NEEDS_REDIS,
   () => {
     const engine = ['--engine', REDIS_SERVER, '--engine-config', join(SOURCES, 'strict.conf')];
@@ -234,34 +237,38 @@ test(
   },
 );
 
-// A benchmark may load a cluster that runs Redis. The servers see nothing of it, and their clients are still served.
+// A benchmark may put synthetic load on a cluster that runs Redis. The Redis servers never see that load.
 
 const WRITES = 20;
 
-test('synthetic load that takes every place for a batch holds up no write for good', NEEDS_REDIS, async (context) => {
-  const workerFlags = [
-    '--max-batches-in-flight',
-    '1',
-    '--max-batch-bytes',
-    '4096',
-    '--election-timeout-millis',
-    '3000',
-  ];
-  await withCluster(withEngine({ scribes: 1, workerFlags }), async (cluster) => {
-    const { leader } = await roles(cluster);
-    const client = await Client.connect({ workers: [leader.address], responseTimeoutMillis: 60_000 });
-    context.after(() => client.close());
-    const fill = (): Promise<unknown> =>
-      client.proposeSyntheticBatch([Buffer.alloc(4096)], { deadlineMillis: 600_000 });
-    await fill();
-    let isOver = false;
-    const loads = Array.from({ length: 8 }, async () => {
-      while (!isOver) await fill();
+test(
+  'Redis writes complete while synthetic load occupies every slot for a batch in flight',
+  NEEDS_REDIS,
+  async (context) => {
+    const workerFlags = [
+      '--max-batches-in-flight',
+      '1',
+      '--max-batch-bytes',
+      '4096',
+      '--election-timeout-millis',
+      '3000',
+    ];
+    await withCluster(withEngine({ scribes: 1, workerFlags }), async (cluster) => {
+      const { leader } = await roles(cluster);
+      const client = await Client.connect({ workers: [leader.address], responseTimeoutMillis: 60_000 });
+      context.after(() => client.close());
+      const fill = (): Promise<unknown> =>
+        client.proposeSyntheticBatch([Buffer.alloc(4096)], { deadlineMillis: 600_000 });
+      await fill();
+      let isOver = false;
+      const loads = Array.from({ length: 8 }, async () => {
+        while (!isOver) await fill();
+      });
+      const { stdout } = await runCommand('redis-cli', '-p', portOf(leader.redis), '-r', `${WRITES}`, 'incr', 'sales');
+      isOver = true;
+      await Promise.all(loads);
+      assert.equal(stdout.trim().split('\n').at(-1), `${WRITES}`);
+      await sameState(cluster);
     });
-    const { stdout } = await runCommand('redis-cli', '-p', portOf(leader.redis), '-r', `${WRITES}`, 'incr', 'sales');
-    isOver = true;
-    await Promise.all(loads);
-    assert.equal(stdout.trim().split('\n').at(-1), `${WRITES}`);
-    await sameState(cluster);
-  });
-});
+  },
+);

@@ -1,4 +1,7 @@
-/** Random commands are replayed late, and the contents compared. The variable REDIS_SERVER names another server to try. */
+/**
+ * Sends random commands to one Redis server, replays their effects later on another, and compares the contents. The
+ * variable REDIS_SERVER names another server program to test.
+ */
 import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import type { Guard } from '../../../src/apps/redis/exactness/table.ts';
@@ -10,8 +13,8 @@ import { REDIS_SERVER } from './servers.ts';
 type Control = Pick<RunOptions, 'only' | 'count' | 'pauseMillis' | 'scripted'>;
 
 /**
- * For each guard and each refusal, a run that must find a difference when it is taken out, and none while it is in. Without
- * the guard `empty-node`, the server would end.
+ * For each guard and each refused command, a run that must find a difference without the protection, and none with it.
+ * The guard `empty-node` has no such run, because the server would crash without it.
  */
 const CONTROLS: Readonly<Record<Exclude<Guard, 'empty-node'> | 'bitfield' | 'vadd' | 'xdelex', Control>> = {
   sort: { only: /^(?:SADD \$set \$m \$m|SORT)/, count: 3000 },
@@ -38,12 +41,12 @@ async function compareOn(program: string, context: TestContext): Promise<void> {
     assertSame(outcome);
     guards = [...outcome.policy.guards, ...outcome.policy.refused.keys()];
   }
-  await context.test('also if only scripts make consumers', async () =>
+  await context.test('the contents are equal when only scripts create consumers', async () =>
     assertSame(await runDifferential({ program, seed: 1, ...CONTROLS.consumers, scripted: 1 })),
   );
   // Which other guards there are depends on the server's version.
   assert.ok(guards.includes('sort'), `${guards}`);
-  // That each guard is needed is shown for the further servers only in a soak.
+  // For the other server programs, only a soak shows that each guard is needed.
   const showsNeed = program === REDIS_SERVER || budget(false, true);
   for (const [without, control] of Object.entries(CONTROLS).filter(([name]) => showsNeed && guards.includes(name)))
     await context.test(`the contents differ only without the guard for ${without}`, async () => {

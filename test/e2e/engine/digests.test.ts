@@ -1,4 +1,4 @@
-/** What the checks of one server find on another, with no cluster between them. */
+/** Tests the engine's state hashes: checks are computed on one plain Redis server and verified on another. */
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
@@ -104,7 +104,7 @@ test('a check has the bytes that docs/guides/redis-engine.md describes', () => {
   );
 });
 
-test('checks', NEEDS_REDIS, async (context) => {
+test('the checks of one Redis server verify the contents of another', NEEDS_REDIS, async (context) => {
   const start = async (...flags: readonly string[]): Promise<Control> => {
     const server = await startPlainServer(...USER, ...flags);
     const control = new Control({ socket: server.socket, secret: 'secret' });
@@ -121,7 +121,7 @@ test('checks', NEEDS_REDIS, async (context) => {
     assert.equal(await differenceOn(other, await walk(leader)), null);
   });
 
-  await context.test('each change is found', async () => {
+  await context.test('every kind of change to the contents is detected', async () => {
     for (const change of CHANGES) {
       await fill(other);
       if (await run(other, change)) assert.notEqual(await differenceOn(other, await walk(leader)), null, change);
@@ -136,7 +136,7 @@ test('checks', NEEDS_REDIS, async (context) => {
     assert.match(`${await differenceOn(other, but('long'))}`, /passing/);
   });
 
-  await context.test('a check that comes too late finds nothing', async () => {
+  await context.test('a check that is verified after its horizon reports no difference', async () => {
     await fill(other, "r('FLUSHALL')");
     const [{ check }] = (await walk(leader)) as [Step];
     assert.equal(await verify(other, { ...check, horizon: Date.now() - 1 }), null);
@@ -152,7 +152,7 @@ test('checks', NEEDS_REDIS, async (context) => {
 });
 
 test(
-  'an RDB that the server cannot load is no snapshot, and the check leaves no file',
+  'an RDB file that the server cannot load is refused as a snapshot, and leaves no file behind',
   NEEDS_REDIS,
   async (context) => {
     const server = await startServer(REDIS_SERVER, undefined, silentLogger);

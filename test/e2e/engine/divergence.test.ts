@@ -1,4 +1,4 @@
-/** Servers that differ from the leader's are found and repaired, and equal ones are left alone. */
+/** Tests that a Redis server which differs from the leader's is detected and rebuilt, and that equal ones are not. */
 import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
 import { test } from 'node:test';
@@ -18,7 +18,7 @@ const OPTIONS = withEngine({ scribes: 1, workers: 3, workerFlags: ['--election-t
 const hide = (client: RedisClient, script: string): Promise<unknown> =>
   client.call('EVAL', `redis.set_repl(redis.REPL_NONE) ${script}`, '0');
 
-/** Resolves with what the worker says of why its engine was built again. */
+/** Waits until the worker reports that it has rebuilt its engine for `reason`. Resolves with the alarm's message. */
 const whyRebuilt = (cluster: Cluster, id: string, reason: RegExp) =>
   until(`${reason} on ${id}`, async () => {
     const alarms = (await cluster.workerStatus(id))?.alarms ?? [];
@@ -34,22 +34,22 @@ async function logAtRest(cluster: Cluster, leader: string): Promise<void> {
   });
 }
 
-test('a server that differs is built again, and serves nobody meanwhile', NEEDS_REDIS, (context) =>
+test("a Redis server that differs from the leader's is rebuilt", NEEDS_REDIS, (context) =>
   withCluster(OPTIONS, async (cluster) => {
-    const { leader, follower } = await roles(cluster);
+    const { leader, learner } = await roles(cluster);
     const client = await RedisClient.connect(leader.redis);
     await client.call('SET', 'colour', 'green');
 
-    await context.test('a write that is not replicated', async () => {
+    await context.test('a state hash detects a write that was not replicated', async () => {
       await hide(client, "redis.call('SET', 'colour', 'red')");
-      assert.match(await whyRebuilt(cluster, follower.id, /state hash/), /entry \d+ in a key in database 0$/);
-      assert.match(cluster.process(follower.id).output, DIFFERS);
+      assert.match(await whyRebuilt(cluster, learner.id, /state hash/), /entry \d+ in a key in database 0$/);
+      assert.match(cluster.process(learner.id).output, DIFFERS);
       await sameState(cluster);
-      assert.match(cluster.process(follower.id).output, /the key .{1,2}colour/);
-      assert.equal(await askOwnServer(cluster, follower.id, 'get', 'colour'), 'red');
+      assert.match(cluster.process(learner.id).output, /the key .{1,2}colour/);
+      assert.equal(await askOwnServer(cluster, learner.id, 'get', 'colour'), 'red');
     });
 
-    await context.test('an effect that a follower refuses', async () => {
+    await context.test("an effect that a learner's server refuses is detected", async () => {
       // The key expires too soon for its digest to be compared, and has another type on the leader.
       await client.call('SET', 'brief', 'text', 'PX', '9000');
       await client.call(
@@ -57,30 +57,33 @@ test('a server that differs is built again, and serves nobody meanwhile', NEEDS_
         "redis.set_repl(redis.REPL_NONE) redis.call('DEL', 'brief') redis.set_repl(redis.REPL_ALL) redis.call('RPUSH', 'brief', 1) redis.call('PEXPIRE', 'brief', 9000)",
         '0',
       );
-      await whyRebuilt(cluster, follower.id, /effects in the log that it has refused/);
+      await whyRebuilt(cluster, learner.id, /effects in the log that it has refused/);
       await client.call('DEL', 'brief');
       await sameState(cluster);
     });
 
-    await context.test('a write to a follower while the log is idle, after which it comes to lead', async () => {
-      const right = cluster.workers.find(({ id }) => id !== leader.id && id !== follower.id)!;
+    await context.test("a direct write to an idle learner's server is undone before that worker leads", async () => {
+      const right = cluster.workers.find(({ id }) => id !== leader.id && id !== learner.id)!;
       await logAtRest(cluster, leader.id);
-      await askOwnServer(cluster, follower.id, 'config', 'set', 'replica-read-only', 'no');
-      await askOwnServer(cluster, follower.id, 'set', 'colour', 'black');
-      await whyRebuilt(cluster, follower.id, /written to outside the log/);
+      await askOwnServer(cluster, learner.id, 'config', 'set', 'replica-read-only', 'no');
+      await askOwnServer(cluster, learner.id, 'set', 'colour', 'black');
+      await whyRebuilt(cluster, learner.id, /written to outside the log/);
       cluster.process(right.id).kill('SIGSTOP');
       await cluster.process(leader.id).killHard();
-      await until('the lead', async () => (await cluster.workerStatus(follower.id))?.role === 'leader' || undefined);
+      await until('the lead', async () => (await cluster.workerStatus(learner.id))?.role === 'leader' || undefined);
       cluster.process(right.id).kill('SIGCONT');
-      assert.equal(await (await RedisClient.connect(follower.redis)).call('GET', 'colour'), 'red');
+      assert.equal(await (await RedisClient.connect(learner.redis)).call('GET', 'colour'), 'red');
       await sameState(cluster);
     });
   }),
 );
 
-// Under random writes of which many expire, equal servers are never taken for different.
+// Under random writes, many of which expire, equal servers must never be reported as different.
 
-/** `#` becomes a small number, `%` a larger one, and `~` a time to live. Servers refuse the commands that they do not know. */
+/**
+ * `#` becomes a small number, `%` a larger one, and `~` a time to live. Servers refuse the commands that they do not
+ * know.
+ */
 const COMMANDS = [
   'SET s% %',
   'SET s% % PX ~',
@@ -117,9 +120,9 @@ function randomCommand(): string[] {
     .split(' ');
 }
 
-test('no false alarm under load, and no state hashes without writes', NEEDS_REDIS, () =>
+test('equal Redis servers raise no alarm under random writes', NEEDS_REDIS, (context) =>
   withCluster(withEngine({ scribes: 1, workerFlags: ['--election-timeout-millis', '5000'] }), async (cluster) => {
-    const { leader, follower } = await roles(cluster);
+    const { leader, learner } = await roles(cluster);
     const scribes = cluster.scribes.map(({ address }) => address);
     let passCount = 0;
     let readTo = { index: 0, term: 0 };
@@ -149,19 +152,21 @@ test('no false alarm under load, and no state hashes without writes', NEEDS_REDI
     })();
     load.catch(() => {}); // reported below
     await compared(2);
-    const server = serverOf(cluster, follower.id)!;
+    const server = serverOf(cluster, learner.id)!;
     process.kill(server, 'SIGSTOP'); // it verifies late
     await compared(1).finally(() => process.kill(server, 'SIGCONT'));
     await compared(1);
     await operate(cluster, 'snapshot', 'take');
-    await cluster.process(follower.id).killHard();
-    await cluster.startWorker(follower.id);
+    await cluster.process(learner.id).killHard();
+    await cluster.startWorker(learner.id);
     await compared(2);
     isOver = true;
     await load;
     assert.doesNotMatch(cluster.output(), /differs from|outside the log|cannot be compared|failing-job/);
 
-    await client.call('FLUSHALL');
-    await logAtRest(cluster, leader.id);
+    await context.test('the leader stops logging state hashes when the writes stop', async () => {
+      await client.call('FLUSHALL');
+      await logAtRest(cluster, leader.id);
+    });
   }),
 );

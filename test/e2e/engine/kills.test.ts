@@ -1,4 +1,7 @@
-/** Changes of the leader, and kill -9 under load: of the leading worker, its Redis server, both, and everything (52 times in a soak). */
+/**
+ * Tests the Redis engine through changes of the leader, and through SIGKILL under load. The kills hit the leading
+ * worker, its Redis server, both, and all processes (52 kills in a soak).
+ */
 
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
@@ -12,13 +15,12 @@ import { RedisClient } from '../../harness/redis-client.ts';
 import { budget } from '../../harness/tier.ts';
 import { askOwnServer, NEEDS_REDIS, roles, sameState, serverOf, withEngine } from './servers.ts';
 
-// Clients that write to a list, a stream and counters, and clients that read them. They remember all that they were
-// told.
+// Clients that write to a list, a stream and counters, and clients that read them. They record every answer.
 
 const WRITERS = 8;
 const READERS = 2;
 const RECONNECT_MILLIS = 10;
-/** Does two things, of which one depends on the time. */
+/** Makes two writes, of which one depends on the time. */
 const SCRIPT = `local n = redis.call('INCR', 'scripted')
 local stamp = ARGV[1] .. '@' .. redis.call('TIME')[2]
 redis.call('HSET', 'stamps', n, stamp)
@@ -29,7 +31,7 @@ class CheckingClients {
   /** Number of answers so far. */
   answers = 0;
   readonly #addresses: readonly string[];
-  /** What stands at each place of the list, under each id of the stream, and in each field of the hash. */
+  /** The values that clients have seen at each position of the list, each id of the stream and each hash field. */
   readonly #told = {
     list: new Map<string, string>(),
     stream: new Map<string, string>(),
@@ -55,7 +57,7 @@ class CheckingClients {
     await this.#clients;
   }
 
-  /** Throws unless the state has everything that any client was told, and nothing twice. */
+  /** Throws unless the state contains every value that a client has seen, and none twice. */
   async verify(redis: RedisClient): Promise<void> {
     const list = await inPieces((from) => redis.call('LRANGE', 'list', `${from}`, `${from + 999}`));
     assert.equal(new Set(list).size, list.length, 'nothing is in the list twice');
@@ -204,7 +206,7 @@ test('R25: no write that was acknowledged or read is lost, whatever is killed', 
   }),
 );
 
-// What a leader's Redis server may tell its clients when it loses the scribes, and what becomes of it then.
+// What a leader's Redis server may answer when the leader loses its quorum, and what happens to that server afterwards.
 
 const CLOSED = /closed|ECONNRESET/;
 
@@ -215,7 +217,7 @@ async function connected(address: string): Promise<RedisClient> {
   return client;
 }
 
-test('leaders with Redis servers', NEEDS_REDIS, (context) => {
+test('the Redis engine stays consistent when its leader fails or changes', NEEDS_REDIS, (context) => {
   const workerFlags = ['--election-timeout-millis', '1000', '--engine-timeout-millis', '1500'];
   return withCluster(withEngine({ relayed: true, workerFlags }), async (cluster) => {
     const executed = (id: string, key: string, value: string): Promise<true> =>
@@ -223,99 +225,102 @@ test('leaders with Redis servers', NEEDS_REDIS, (context) => {
         (await askOwnServer(cluster, id, 'get', key)) === value ? true : undefined,
       );
 
-    await context.test('R11: nobody hears of a write that is not committed, and its server is replaced', async () => {
-      const { leader, follower } = await roles(cluster);
-      const [writer, reader, blocked] = await Promise.all(
-        [leader, leader, leader].map(({ redis }) => connected(redis)),
-      );
-      const server = serverOf(cluster, leader.id);
-      await writer!.call('SET', 'colour', 'green');
-      const unanswered = [assert.rejects(blocked!.call('BLPOP', 'jobs', '0'), CLOSED)];
-      // Other workers are not cut off, and one that had the entry would commit it. So it does not get it.
-      await cluster.process(follower.id).killHard();
-      cluster.cutOff(leader.id);
-      unanswered.push(assert.rejects(writer!.call('RPUSH', 'jobs', 'one'), CLOSED));
-      unanswered.push(assert.rejects(writer!.call('SET', 'colour', 'red'), CLOSED));
-      await executed(leader.id, 'colour', 'red');
-      unanswered.push(assert.rejects(reader!.call('GET', 'colour'), CLOSED));
-      await Promise.all(unanswered);
-      await cluster.startWorker(follower.id);
-      await cluster.leader([leader.id]);
-      cluster.heal();
-      await executed(leader.id, 'colour', 'green');
-      assert.notEqual(serverOf(cluster, leader.id), server);
-      assert.equal(await (await connected(leader.redis)).call('GET', 'colour'), 'green');
-    });
-
     await context.test(
-      'R19: a leader that was replaced answers no read; its server is fed again as it is',
+      'R11: no client sees an uncommitted write, and the server that executed it is replaced',
       async () => {
-        const { leader, follower } = await roles(cluster);
-        const reader = await connected(leader.redis);
+        const { leader, learner } = await roles(cluster);
+        const [writer, reader, blocked] = await Promise.all(
+          [leader, leader, leader].map(({ redis }) => connected(redis)),
+        );
         const server = serverOf(cluster, leader.id);
-        cluster.process(leader.id).kill('SIGSTOP');
+        await writer!.call('SET', 'colour', 'green');
+        const unanswered = [assert.rejects(blocked!.call('BLPOP', 'jobs', '0'), CLOSED)];
+        // The other worker is not cut off, and would commit the entry if it received it. So it is killed first.
+        await cluster.process(learner.id).killHard();
         cluster.cutOff(leader.id);
+        unanswered.push(assert.rejects(writer!.call('RPUSH', 'jobs', 'one'), CLOSED));
+        unanswered.push(assert.rejects(writer!.call('SET', 'colour', 'red'), CLOSED));
+        await executed(leader.id, 'colour', 'red');
+        unanswered.push(assert.rejects(reader!.call('GET', 'colour'), CLOSED));
+        await Promise.all(unanswered);
+        await cluster.startWorker(learner.id);
         await cluster.leader([leader.id]);
-        assert.equal(await (await connected(follower.redis)).call('SET', 'colour', 'blue'), 'OK');
-        const unanswered = assert.rejects(reader.call('GET', 'colour'), CLOSED);
-        cluster.process(leader.id).kill('SIGCONT');
-        await unanswered;
         cluster.heal();
-        await executed(leader.id, 'colour', 'blue');
-        assert.equal(serverOf(cluster, leader.id), server);
+        await executed(leader.id, 'colour', 'green');
+        assert.notEqual(serverOf(cluster, leader.id), server);
+        assert.equal(await (await connected(leader.redis)).call('GET', 'colour'), 'green');
       },
     );
 
-    await context.test('R8: a leader that finds the scribes again goes on with its server', async () => {
-      const { leader, follower } = await roles(cluster);
+    await context.test('R19: a deposed leader answers no read, and keeps its Redis server as a learner', async () => {
+      const { leader, learner } = await roles(cluster);
+      const reader = await connected(leader.redis);
+      const server = serverOf(cluster, leader.id);
+      cluster.process(leader.id).kill('SIGSTOP');
+      cluster.cutOff(leader.id);
+      await cluster.leader([leader.id]);
+      assert.equal(await (await connected(learner.redis)).call('SET', 'colour', 'blue'), 'OK');
+      const unanswered = assert.rejects(reader.call('GET', 'colour'), CLOSED);
+      cluster.process(leader.id).kill('SIGCONT');
+      await unanswered;
+      cluster.heal();
+      await executed(leader.id, 'colour', 'blue');
+      assert.equal(serverOf(cluster, leader.id), server);
+    });
+
+    await context.test('R8: a leader that regains its quorum keeps its Redis server', async () => {
+      const { leader, learner } = await roles(cluster);
       const writer = await connected(leader.redis);
       const server = serverOf(cluster, leader.id);
-      await cluster.process(follower.id).killHard();
+      await cluster.process(learner.id).killHard();
       cluster.cutOff(leader.id);
       await assert.rejects(writer.call('SET', 'colour', 'white'), CLOSED);
       cluster.heal();
       await cluster.leader();
       assert.equal(await (await connected(leader.redis)).call('GET', 'colour'), 'white');
       assert.equal(serverOf(cluster, leader.id), server);
-      await cluster.startWorker(follower.id);
+      await cluster.startWorker(learner.id);
       await sameState(cluster);
     });
 
-    await context.test('M03: a script that has written and never ends is undone with its server', async () => {
-      const { follower } = await roles(cluster);
+    await context.test('M03: the writes of an endless script are discarded with its server', async () => {
+      const { learner } = await roles(cluster);
       const script = "redis.call('SET', 'colour', 'black') while true do end";
-      await assert.rejects((await connected(follower.redis)).call('EVAL', script, '0'), CLOSED);
+      await assert.rejects((await connected(learner.redis)).call('EVAL', script, '0'), CLOSED);
       await sameState(cluster);
-      assert.equal(await (await connected(follower.redis)).call('GET', 'colour'), 'white');
+      assert.equal(await (await connected(learner.redis)).call('GET', 'colour'), 'white');
     });
 
-    await context.test('a worker that leads and cannot serve yet keeps its clients, and passes none back', async () => {
-      const { leader, follower } = await roles(cluster);
-      await connected(follower.redis);
-      const descriptors = (): number => readdirSync(`/proc/${cluster.process(follower.id).pid}/fd`).length;
-      const before = descriptors();
-      process.kill(serverOf(cluster, follower.id)!, 'SIGSTOP');
-      cluster.process(leader.id).kill('SIGSTOP');
-      await until('another leader', async () =>
-        (await cluster.workerStatus(follower.id))?.role === 'leader' ? true : undefined,
-      );
-      cluster.process(leader.id).kill('SIGCONT');
-      let max = 0;
-      let isAnswered = false;
-      const asked = connected(follower.redis)
-        .catch(() => {})
-        .finally(() => (isAnswered = true));
-      await until('an answer', () => {
-        max = Math.max(max, descriptors());
-        return isAnswered ? true : undefined;
-      });
-      await asked;
-      assert.ok(max < before + 50, `${max} descriptors, after ${before}`);
-      await sameState(cluster);
-    });
+    await context.test(
+      'a new leader that cannot serve yet does not forward its clients to the old leader',
+      async () => {
+        const { leader, learner } = await roles(cluster);
+        await connected(learner.redis);
+        const descriptors = (): number => readdirSync(`/proc/${cluster.process(learner.id).pid}/fd`).length;
+        const before = descriptors();
+        process.kill(serverOf(cluster, learner.id)!, 'SIGSTOP');
+        cluster.process(leader.id).kill('SIGSTOP');
+        await until('another leader', async () =>
+          (await cluster.workerStatus(learner.id))?.role === 'leader' ? true : undefined,
+        );
+        cluster.process(leader.id).kill('SIGCONT');
+        let max = 0;
+        let isAnswered = false;
+        const asked = connected(learner.redis)
+          .catch(() => {})
+          .finally(() => (isAnswered = true));
+        await until('an answer', () => {
+          max = Math.max(max, descriptors());
+          return isAnswered ? true : undefined;
+        });
+        await asked;
+        assert.ok(max < before + 50, `${max} descriptors, after ${before}`);
+        await sameState(cluster);
+      },
+    );
 
-    await context.test('P38: a leader that is stopped answers all that it has executed', async () => {
-      const { leader, follower } = await roles(cluster);
+    await context.test('P38: a leader answers every executed command before a planned stop', async () => {
+      const { leader, learner } = await roles(cluster);
       const writer = await connected(leader.redis);
       let answered = 0;
       const writing = (async () => {
@@ -323,7 +328,7 @@ test('leaders with Redis servers', NEEDS_REDIS, (context) => {
       })();
       await until('some writes', () => (answered > 20 ? true : undefined));
       await Promise.all([assert.rejects(writing, CLOSED), cluster.process(leader.id).stop()]);
-      assert.equal(await (await connected(follower.redis)).call('GET', 'count'), `${answered}`);
+      assert.equal(await (await connected(learner.redis)).call('GET', 'count'), `${answered}`);
     });
   });
 });

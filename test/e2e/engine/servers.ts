@@ -19,7 +19,7 @@ export const NEEDS_REDIS = { skip: missing(REDIS_SERVER) };
 /** This file runs from dist/test/e2e/engine. */
 export const SOURCES = join(ROOT, 'test', 'e2e', 'engine');
 
-/** An election ends every connection of a Redis client, so a machine that stalls must not cause one. */
+/** An election closes the connections of all Redis clients, so a stall of the test machine must not cause one. */
 const LONG_TIMEOUT = ['--election-timeout-millis', '3000'];
 
 /** Three scribes and two workers. Their servers allow `DEBUG`. */
@@ -34,7 +34,7 @@ export const portOf = (address: string): string => `${splitAddress(address).port
 /** The leading worker and another one. */
 export async function roles(cluster: Cluster) {
   const leader = await cluster.leader();
-  return { leader, follower: cluster.workers.find(({ id }) => id !== leader.id)! };
+  return { leader, learner: cluster.workers.find(({ id }) => id !== leader.id)! };
 }
 
 /** Process id of a worker's Redis server; undefined while it has none. */
@@ -52,7 +52,7 @@ export function statOf(pid: number): string {
   }
 }
 
-/** What a worker's own server answers, also if the worker does not lead. */
+/** Sends a command directly to a worker's own Redis server, even if the worker does not lead. Returns the reply. */
 export async function askOwnServer(cluster: Cluster, id: string, ...words: readonly string[]): Promise<string> {
   const socket = [...cluster.process(id).output.matchAll(/"socket":"([^"]+)"/g)].at(-1)?.[1] ?? '';
   return (await runCommand('redis-cli', '-s', socket, ...words)).stdout.trim();

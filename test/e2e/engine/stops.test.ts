@@ -1,4 +1,4 @@
-/** An orderly end of a connection delivers the reply to every command that was executed. */
+/** Tests that a planned stop of a worker still delivers the reply to every Redis command that was executed. */
 
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
@@ -30,7 +30,10 @@ async function ask(address: string, ...words: readonly string[]): Promise<unknow
   return await client.call(...words).finally(() => client.close());
 }
 
-/** Consumers that are blocked most of the time, and a producer at the leader, while `stopped` is restarted. */
+/**
+ * Restarts the worker `stopped` while a producer pushes jobs at the leader, and consumers wait for them at the address
+ * `through`. Every job that was popped must have been delivered.
+ */
 async function restartUnderJobs(cluster: Cluster, through: string, stopped: string): Promise<void> {
   const producer = RedisClient.over(open((await cluster.leader()).redis));
   await producer.call('DEL', 'jobs', 'made');
@@ -69,8 +72,8 @@ async function restartUnderSlowReader(cluster: Cluster, through: string, stopped
 
 async function stops(context: TestContext, cluster: Cluster): Promise<void> {
   const cases = [
-    ['follower', 'follower'],
-    ['follower', 'leader'],
+    ['learner', 'learner'],
+    ['learner', 'leader'],
     ['leader', 'leader'],
   ] as const;
   for (const [through, stopped] of cases) {
@@ -88,10 +91,10 @@ async function stops(context: TestContext, cluster: Cluster): Promise<void> {
     });
   }
 
-  await context.test('a client that ends its side gets all replies, and is blocked no longer', async () => {
-    const { leader, follower } = await roles(cluster);
-    await ask(follower.redis, 'SETRANGE', 'long', '999999', 'x');
-    for (const { redis } of [leader, follower]) {
+  await context.test('a client that half-closes its connection gets all replies, and is unblocked', async () => {
+    const { leader, learner } = await roles(cluster);
+    await ask(learner.redis, 'SETRANGE', 'long', '999999', 'x');
+    for (const { redis } of [leader, learner]) {
       const replies = Buffer.concat(await open(redis).end('PING\r\nGET long\r\n').toArray());
       assert.equal(replies.length, '+PONG\r\n$1000000\r\n\r\n'.length + 1_000_000);
       const blocked = open(redis);
@@ -109,7 +112,7 @@ async function stops(context: TestContext, cluster: Cluster): Promise<void> {
     const { leader } = await roles(cluster);
     const admin = RedisClient.over(open(leader.redis));
     await admin.call('XGROUP', 'CREATE', 'orders', 'all', '$', 'MKSTREAM');
-    await admin.call('CLIENT', 'PAUSE', '3600000', 'WRITE'); // the worker's own would run out, and hide a deadlock
+    await admin.call('CLIENT', 'PAUSE', '3600000', 'WRITE'); // the worker's own pause would expire and hide a deadlock
     const consumer = open(leader.redis).resume();
     const read = command('XREADGROUP', 'GROUP', 'all', 'ann', 'BLOCK', '0', 'STREAMS', 'orders', '>');
     consumer.write(Buffer.concat([command('PING'), read]));
@@ -121,14 +124,14 @@ async function stops(context: TestContext, cluster: Cluster): Promise<void> {
   });
 }
 
-test('orderly stops of workers with Redis servers', NEEDS_REDIS, (context) =>
+test('planned stops of workers lose no Redis reply', NEEDS_REDIS, (context) =>
   withCluster(withEngine(), (cluster) => {
     open = (address) => connect(splitAddress(address));
     return stops(context, cluster);
   }),
 );
 
-test('the same over TLS', NEEDS_REDIS, (context) =>
+test('planned stops of workers lose no Redis reply over TLS', NEEDS_REDIS, (context) =>
   withCluster(withEngine({ tls: true }), async (cluster) => {
     const directory = await cluster.certify('client', 'shop');
     const [ca, cert, key] = ['ca.crt', 'tls.crt', 'tls.key'].map((name) => readFileSync(join(directory, name)));
@@ -137,13 +140,13 @@ test('the same over TLS', NEEDS_REDIS, (context) =>
   }),
 );
 
-// Jobs of Sidekiq through rolling restarts of three workers. Sidekiq takes a job with `BRPOP`, so one reply that is lost is
-// one job that is lost.
+// Sidekiq runs jobs through rolling restarts of three workers. It takes a job with `BRPOP`, so every lost reply would
+// be a lost job.
 
 const JOBS = budget(500, 5000);
 const ROUNDS = budget(1, 10);
 const WORKERS = 3;
-/** Jobs are enqueued from shortly before each stop on, so that it meets consumers that are busy and ones that are blocked. */
+/** Jobs are enqueued from shortly before each stop, so that the stop hits both busy and blocked consumers. */
 const JOBS_PER_STOP = Math.ceil(JOBS / (ROUNDS * WORKERS));
 const SCRIPT = join(SOURCES, 'applications', 'sidekiq.rb');
 

@@ -1,4 +1,4 @@
-/** Runs the commands in the text of docs/guides/three-vms.md. The variable KEEP_PAGES names a folder for their pages. */
+/** Runs the commands of docs/guides/three-vms.md. The variable KEEP_PAGES names a folder for their HTML reports. */
 import assert from 'node:assert/strict';
 import { cpSync, readFileSync, statSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ const [STEPS = '', OWN_MACHINE = ''] = readFileSync(join(ROOT, 'docs/guides/thre
   '## With your own state machine',
 );
 
-/** Each command must end with 0, and the hosts must be as they were in the end. */
+/** Runs the shell blocks of `text`. Each command must exit with 0, and the hosts must be unchanged afterwards. */
 async function follow(text: string, hosts: Hosts, operator: Operator): Promise<void> {
   const added = Object.entries({
     'fleet up': `--ssh-config ${hosts.sshConfig}`,

@@ -26,7 +26,7 @@ class Disk {
     sh(`mount -o loop,noinit_itable ${this.#path}.image ${this.#path}`);
   }
 
-  /** What has not reached the device is lost. Writers that wait for a frozen disk get an error, and can end. */
+  /** Discards what has not reached the device. Writers that wait for a frozen disk get an error, so they can exit. */
   losePower(): void {
     sh(`python3 -c '${SHUT_DOWN}' ${this.#path}; fsfreeze --unfreeze ${this.#path} 2>/dev/null || true`);
   }

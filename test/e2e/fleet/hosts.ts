@@ -23,7 +23,7 @@ const WALL =
 export interface HostsOptions {
   /** How long a frame takes from one host to another. */
   readonly delayMillis?: number;
-  /** This machine reaches no other port of the hosts, as a laptop does in a cloud. */
+  /** The operator's machine can reach only the ssh port of the hosts, like a laptop outside a cloud. */
   readonly hasOnlySsh?: boolean;
 }
 

@@ -1,4 +1,7 @@
-/** `npm run e2e -- fleet [PART …]`, as root: `fleet`, `bench`, `tune` and `stress` on three fresh hosts for each part. */
+/**
+ * `npm run e2e -- fleet [PART …]`, as root: tests `fleet`, `bench`, `tune` and `stress` over ssh. Each part gets three
+ * fresh hosts, which are made of Linux namespaces.
+ */
 
 import assert from 'node:assert/strict';
 import { cpSync, existsSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -21,8 +24,8 @@ import { isolate } from './shell.ts';
 import { activityOn, everythingOn } from './traces.ts';
 import { tuned } from './tuned.ts';
 
-// `fleet` alone, through all that may go wrong. One host is entered as a plain user, and the directory has an awful
-// name.
+// The commands of `fleet` under many faults. One host is entered as an unprivileged user, and the directory's name is
+// full of shell metacharacters.
 
 const DIRECTORY = `/mnt/nvme/it's "a" $(disk) %i; *`;
 const UP = 'fleet up --config up.toml';
@@ -48,7 +51,7 @@ async function lifecycle(hosts: Hosts): Promise<void> {
     sh`printf %s ${'#!/bin/sh\n/bin/uname "$@" | sed "s/x86_64\\|aarch64/s390x/"'} > /usr/local/bin/uname`,
   );
 
-  console.log('unfit hosts are all named, and nothing is made');
+  console.log('`up` names all unusable hosts, and creates nothing');
   await hosts.run(vm3, 'chmod +x /usr/local/bin/uname');
   await refused(UP, 4, /plain@vm2: plain may not write/, /vm3: this package has no journal for linux-s390x-glibc/);
   await hosts.run(vm2, sh`chmod 777 ${DIRECTORY}`);
@@ -59,7 +62,7 @@ async function lifecycle(hosts: Hosts): Promise<void> {
   await hosts.run(vm3, 'rm /usr/local/bin/uname');
   const before = await everythingOn(hosts);
 
-  console.log('a firewall is found before the first start, and what was brought is removed');
+  console.log('`up` detects a firewall before the first start, and removes what it has uploaded');
   const rule =
     'table inet wall { chain in { type filter hook input priority 0; ip saddr 10.0.0.1 tcp dport 7102 drop; }; }';
   await hosts.run(vm3, sh`nft ${rule}`);
@@ -67,7 +70,7 @@ async function lifecycle(hosts: Hosts): Promise<void> {
   await hosts.run(vm3, 'nft delete table inet wall');
   assert.deepEqual(await everythingOn(hosts), before);
 
-  console.log('a killed `up` is continued, and one more changes nothing');
+  console.log('`up` continues after it was killed, and a repeated `up` changes nothing');
   const first = operator.start(UP);
   while (!existsSync(local('fleet/cluster.json')) && !first.isOver) await pause(20);
   await first.kill();
@@ -80,7 +83,7 @@ async function lifecycle(hosts: Hosts): Promise<void> {
   await client.propose(encodeCommand(['SET', 'precious', '1'].map((word) => Buffer.from(word))));
   await client.close();
 
-  console.log('an old copy of fleet.json neither formats nor removes');
+  console.log('with an outdated fleet.json, `up` formats nothing and `down` removes nothing');
   const newest = operator.read('fleet/fleet.json');
   writeFileSync(local('fleet/fleet.json'), oldCopy);
   await refused(UP, 3, /its scribe has run/);
@@ -92,13 +95,13 @@ async function lifecycle(hosts: Hosts): Promise<void> {
   await refused(UP, 3, /vm1: scribe a has no journal/);
   await operator.run('fleet up --replace vm1');
 
-  console.log('an upgrade stops at a server that does not start, and goes back there');
+  console.log('`upgrade` stops at a server that does not start, and rolls that server back');
   writeFileSync(local('fleet/settings.toml'), '[scribe]\nheartbeat = 1\n');
   await refused('fleet upgrade', 2, /heartbeat/, /No server was restarted/);
   writeFileSync(local('fleet/settings.toml'), '[scribe]\nadmin = "0.0.0.0:7101"\n');
   await refused('fleet upgrade', 4, /vm1: scribe a does not run.*PORT_IN_USE.*again/);
   writeFileSync(local('fleet/settings.toml'), '[worker]\nmax-batch-bytes = 65536\n');
-  await hosts.run(vm2, `pkill -9 -f '[ ]scribe .*--dir'`); // one that does not run is upgraded too
+  await hosts.run(vm2, `pkill -9 -f '[ ]scribe .*--dir'`); // a server that is not running must be upgraded too
   assert.match(await operator.run('fleet upgrade'), /upgraded 6 servers/);
   assert.equal((await hosts.run(vm2, sh`ls ${DIRECTORY}/scriptorium-*/releases`)).trim().split('\n').length, 1);
   assert.match(await operator.run('fleet logs --id b --lines 100'), /scribe ready/);
@@ -167,15 +170,15 @@ async function fiveCommands(hosts: Hosts, stressOptions: string): Promise<string
   return (JSON.parse(operator.read('bench.json')) as BenchReport).steps[0]!.limit.kind;
 }
 
-// The controller dies in the middle of a tuning, and of a partition. The hosts must put all back by themselves.
+// The controller is killed during `tune`, and during a partition by `stress`. The hosts must undo both by themselves.
 
 const RECOVERY_SECONDS = 60;
-/** Each poll starts several processes, which would else take the processors from the servers. */
+/** Each poll starts several processes, so frequent polls would take the processors from the servers. */
 const POLL_MILLIS = 1000;
 
 interface Settings {
   readonly isHealthy: boolean;
-  /** Of each server that answers. */
+  /** The settings of each server that answers, as JSON. */
   readonly inForce: readonly string[];
   readonly overrides: number;
 }
@@ -217,12 +220,12 @@ async function killedController(hosts: Hosts): Promise<void> {
   );
 }
 
-// A package whose scribes acknowledge before their fsync. `stress` must find it out.
+// A mutant of the package whose scribes acknowledge before their fsync. `stress` must detect the lost writes.
 
-/** The options of `stress` that find it. The real package must be valid with the same. */
+/** The options with which `stress` detects the mutant. The real package must pass with the same options. */
 const POWER_LOSS = '--seconds 1 --faults power-loss --allow-reboot';
 
-/** Returns its `scriptorium` script. `fleet up` brings the package that it is run from. */
+/** Builds the mutant in `folder`, and returns its main script. `fleet up` uploads the package that it is run from. */
 function makePackage(folder: string): string {
   for (const path of ['package.json', 'dist/src']) cpSync(join(ROOT, path), join(folder, path), { recursive: true });
   for (const path of ['node_modules', 'build']) symlinkSync(join(ROOT, path), join(folder, path));

@@ -14,10 +14,10 @@ export const CLUSTER = '--cluster fleet/cluster.json';
 
 export interface Running {
   readonly finished: Promise<Finished>;
-  /** So far. */
+  /** What the command has printed so far. */
   readonly printed: Omit<Finished, 'code'>;
   readonly isOver: boolean;
-  /** With SIGKILL, so that it can undo nothing. */
+  /** Sends SIGKILL, so that the command cannot clean up. */
   kill(): Promise<void>;
 }
 

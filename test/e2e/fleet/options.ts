@@ -1,4 +1,7 @@
-/** What `fleet up` sets is in force, `bench` makes its load where the lead has moved, and its report outlasts ssh. */
+/**
+ * Three parts of the fleet test: the options of `fleet up` take effect, `bench` generates its load on the leader's
+ * host, and `bench` still writes its report when ssh is disconnected.
+ */
 
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -64,7 +67,7 @@ export async function lostConnection(hosts: Hosts): Promise<void> {
   await operator.fleetUp();
   const bench = operator.start(`bench ${CLUSTER} --sustain 10 --out sustain.json`);
   await until('some seconds of load', () => /^[5-9] s /m.test(bench.printed.stderr) || undefined);
-  // Both the session and the connection that it shares, which has renamed itself.
+  // Kills both the ssh session and its shared master connection, which has changed its process title.
   execFileSync('pkill', ['-f', `^ssh[ :].*${hosts.folder}`]);
   const { code, stdout } = await bench.finished;
   assert.equal(code, EXIT.foundWrong);

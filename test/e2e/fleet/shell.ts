@@ -1,4 +1,4 @@
-/** Shell text, namespaces for this program, and a network of hosts within them. */
+/** Helpers that run shell scripts, move this program into its own namespaces, and build a network of hosts there. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
@@ -7,7 +7,7 @@ import { ROOT } from '../../harness/root.ts';
 /** Where the scripts of this folder are: the compiler does not copy them. */
 export const SOURCES = join(ROOT, 'test', 'e2e', 'fleet');
 
-/** Goes before a command that must not outlive this process. */
+/** Options of `setpriv` for a command that must not outlive this process. */
 export const TIED = ['--pdeathsig', 'KILL'] as const;
 
 const MARK = 'FLEET_IN_OWN_NAMESPACES';
@@ -15,7 +15,10 @@ const MARK = 'FLEET_IN_OWN_NAMESPACES';
 export const sh = (script: string): string =>
   execFileSync('sh', ['-ec', script], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] });
 
-/** Returns only in a process with a network and mounts of its own, so that nothing here changes the machine's. */
+/**
+ * Runs `program` again in new network and mount namespaces, and exits with its code. Returns only in that second
+ * process, so that the caller cannot change the machine's own network or mounts.
+ */
 export async function isolate(program: string): Promise<void> {
   if (process.env[MARK] !== undefined) return;
   if (process.getuid?.() !== 0) throw new Error('namespaces and loop devices take root');

@@ -1,4 +1,4 @@
-/** What can be left behind on a host, as lines that are compared with those from before. */
+/** Lists what a command could leave behind on the hosts, as lines that a test compares before and after. */
 import type { Hosts } from './hosts.ts';
 
 /** Rules, queueing disciplines, links, routes, mounts, and all processes but those of sshd and this script. */

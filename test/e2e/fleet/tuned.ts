@@ -1,4 +1,4 @@
-/** `tune --apply` on distant hosts whose workers send one small batch at a time, so that a better setting is there to find. */
+/** Tests `tune --apply` on distant hosts whose workers send one small batch at a time, so a better setting exists. */
 import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

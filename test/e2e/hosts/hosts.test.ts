@@ -1,6 +1,6 @@
 /**
- * The cluster of docs/guides/several-hosts.md, made by the commands of the
- * guide on hosts that are network namespaces. A program writes while hosts are cut off and move.
+ * Builds the cluster of docs/guides/several-hosts.md with the guide's own commands, on hosts that are network
+ * namespaces. A program writes while hosts are cut off and change their addresses.
  */
 import assert from 'node:assert/strict';
 import { cpSync, mkdirSync, readFileSync } from 'node:fs';
@@ -30,7 +30,7 @@ class Guide {
   readonly #text = readFileSync(GUIDE, 'utf8');
   readonly #commands: readonly string[];
 
-  /** `disks`: a directory in which each host gets one that stands for its disk. */
+  /** `disks` is a directory in which each host gets a subdirectory that stands for its disk. */
   constructor(network: Network, disks: string) {
     this.#network = network;
     this.#disks = disks;
@@ -45,7 +45,7 @@ class Guide {
       mkdirSync(join(this.#disks, String(host), directory), { recursive: true });
   }
 
-  /** The commands of the guide that begin like this. `change` replaces words, as in "do the same for w2". */
+  /** Returns the guide's commands that begin with `start`. `change` replaces words, as in "do the same for w2". */
   commands(start: string, change: Readonly<Record<string, string>> = {}): readonly string[] {
     const found = this.#commands.filter((command) => command.startsWith(start));
     if (found.length === 0) throw new Error(`the guide has no command \`${start}\` any more`);
@@ -178,7 +178,7 @@ class Hosts {
     for (const id of ids) await this.#startScribe(id, ` --listen 10.0.0.${HOSTS[id]}:7101`);
   }
 
-  /** With names, nobody needs to be told. */
+  /** Updates the scribes' addresses in the cluster file. That is not needed if the hosts are known by name. */
   async tellWhereScribesAre(): Promise<void> {
     if (this.#hasNames) return;
     const addresses = SCRIBES.map((id) => `${id}=10.0.0.${HOSTS[id]}:7101`);
@@ -233,7 +233,7 @@ class Hosts {
 
   async #serve(id: string, [command]: readonly string[], more = ''): Promise<void> {
     const asked = `${command}${more}`;
-    // Where the own name leads to the own machine only, as docs/operating/deployment.md says.
+    // A host's own name resolves to loopback, so a server must listen on all addresses (docs/operating/deployment.md).
     const everywhere = asked.replace(/--listen (10\S+):(\d+)/, '--listen 0.0.0.0:$2 --advertise $1:$2');
     this.#servers.set(id, await this.#guide.serve(HOSTS[id]!, this.#hasNames ? everywhere : asked));
   }
@@ -272,7 +272,7 @@ async function tryAll(hosts: Hosts): Promise<void> {
   await hosts.move('b');
   await hosts.untilAllAnswer();
   hosts.cutOff('a');
-  await hosts.moreAnswers(); // not without b
+  await hosts.moreAnswers(); // the quorum now needs b
   hosts.heal('a');
   await hosts.untilAllAnswer();
 

@@ -1,4 +1,4 @@
-/** Hosts on one network, each a network namespace with an address of its own. This process must have called `isolate`. */
+/** Hosts on one network, each a network namespace with its own address. This process must have called `isolate`. */
 
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { addSwitch, plugIn, sh, unplug } from '../fleet/shell.ts';
@@ -15,7 +15,7 @@ const DISTANCE = 30;
 
 export class Network {
   readonly naming: Naming;
-  /** Where each host is now, by the number that commands know it by. */
+  /** Maps the number by which commands name a host to the number in its current address. */
   readonly #places = new Map<HostNumber, HostNumber>();
 
   constructor(naming: Naming) {
@@ -73,7 +73,7 @@ export class Network {
     );
     this.#places.set(host, place);
     for (const known of this.#places.keys()) {
-      // Debian has the own name lead to 127.0.1.1.
+      // As on Debian, a host's own name resolves to 127.0.1.1.
       const lines = [...this.#places].map(
         ([number, at]) => `${number === known ? '127.0.1.1' : `10.0.0.${at}`} host${number}.example\n`,
       );

@@ -1,4 +1,4 @@
-/** The program of the guide, on a host of its own: it writes all the time, and checks that each call took effect once. */
+/** The guide's application, on its own host. It writes continuously, and checks that each call took effect once. */
 
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';

@@ -1,6 +1,6 @@
 /**
- * `npm run e2e -- node-upgrade`, with Node.js 20 and after `source .ci/tools`: every server goes to 24 and then to 26, under
- * load. No call may fail, and no acknowledged number may change.
+ * `npm run e2e -- node-upgrade`, with Node.js 20 and after `source .ci/tools`: restarts every server under load on
+ * Node.js 24 and then on 26. No call may fail, and no acknowledged number may change.
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** `bench` and `stress` with typed state machines, also under faults. */
+/** `npm run e2e -- own-machine`: tests `bench` and `stress` with a user's typed state machine, also under faults. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ import { load, moduleWith, stressOn } from '../../tools/machine/runs.ts';
 const example = (name: string): string =>
   fileURLToPath(new URL(`../../../examples/ledger/${name}.js`, import.meta.url));
 
-test('a typed machine as a fleet runs it: valid, and a broken invariant', async (context) => {
+test('stress checks the invariants of a typed machine that is bundled as for a fleet', async (context) => {
   const machine = example('ledger');
   const stress = await stressOn(context, moduleWith(await portableModule(machine)));
   assert.equal(
@@ -40,9 +40,10 @@ test('bench loads a typed machine, and reports its commands and refusals', async
   assert.ok(Math.abs(JSON.parse(readFileSync(out, 'utf8')).machine.refusedShare - 0.5) < 0.2);
 });
 
-test('under faults: the ledger is valid, and a variable outside the state is found', async () => {
-  const stress = (...args: string[]) =>
-    scriptorium('stress', '--seconds', '1', '--out-dir', temporaryDirectory(), ...args);
+const stress = (...args: string[]) =>
+  scriptorium('stress', '--seconds', '1', '--out-dir', temporaryDirectory(), ...args);
+
+test('stress finds the ledger example valid under faults', async () => {
   const sound = await stress(
     '--machine',
     example('ledger'),
@@ -52,6 +53,9 @@ test('under faults: the ledger is valid, and a variable outside the state is fou
     'kill,archive-cut',
   );
   assert.equal(sound.code, 0, sound.stdout + sound.stderr);
+});
+
+test('stress detects a machine that keeps a variable outside its state', async () => {
   const machine = moduleWith(`import { defineMachine } from 'scriptorium/machine';
     let count = 0;
     export default defineMachine({ name: 'ids', state: () => ({}), commands: (command) => ({ next: command(() => ++count) }) });`);

@@ -1,7 +1,7 @@
 /**
- * `npm run e2e -- pods [ROUNDS] [SEED]`, as root and with `helm`: the command lines of the Helm chart, in namespaces. In each
- * round all pods are killed while a client writes, some volumes are wiped, and the pods start in random order. With
- * `--compose`: those of the compose file, whose containers are whole nodes.
+ * `npm run e2e -- pods [ROUNDS] [SEED]`, as root and with `helm`: runs the command lines of the Helm chart in
+ * namespaces. In each round, all pods are killed while a client writes, some volumes are wiped, and the pods start in
+ * random order. With `--compose`, it runs the command lines of the compose file, whose containers are whole nodes.
  */
 
 import assert from 'node:assert/strict';
@@ -211,7 +211,7 @@ const workers = Array.from(
 const pods = [...scribes, ...workers];
 const app = join(root, 'app');
 
-/** Of the cluster since all volumes were last wiped. */
+/** The credentials for the current cluster. They are reset when all volumes are wiped. */
 let access: Access | null = null;
 const acknowledged = new Map<number, string>();
 /** The storage uuid of each scribe after the last round, and those of wiped volumes. */
@@ -221,7 +221,7 @@ let writes = 0;
 
 async function until(what: string, isSo: () => boolean | Promise<boolean>, millis = 100): Promise<void> {
   for (const end = Date.now() + GIVE_UP_MILLIS; !(await isSo()); await sleep(millis))
-    assert.ok(Date.now() < end, `in vain: ${what}`);
+    assert.ok(Date.now() < end, `timed out waiting until ${what}`);
 }
 
 const untilSays = (pod: Pod, answer: RegExp) =>
@@ -233,7 +233,7 @@ function wipe({ name, volume }: Pod): void {
   wiped.add(uuids.get(name) ?? '');
 }
 
-/** Starting processes is most of a round's time, so all workers run only where they may race: in a new cluster. */
+/** Starting processes takes most of a round. So all workers run only in a new cluster, where they can race. */
 const running = (): readonly Pod[] => (acknowledged.size === 0 ? pods : pods.slice(0, scribes.length + 1));
 const startAll = () => Promise.all(running().map((pod) => sleep(below(MAX_DELAY_MILLIS)).then(() => pod.start())));
 const anyScribe = (): Pod => scribes[below(scribes.length)]!;
@@ -286,7 +286,7 @@ async function checkMembers(): Promise<void> {
   });
 }
 
-/** Checks all that was acknowledged, and writes until the pods are killed. */
+/** Checks that all acknowledged writes are present. Then kills all pods in the middle of further writes. */
 async function checkAndKill(): Promise<void> {
   await checkMembers();
   const addresses = values.compose ? peers : workers.map(({ host }) => `${host}:7120`);

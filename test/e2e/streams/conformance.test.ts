@@ -1,4 +1,4 @@
-/** The public conformance suite of Durable Streams, against a worker that does not lead, and in a soak against the leader too. */
+/** Runs the public conformance suite of Durable Streams against a learner, and in a soak also against the leader. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { text } from 'node:stream/consumers';
@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { withCluster } from '../../harness/cluster.ts';
 import { budget } from '../../harness/tier.ts';
 
-/** All but those of subscriptions, which the suite skips by default. */
+/** The number of tests in the suite, without those for subscriptions, which it skips by default. */
 const TESTS = 332;
 
 interface Report {
@@ -39,7 +39,7 @@ async function runSuite(address: string, parity: number): Promise<{ passed: numb
   return { passed: numPassedTests, failures };
 }
 
-test('the conformance suite passes', () =>
+test('the HTTP port passes the conformance suite of Durable Streams', () =>
   withCluster({ scribes: 3, workers: 2, machine: 'scriptorium/logs' }, async (cluster) => {
     const leader = await cluster.leader();
     const workers = cluster.workers.filter(({ id }) => budget(id !== leader.id, true));

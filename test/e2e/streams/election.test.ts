@@ -1,4 +1,4 @@
-/** The stock client of Durable Streams at a worker whose leader dies. */
+/** Runs the unmodified client of Durable Streams against a learner while the leader is killed. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DurableStream, IdempotentProducer, stream } from '@durable-streams/client';
@@ -11,7 +11,7 @@ const ROUNDS = 20;
 /** The round during which the leader is killed. Its batches are larger than a command. */
 const FATAL = { round: 10, messages: 3000 };
 
-test('requests wait through an election, and the new leader deletes what has expired', () =>
+test('HTTP requests to streams wait through an election without failing', (context) =>
   withCluster({ scribes: 1, workers: 2, machine: 'scriptorium/logs' }, async (cluster) => {
     const leader = await cluster.leader();
     const other = cluster.workers.find(({ id }) => id !== leader.id);
@@ -44,9 +44,11 @@ test('requests wait through an election, and the new leader deletes what has exp
     await reading;
     assert.deepEqual(read, written);
 
-    await using client = await Client.connect({ workers: [other.address] });
-    await until('the end of a stream that nobody asks for', async () => {
-      for await (const name of new NamedLogs(client).list()) if (name !== 's') return undefined;
-      return true;
+    await context.test('the new leader deletes a stream that has expired', async () => {
+      await using client = await Client.connect({ workers: [other.address] });
+      await until('the end of a stream that nobody asks for', async () => {
+        for await (const name of new NamedLogs(client).list()) if (name !== 's') return undefined;
+        return true;
+      });
     });
   }));

@@ -1,4 +1,4 @@
-/** Code that accepts the state, but dies over every command. */
+/** Code that accepts the state, but exits on every command. */
 import { createTally } from './tally.ts';
 
 export default () => ({

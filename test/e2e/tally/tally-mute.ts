@@ -1,4 +1,4 @@
-/** Code that accepts the state, but does not give it back. */
+/** Code that accepts the state, but throws when it is asked for a snapshot. */
 import { createTally } from './tally.ts';
 
 export default () => ({

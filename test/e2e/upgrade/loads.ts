@@ -6,20 +6,20 @@ import type * as Main from '../../../src/index.ts';
 import type * as Logs from '../../../src/logs.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 
-/** What a program imports of one version. */
+/** The modules that an application imports from one version of the package. */
 export interface Library {
   readonly main: typeof Main;
   readonly logs: typeof Logs;
 }
 
-/** One connected client, with the library that it is of. */
+/** A connected client, with the version of the library that created it. */
 export interface Caller extends Library {
   readonly client: Main.Client;
 }
 
 export interface Workload {
   write(caller: Caller, writer: number): Promise<void>;
-  /** Throws unless `caller` reads just what was acknowledged. */
+  /** Throws unless `caller` reads exactly what was acknowledged. */
   verify(caller: Caller): Promise<void>;
 }
 
@@ -28,7 +28,10 @@ const WRITERS_PER_CALLER = 4;
 /** Leaves the processor to the servers that start. */
 const BETWEEN_MILLIS = 20;
 
-/** One counter. Its history is linearizable if no value comes twice, and each is above all that were known before its call. */
+/**
+ * A workload of one counter. Its history is linearizable if no value is returned twice, and each value is above all
+ * values that were known before its call.
+ */
 export function counter(): Workload {
   const increment = encodeCommand(['incr', 'n'].map((word) => Buffer.from(word)));
   const values = new Set<number>();
@@ -50,7 +53,7 @@ export function counter(): Workload {
   };
 }
 
-/** One named log for each writer, whose records say where they belong. */
+/** A workload of one named log for each writer. Each record contains its writer and its index. */
 export function namedLogs(): Workload {
   const lengths = new Map<number, number>();
   const recordOf = (writer: number, index: number): Buffer => Buffer.alloc(512, `${writer}/${index} `);

@@ -1,7 +1,8 @@
 /**
- * `npm run e2e -- upgrade [VERSION] [kv|logs]`: the previous version and this one serve together under load from clients of both.
- * The cluster is upgraded server by server, taken back, and upgraded again; then it begins to use the new protocol. VERSION is a
- * tag, a commit, or the folder of a built checkout. Ends with 1 if a call fails, is lost or takes effect twice.
+ * `npm run e2e -- upgrade [VERSION] [kv|logs]`: the previous version and this one serve together, under load from
+ * clients of both. The cluster is upgraded server by server, rolled back, and upgraded again. Then it begins to use the
+ * new protocol. VERSION is a tag, a commit, or the folder of a built checkout. The program exits with 1 if a call
+ * fails, is lost or takes effect twice.
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -62,7 +63,7 @@ class Rolling {
     await (cluster.scribes.some((scribe) => scribe.id === id) ? cluster.startScribe(id) : cluster.startWorker(id));
   }
 
-  /** Has this worker lead, write a snapshot that takes the place of the log, and write a data blob if there are named logs. */
+  /** Makes worker `id` the leader, waits for a new data blob if there are named logs, and compacts the log. */
   async lead(id: string, version: Version, other: { readonly id: string; readonly version: Version }): Promise<void> {
     const { cluster, hasDataBlobs } = this.#stage;
     while ((await cluster.leader()).id !== id) await this.restart(other.id, other.version);
@@ -99,9 +100,12 @@ class Rolling {
   }
 }
 
-/** No commit speaks only the previous protocol yet. Until one is named here, a copy of this build stands in, held to that protocol. */
+/**
+ * No commit speaks only the previous protocol yet. Until one is named here, the previous version is a copy of this
+ * build that is patched to speak only that protocol.
+ */
 const PREVIOUS = 'held-back';
-/** That copy neither speaks the newest protocol, nor reads what it has put on a disk. */
+/** The patches of that copy: it neither speaks the newest protocol nor reads what that protocol stores on disk. */
 const HOLDING_BACK = [
   ['protocols.js', /PROTOCOL_MAX = \d+/, 'PROTOCOL_MAX = PROTOCOL_MIN'],
   ['configuration.js', /return readWithArchive\(reader\);/, ';'],
@@ -124,7 +128,7 @@ async function load(name: string, compiled: string): Promise<Build> {
   return { name, program, main: await importOf('index.js'), logs: await importOf('logs.js') };
 }
 
-/** A worker and a scribe of the previous version turn up too late. They are refused, and the cluster goes on. */
+/** Starts a worker and a scribe of the previous version after the new protocol is in use. Both must be refused. */
 async function latecomers(cluster: Cluster, rolling: Rolling, previous: Build, current: Build): Promise<void> {
   await cluster.process('w1').stop();
   await rolling.start('w1', previous);

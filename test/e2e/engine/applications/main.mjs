@@ -1,6 +1,6 @@
 /**
- * Runs the applications in this folder. Each uses one library as its README shows, step after step, and prints its name for each
- * step that has succeeded. A step may fail when its connection is lost. A wrong answer ends the process.
+ * Runs the applications in this folder. Each repeats a step that uses one library as its README shows, and prints its
+ * name after each successful step. A step may fail when its connection is lost. A wrong answer ends the process.
  *
  *   node main.mjs REDIS-PORT SENTINEL-PORT,… APPLICATION…
  */

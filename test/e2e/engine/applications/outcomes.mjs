@@ -1,6 +1,6 @@
 import { EventEmitter, once } from 'node:events';
 
-/** What an application has finished, for those who wait for it. */
+/** Records the names of finished jobs, and lets a caller wait for one. */
 export function outcomes() {
   const finished = new Set();
   const received = new EventEmitter();

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { Redis } from 'ioredis';
 import { createSentinel } from 'redis';
 
-/** These clients reach the leader itself, so they must find the next one. */
+/** Clients of Sentinels connect directly to the leader, so they must find the next leader themselves. */
 export default async function start({ sentinels }) {
   const ioredis = new Redis({ sentinels, name: 'scriptorium' }).on('error', () => {});
   const nodeRedis = await createSentinel({ sentinelRootNodes: sentinels, name: 'scriptorium' })

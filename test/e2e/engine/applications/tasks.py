@@ -1,4 +1,4 @@
-"""Celery with Redis as its broker and for its results. As a program, it calls a task again and again, like main.mjs."""
+"""Celery with Redis as broker and result store. Run as a program, it calls a task repeatedly, like main.mjs."""
 import itertools
 import os
 import sys

@@ -1,6 +1,7 @@
 /**
- * Random commands of all types. In a template, `a|b` is one of them (`~` joins words, and `_` is nothing), and `$name` is a
- * value of VALUES. Keys come in small families, so that commands meet each other's results and few results are overwritten.
+ * Generates random Redis commands of all types from templates. In a template, `a|b` is a choice, `~` joins words, `_`
+ * is nothing, and `$name` is a random value. Keys come in small families, so that commands work on each other's
+ * results and few results are overwritten.
  */
 import type { Random } from '../../../../src/tools/stress/random.ts';
 
@@ -73,7 +74,7 @@ export class Commands {
   readonly #scripted: number;
   #family = 0;
 
-  /** `scripted`: the part of the commands that a script calls. */
+  /** `scripted` is the fraction of the commands that are called from a script. */
   constructor(random: Random, templates: readonly string[], families: number, scripted = 0.05) {
     this.#scripted = scripted;
     this.#random = random;

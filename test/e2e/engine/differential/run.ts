@@ -1,6 +1,7 @@
 /**
- * One differential run. A client sends random commands through the engine's `Primary`, whose log is kept in memory. When all short
- * times to live have passed, a second server is fed the whole log, and then a copy from the middle with the rest of the log.
+ * One differential run. A client sends random commands through the engine's `Primary`, whose log is kept in memory.
+ * When all short times to live have passed, a second server replays the whole log. Then it loads a snapshot from the
+ * middle and replays the rest. Both times, its contents are compared with those of the first server.
  */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
@@ -24,13 +25,13 @@ import { Commands, LIBRARY, SHORT_MILLIS, TEMPLATES } from './commands.ts';
 export interface RunOptions {
   readonly program: string;
   readonly seed: number;
-  /** So many commands must be answered without an error. */
+  /** The number of commands that must be answered without an error. */
   readonly count: number;
   /** A guard that is taken out, or a refused command that is allowed. */
   readonly without?: string;
   /** Only the templates that match. */
   readonly only?: RegExp;
-  /** The part of the commands that a script calls. */
+  /** The fraction of the commands that are called from a script. */
   readonly scripted?: number;
   /** Pause after half of the commands. Producers' ids are remembered for at least a second. */
   readonly pauseMillis?: number;
@@ -45,7 +46,7 @@ export interface Outcome {
 
 const PIPELINE = 40;
 
-/** What is not promised of a stream: when consumers were seen and served, its layout in memory, and what it knows of producers. */
+/** Fields of a stream that may differ between servers: consumers' times, the layout in memory, and producers' ids. */
 const UNPROMISED = /^(?:seen-time|active-time|radix-tree-\w+|(?:pids|iids)-\w+)$/;
 /** Redis 7.0 does not replicate these. */
 const GROUP_COUNTERS = /^(?:entries-read|lag)$/;

@@ -1,4 +1,4 @@
-/** `redis import` and `redis export`: what arrives, what is refused, and what is left after a fault. */
+/** Tests `redis import` and `redis export` between plain Redis servers and a real cluster, also with faults. */
 
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
@@ -36,7 +36,7 @@ async function following(from: string, into: string, variables: Readonly<Record<
   return { child, ended };
 }
 
-// A plain Redis to move in from: its data, its writers, and what must be equal afterwards.
+// The plain Redis server to import from: its data, its writers, and what must be equal after the import.
 
 interface Source {
   readonly address: string;
@@ -63,7 +63,7 @@ async function run(client: RedisClient, ...lines: readonly string[]): Promise<Re
   return replies;
 }
 
-/** Gives the server so many strings, and something of each kind that a copy could lose. */
+/** Writes `keys` strings to the server, and one example of each kind of data that a copy could lose. */
 async function populate(client: RedisClient, keys: number): Promise<void> {
   const library = "#!lua name=shop\nredis.register_function('one', function() return 1 end)";
   const script = `for i = 1, ${keys} do redis.call('RPUSH', 'long', i) end
@@ -78,7 +78,7 @@ async function populate(client: RedisClient, keys: number): Promise<void> {
   await client.call('VADD', 'vectors', 'VALUES', '2', '1', '0', 'one'); // only Redis 8 has it
 }
 
-/** The digest has all keys and values of all databases. The other questions ask for what it leaves out. */
+/** Returns the digest of all keys and values of all databases, and the details that the digest leaves out. */
 async function contentsOf(client: RedisClient): Promise<unknown> {
   const questions = ['DEBUG DIGEST', 'PEXPIRETIME session', 'XINFO GROUPS events', 'XPENDING events readers'];
   const fieldExpiry = await client.call('HPEXPIRETIME', 'user', 'FIELDS', '2', 'name', 'code');
@@ -86,7 +86,7 @@ async function contentsOf(client: RedisClient): Promise<unknown> {
   return [await run(client, ...questions, 'FUNCTION LIST WITHCODE'), String(fieldExpiry), String(vector)];
 }
 
-/** The writers delete up to so many of the strings. */
+/** The writers delete at most this many of the strings. */
 const DELETED_KEYS = 1000;
 
 /** Writes of many kinds, the last of which counts the steps. */
@@ -116,12 +116,12 @@ async function writeUntilRefused(address: string, keys: number): Promise<number>
   }
 }
 
-test('moving in and out', NEEDS_REDIS, (context) =>
+test('data moves between a plain Redis server and a cluster', NEEDS_REDIS, (context) =>
   withCluster(withEngine(), async (cluster) => {
     const source = await startSource();
     context.after(() => source.stop());
     await populate(source.client, KEYS);
-    const { redis } = (await roles(cluster)).follower;
+    const { redis } = (await roles(cluster)).learner;
     const moved = await RedisClient.connect(redis);
     const from = `redis://${source.address}`;
     const into = `redis://${redis}`;
@@ -133,7 +133,7 @@ test('moving in and out', NEEDS_REDIS, (context) =>
     const empty = () => run(moved, 'FLUSHALL', 'FUNCTION FLUSH');
     await run(source.client, 'SAVE');
 
-    await context.test('a file that is cut, damaged or too new leaves the cluster empty', async () => {
+    await context.test('an import of a truncated, damaged or too new file leaves the cluster empty', async () => {
       const whole = readFileSync(source.file);
       const flipped = Buffer.from(whole);
       flipped.write('A', whole.lastIndexOf('away'));
@@ -148,39 +148,42 @@ test('moving in and out', NEEDS_REDIS, (context) =>
       }
     });
 
-    await context.test('an address that is no URL is refused with the form that is wanted', async () => {
+    await context.test('an address that is not a URL is refused with an example of the right form', async () => {
       assertEnded(await importOf(source.address), 2, /cannot read the RDB file.*like redis:\/\/host/);
       assertEnded(await scriptorium('redis', 'import', from, '--destination', redis), 2, /not like redis:\/\/host/);
     });
 
-    await context.test('a file arrives whole, and only in an empty cluster', async () => {
+    await context.test('a file is imported completely, and only into an empty cluster', async () => {
       assertEnded(await importOf(source.file), 0, /loading/);
       assertEnded(await importOf(source.file), 3, /NOT_EMPTY.*has data/);
       await assertEqual();
     });
 
-    await context.test('a plain server loads the RDB of a backup, and a damaged backup gives none', async () => {
-      const backup = scratch('backup');
-      const out = scratch('out.rdb');
-      await scriptorium('snapshot', 'take', '--cluster', cluster.clusterFile);
-      await scriptorium('snapshot', 'export', '--cluster', cluster.clusterFile, '--out', backup);
-      assertEnded(await scriptorium('redis', 'export', backup, '--out', out), 0, /checking/);
-      const plain = await startSource('--dir', dirname(out), '--dbfilename', 'out.rdb');
-      assert.deepEqual(await contentsOf(plain.client).finally(plain.stop), await contentsOf(source.client));
-      const files = readdirSync(backup, { recursive: true, encoding: 'utf8' }).sort();
-      const part = `${backup}/${files.findLast((name) => name.includes('/parts/'))}`;
-      writeFileSync(part, readFileSync(part).subarray(0, -1));
-      assertEnded(await scriptorium('redis', 'export', backup, '--out', scratch('none')), 3, /CORRUPT/);
-      assert.ok(!existsSync(scratch('none')));
-      await empty();
-    });
+    await context.test(
+      '`redis export` makes a loadable RDB file from a backup, unless the backup is damaged',
+      async () => {
+        const backup = scratch('backup');
+        const out = scratch('out.rdb');
+        await scriptorium('snapshot', 'take', '--cluster', cluster.clusterFile);
+        await scriptorium('snapshot', 'export', '--cluster', cluster.clusterFile, '--out', backup);
+        assertEnded(await scriptorium('redis', 'export', backup, '--out', out), 0, /checking/);
+        const plain = await startSource('--dir', dirname(out), '--dbfilename', 'out.rdb');
+        assert.deepEqual(await contentsOf(plain.client).finally(plain.stop), await contentsOf(source.client));
+        const files = readdirSync(backup, { recursive: true, encoding: 'utf8' }).sort();
+        const part = `${backup}/${files.findLast((name) => name.includes('/parts/'))}`;
+        writeFileSync(part, readFileSync(part).subarray(0, -1));
+        assertEnded(await scriptorium('redis', 'export', backup, '--out', scratch('none')), 3, /CORRUPT/);
+        assert.ok(!existsSync(scratch('none')));
+        await empty();
+      },
+    );
 
     await context.test('a source in cluster mode is refused', async () => {
       const shard = await startSource('--cluster-enabled', 'yes', '--cluster-port', '0');
       assertEnded(await importOf(`redis://${shard.address}`).finally(shard.stop), 2, /cluster mode/);
     });
 
-    await context.test('Ctrl-C and a broken link leave the cluster empty, and the source as it was', async () => {
+    await context.test('Ctrl-C or a broken link leaves the cluster empty and the source writable', async () => {
       const stopped = await following(from, into);
       assertEnded(await importOf(from), 3, /an import that still runs/);
       stopped.child.kill('SIGINT');
@@ -192,7 +195,7 @@ test('moving in and out', NEEDS_REDIS, (context) =>
       await run(source.client, 'SET still open');
     });
 
-    await context.test('what another client writes to the cluster prevents the cut-over, and is kept', async () => {
+    await context.test("another client's write to the cluster prevents the cut-over, and is kept", async () => {
       const { child, ended } = await following(from, into);
       await run(moved, 'SET early bird');
       child.stdin.write('yes\n');

@@ -1,7 +1,7 @@
 /**
- * Client libraries find the leader through the workers' Sentinel ports. Each has a program in this folder, which takes the
- * ports of Sentinels, asks them for `mymaster`, writes ten times a second, and prints a line for each write that is
- * acknowledged. It never makes a second client: the library must find the way.
+ * Tests that client libraries find the leader through the workers' Sentinel ports. Each library has a program in this
+ * folder. The program asks the given Sentinel ports for `mymaster`, writes ten times a second, and prints a line for
+ * each acknowledged write. It never creates a second client, so the library itself must find a new leader.
  */
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
@@ -25,10 +25,13 @@ const LIBRARIES = {
   'redis-rb': ['ruby', 'client.rb'],
 };
 
-/** Where the leader's Sentinel stands among those that a client is given. */
+/** The position of the leader's Sentinel port in the list that a client is given. */
 type Position = 'first' | 'last' | 'alone';
 
-/** What the leader gets, and for each position the libraries that are stuck then, as they are at Redis' own Sentinels. */
+/**
+ * The signal that the leader gets, and for each position the libraries that are left out because they then hang. They
+ * also hang with Redis' own Sentinels.
+ */
 const FAULTS: readonly (readonly [NodeJS.Signals, Partial<Record<Position, readonly string[]>>])[] = [
   ['SIGTERM', { first: [] }],
   ['SIGKILL', { first: [], last: [], alone: ['redis-py', 'redis-rb'] }],
@@ -64,7 +67,7 @@ async function moreWrites(clients: readonly Child[]): Promise<void> {
     });
 }
 
-/** Resolves when all of them write. */
+/** Starts a client for each library, and resolves when all of them write. */
 async function startClients(context: TestContext, ports: readonly number[], except: readonly string[] = []) {
   const libraries = Object.entries(LIBRARIES).filter(([name]) => !except.includes(name));
   const clients = libraries.map(([, command]) => startChild(context, [...command, ...ports.map(String)]));
@@ -104,12 +107,17 @@ const OPTIONS = withEngine({
   flagsOf: (id) => sentinelFlags(sentinelOf(id)),
 });
 
-test('clients of Sentinels write', { skip: NEEDS_REDIS.skip || missing('ruby') }, (context) =>
-  withCluster(OPTIONS, async (cluster) => {
-    await context.test('if the first is down, and the second knows no leader', (inner) =>
-      passOverUseless(inner, cluster),
-    );
-    for (const fault of FAULTS)
-      await context.test(`after ${fault[0]} to the leader`, (inner) => followLeader(inner, cluster, fault));
-  }),
+test(
+  'client libraries find the leader through the Sentinel ports',
+  { skip: NEEDS_REDIS.skip || missing('ruby') },
+  (context) =>
+    withCluster(OPTIONS, async (cluster) => {
+      await context.test('clients skip a Sentinel that is down and a Sentinel that knows no leader', (inner) =>
+        passOverUseless(inner, cluster),
+      );
+      for (const fault of FAULTS)
+        await context.test(`clients write again after the leader gets ${fault[0]}`, (inner) =>
+          followLeader(inner, cluster, fault),
+        );
+    }),
 );

@@ -12,7 +12,7 @@ const client =
   library === 'ioredis'
     ? new Redis({ sentinels, name, failoverDetector: true, sentinelCommandTimeout: 1000 }).on('error', report)
     : await createSentinel({ sentinelRootNodes: sentinels, name }).on('error', report).connect();
-// With `failoverDetector`, ioredis ends for good if it hears of a new leader while it asks the Sentinels for one.
+// With `failoverDetector`, ioredis closes for good if a new leader is announced while it asks the Sentinels for one.
 if (library === 'ioredis') client.on('end', () => client.connect().catch(report));
 for (;;) {
   await client.incr(library).then(() => console.log('written'), report);
