@@ -1,10 +1,10 @@
-/** Who is let in, and who has to make way. */
+/** Tests which connections a full port admits and which it evicts, and how many descriptors the ports may use. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ConnectionLimiter } from '../../src/net/connection-limiter.ts';
 import { descriptorBudget, reserveDescriptors } from '../../src/net/descriptor-budget.ts';
 
-test('N12: strangers make way for the next, the first of them first, and whoever is known never does', () => {
+test('N12: a full limiter evicts the oldest unauthenticated connection, and never an admitted connection', () => {
   const gone: string[] = [];
   const limiter = new ConnectionLimiter<string>({ capacity: 3, evict: (guest) => gone.push(guest) });
   for (const guest of ['friend', 'one', 'two']) assert.equal(limiter.enter(guest), true);
@@ -12,13 +12,13 @@ test('N12: strangers make way for the next, the first of them first, and whoever
   for (const guest of ['three', 'four']) assert.equal(limiter.enter(guest), true);
   assert.deepEqual(gone, ['one', 'two']);
   for (const guest of ['three', 'four']) limiter.admit(guest);
-  assert.equal(limiter.enter('five'), false, 'everybody is known');
+  assert.equal(limiter.enter('five'), false, 'all connections are admitted, so none can be evicted');
   limiter.leave('three');
   assert.equal(limiter.enter('five'), true);
   assert.deepEqual(gone, ['one', 'two']);
 });
 
-test('N12: a host with very many connections does not take the places of others', () => {
+test('N12: a full limiter evicts connections of the host that has the most', () => {
   const gone: string[] = [];
   const limiter = new ConnectionLimiter<string>({
     capacity: 4,
@@ -33,7 +33,7 @@ test('N12: a host with very many connections does not take the places of others'
   assert.deepEqual(gone, ['b1', 'b2', 'b4', 'a1']);
 });
 
-test('O07: all ports together leave the descriptors that are reserved', () => {
+test('O07: the descriptor budgets of all ports shrink to leave the reserved descriptors free', () => {
   const ports = ['links', 'protocol', 'admin'] as const;
   const all = (): number => ports.reduce((sum, port) => sum + descriptorBudget(port, Number.POSITIVE_INFINITY), 0);
   const max = all();
@@ -43,7 +43,7 @@ test('O07: all ports together leave the descriptors that are reserved', () => {
     reserveDescriptors(Number.MAX_SAFE_INTEGER);
     assert.ok(
       ports.every((port) => descriptorBudget(port, 1000) === 4),
-      'a port without any place would be of no use',
+      'every port keeps a minimum budget',
     );
   } finally {
     reserveDescriptors(null);

@@ -1,4 +1,4 @@
-/** How a port tells from the first bytes of a handshake who is to serve it. */
+/** Tests how a port decides from the first bytes of a connection which server and which transport get it. */
 import assert from 'node:assert/strict';
 import { Duplex } from 'node:stream';
 import { test } from 'node:test';
@@ -9,25 +9,29 @@ import { newKey, upgradeRequest } from '../../src/net/links/transport/upgrade.ts
 const helloOf = (options: ConnectionOptions): Promise<Buffer> =>
   new Promise((write) => connect({ ...options, socket: new Duplex({ read() {}, write }) }));
 
-test('only the offer by ALPN makes a handshake native, and not a host of that name', async () => {
+const request = (address: string): Buffer => Buffer.from(upgradeRequest(address, newKey(), true));
+
+test('a TLS handshake counts as native only if ALPN offers it, not if the host has that name', async () => {
   const offer = await helloOf({ ALPNProtocols: ['scriptorium-native'] });
   assert.equal(isNativeHello(offer), true);
   assert.equal(isNativeHello(offer.subarray(0, 50)), undefined);
   assert.equal(isNativeHello(await helloOf({ servername: 'scriptorium-native.example' })), false);
 });
 
-test('no beginning of a request for the worker is taken for one for the scribe', async () => {
-  const request = (address: string): Buffer => Buffer.from(upgradeRequest(address, newKey(), true));
+test('an incomplete request for the worker is never routed to the scribe', async () => {
   for (const whole of [await helloOf({ ALPNProtocols: ['scriptorium-worker'] }), request('a:1/worker')]) {
     for (let length = 1; length < whole.length; length++)
       assert.notEqual(asksForWorker(whole.subarray(0, length)), false);
     assert.equal(asksForWorker(whole), true);
   }
+});
+
+test('a request is not routed to the worker just because its host is named scriptorium-worker', async () => {
   assert.equal(asksForWorker(await helloOf({ servername: 'scriptorium-worker' })), false);
   assert.equal(asksForWorker(request('scriptorium-worker:1')), false);
 });
 
-test('whatever a caller sends, 8 KiB decide', () => {
+test('the port routes any connection after at most 8 KiB', () => {
   for (const start of ['GET /', '\x16\x03\x01\xff\xff', '\0'])
     assert.equal(asksForWorker(Buffer.from(start.padEnd(8192, 'a'), 'latin1')), false);
 });

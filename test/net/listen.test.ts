@@ -1,4 +1,4 @@
-/** The one way in which this project opens a port. */
+/** Tests `listen`, through which the project opens every port, and the wait for addresses at start-up. */
 import assert from 'node:assert/strict';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
@@ -6,23 +6,31 @@ import { silentLogger } from '../../src/base/log.ts';
 import { WAIT_MILLIS, waitForAddresses } from '../../src/net/late-addresses.ts';
 import { listen } from '../../src/net/listen.ts';
 
-test('S28: a server that cannot accept a connection for want of descriptors goes on', async () => {
+test('S28: a server keeps listening when it runs out of descriptors during an accept', async () => {
   const server = createServer();
   const port = await listen(server, '127.0.0.1', 0);
-  server.emit('error', Object.assign(new Error('accept EMFILE'), { code: 'EMFILE' })); // throws if nobody listens
+  server.emit('error', Object.assign(new Error('accept EMFILE'), { code: 'EMFILE' })); // Throws without a listener.
   assert.ok(server.listening && port > 0);
-  const second = createServer();
-  await assert.rejects(listen(second, '127.0.0.1', port), { code: 'PORT_IN_USE' });
   await new Promise((resolve) => server.close(resolve));
 });
 
-test('a host name that leads to this machine only is refused, since nobody else would reach the server', async () => {
-  const other = '127.1'; // not a loopback address as it is written, but resolved to one
+test('listening on a port that is taken fails with PORT_IN_USE', async () => {
+  const server = createServer();
+  const port = await listen(server, '127.0.0.1', 0);
+  await assert.rejects(listen(createServer(), '127.0.0.1', port), { code: 'PORT_IN_USE' });
+  await new Promise((resolve) => server.close(resolve));
+});
+
+test('a host name that resolves to loopback is refused, because no other machine could reach the server', async () => {
+  const other = '127.1'; // Does not look like a loopback address, but resolves to 127.0.0.1.
   await assert.rejects(listen(createServer(), other, 0), { code: 'BAD_OPTION', message: /127\.0\.0\.1.*0\.0\.0\.0/ });
 });
 
-test('an address that this machine lacks is no wrong option, and is waited for, but not for ever', async () => {
+test('listening on an address that this machine lacks fails with ADDRESS_UNAVAILABLE', async () => {
   await assert.rejects(listen(createServer(), '203.0.113.77', 0), { code: 'ADDRESS_UNAVAILABLE' });
+});
+
+test('a server waits a limited time for an address that this machine lacks', async () => {
   let now = 0;
   const clock = {
     now: () => now,

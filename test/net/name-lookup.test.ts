@@ -1,4 +1,4 @@
-/** Look-ups against a resolver that, like Node's, runs two at a time and never answers for some names. */
+/** Tests `NameLookup` with a fake resolver that, like Node's, runs two look-ups at a time. Unknown names hang. */
 import assert from 'node:assert/strict';
 import type { LookupAddress } from 'node:dns';
 import { test } from 'node:test';
@@ -27,7 +27,7 @@ function start() {
   return { clock, system, direct, hanging, names };
 }
 
-test('a name that hangs takes one thread however often it is dialled, and others are found at once', async () => {
+test('a name that hangs occupies only one resolver thread, however often it is looked up', async () => {
   const { system, hanging, names } = start();
   system.set('a', at('10.0.0.1'));
   for (let count = 0; count < 10; count++) void names.find('gone');
@@ -35,7 +35,7 @@ test('a name that hangs takes one thread however often it is dialled, and others
   assert.deepEqual(hanging, ['gone']);
 });
 
-test('while all threads hang, a name is asked for directly, or else its last address is used', async () => {
+test('a look-up falls back on a direct query, then on the last known address, while all threads hang', async () => {
   const { clock, system, direct, names } = start();
   for (const host of ['moved', 'stayed']) {
     system.set(host, at('10.0.0.1'));
@@ -50,7 +50,7 @@ test('while all threads hang, a name is asked for directly, or else its last add
   assert.deepEqual(await found, [at('10.0.0.1'), at('10.0.0.2'), at('10.0.0.3')]);
 });
 
-test('an address outlasts a name server that fails, but not one that says that the name is gone', async () => {
+test('the last known address is used when the name server fails, until it reports that the name is gone', async () => {
   const { system, names } = start();
   system.set('a', at('10.0.0.1'));
   await names.find('a');
@@ -62,13 +62,19 @@ test('an address outlasts a name server that fails, but not one that says that t
   }
 });
 
-test('a direct look-up follows the hosts file and the search domains', async () => {
+test('a direct look-up finds the addresses that a hosts file lists for a name', () => {
   const hosts = '# 10.0.0.9 a\n10.0.0.1\tb  A # c\n::1 a\nnonsense a\n';
   assert.deepEqual([listedIn(hosts, 'a'), listedIn(hosts, 'c')], [['10.0.0.1', '::1'], []]);
+});
+
+test('a direct look-up tries the search domains in the order that ndots implies', () => {
   const search = 'search old\nsearch x.local y.local\n';
   assert.deepEqual(fullNames(search, 'a.pods'), ['a.pods', 'a.pods.x.local', 'a.pods.y.local']);
   assert.deepEqual(fullNames(`${search}options ndots:5`, 'a.pods'), ['a.pods.x.local', 'a.pods.y.local', 'a.pods']);
   assert.deepEqual(fullNames(search, 'a.'), ['a.']);
+});
+
+test('a direct look-up resolves localhost', async () => {
   const found = await resolveDirectly('localhost', new AbortController().signal);
   assert.ok(found.some(({ address, family }) => address === '127.0.0.1' && family === 4));
 });

@@ -1,4 +1,4 @@
-/** A scribe and a worker on one port: who gets which caller, and what an unauthenticated one can take. */
+/** Tests a port that a scribe and a worker share: how callers are routed, and what limits unauthenticated callers. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
@@ -22,7 +22,7 @@ const host = '127.0.0.1';
 const SECRET = 's'.repeat(32);
 const FOR = { scribe: 'GET / HTTP/1.1\r\n\r\n', worker: `GET / HTTP/1.1\r\n${WORKER_HEADER}\r\n\r\n` };
 
-/** Its scribe runs. */
+/** Opens a shared port and starts a scribe on it. The test starts the worker. */
 async function node(context: TestContext, secret: string | undefined) {
   const rig = await Rig.create();
   const { clusterId, scribes: addresses } = rig.contacts;
@@ -39,7 +39,7 @@ async function node(context: TestContext, secret: string | undefined) {
 }
 
 for (const secret of [undefined, SECRET])
-  test(`clients and operators reach both servers at one address, ${secret ? 'with' : 'without'} TLS`, async (context) => {
+  test(`clients and operators reach both servers on one port, ${secret ? 'with' : 'without'} TLS`, async (context) => {
     const { rig, addresses: workers, startWorker, access } = await node(context, secret);
     assert.equal(await workerStatus(workers[0]!, access), null);
     await using client = await Client.connect({ workers, secret });
@@ -61,20 +61,28 @@ for (const secret of [undefined, SECRET])
     assert.deepEqual(await seen(workers), [['ok'], []]);
   });
 
-test('the secret makes a client of this cluster only, and no operator', async (context) => {
+test('a client that connects with a secret', async (context) => {
   const { addresses: workers, startWorker, access } = await node(context, SECRET);
   await startWorker();
-  await using client = await Client.connect({ workers, secret: SECRET, clusterId: access.clusterId });
-  await assert.rejects(client.changeMembers({ kind: 'remove', scribeId: 's0' }), { code: 'FORBIDDEN' });
-  await using other = await Client.connect({ workers, secret: 'x'.repeat(32) });
-  await assert.rejects(other.status(), { code: 'BAD_CERTIFICATE', message: /not of this secret/ });
-  await using astray = await Client.connect({ workers, secret: SECRET, clusterId: 'a'.repeat(32) });
-  await assert.rejects(astray.status(), { code: 'WRONG_CLUSTER' });
-  await assert.rejects(Client.connect({ workers, secret: 'short' }), { code: 'BAD_OPTION' });
-  await assert.rejects(Client.connect({ workers, secret: SECRET, tls: 'tls' }), { code: 'BAD_OPTION' });
+  await context.test("may not send an operator's requests", async () => {
+    await using client = await Client.connect({ workers, secret: SECRET, clusterId: access.clusterId });
+    await assert.rejects(client.changeMembers({ kind: 'remove', scribeId: 's0' }), { code: 'FORBIDDEN' });
+  });
+  await context.test('fails with BAD_CERTIFICATE if the secret is wrong', async () => {
+    await using other = await Client.connect({ workers, secret: 'x'.repeat(32) });
+    await assert.rejects(other.status(), { code: 'BAD_CERTIFICATE', message: /not of this secret/ });
+  });
+  await context.test('fails with WRONG_CLUSTER if it expects another cluster', async () => {
+    await using astray = await Client.connect({ workers, secret: SECRET, clusterId: 'a'.repeat(32) });
+    await assert.rejects(astray.status(), { code: 'WRONG_CLUSTER' });
+  });
+  await context.test('fails with BAD_OPTION if the secret is short or comes with certificates', async () => {
+    await assert.rejects(Client.connect({ workers, secret: 'short' }), { code: 'BAD_OPTION' });
+    await assert.rejects(Client.connect({ workers, secret: SECRET, tls: 'tls' }), { code: 'BAD_OPTION' });
+  });
 });
 
-/** Each role has one place, and answers with its name. */
+/** Opens a shared port on which each role admits one connection and answers with its name. Returns a dial function. */
 async function smallPort(context: TestContext) {
   const shared = await openSharedPort({ host, port: 0 });
   const place = { host, port: shared.port, security: LOOPBACK_ONLY, capacity: 1, hasLoginTimeout: false };
@@ -101,7 +109,7 @@ async function smallPort(context: TestContext) {
   };
 }
 
-test('callers who say nothing make room for others, and a full server takes no place from the other', async (context) => {
+test('each server of a shared port keeps its own capacity while silent callers flood the port', async (context) => {
   const call = await smallPort(context);
   const oldest = call('');
   await once(oldest.socket, 'connect');
@@ -112,7 +120,7 @@ test('callers who say nothing make room for others, and a full server takes no p
   assert.ok(oldest.socket.readableEnded);
 });
 
-test('a caller cannot keep its place by sending a byte now and then', { timeout: 60_000 }, async (context) => {
+test('a caller that trickles bytes is disconnected', { timeout: 60_000 }, async (context) => {
   const { socket, heard } = (await smallPort(context))('GET /');
   const dripping = setInterval(() => socket.write('a'), 500);
   context.after(() => clearInterval(dripping));

@@ -1,4 +1,4 @@
-/** Links between nodes with certificates: who gets in, as whom, and what happens when certificates change. */
+/** Tests links with TLS over real sockets: who is admitted, under which name, and how certificates change. */
 
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
@@ -36,7 +36,7 @@ after(async () => {
   for (const credentials of opened) credentials.close();
 });
 
-/** A node with the certificate in `directory`, which by default names it. */
+/** Creates a node that uses the certificate in `directory`. By default, a certificate is issued for the node. */
 async function node(
   role: NodeOptions['role'],
   key: string,
@@ -66,7 +66,7 @@ async function plainNode(role: NodeOptions['role'], key: string): Promise<LinkNo
 const untilLogged = (at: LinkNode, pattern: RegExp): Promise<void> =>
   at.until(() => at.logged.some((line) => pattern.test(line)));
 
-test('N09: a scribe and a worker with certificates of one authority find each other', async () => {
+test('N09: a scribe and a worker connect when one authority has issued their certificates', async () => {
   const scribe = await node('scribe', 'a0');
   const worker = await node('worker', 'b0');
   worker.want(await scribe.listen());
@@ -75,7 +75,7 @@ test('N09: a scribe and a worker with certificates of one authority find each ot
   await scribe.untilCount('message', 1);
 });
 
-test('N09: nobody gets in without a certificate, with one of another authority, or in the name of another', async () => {
+test('N09: a scribe refuses a caller whose certificate is missing, foreign or for another identity', async () => {
   const scribe = await node('scribe', 'a1');
   const address = await scribe.listen();
   const other = await newAuthority();
@@ -113,7 +113,7 @@ test('N09: nobody gets in without a certificate, with one of another authority, 
   assert.equal(scribe.count('up'), 0);
 });
 
-test('a node does not believe an answer that comes with the certificate of somebody else', async () => {
+test("a worker refuses a scribe that presents another scribe's certificate", async () => {
   const impostor = await node('scribe', 'a4', {
     directory: await certified(authority, { role: 'scribe', id: 'a9' }),
   });
@@ -123,7 +123,7 @@ test('a node does not believe an answer that comes with the certificate of someb
   assert.equal(worker.count('up'), 0);
 });
 
-test('with the certificate of a client, one may read the log, and say nothing else', async () => {
+test('a client certificate allows reading the log, and any other message closes the link', async () => {
   const scribe = await node('scribe', 'a5');
   const directory = await certified(authority, { role: 'client', id: 'app' });
   const reader = await node('worker', 'b6', { directory, id: LOG_READER });
@@ -136,8 +136,8 @@ test('with the certificate of a client, one may read the log, and say nothing el
   assert.equal(scribe.count('message'), 1);
 });
 
-test('N12: readers of the log leave links for workers, and one client leaves some for others', async () => {
-  reserveDescriptors(descriptorLimit() - 18); // eight links: seven for clients, and six of these for one of them
+test('N12: a scribe limits log readers so that workers and other clients can still connect', async () => {
+  reserveDescriptors(descriptorLimit() - 18); // Allows eight links: seven for clients, at most six for one client.
   const scribe = await node('scribe', 'a9').finally(() => reserveDescriptors(null));
   const address = await scribe.listen();
   let readers = 0;
@@ -163,7 +163,7 @@ test('N12: readers of the log leave links for workers, and one client leaves som
   await worker.untilCount('up', 1);
 });
 
-test('N10: when an authority is removed, a worker opens its links again one after the other', async () => {
+test('N10: a worker closes its links one at a time when their authority is removed', async () => {
   const next = await newAuthority();
   const directory = await certified(next, { role: 'worker', id: 'node-bc' }, [authority, next]);
   const worker = await node('worker', 'bc', { directory });
@@ -181,7 +181,7 @@ test('N10: when an authority is removed, a worker opens its links again one afte
   await worker.untilCount('down', 3);
 });
 
-test('N10: when an authority is removed, a server ends the links of those who do not end them', async () => {
+test('N10: a scribe closes and refuses the link of a worker whose authority it no longer trusts', async () => {
   const next = await newAuthority();
   const directory = await certified(next, { role: 'scribe', id: 'node-ad' }, [authority, next]);
   const scribe = await node('scribe', 'ad', { directory });
@@ -194,7 +194,7 @@ test('N10: when an authority is removed, a server ends the links of those who do
   assert.equal(scribe.count('up'), 1);
 });
 
-test('N10: a certificate can be replaced and withdrawn while its links are open', async () => {
+test('N10: certificates can change while links are open', async (context) => {
   const directories = await Promise.all([
     certified(authority, { role: 'scribe', id: 'node-a6' }),
     certified(authority, { role: 'worker', id: 'node-b7' }),
@@ -217,18 +217,23 @@ test('N10: a certificate can be replaced and withdrawn while its links are open'
   ]);
   await Promise.all([changed, trusts]);
   const late = await node('worker', 'b8', { directory: await certified(next, { role: 'worker', id: 'node-b8' }) });
-  late.want(address);
-  await late.untilCount('up', 1);
-  assert.equal(scribe.count('down'), 0, 'the change has ended a link');
 
-  const { serialNumber } = new X509Certificate(readFileSync(join(others, 'tls.crt')));
-  writeFileSync(join(own, 'revoked'), `# lost laptop\n${serialNumber.toLowerCase()}\n`);
-  await scribe.untilCount('down', 1);
-  await untilLogged(scribe, /node-b7 was withdrawn/);
-  assert.equal(late.count('down'), 0, 'another worker was let go as well');
+  await context.test('a scribe serves its new certificate and keeps its open links', async () => {
+    late.want(address);
+    await late.untilCount('up', 1);
+    assert.equal(scribe.count('down'), 0, 'the change has ended a link');
+  });
+
+  await context.test('a scribe closes only the link whose certificate is revoked', async () => {
+    const { serialNumber } = new X509Certificate(readFileSync(join(others, 'tls.crt')));
+    writeFileSync(join(own, 'revoked'), `# lost laptop\n${serialNumber.toLowerCase()}\n`);
+    await scribe.untilCount('down', 1);
+    await untilLogged(scribe, /node-b7 was withdrawn/);
+    assert.equal(late.count('down'), 0, 'another worker lost its link as well');
+  });
 });
 
-test('N10: files that do not fit together are refused at the start, and ignored later', async () => {
+test('N10: a key that does not match its certificate causes a warning on reload and an error on open', async () => {
   const directory = await certified(authority, { role: 'scribe', id: 'a' });
   const other = await certified(authority, { role: 'scribe', id: 'a' });
   const lines: string[] = [];
@@ -245,13 +250,16 @@ test('N10: files that do not fit together are refused at the start, and ignored 
   await warned;
   assert.match(lines[0]!, /tls.key does not fit tls.crt/);
   await assert.rejects(Credentials.open(directory, silentLogger), { code: 'BAD_CERTIFICATE', message: /does not fit/ });
+});
+
+test('N10: opening credentials fails with the path of a missing file', async () => {
   await assert.rejects(Credentials.open('/nowhere', silentLogger), {
     code: 'BAD_CERTIFICATE',
     message: /\/nowhere\/tls.key/,
   });
 });
 
-test('while a cluster changes over to certificates, servers with and without them find each other', async () => {
+test('servers with optional certificates connect to servers with and without certificates', async () => {
   const scribe = await node('scribe', 'a7', { isOptional: true });
   const late = await plainNode('scribe', 'a8');
   const worker = await node('worker', 'b9', { isOptional: true });
@@ -262,10 +270,10 @@ test('while a cluster changes over to certificates, servers with and without the
   await Promise.all([worker.untilCount('up', 2), old.untilCount('up', 2)]);
 });
 
-// Callers without a certificate of the cluster at a port that asks for one.
+// Fuzzing: callers without a certificate of the cluster connect to a port that requires such a certificate.
 
 const CALLERS = budget(2000, 100_000);
-/** Callers of each kind that go through a whole handshake, beside 48 cheap ones: 4 % of all, and 40 % in a soak. */
+/** Callers of each kind that do a full handshake, for every 48 cheap callers. In all: 4 %, and 40 % in a soak. */
 const WHOLE_HANDSHAKES = budget(1, 16);
 const SEED = 7;
 /** The start of a TLS record with a ClientHello. */
@@ -293,7 +301,7 @@ async function closed(socket: Socket): Promise<void> {
   if (!socket.closed) await once(socket, 'close').catch(() => {});
 }
 
-test(`N09 N11 N17: none of ${CALLERS} callers without a certificate of the cluster gets past the handshake`, async (context) => {
+test(`N09 N11 N17: a port admits none of ${CALLERS} callers that lack a certificate of the cluster`, async (context) => {
   const authority = await newAuthority();
   const credentials = await Credentials.open(await certified(authority, { role: 'scribe', id: 'a' }), silentLogger);
   const guests: string[] = [];
@@ -334,7 +342,7 @@ test(`N09 N11 N17: none of ${CALLERS} callers without a certificate of the clust
     bytes[random.integer(0, bytes.length)]! ^= 1 << random.integer(0, 8);
     return bytes;
   };
-  /** How many callers of each kind come at once. */
+  /** Each kind of caller, with the number of its callers that connect at once. */
   const kinds: readonly (readonly [number, () => Socket])[] = [
     [11, () => plain(Buffer.from(noise(200)))],
     [11, () => plain(Buffer.from([...TLS_RECORD, ...noise(194)]))],
@@ -349,13 +357,14 @@ test(`N09 N11 N17: none of ${CALLERS} callers without a certificate of the clust
     await Promise.all(callers.map((call) => closed(call())));
     assert.ok(!causes.has('ERR_TLS_HANDSHAKE_TIMEOUT'), 'a caller that has stopped sending is not waited for');
   }
-  await closed(secure(keysIn(await certified(authority, { role: 'scribe', id: 'b' })))); // only links admit scribes
+  // This port admits no scribe. Only the port for links does.
+  await closed(secure(keysIn(await certified(authority, { role: 'scribe', id: 'b' }))));
   assert.deepEqual(guests, []);
   await closed(secure(keysIn(await certified(authority, { role: 'worker', id: 'w1' }))));
   assert.deepEqual(guests, ['worker/w1']);
 });
 
-test('N12: a port that is full of idle clients has a place for an admin', async (context) => {
+test('N12: a port that is full of idle clients still admits an admin', async (context) => {
   const credentials = await Credentials.open(await certified(authority, { role: 'worker', id: 'w' }), silentLogger);
   const reported = new Set<string>();
   const port = await openPort({

@@ -1,4 +1,4 @@
-/** The limit on what waits to be sent to all clients together. Those on the number of links are tried in certificates.test.ts. */
+/** Tests the limits on clients with fake links. certificates.test.ts tests the number of links over real sockets. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ClientLimits, callerKey } from '../../../src/net/links/client-limits.ts';
@@ -6,7 +6,7 @@ import { openServerSecurity } from '../../../src/net/rpc/server-options.ts';
 import { LOOPBACK_ONLY } from '../../../src/net/security.ts';
 import type { CertifiedName } from '../../../src/net/tls/certified-name.ts';
 
-test('N14: of many clients that do not read, those with most unread bytes are let go until the rest fits', () => {
+test('N14: the clients with the most unread bytes are disconnected until the total fits the limit', () => {
   const limits = new ClientLimits(1024);
   const ended: number[] = [];
   const enter = (mebibytes: number) => {
@@ -23,7 +23,7 @@ test('N14: of many clients that do not read, those with most unread bytes are le
   assert.deepEqual(ended, [50, 40, 32]);
 });
 
-test('N12: when clients have all their places, servers still call as clients, and a client cannot pose as one', async () => {
+test("N12: servers may exceed the limit on client links, but a client that uses a server's key may not", async () => {
   const limits = new ClientLimits(8);
   const enter = (key: string, certified: CertifiedName | null = null): void =>
     limits.enter({ certified, outboxBytes: 0, abort: () => {} }, key, 8);
@@ -35,7 +35,7 @@ test('N12: when clients have all their places, servers still call as clients, an
   assert.throws(() => enter(callerKey({ ...LOOPBACK_ONLY, isApplication: true })), { code: 'OVERLOADED' });
 });
 
-test("N12: an operator always finds a place, but not with a client's certificate, and leaves the servers theirs", () => {
+test('N12: an admin is admitted when clients are refused, and evicts the oldest admin beyond the reserve', () => {
   const limits = new ClientLimits(32);
   const ended: string[] = [];
   const enter = (role: CertifiedName['role'], id: string): void => {

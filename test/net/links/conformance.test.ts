@@ -1,4 +1,4 @@
-/** One suite for every implementation that listens: what a Transport promises, it promises everywhere. */
+/** Runs one suite over real sockets against every implementation of `Transport`, to show that they behave alike. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -57,12 +57,12 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       const near = await dial(transport, server.address);
       return { server, near, far: await server.next() };
     };
-    /** The near end is a socket on which the test writes frames itself. */
+    /** Like `pair`, but the dialling end is a raw socket on which the test writes frames itself. */
     const rawPair = async () => {
       const server = await serve();
       return { socket: await rawUpgraded(server.listener.port, context), far: await server.next() };
     };
-    /** A pair with a network between the two. */
+    /** Like `pair`, but with a relay of limited speed between the two ends. */
     const distant = async (speed: LinkSpeed): Promise<{ server: Server; near: End; far: End }> => {
       const server = await serve();
       const [port] = await freePorts(1);
@@ -114,7 +114,7 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       assert.equal(far.frames.length, 0);
     });
 
-    it('N01: closes on a merely declared length of 2^31, 2^32-1 and 2^63 before any of it arrives', async () => {
+    it('N01: closes as soon as a header declares a length of 2^31, 2^32-1 or 2^63', async () => {
       const server = await serve();
       for (const [turn, declared] of [2n ** 31n, 2n ** 32n - 1n, 2n ** 63n].entries()) {
         const socket = await rawUpgraded(server.listener.port, context);
@@ -131,7 +131,7 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       }
     });
 
-    it('N02: resumes a frame that arrives byte by byte, and takes several that arrive at once', async () => {
+    it('N02: delivers the same frames whether their bytes arrive one by one or all at once', async () => {
       const { socket, far } = await rawPair();
       const frame = (text: string): Buffer =>
         Buffer.concat([Buffer.from([0x82, 0x80 | text.length, 0, 0, 0, 0]), Buffer.from(text)]);
@@ -146,7 +146,7 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       socket.destroy();
     });
 
-    it('N14: bounds the outbox of a peer that never reads, then closes instead of leaving a gap', async () => {
+    it('N14: closes with 1013 instead of dropping frames when the outbox of a peer is full', async () => {
       const { socket, far } = await rawPair();
       socket.pause();
       const frame = new Uint8Array(256 * 1024);
@@ -165,7 +165,7 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
     });
 
     if (title === 'native, with TLS')
-      it('says why when a TLS record is damaged', async () => {
+      it('reports the reason when a TLS record is damaged', async () => {
         const { socket, far } = await rawPair();
         const reasons: string[] = [];
         Object.assign(far, { violated: (reason: string) => reasons.push(reason) });
@@ -184,7 +184,7 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       assert.equal(far.frames.length, 0);
     });
 
-    it('N16: fragments are one frame, and count together against the limit', async () => {
+    it('N16: joins fragments into one frame, to which the size limit applies', async () => {
       const { socket, far } = await rawPair();
       socket.resume();
       const part = (opcode: number, bytes: Buffer): Buffer => {
@@ -205,7 +205,7 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       assert.equal(far.frames.length, 1);
     });
 
-    it('carries close codes and reasons either way, once, after what was queued, and nothing afterwards', async () => {
+    it('delivers the close code and reason exactly once, as the last event after the queued frames', async () => {
       for (const closer of ['near', 'far'] as const) {
         const ends = await pair();
         const [active, passive] = closer === 'near' ? [ends.near, ends.far] : [ends.far, ends.near];
@@ -225,9 +225,9 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       }
     });
 
-    it('N19: last words arrive on a slow link too, while the other side still sends', async () => {
+    it('N19: delivers the frames queued before a close on a slow link, while the other side still sends', async () => {
       const say = async (closer: 'near' | 'far' | 'listener'): Promise<void> => {
-        // A listener waits for some seconds only, so it says little.
+        // A closing listener waits only a few seconds for its links to drain, so it sends less.
         const length = closer === 'listener' ? LIMITS.maxFrameBytes / 8 : LIMITS.maxFrameBytes;
         const frames = Array.from({ length: 3 }, (_, turn) => pattern(length, turn));
         const ends = await distant({ bytesPerSecond: 2 * 1024 * 1024 });
@@ -237,7 +237,7 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
         if (closer === 'listener') await ends.server.listener.close();
         else active.link!.close(4001, 'enough');
         await passive.untilClosed();
-        // Not compared as a whole: to print how megabytes differ would take longer than the other tests may wait.
+        // Avoids deepEqual: printing a diff of megabytes would block until the other tests time out.
         const arrived = frames.filter((frame, turn) => passive.frames[turn]?.equals(frame) === true);
         assert.equal(arrived.length, frames.length, `of what ${closer} had sent`);
         assert.equal(passive.closes[0]!.code, closer === 'listener' ? 1001 : 4001);
@@ -245,7 +245,7 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       await Promise.all([say('near'), say('far'), say('listener')]);
     });
 
-    it('N19: a large frame on its way is a sign of life at both ends', async () => {
+    it('N19: reports the parts of a large frame as signs of life, in both directions', async () => {
       const { near, far } = await distant({ bytesPerSecond: 4 * 1024 * 1024 });
       for (const [from, to] of [
         [near, far],
@@ -264,7 +264,7 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       }
     });
 
-    it('N19: a side that only receives shows that it is alive, but not for each frame', async () => {
+    it('N19: sends rate-limited signs of life from a side that only receives', async () => {
       const { near, far } = await pair();
       for (const [from, to] of [
         [near, far],
@@ -282,12 +282,12 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
         await to.frameCount(48 + (to === near ? 1 : 0));
         to.link!.send(new Uint8Array(1));
         await from.frameCount(from === near ? 1 : 49);
-        // One more may answer a sign of the turn before.
+        // One extra sign may be the answer to a sign from the previous direction.
         assert.ok(signs <= 2 + (performance.now() - startedAt) / 25, `${signs} signs of life`);
       }
     });
 
-    it('a dialler, and a native acceptor, read into the same memory each time', async () => {
+    it('reuses its read buffer when it dials, and when it accepts natively', async () => {
       const { near, far } = await pair();
       const memories = new Set<ArrayBufferLike>();
       near.onFrame = (frame) => memories.add(frame.buffer);
@@ -301,7 +301,7 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       assert.equal(memories.size, 1);
     });
 
-    it('N12: sockets that say nothing, or half of something, lock nobody out', async () => {
+    it('N12: serves real callers while silent or half-upgraded sockets exceed the connection limit', async () => {
       const server = await serve({ ...LIMITS, maxConnections: 16 });
       const before = await dial(transport, server.address);
       const unauthenticated = await Promise.all(
@@ -319,7 +319,7 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       for (const anonymous of unauthenticated) anonymous.destroy();
     });
 
-    it('N12: silent sockets lock nobody out when they come between others that talk', async () => {
+    it('N12: serves real callers when silent sockets connect in between them', async () => {
       const server = await serve({ ...LIMITS, maxConnections: 8 });
       const silent = [];
       for (let turn = 0; turn < 7; turn++) {
@@ -330,7 +330,7 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       for (const socket of silent) socket.destroy();
     });
 
-    it('N21: a reason the other side gives holds no control characters', async () => {
+    it("N21: replaces control characters in the peer's close reason", async () => {
       const { socket, far } = await rawPair();
       const reason = Buffer.from('bye\n\u001b[2J');
       const status = Buffer.from([0x0f, 0xa1]);
@@ -341,7 +341,7 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       socket.destroy();
     });
 
-    it('tells the other side when a connection breaks without a word', async () => {
+    it('reports 1006 when the connection breaks without a close frame', async () => {
       const { socket, far } = await rawPair();
       socket.destroy();
       await far.untilClosed();
@@ -354,7 +354,7 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       await assert.rejects(Server.start(listening, LIMITS, server.listener.port), { code: 'PORT_IN_USE' });
     });
 
-    it('closing the listener closes every link and frees the port at once', async () => {
+    it('closes every link and frees the port at once when the listener closes', async () => {
       const { server, near, far } = await pair();
       await server.listener.close();
       const again = await Server.start(listening, LIMITS, server.listener.port);
@@ -365,7 +365,7 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       await server.listener.close();
     });
 
-    it('N17: answers stray HTTP with 426, garbage with an error, and goes on serving', async () => {
+    it('N17: keeps serving after it has refused stray HTTP and garbage', async () => {
       const server = await serve();
       const port = server.listener.port;
       assert.match(
@@ -394,7 +394,7 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
       assert.equal(server.accepted.length, 0);
     });
 
-    it('N11: a half-sent upgrade occupies nobody: others are served meanwhile', async () => {
+    it('N11: serves other callers while an upgrade request is incomplete', async () => {
       const server = await serve();
       const stuck = await rawConnect(server.listener.port, context);
       stuck.on('error', () => undefined);
@@ -410,12 +410,15 @@ for (const [title, { name: choice, listens, dials }] of Object.entries(CASES)) {
 describe('dialling', async () => {
   const transport = await selectTransport('ws');
 
-  it('reports a refused connection and a host that does not resolve', async () => {
+  it('reports a refused connection', async () => {
     await assert.rejects(dial(transport, '127.0.0.1:1'), /ECONNREFUSED/);
+  });
+
+  it('fails for a host that does not resolve', async () => {
     await assert.rejects(dial(transport, 'no-such-host.invalid:1'));
   });
 
-  it('N17: reports a server that is something else', async () => {
+  it('N17: fails when the server speaks another protocol', async () => {
     const other = createServer((socket) => socket.end('220 mail.example ESMTP\r\n'));
     await once(other.listen(0, '127.0.0.1'), 'listening');
     const { port } = other.address() as { port: number };
@@ -423,7 +426,7 @@ describe('dialling', async () => {
     other.close();
   });
 
-  it('gives up when told to', async () => {
+  it('reports a failure when the caller cancels it', async () => {
     const silent = createServer(() => undefined);
     await once(silent.listen(0, '127.0.0.1'), 'listening');
     const { port } = silent.address() as { port: number };
@@ -455,7 +458,7 @@ describe('the choice of a transport', () => {
     );
   });
 
-  it('does not take uWebSockets.js by itself, even where it loads', { skip: UWS_DOES_NOT_LOAD }, async () => {
+  it('does not select uWebSockets.js automatically, even where it loads', { skip: UWS_DOES_NOT_LOAD }, async () => {
     assert.equal((await selectTransport('auto', undefined, 'worker')).name, 'ws');
   });
 

@@ -1,4 +1,4 @@
-/** When a wanted address is dialled again, in played time. */
+/** Tests when a `Dialer` dials its address again, on a manual clock. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { Dialer } from '../../../src/net/links/dialer.ts';
@@ -18,8 +18,8 @@ function start() {
   return { clock, counts, wanted };
 }
 
-describe('a wanted address', () => {
-  it('is dialled at once, and again at once after a first failure', () => {
+describe('a dialer', () => {
+  it('retries without delay after the first failure', () => {
     const { clock, counts, wanted } = start();
     assert.equal(counts.dials, 1);
     wanted.ended('refused');
@@ -27,7 +27,7 @@ describe('a wanted address', () => {
     assert.equal(counts.dials, 2);
   });
 
-  it('N12: is dialled ever more slowly, with jitter, up to a bound', () => {
+  it('N12: backs off exponentially, with jitter, up to a bound', () => {
     const { clock, wanted } = start();
     const delays: number[] = [];
     for (let failure = 0; failure < 12; failure += 1) {
@@ -41,7 +41,7 @@ describe('a wanted address', () => {
     assert.ok(new Set(delays.slice(7)).size > 1, 'no jitter');
   });
 
-  it('is dialled at once again when a link that had settled breaks', () => {
+  it('retries without delay when a stable link breaks', () => {
     const { clock, wanted } = start();
     for (let failure = 0; failure < 5; failure += 1) {
       wanted.ended('refused');
@@ -53,7 +53,7 @@ describe('a wanted address', () => {
     assert.deepEqual(clock.pending, [0]);
   });
 
-  it('backs off from a peer that takes links and drops them', () => {
+  it('backs off from a peer that accepts links and then drops them', () => {
     const { clock, wanted } = start();
     let last = 0;
     for (let drop = 0; drop < 8; drop += 1) {
@@ -65,7 +65,7 @@ describe('a wanted address', () => {
     assert.ok(last >= 500);
   });
 
-  it('waits while the peer holds a newer link, and dials when that one is gone', () => {
+  it('does not dial until another link to the same peer is gone', () => {
     const { clock, counts, wanted } = start();
     wanted.up(KEY);
     wanted.covered(KEY);
@@ -79,7 +79,7 @@ describe('a wanted address', () => {
     assert.equal(counts.dials, 2);
   });
 
-  it('gives up what it began once it is not wanted, and does nothing afterwards', () => {
+  it('cancels its attempt and ignores later events once it is stopped', () => {
     const { clock, counts, wanted } = start();
     wanted.stop();
     wanted.ended('late news');
@@ -90,7 +90,7 @@ describe('a wanted address', () => {
     assert.deepEqual(clock.pending, []);
   });
 
-  it('tells a failure only when it is news', () => {
+  it('reports a failure only when it differs from the previous failure', () => {
     const { wanted } = start();
     assert.equal(wanted.ended('refused'), true);
     assert.equal(wanted.ended('refused'), false);

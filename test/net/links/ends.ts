@@ -1,4 +1,4 @@
-/** Ends of links for tests: they collect what arrives and let a test await it. */
+/** Ends of links for tests of transports. Each end collects what arrives, and a test can wait for that. */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { type SecureContext, connect as secureConnect } from 'node:tls';
@@ -21,7 +21,7 @@ export class End implements LinkHandlers {
   readonly frames: Buffer[] = [];
   readonly closes: { code: number; reason: string }[] = [];
   link: Link | undefined;
-  /** Called for every frame, with the frame only valid during the call. */
+  /** Called for every frame. The frame is valid only during the call. */
   onFrame: (frame: Uint8Array) => void = () => undefined;
   /** Called when data shows that the peer is alive, though no whole frame has come. */
   partial = (): void => undefined;
@@ -29,7 +29,8 @@ export class End implements LinkHandlers {
 
   message(frame: Uint8Array): void {
     this.onFrame(frame);
-    this.frames.push(keptFrame(this.link!, frame) as Buffer); // as in the product, so tests notice memory that is used again
+    // Keeps the frame as production code does, so that tests notice when a transport overwrites its memory.
+    this.frames.push(keptFrame(this.link!, frame) as Buffer);
     this.#wake();
   }
 
@@ -38,7 +39,7 @@ export class End implements LinkHandlers {
     this.#wake();
   }
 
-  /** Resolves once `condition` holds; it is looked at after every event of this end. */
+  /** Resolves once `condition` holds. The condition is checked after every event of this end. */
   async until(condition: (end: this) => boolean): Promise<void> {
     while (!condition(this)) {
       await new Promise<void>((resolve) => {
@@ -51,7 +52,7 @@ export class End implements LinkHandlers {
   untilClosed = (): Promise<void> => this.until((end) => end.closes.length > 0);
 }
 
-/** A listener that hands every accepted end to whoever awaits the next one. */
+/** A listener that collects the ends that it accepts. `next` waits for the end at a given position. */
 export class Server {
   readonly accepted: End[] = [];
   readonly listener: Listener;
@@ -96,7 +97,7 @@ export class Server {
   }
 }
 
-/** Dials and resolves with the near end; rejects with the reason the dialling failed for. */
+/** Dials and resolves with the dialling end. Rejects with the reason if dialling fails. */
 export function dial(transport: Transport, address: string, options: Partial<DialOptions> = {}): Promise<End> {
   return new Promise((resolve, reject) => {
     transport.dial({
@@ -114,7 +115,7 @@ export function dial(transport: Transport, address: string, options: Partial<Dia
   });
 }
 
-/** A raw TCP connection and everything it received until the other side ended it. */
+/** Sends `bytes` on a raw connection, and returns everything that arrives until the other side closes. */
 export async function rawExchange(port: number, bytes: string | Uint8Array, context?: SecureContext): Promise<string> {
   const socket = await rawConnect(port, context);
   const received: Buffer[] = [];

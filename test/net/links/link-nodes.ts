@@ -1,4 +1,4 @@
-/** Nodes that have links and nothing else: they record what their links tell them and let a test await it. */
+/** Nodes that have links and nothing else. Each records the events of its links, and a test can wait for them. */
 
 import { type Clock, systemClock } from '../../../src/base/clock.ts';
 import type { Logger } from '../../../src/base/log.ts';
@@ -24,10 +24,10 @@ export interface NodeOptions {
   readonly role: PeerRole;
   /** Two hex digits that make up the node's whole key. */
   readonly key: string;
-  /** Its name; by default one of its own. */
+  /** The id of the node. Default: `node-` and the key. */
   readonly id?: string;
   readonly clusterId?: string;
-  /** Where others reach it. Default: where it listens. */
+  /** The address that the node advertises. Default: the address on which it listens. */
   readonly reachedAt?: string;
   readonly security?: Security;
   readonly clock?: Clock;
@@ -42,9 +42,9 @@ export class LinkNode {
   readonly key: PeerKey;
   readonly identity: LinkIdentity & { role: PeerRole };
   readonly events: LinkEvent[] = [];
-  /** Called with every message while it is being handed up. */
+  /** Called with every message during its delivery, before the memory of its frame can be reused. */
   onMessage: (key: PeerKey, message: Message) => void = () => undefined;
-  /** Its lines are recorded as events. */
+  /** A logger whose lines are recorded as events. */
   readonly log = this.#recordingLog();
   #address = '';
   #waiting: (() => void)[] = [];
@@ -93,7 +93,7 @@ export class LinkNode {
     this.links.want(new Set(addresses));
   }
 
-  /** Resolves once `condition` holds; it is looked at after every event. */
+  /** Resolves once `condition` holds. The condition is checked after every event. */
   async until(condition: () => boolean): Promise<void> {
     while (!condition()) {
       await new Promise<void>((resolve) => {

@@ -1,4 +1,4 @@
-/** Links between real nodes over real sockets, with each transport that listens. */
+/** Tests `Links` over real sockets, once with each transport: handshakes, delivery, refusals and liveness checks. */
 import assert from 'node:assert/strict';
 import { after, describe, it, test } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
@@ -45,7 +45,7 @@ for (const choice of ['uws', 'ws'] as const) {
       await Promise.all([worker.untilCount('up', 1), scribe.untilCount('up', 1)]);
       return { scribe, worker };
     };
-    /** A bare end that has said Hello to a node. */
+    /** Dials a node with a bare transport and sends Hello. */
     const greeted = async (address: string, identity: LinkIdentity, clusterId = CLUSTER): Promise<End> => {
       const end = await dial(transport, address);
       end.link!.send(encodeHandshake(hello(clusterId, identity)));
@@ -53,7 +53,7 @@ for (const choice of ['uws', 'ws'] as const) {
     };
     after(() => Promise.all(nodes.map((made) => made.links.close())));
 
-    it('a node behind a proxy names the address of the proxy, also after it listens', async () => {
+    it('a node behind a proxy advertises the address of the proxy, also after it listens', async () => {
       const scribe = node('scribe', 'a3');
       const worker = node('worker', 'b3', { reachedAt: '127.0.0.1:9' });
       await worker.listen();
@@ -63,7 +63,7 @@ for (const choice of ['uws', 'ws'] as const) {
       assert.deepEqual(scribe.events[0], { kind: 'up', key: worker.key, peer: { role: 'worker', identity } });
     });
 
-    it('both sides learn who the other is, and messages arrive in order', async () => {
+    it('both sides of a new link learn the identity of the other', async () => {
       const { scribe, worker } = await linked();
       const [up] = worker.events;
       assert.deepEqual(up, {
@@ -74,6 +74,10 @@ for (const choice of ['uws', 'ws'] as const) {
       const [other] = scribe.events;
       const identity = { workerId: 'node-bb', incarnation: 'bb'.repeat(16), address: '127.0.0.1:0' };
       assert.deepEqual(other, { kind: 'up', key: worker.key, peer: { role: 'worker', identity } });
+    });
+
+    it('messages arrive in order in both directions', async () => {
+      const { scribe, worker } = await linked();
       for (const message of [MESSAGES.probe, MESSAGES.append, MESSAGES.vote]) worker.links.send(scribe.key, message);
       for (const message of [MESSAGES.probeReply, MESSAGES.appendReply]) scribe.links.send(worker.key, message);
       await Promise.all([scribe.untilCount('message', 3), worker.untilCount('message', 2)]);
@@ -87,14 +91,14 @@ for (const choice of ['uws', 'ws'] as const) {
       );
     });
 
-    it('the side that has dialled tells what the kernel knows of the connection', async () => {
+    it('the status of the dialling side has the TCP statistics of the connection', async () => {
       const { scribe, worker } = await linked();
       const [peer] = worker.links.status().peers;
       assert.ok(peer?.line != null && peer.line.packets > 0 && peer.line.roundTripMicros > 0, JSON.stringify(peer));
       assert.equal(scribe.links.status().peers[0]?.line === null, choice === 'uws');
     });
 
-    it('one message to several peers, and the same kind of message twice, are each what was sent', async () => {
+    it('messages that are sent to several peers in turn each arrive unchanged', async () => {
       const worker = node('worker', 'bb');
       const scribes = [node('scribe', 'a1'), node('scribe', 'a2')];
       worker.want(...(await Promise.all(scribes.map((scribe) => scribe.listen()))));
@@ -110,7 +114,7 @@ for (const choice of ['uws', 'ws'] as const) {
       }
     });
 
-    it('without copies, batches are whole while they are handed up', async () => {
+    it('batches are intact during delivery when frames are not copied', async () => {
       const { scribe, worker } = await linked({ copyFrames: false });
       let matched = 0;
       scribe.onMessage = (_key, message) => {
@@ -122,12 +126,12 @@ for (const choice of ['uws', 'ws'] as const) {
       assert.equal(matched, 1);
     });
 
-    it('a message to nobody is refused, not queued', async () => {
+    it('a message to an unconnected peer is refused, not queued', async () => {
       const { worker } = await linked();
       assert.equal(worker.links.send('scribe:ee', MESSAGES.probe), false);
     });
 
-    it('an address that is not wanted any more loses its link, on both sides', async () => {
+    it('a link closes on both sides when its address is no longer wanted', async () => {
       const { scribe, worker } = await linked();
       worker.want();
       assert.equal(worker.count('down'), 1);
@@ -145,7 +149,7 @@ for (const choice of ['uws', 'ws'] as const) {
       await worker.untilCount('up', 2);
     });
 
-    it('N18: whoever answers at an address is known by its key, not by the address', async () => {
+    it('N18: a peer is identified by its key, not by its address', async () => {
       const { scribe, worker } = await linked();
       const port = Number(scribe.address.split(':')[1]);
       await scribe.links.close();
@@ -156,7 +160,7 @@ for (const choice of ['uws', 'ws'] as const) {
       assert.deepEqual(ups, [scribe.key, other.key]);
     });
 
-    it('P14: two workers under one id say so when they are linked, and so does a scribe that is linked to both', async () => {
+    it('P14: two workers with the same id are logged by both workers and by their scribe', async () => {
       const scribe = node('scribe', 'aa');
       const first = node('worker', 'b1', { id: 'w' });
       const second = node('worker', 'b2', { id: 'w' });
@@ -200,7 +204,7 @@ for (const choice of ['uws', 'ws'] as const) {
       assert.equal(left.count('down') + right.count('down'), 0);
     });
 
-    it('N06: another cluster is refused, both logs name both clusters, and nothing was learned', async () => {
+    it('N06: a node of another cluster is refused, and both sides log both cluster ids', async () => {
       const foreign = 'f0'.repeat(16);
       const scribe = node('scribe', 'aa');
       const worker = node('worker', 'bb', { clusterId: foreign });
@@ -233,7 +237,7 @@ for (const choice of ['uws', 'ws'] as const) {
       assert.equal(scribe.links.status().refusals, 1);
     });
 
-    it('N12: who is refused again and again does not fill the log', async () => {
+    it('N12: repeated refusals are logged only once', async () => {
       const scribe = node('scribe', 'aa');
       const address = await scribe.listen();
       for (let times = 0; times < 3; times++) {
@@ -245,7 +249,7 @@ for (const choice of ['uws', 'ws'] as const) {
       assert.equal(scribe.count('log'), 1);
     });
 
-    it('P39: a build that speaks another protocol is told why, also in the log of who refuses, and nothing of it is heard', async () => {
+    it('P39: a peer with an incompatible protocol is refused, with the reason sent and logged', async () => {
       const scribe = node('scribe', 'aa');
       const end = await dial(transport, await scribe.listen());
       end.link!.send(encodeHandshake({ ...hello(CLUSTER, WORKER), protocolMin: 1, protocolMax: 2 }));
@@ -258,7 +262,7 @@ for (const choice of ['uws', 'ws'] as const) {
       assert.deepEqual([scribe.count('up'), scribe.count('message')], [0, 0]);
     });
 
-    it('P39: who is refused for its protocol says so once in its log, and knocks again until the other is upgraded', async () => {
+    it('P39: a node refused for its protocol logs that once and retries until the peer is upgraded', async () => {
       const server = await Server.start(transport);
       const worker = node('worker', 'bb');
       worker.want(server.address);
@@ -286,7 +290,7 @@ for (const choice of ['uws', 'ws'] as const) {
       assert.equal(scribe.count('message'), 0);
     });
 
-    it('N04 N08: a peer that breaks the protocol loses its link and harms nobody else', async () => {
+    it('N04 N08: a protocol violation closes only the link of the offending peer', async () => {
       const { scribe, worker } = await linked();
       const damaged = Buffer.from(encodeMessage(MESSAGES.append));
       damaged[damaged.length - 1]! ^= 1;
@@ -311,7 +315,7 @@ for (const choice of ['uws', 'ws'] as const) {
       assert.equal(worker.count('down'), 0);
     });
 
-    it('N08: clients are handed on, speak only the client protocol, and are refused where nobody serves them', async () => {
+    it("N08: a client's frames go to the client handler and never count as a peer's messages", async () => {
       const heard: Buffer[] = [];
       const served = node('worker', 'bb', {
         client: (_link, client) => {
@@ -326,6 +330,9 @@ for (const choice of ['uws', 'ws'] as const) {
       while (heard.length < 2) await nextTurns();
       assert.equal(served.count('message'), 0);
       assert.deepEqual(served.links.status().peers, []);
+    });
+
+    it('N08: a client is refused with 1008 by a node that serves no clients', async () => {
       const closed = node('worker', 'be');
       const refused = await greeted(await closed.listen(), CLIENT);
       await refused.untilClosed();
@@ -353,7 +360,7 @@ for (const choice of ['uws', 'ws'] as const) {
       for (const { link } of clients) link!.close(1000, '');
     });
 
-    it('N11: whoever says nothing for five seconds is let go', async () => {
+    it('N11: a caller that sends no handshake within five seconds is disconnected', async () => {
       const clock = new ManualClock();
       const scribe = node('scribe', 'aa', { clock });
       const end = await dial(transport, await scribe.listen());
@@ -366,7 +373,7 @@ for (const choice of ['uws', 'ws'] as const) {
       assert.match(end.closes[0]!.reason, /HANDSHAKE_FAILED/);
     });
 
-    it('N13: a silent peer is asked, and let go when it does not answer', async () => {
+    it('N13: a silent peer is pinged, and disconnected when it does not answer', async () => {
       const clock = new ManualClock();
       const server = await Server.start(transport);
       const worker = node('worker', 'bb', { clock });
@@ -389,7 +396,7 @@ for (const choice of ['uws', 'ws'] as const) {
       await server.listener.close();
     });
 
-    it('N13: a link stays on which only the side that accepted it speaks, as a leader does to a worker', async () => {
+    it('N13: a link stays open when only the accepting side sends, as a leader does to a learner', async () => {
       const clock = new ManualClock();
       const { scribe, worker } = await linked({ clock });
       for (let heartbeats = 1; heartbeats <= 60; heartbeats += 1) {
@@ -400,7 +407,7 @@ for (const choice of ['uws', 'ws'] as const) {
       assert.deepEqual([scribe.count('down'), worker.count('down')], [0, 0]);
     });
 
-    it('N13: a peer that is asked answers', async () => {
+    it('N13: a node answers a ping with a pong', async () => {
       const scribe = node('scribe', 'aa');
       await scribe.listen();
       const end = await greeted(scribe.address, WORKER);
@@ -411,7 +418,7 @@ for (const choice of ['uws', 'ws'] as const) {
       assert.equal(scribe.count('message'), 0);
     });
 
-    it('N07: listens on loopback only, and says so', async () => {
+    it('N07: a node without certificates refuses to listen beyond loopback', async () => {
       const scribe = node('scribe', 'aa');
       for (const host of ['0.0.0.0', '::', '192.168.1.1', 'example.com', '127.0.0.1.example.com']) {
         await assert.rejects(scribe.links.listen({ host, port: 0 }), {
@@ -421,7 +428,7 @@ for (const choice of ['uws', 'ws'] as const) {
       }
     });
 
-    it('N18: does not tell others to dial 0.0.0.0', async () => {
+    it('N18: a node refuses to advertise 0.0.0.0', async () => {
       const security = { credentials: null, insecure: true };
       const silent = node('scribe', 'aa', { security, reachedAt: '0.0.0.0:0' });
       const at = { host: '0.0.0.0', port: 0 };
@@ -429,7 +436,7 @@ for (const choice of ['uws', 'ws'] as const) {
       await node('scribe', 'bb', { security, reachedAt: '192.0.2.1:7101' }).links.listen(at);
     });
 
-    it('once closed, no handler is called any more and no address is dialled', async () => {
+    it('closed links call no handler and dial no address', async () => {
       const { scribe, worker } = await linked();
       const before = worker.events.length;
       await worker.links.close();
@@ -442,20 +449,20 @@ for (const choice of ['uws', 'ws'] as const) {
   });
 }
 
-/** Lets sockets and their callbacks have a turn. */
+/** Lets the event loop run once, so that sockets call their callbacks. */
 const nextTurns = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-// Who counts as a second worker under one id.
+// Detection of two workers that run under the same id.
 
 const worker = (workerId: string, incarnation: string, address: string) => ({ workerId, incarnation, address });
 
-test('P14: a twin has the id of a worker, and neither its incarnation nor its address', () => {
+test('P14: a worker counts as a duplicate only if it has the same id, but another incarnation and address', () => {
   const one = worker('w1', '11', '127.0.0.1:1');
   const asPeer = (identity: typeof one) => ({ role: 'worker', identity }) as const;
   const scribe = { role: 'scribe', storageUuid: '22', scribeId: 'w1' } as const;
   const duplicate = worker('w1', '22', '127.0.0.1:2');
   const other = worker('w2', '33', '127.0.0.1:3');
-  const before = worker('w1', '44', '127.0.0.1:1'); // it was killed, and its links are not all down yet
+  const before = worker('w1', '44', '127.0.0.1:1'); // A killed incarnation whose links are not all down yet.
   assert.equal(
     findDuplicate(
       one,
@@ -467,7 +474,7 @@ test('P14: a twin has the id of a worker, and neither its incarnation nor its ad
 });
 
 for (const hasTls of [false, true])
-  test(`the status names the servers with which a link is not native, ${hasTls ? 'with' : 'without'} TLS`, async (context) => {
+  test(`the status names the peers with non-native links, ${hasTls ? 'with' : 'without'} TLS`, async (context) => {
     const authority = await newAuthority();
     const start = async (role: NodeOptions['role'], key: string, choice: 'auto' | 'ws'): Promise<LinkNode> => {
       const directory = await certified(authority, { role, id: `node-${key}` });

@@ -1,4 +1,4 @@
-/** What each certificate allows. */
+/** Tests which requests and which identities the certificate of each role allows. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
@@ -37,12 +37,20 @@ async function node(key: string, more: Partial<NodeOptions> = {}): Promise<LinkN
   return made;
 }
 
-test('N09: a scribe only looks, a client also writes, and only admins and workers change the cluster', () => {
-  const allowed = (kind: ClientRequest['kind']): string =>
-    ROLES.filter((role) => whyForbidden(holder(role, 'x'), { kind, request: 1 } as ClientRequest) === null).join();
+/** Lists the roles that may send a request of this kind. */
+const allowed = (kind: ClientRequest['kind']): string =>
+  ROLES.filter((role) => whyForbidden(holder(role, 'x'), { kind, request: 1 } as ClientRequest) === null).join();
+
+test('N09: a status request is allowed for every role', () => {
   assert.equal(allowed('status'), 'scribe,worker,client,admin');
+});
+
+test("N09: an application's requests are allowed for every role except scribes", () => {
   for (const kind of ['propose', 'query', 'watchWorkers', 'relay'] as const)
     assert.equal(allowed(kind), 'worker,client,admin');
+});
+
+test('N09: administrative requests are allowed only for workers and admins', () => {
   for (const kind of [
     'changeMembers',
     'skip',
@@ -59,7 +67,7 @@ test('N09: a scribe only looks, a client also writes, and only admins and worker
     assert.equal(allowed(kind), 'worker,admin');
 });
 
-test('N09: a scribe cannot pass for the disk of another, nor for a reader of the log', () => {
+test("N09: a scribe's certificate cannot be used to pose as another scribe or as a log reader", () => {
   const members = [member('a1'), member('a2')];
   const own = { role: 'scribe', id: 'node-a1', key: 'a1'.repeat(16), address: null } as const;
   const certificate = holder('scribe', 'node-a1');
@@ -70,7 +78,7 @@ test('N09: a scribe cannot pass for the disk of another, nor for a reader of the
   assert.throws(() => checkCaller(holder('scribe', 'gone'), { ...own, role: 'client' }, members), forbidden);
 });
 
-test('N09: a scribe that is removed loses its link, and gets no new one', async () => {
+test('N09: a removed scribe loses its link and cannot reconnect', async () => {
   let members = [member('a1'), member('a2')];
   const stays = await node('a1', { members: () => members });
   const leaves = await node('a2');

@@ -1,10 +1,10 @@
-/** A log that others could fill. */
+/** Tests the rate limit on log lines that remote callers can cause, on a manual clock. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RateLimitedLog } from '../../../src/net/links/rate-limited-log.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 
-test('the same is news once a minute, and no more than a page of different things is', () => {
+test('the log reports each message once a minute, and at most 64 different messages a minute', () => {
   const clock = new ManualClock();
   const rateLimitedLog = new RateLimitedLog(clock);
   assert.deepEqual(

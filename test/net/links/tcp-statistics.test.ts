@@ -1,10 +1,10 @@
-/** Packets that a connection has lost, counted over the last two intervals. */
+/** Tests how `TcpStatistics` counts lost packets, with made-up counters of the kernel. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TcpStatistics } from '../../../src/net/links/tcp-statistics.ts';
 import type { TcpCounts } from '../../../src/net/socket-handle.ts';
 
-test('a line forgets what it lost more than two intervals ago', () => {
+test('TCP statistics cover only the last two intervals', () => {
   let counts: TcpCounts | null = null;
   const line = new TcpStatistics(() => counts);
   assert.equal(line.status(), null);

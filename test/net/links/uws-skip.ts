@@ -1,6 +1,6 @@
 /**
- * The `skip` option of tests that need uWebSockets.js. That package is optional, and has binaries only for some versions of
- * Node.js and glibc. Any other reason why it does not load fails the tests.
+ * The `skip` option of tests that need uWebSockets.js. That package is optional, and has binaries only for some
+ * versions of Node.js and glibc. If it fails to load for any other reason, the tests fail.
  */
 import { loadUws } from '../../../src/net/links/transport/uws-port.ts';
 

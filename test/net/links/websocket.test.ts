@@ -1,4 +1,4 @@
-/** The WebSocket protocol as this project speaks it. */
+/** Tests the project's own WebSocket code: the opening handshake, and the addon's frame reader against `ws`. */
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
@@ -19,7 +19,7 @@ import { Random } from '../../../src/tools/stress/random.ts';
 
 // The opening handshake. test/net/links/conformance.test.ts runs it against uWebSockets.js.
 
-/** Undefined if the reader waits for more. */
+/** Feeds `parts` to `readHead`. Returns null if the reader refuses them, and undefined if it waits for more. */
 function headOf(...parts: readonly string[]): Head | null | undefined {
   const socket = new EventEmitter();
   let found: Head | null | undefined;
@@ -28,7 +28,7 @@ function headOf(...parts: readonly string[]): Head | null | undefined {
   return found;
 }
 
-test('a request is understood wherever it is cut, and what follows it is kept', () => {
+test('an upgrade request is parsed wherever it is split, and the bytes after it are kept', () => {
   const key = newKey();
   const request = upgradeRequest('host:1', key, false);
   for (let cut = 1; cut < request.length; cut++) {
@@ -40,7 +40,7 @@ test('a request is understood wherever it is cut, and what follows it is kept', 
   }
 });
 
-test('what is no HTTP, or never ends, is refused without waiting', () => {
+test('a request head that is not HTTP or is too long is refused at once', () => {
   assert.equal(headOf('GET / HT'), undefined);
   for (const parts of [['\x16\x03\x01'], ['*1\r\n'], ['GET', '\0'], ['GET /', ...Array(17).fill('a'.repeat(1024))]])
     assert.equal(headOf(...parts), null);
@@ -60,7 +60,7 @@ type Event = readonly [kind: string, detail?: Buffer | number | string];
 const source = new Random(1);
 const NOISE = Buffer.from(Array.from({ length: 2 * MAX_BYTES }, () => source.integer(0, 256)));
 
-/** Written apart from the product: with any mask, and with lengths in more bytes than they need. */
+/** Encodes a frame independently of production code, with any mask and sometimes with an overlong length field. */
 function frame(random: Random, first: number, payload: Buffer, isMasked: boolean): Buffer {
   const minWidth = payload.length < 126 ? 0 : payload.length < 65_536 ? 2 : 8;
   const width = random.chance(0.05) ? 8 : minWidth;
@@ -73,7 +73,7 @@ function frame(random: Random, first: number, payload: Buffer, isMasked: boolean
   return Buffer.concat([Buffer.from([first, second]), length.subarray(8 - width), mask, masked]);
 }
 
-/** Mostly valid frames. It ends with zeros, because `ws` reports some faults later than others. */
+/** Generates mostly valid frames, followed by zeros, because `ws` reports some faults only after further bytes. */
 function conversation(random: Random, isMasked: boolean): Buffer {
   const frames: Buffer[] = [];
   let isInMessage = false;
@@ -83,9 +83,12 @@ function conversation(random: Random, isMasked: boolean): Buffer {
     let first: number;
     if (random.chance(0.03)) {
       const code = random.pick(CODES);
-      [first, payload] = [0x88, Buffer.from([code >> 8, code & 255, 98, 121]).subarray(0, random.integer(0, 5))];
-    } else if (random.chance(0.2)) [first, payload] = [random.pick([0x89, 0x8a]), payload.subarray(0, 126)];
-    else {
+      first = 0x88;
+      payload = Buffer.from([code >> 8, code & 255, 98, 121]).subarray(0, random.integer(0, 5));
+    } else if (random.chance(0.2)) {
+      first = random.pick([0x89, 0x8a]);
+      payload = payload.subarray(0, 126);
+    } else {
       first = (isInMessage ? 0 : 2) + (random.chance(0.6) ? 128 : 0);
       isInMessage = first < 128;
     }
@@ -111,7 +114,7 @@ function readByOracle(bytes: Buffer, isMasked: boolean): Event[] {
   return events;
 }
 
-/** Keeps what `keptFrame` would not copy. */
+/** Returns handlers that record events. Like `keptFrame`, they copy a message only if it shares its buffer. */
 const recordingIn = (events: Event[], end: (event: Event) => void): Omit<FramingHandlers, 'read' | 'ended'> => ({
   message: (data) => events.push(['message', data.length === data.buffer.byteLength ? data : Buffer.from(data)]),
   ping: (data) => events.push(['ping', Buffer.from(data)]),
@@ -151,7 +154,7 @@ describe('WebSocket frames', () => {
       const expected = readByOracle(bytes, isMasked);
       const [kind, detail] = ours.at(-1) ?? [];
       endings.add(kind === 'violated' ? String(detail) : String(kind));
-      // `ws` accepts text, and reads on. What came before must still be the same.
+      // `ws` accepts a text frame and reads on, while the addon refuses it. The events before it must be equal.
       if (detail === 1003) {
         ours.pop();
         assert.notEqual(expected[ours.length]?.[0], 'message', `seed ${seed}`);

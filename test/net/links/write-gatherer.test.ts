@@ -1,9 +1,9 @@
-/** Which frames share a write. test/net/links/conformance.test.ts shows that every transport keeps them in order. */
+/** Tests which frames share a write. conformance.test.ts shows that every transport keeps frames in order. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { WriteGatherer } from '../../../src/net/links/transport/write-gatherer.ts';
 
-test('the first frame of a tick leaves at once, and the small ones behind it together', async () => {
+test('the first frame of a tick is written at once, and the small frames after it share a write', async () => {
   const writes: number[][] = [];
   const gatherer = new WriteGatherer((frames) => writes.push(frames.map(([name]) => name!)));
   const memory = new Uint8Array(4000);

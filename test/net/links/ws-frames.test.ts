@@ -1,4 +1,4 @@
-/** What links add to the library `ws`: bounds on the pieces of a message, and memory that is used again. */
+/** Tests what links add to the library `ws`: limits on the number of pieces of a message, and reuse of buffers. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
@@ -35,7 +35,7 @@ test('N16: a large frame that arrives byte by byte closes the link with 1008', a
   assert.equal(far.closes[0]?.code, 1008);
 });
 
-/** Sends the largest frame that the server takes. Each piece leaves when the one before has been read. */
+/** Sends the largest frame that the server accepts. Each piece is sent when the previous piece has been read. */
 async function sendInPieces(context: TestContext, pieceBytes: number): Promise<End> {
   const maxFrameBytes = 256 * 1024;
   const server = await serve(context, { ...LIMITS, maxFrameBytes });
@@ -58,12 +58,12 @@ test('the largest frame is delivered if each read brings one full TCP segment', 
   assert.equal(frames[0]?.length, 256 * 1024);
 });
 
-test('N16: the largest frame closes the link with 1008 if each read brings much less than a TCP segment', async (context) => {
+test('N16: the largest frame closes the link with 1008 if reads are much smaller than a TCP segment', async (context) => {
   const { closes } = await sendInPieces(context, 512);
   assert.equal(closes[0]?.code, 1008);
 });
 
-test('messages that diallers keep stay intact while they read on into the same memory', async (context) => {
+test('messages that a dialler keeps stay intact when it reuses its read buffers', async (context) => {
   const server = await serve(context, { ...LIMITS, maxOutboxBytes: 2 ** 26 });
   const noise = randomBytes(2 ** 21);
   const lengths = [10, 5000, 2 ** 14, 70_000, 2 ** 18 - 1, 2 ** 18, 2 ** 20];

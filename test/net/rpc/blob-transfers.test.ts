@@ -1,4 +1,4 @@
-/** Writing and reading an object while some of the scribes are stalled, full, lying or refusing. */
+/** Tests writing and reading a blob on fake scribes, some of which stall, are full, refuse or return wrong bytes. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { pause } from '../../../src/base/clock.ts';
@@ -61,7 +61,7 @@ const read = async (scribes: readonly ReturnType<typeof scribe>[]): Promise<Buff
 
 describe('writing an object', () => {
   for (const [name, fault] of Object.entries({ stalled, full: refusing('NO_SPACE') }))
-    test(`leaves a ${name} scribe behind`, async () => {
+    test(`succeeds without a ${name} scribe`, async () => {
       const [sick, ...others] = [scribe(fault), scribe(), scribe()];
       await write([sick, ...others]);
       assert.ok(sick.calls.length <= 3);
@@ -72,7 +72,7 @@ describe('writing an object', () => {
         );
     });
 
-  test('fails without a quorum, also at the very end, and says why', async () => {
+  test("fails with the scribes' errors when the quorum is lost, even at the last call", async () => {
     const late: Fault = (call) => (call.kind === 'completeBlob' ? refusing('NO_SPACE')(call) : undefined);
     for (const fault of [refusing('NO_SPACE'), late])
       await assert.rejects(write([scribe(), scribe(refusing('UNREACHABLE')), scribe(fault)]), {
@@ -102,18 +102,18 @@ describe('reading an object', () => {
     assert.deepEqual(await read([scribe(stalled), scribe()]), BLOCKS);
   });
 
-  test('takes each block from a scribe that has it right, though none has all', async () => {
+  test('succeeds when each block is intact on some scribe, though no scribe has all blocks intact', async () => {
     assert.deepEqual(await read([0, 1, 2].map((good) => scribe(lying((block) => block % 3 !== good)))), BLOCKS);
   });
 
-  test('yields no wrong block or descriptor', async () => {
+  test('fails with CORRUPT when the only copy has a wrong block or descriptor', async () => {
     const other = { kind: 'objectDescription', descriptor: { ...DESCRIPTOR, meta: Uint8Array.of(2) } } as const;
     const misdescribing: Fault = ({ kind }) => (kind === 'describeObject' ? Promise.resolve(other) : undefined);
     for (const fault of [lying((block) => block === 7), misdescribing])
       await assert.rejects(read([scribe(fault), scribe(refusing('RANGE_GONE'))]), { code: 'CORRUPT' });
   });
 
-  test('never ends with other bytes whose checksums match, and finds the right copy in a few attempts', async () => {
+  test('rejects forged bytes with valid checksums until a retry picks the intact copy', async () => {
     const forging: Fault = (call) =>
       call.kind === 'readBlob'
         ? Promise.resolve({ kind: 'blobPiece', piece: encodePiece(summed(pieceIn(pieceAt(call)).data.fill(0, 0, 1))) })
@@ -123,19 +123,19 @@ describe('reading an object', () => {
     assert.deepEqual(await read(scribes), BLOCKS);
   });
 
-  test('says that there is none only if every scribe says so', async () => {
+  test('fails with RANGE_GONE only if every scribe reports that the object is gone', async () => {
     for (const code of ['RANGE_GONE', 'FORBIDDEN', 'UNREACHABLE'] as const)
       await assert.rejects(read([scribe(refusing('RANGE_GONE')), scribe(refusing(code))]), { code });
   });
 });
 
-test('an empty list of a minority does not mean that there is nothing', async () => {
+test('empty listings from a minority of scribes do not show that an object is absent', async () => {
   checkAbsence(await listObjects([scribe(), scribe(), scribe(refusing('UNREACHABLE'))]));
   const listings = await listObjects([scribe(), scribe(refusing('FORBIDDEN')), scribe(refusing('UNREACHABLE'))]);
   assert.throws(() => checkAbsence(listings), { code: 'FORBIDDEN' });
 });
 
-test('a slow scribe is waited for, although its former address refuses at once', async () => {
+test('a listing waits for a slow scribe, although its former address refuses at once', async () => {
   const slow = scribe((call) => pause(400).then(() => healthy(call)));
   checkAbsence(await listObjects([scribe(refusing('UNREACHABLE')), slow]));
 });

@@ -1,4 +1,4 @@
-/** A reader of the cluster's log gets every committed entry once, whichever scribe lags, hangs or goes away. */
+/** Tests with real scribes that `readClusterLog` yields each committed entry once when scribes lag, hang or stop. */
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
@@ -10,7 +10,7 @@ import { makeBatch, TestJournal } from '../../storage/temporary.ts';
 
 const upTo = (last: number): number[] => Array.from({ length: last }, (_, at) => at + 1);
 
-/** Scribes without a leader, not yet started. Each has the entries up to its number, and knows them to be committed. */
+/** Prepares scribes without starting them. Scribe `i` has the entries up to `lasts[i]`, all known to be committed. */
 async function prepare(context: TestContext, lasts: readonly number[]) {
   const rig = await createRig(context, { scribes: lasts.length });
   await rig.format();
@@ -33,14 +33,14 @@ async function indexes(batches: AsyncIterable<Batch>, each = async (_index: numb
   return found;
 }
 
-test('a reader leaves a scribe that gets no further, for a member that it was never told of', async (context) => {
+test('a reader switches from a lagging scribe to a member whose address it was not given', async (context) => {
   const { access, addresses, start } = await prepare(context, [4, 9]);
   await start(0);
   const batches = readClusterLog(access, addresses.slice(0, 1), ORIGIN, { until: 9 });
   assert.deepEqual(await indexes(batches, async (index) => index === 4 && start(1)), upTo(9));
 });
 
-test('a reader leaves a scribe whose disk hangs', async (context) => {
+test('a reader switches to another scribe when a disk read hangs', async (context) => {
   const { access, addresses, start } = await prepare(context, [9, 8]);
   await Promise.all([start(0), start(1)]);
   const read = context.mock.method(JournalStore.prototype, 'read');
@@ -49,7 +49,7 @@ test('a reader leaves a scribe whose disk hangs', async (context) => {
   assert.ok(read.mock.callCount() > 1);
 });
 
-test('a reader that follows waits for the first scribe, outlives it, and ends when it is aborted', async (context) => {
+test('a reader with no end index keeps reading while scribes start and stop, until it is aborted', async (context) => {
   const { access, addresses, start } = await prepare(context, [4, 9]);
   await assert.rejects(indexes(readClusterLog(access, addresses)), { code: 'UNREACHABLE' });
   const ending = new AbortController();
@@ -62,7 +62,7 @@ test('a reader that follows waits for the first scribe, outlives it, and ends wh
   assert.deepEqual(await found, upTo(9));
 });
 
-test('a reader of another cluster is refused, also one that would wait', async (context) => {
+test('a reader with the wrong cluster id fails with WRONG_CLUSTER instead of waiting', async (context) => {
   const { addresses, start } = await prepare(context, [4]);
   await start(0);
   const batches = readClusterLog({ clusterId: 'c1'.repeat(16) }, addresses, ORIGIN, {

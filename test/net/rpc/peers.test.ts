@@ -1,4 +1,4 @@
-/** Polls for the status of other servers. */
+/** Tests how servers poll each other for their status, with scripted workers and a manual clock. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -11,7 +11,7 @@ import { ScriptedWorker } from '../../node/client/scripted-worker.ts';
 const termsOf = async (asked: ReturnType<Peers['workers']>): Promise<number[]> =>
   (await asked).map(({ status }) => status.term);
 
-/** Its timers fire when the test says so; only the short ones between new links fire by themselves. */
+/** A clock whose timers fire when the test calls `fire`. Only the short delays between new links fire unprompted. */
 function manualClock() {
   const timers = new Set<{ readonly millis: number; callback(): void }>();
   return {
@@ -27,7 +27,7 @@ function manualClock() {
   };
 }
 
-test('a server is asked over one link, however often it is named, until nobody has asked for long', async () => {
+test('polls of a server share one link, which closes when it is idle', async () => {
   await using worker = await ScriptedWorker.welcoming();
   const clock = manualClock();
   const peers = new Peers(ANYBODY, undefined, clock);
@@ -41,7 +41,7 @@ test('a server is asked over one link, however often it is named, until nobody h
   await worker.parting();
 });
 
-test('a link that opens after the end is closed', async () => {
+test('a link that opens after the pool has closed is closed at once', async () => {
   await using worker = await ScriptedWorker.start();
   const peers = new Peers(ANYBODY, undefined, manualClock());
   const asked = peers.workers([worker.address]);
@@ -52,7 +52,7 @@ test('a link that opens after the end is closed', async () => {
   await worker.parting();
 });
 
-test('a silent server is waited for once, and then delays nobody', async (context) => {
+test('a silent server delays only the first poll', async (context) => {
   await using quick = await ScriptedWorker.welcoming();
   await using silent = await ScriptedWorker.start();
   const clock = manualClock();
@@ -67,7 +67,7 @@ test('a silent server is waited for once, and then delays nobody', async (contex
   assert.deepEqual(await termsOf(second), [7]);
 });
 
-test('what a server said before it fell silent is not told again', async (context) => {
+test('a poll does not return the earlier status of a server that has stopped answering', async (context) => {
   await using worker = await ScriptedWorker.welcoming();
   const clock = manualClock();
   const peers = new Peers(ANYBODY, undefined, clock);
@@ -81,7 +81,7 @@ test('what a server said before it fell silent is not told again', async (contex
   assert.deepEqual(await second, []);
 });
 
-test('a poll has another link than a call, whose outcome is unknown if the pool closes', async () => {
+test('a poll uses a separate link from a pending call', async (context) => {
   await using worker = await ScriptedWorker.welcoming();
   const peers = new Peers(ANYBODY, undefined, manualClock());
   const call = peers.at([worker.address])[0]!.call({ kind: 'holdDataBlobs' });
@@ -90,12 +90,16 @@ test('a poll has another link than a call, whose outcome is unknown if the pool 
   await worker.answerStatus({ term: 1 });
   await asked;
   peers.close();
-  await assert.rejects(call, { code: 'CONNECTION_LOST', outcome: 'unknown' });
+  await context.test('the pending call has an unknown outcome when the pool closes', () =>
+    assert.rejects(call, { code: 'CONNECTION_LOST', outcome: 'unknown' }),
+  );
   assert.equal(worker.greetings, 2);
-  assert.throws(() => peers.at([worker.address]), { code: 'CLOSED' });
+  await context.test('the closed pool refuses new calls', () => {
+    assert.throws(() => peers.at([worker.address]), { code: 'CLOSED' });
+  });
 });
 
-test('one poll follows scribes that have left, through several changes of members, to the present one', async () => {
+test('one poll follows several membership changes from a removed scribe to a current member', async () => {
   const watch = new StatusWatch(['scribe:1'], async (address) => {
     const index = Number(address.at(-1));
     const configuration = { index, scribes: [{ address: `scribe:${Math.min(index + 1, 3)}` }] };
@@ -106,7 +110,7 @@ test('one poll follows scribes that have left, through several changes of member
   assert.equal(watch.answers[0]?.address, 'scribe:3');
 });
 
-test('a straggler gets the usual time if the others have failed', async () => {
+test('askQuorum waits for a slow scribe only if the others do not make a quorum', async () => {
   const scribes = ['one', 'two', 'slow'].map((address) => ({ address }));
   await askQuorum(scribes, 2, async ({ address }) => address === 'slow' && new Promise(() => {}));
   const { answers } = await askQuorum(scribes, 2, ({ address }) =>

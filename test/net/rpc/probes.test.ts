@@ -1,4 +1,4 @@
-/** What a benchmark takes from a server's account of its own usage. */
+/** Tests how a benchmark validates the resource usage that a server reports. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { askUsage } from '../../../src/net/rpc/probes.ts';
@@ -8,7 +8,7 @@ const USAGE = { ...processTimes(), stages: { fsync: { 200: 3 } }, written: { byt
 
 const ask = (status: object) => askUsage({ address: '', call: async () => ({ kind: 'statusReply', status }) as never });
 
-test('a usage with anything but numbers in its statistics counts as no answer', async () => {
+test('a usage report counts as no answer if a statistic is not a number', async () => {
   assert.deepEqual(await ask(USAGE), USAGE);
   for (const wrong of [
     { nowMillis: null },

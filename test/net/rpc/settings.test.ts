@@ -1,4 +1,4 @@
-/** What an operator changes and measures on running servers. */
+/** Tests the requests that change the settings of running servers and measure their disks, on real servers. */
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { it } from 'node:test';
@@ -12,7 +12,7 @@ const LONG = 30_000;
 const KIB = 1024;
 const refused = { code: 'BAD_OPTION', outcome: 'not-executed' };
 
-it('a worker puts its settings back when the lease ends, to those that its program has set last', async (context) => {
+it('a worker returns to its most recently configured settings when an override expires', async (context) => {
   const worker = await (await seatCluster(context)).startWorker();
   const settings = { maxBatchBytes: 4 * KIB };
   await overrideSettings(worker.address, ANYBODY, settings, LONG);
@@ -28,7 +28,7 @@ it('a worker puts its settings back when the lease ends, to those that its progr
   assert.equal(worker.status().maxBatchesInFlight, 3);
 });
 
-it('a scribe writes with other limits while they hold, and loses nothing', async (context) => {
+it('a scribe loses no entry while an override changes its write limits', async (context) => {
   const { scribe, startWorker } = await seatCluster(context);
   const worker = await startWorker();
   const configured = scribe.status().settings;
@@ -51,7 +51,7 @@ it('a scribe writes with other limits while they hold, and loses nothing', async
   assert.deepEqual([await ask(next, '64A'), await ask(next, '1A')], ['true', 'true']);
 });
 
-it('what a server keeps outlasts a lease, adds up, and can be dropped', async (context) => {
+it('kept settings accumulate and survive the end of an override, until they are cleared', async (context) => {
   const { scribe, startWorker } = await seatCluster(context);
   for (const [server, size, depth, foreign] of [
     [await startWorker(), 'maxBatchBytes', 'maxBatchesInFlight', 'blocksInFlight'],
@@ -73,7 +73,7 @@ it('what a server keeps outlasts a lease, adds up, and can be dropped', async (c
   }
 });
 
-it('a scribe probes its disk, and leaves nothing on it', async (context) => {
+it("a scribe's disk probe reports a write rate and leaves no file behind", async (context) => {
   const rig = await startRig(context);
   const { rows } = await probeDiskOf(rig.scribes[0]!.address, ANYBODY);
   assert.ok(rows.some(({ failure, writesPerSecond }) => failure === null && writesPerSecond > 0));

@@ -1,4 +1,4 @@
-/** Looking at a cluster from outside. */
+/** Tests how tools wait for a leader and poll the status of servers, with scripted workers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { systemClock } from '../../../src/base/clock.ts';
@@ -8,7 +8,7 @@ import { ClusterWatch } from '../../../src/ops/operator/monitor/cluster-status.t
 import { madeUpScribe, madeUpWorker } from '../../harness/made-up-status.ts';
 import { ScriptedWorker } from '../../node/client/scripted-worker.ts';
 
-test('whoever waits for a leader may stop waiting', async () => {
+test('the wait for a leader can be aborted', async () => {
   const [port] = await freePorts(1);
   const controller = new AbortController();
   const waiting = awaitLeader([`127.0.0.1:${port}`], { signal: controller.signal });
@@ -16,7 +16,7 @@ test('whoever waits for a leader may stop waiting', async () => {
   await assert.rejects(waiting, { code: 'ABORTED', outcome: 'not-executed' });
 });
 
-/** A worker that reads its log again and takes two status requests for each entry; it leads at the last of them. */
+/** Starts a worker that replays its log, one entry for every two status requests, and leads after the last entry. */
 async function replayingWorker(entries: number): Promise<ScriptedWorker> {
   const worker = await ScriptedWorker.welcoming();
   const answerAll = async (asked = 0): Promise<void> => {
@@ -37,7 +37,7 @@ async function replayingWorker(entries: number): Promise<ScriptedWorker> {
   return worker;
 }
 
-test('a worker that still reads its log is waited for, however long that takes', async () => {
+test('the wait for a leader does not time out while a worker makes progress in its replay', async () => {
   await using worker = await replayingWorker(100);
   const started = systemClock.now();
   const seen: number[] = [];
@@ -46,19 +46,19 @@ test('a worker that still reads its log is waited for, however long that takes',
     onReplay: ({ appliedIndex }) => seen.push(appliedIndex),
   });
   assert.equal(leader.appliedIndex, 100);
-  assert.ok(systemClock.now() - started > 500, 'it took longer than nothing may move');
+  assert.ok(systemClock.now() - started > 500, 'the replay took longer than the timeout');
   assert.deepEqual(
     seen,
     Array.from({ length: 100 }, (_, index) => index),
   );
 });
 
-test('a worker that does not move is given up', async () => {
+test('the wait for a leader fails with NO_LEADER when a worker makes no progress', async () => {
   await using worker = await replayingWorker(Number.MAX_SAFE_INTEGER);
   await assert.rejects(awaitLeader([worker.address], { timeoutMillis: 0 }), { code: 'NO_LEADER' });
 });
 
-test('a server whose status makes no sense counts as unreachable', async () => {
+test('a server whose status is malformed counts as unreachable', async () => {
   await using worker = await ScriptedWorker.welcoming();
   const lacking = [
     { ...madeUpWorker({}), history: undefined },

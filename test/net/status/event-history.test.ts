@@ -1,4 +1,4 @@
-/** What a server remembers for whoever looks later. */
+/** Tests the history of events and activity that a server keeps for its status, on a manual clock. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Durations } from '../../../src/base/durations.ts';
@@ -8,7 +8,7 @@ import { ManualClock } from '../../harness/manual-clock.ts';
 
 const peer = (scribeId: string) => ({ role: 'scribe', scribeId, storageUuid: scribeId }) as const;
 
-test('links that break without end do not push out who leads, and take no more memory', () => {
+test('a flapping link neither evicts leader events from the history nor grows it without bound', () => {
   const clock = new ManualClock();
   const history = new History(clock);
   history.led('w1', 3, 'elected');
@@ -24,7 +24,7 @@ test('links that break without end do not push out who leads, and take no more m
   assert.equal(events.length, 1 + 16 + 16);
 });
 
-test('each interval has what was done in it, for the last four minutes', () => {
+test('the history reports the activity of each interval of the last four minutes', () => {
   const clock = new ManualClock();
   const history = new History(clock);
   const durations = new Durations();

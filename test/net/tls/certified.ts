@@ -1,4 +1,4 @@
-/** Certificates for tests, in directories of their own. */
+/** Issues certificates for tests, each into a temporary directory. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CertifiedName } from '../../../src/net/tls/certified-name.ts';

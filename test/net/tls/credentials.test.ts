@@ -1,4 +1,4 @@
-/** Certificates that cannot work, and connections whose certificates end. */
+/** Tests which certificates `Credentials` refuses, what happens when they expire, and signatures of code. */
 
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
@@ -21,7 +21,7 @@ import { certified, newAuthority } from './certified.ts';
 const DAY_MILLIS = 24 * 3600 * 1000;
 const bad = (message: RegExp) => ({ code: 'BAD_CERTIFICATE', message });
 
-test('N10: the dates of the whole chain count at the start', async (context) => {
+test('N10: opening credentials checks the validity period of the certificate and of its authority', async (context) => {
   const directory = await certified(await createAuthority(CLUSTER, 2), {});
   const { endsMillis } = await open(context, directory);
   assert.ok(endsMillis < Date.now() + 3 * DAY_MILLIS, 'the authority ends before the certificate');
@@ -36,7 +36,7 @@ test('N10: the dates of the whole chain count at the start', async (context) => 
   }
 });
 
-test('N10: a server refuses a certificate that the others would refuse', async (context) => {
+test('N10: a server refuses to use a certificate that its peers would refuse', async (context) => {
   const authority = await newAuthority();
   const server = { clusterId: CLUSTER, role: 'scribe', id: 'a' } as const;
   const withdrawn = await certified(authority, server);
@@ -54,7 +54,7 @@ test('N10: a server refuses a certificate that the others would refuse', async (
   }
 });
 
-test('N10: an intermediate authority is refused without its root, and used with it', {
+test('N10: an intermediate authority works only together with its root', {
   skip: missing('openssl'),
 }, async (context) => {
   const folder = temporaryDirectory();
@@ -89,7 +89,7 @@ for (const [what, authorityDays, days] of [
   ['certificate', 100, 31],
   ['authority', 2, 3],
 ] as const)
-  test(`N10: a connection ends with its ${what}, and no new one is accepted`, async (context) => {
+  test(`N10: a link closes and cannot reopen when its ${what} expires`, async (context) => {
     const timers: (() => void)[] = [];
     context.mock.method(idleClock, 'setTimer', (_millis: number, callback: () => void) => {
       timers.push(callback);
@@ -117,7 +117,7 @@ for (const [what, authorityDays, days] of [
     assert.equal(scribe.count('up'), 1);
   });
 
-// Only a worker's signature vouches for code, and it outlives the certificate.
+// Signatures of code. Only a worker's signature is valid, and it stays valid after the certificate expires.
 
 const CODE = Buffer.from('export default 1');
 const authority = await newAuthority();
@@ -128,7 +128,7 @@ async function open(context: TestContext, directory: string | Promise<string>): 
   return credentials;
 }
 
-test('only an unchanged signature of a worker of this cluster counts', async (context) => {
+test('a code signature is valid only for unchanged code that a worker of this cluster has signed', async (context) => {
   const reader = await open(context, certified(authority, { role: 'worker', id: 'w2' }));
   const signedBy = async (...whom: Parameters<typeof certified>) =>
     signCode(await open(context, certified(...whom)), CODE);
@@ -144,7 +144,7 @@ test('only an unchanged signature of a worker of this cluster counts', async (co
   assert.match(`${whyNotSigned(reader, CODE, selfMade)}`, /not in ca\.crt/);
 });
 
-test('a scribe cannot vouch for code by issuing a certificate for a worker', async (context) => {
+test('a scribe cannot forge a code signature by issuing a certificate for a worker', async (context) => {
   const reader = await open(context, certified(authority, { role: 'worker' }));
   const { settings } = await open(context, certified(authority, { role: 'scribe' }));
   const forged = await certified({ certificate: `${settings.cert}`, key: `${settings.key}` }, { role: 'worker' });
@@ -153,16 +153,21 @@ test('a scribe cannot vouch for code by issuing a certificate for a worker', asy
   assert.notEqual(whyNotSigned(reader, CODE, signature), null);
 });
 
-test('a signature outlives its certificate, but not a withdrawal; under a new authority it is made anew', async (context) => {
+test('a code signature from a former authority', async (context) => {
   const signer = await open(context, certified(authority, { role: 'worker' }));
   const signature = signCode(signer, CODE);
   const next = await newAuthority();
   const directory = await certified(next, { role: 'worker' }, [next, authority]);
   const reader = await open(context, directory);
-  assert.deepEqual([hasOwnIssuer(signer, signature), hasOwnIssuer(reader, signature)], [true, false]);
-  const later = context.mock.method(systemClock, 'wallMillis', () => signer.endsMillis + 1);
-  assert.equal(whyNotSigned(reader, CODE, signature), null);
-  later.mock.restore();
-  writeFileSync(join(directory, 'revoked'), `${certificatesIn(signature)[0]?.serialNumber}\n`);
-  assert.match(`${whyNotSigned(await open(context, directory), CODE, signature)}`, /withdrawn/);
+  await context.test("is recognised as not from the reader's own issuer", () => {
+    assert.deepEqual([hasOwnIssuer(signer, signature), hasOwnIssuer(reader, signature)], [true, false]);
+  });
+  await context.test('stays valid after its certificate expires', (inner) => {
+    inner.mock.method(systemClock, 'wallMillis', () => signer.endsMillis + 1);
+    assert.equal(whyNotSigned(reader, CODE, signature), null);
+  });
+  await context.test('becomes invalid when its certificate is revoked', async () => {
+    writeFileSync(join(directory, 'revoked'), `${certificatesIn(signature)[0]?.serialNumber}\n`);
+    assert.match(`${whyNotSigned(await open(context, directory), CODE, signature)}`, /withdrawn/);
+  });
 });

@@ -1,20 +1,28 @@
+/** Tests the certificates that the project issues, by parsing and verifying them with `node:crypto`. */
 import assert from 'node:assert/strict';
-import { X509Certificate } from 'node:crypto';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { test } from 'node:test';
 import { nameIn } from '../../../src/net/tls/certified-name.ts';
 import { createAuthority, deriveAuthority, issueCertificate } from '../../../src/net/tls/issue.ts';
 
 const CLUSTER = 'c'.repeat(32);
 
-test('a certificate names its holder and its hosts, and only its own authority has signed it', async () => {
+async function issueForScribe() {
   const authority = await createAuthority(CLUSTER, 30);
   const name = { clusterId: CLUSTER, role: 'scribe', id: 'a' } as const;
   const issued = await issueCertificate(authority, { name, hosts: ['db-1.example', '::1', '10.0.0.7'], days: 30 });
-  const certificate = new X509Certificate(issued.certificate);
+  return { authority, name, key: issued.key, certificate: new X509Certificate(issued.certificate) };
+}
+
+test('a certificate has the name, the hosts and the key of its holder', async () => {
+  const { name, key, certificate } = await issueForScribe();
   assert.deepEqual(nameIn(certificate), name);
   assert.ok(certificate.checkHost('db-1.example') && certificate.checkIP('10.0.0.7') && certificate.checkIP('::1'));
-  assert.ok(certificate.checkPrivateKey((await import('node:crypto')).createPrivateKey(issued.key)));
+  assert.ok(certificate.checkPrivateKey(createPrivateKey(key)));
+});
 
+test('a certificate verifies only against the authority that issued it', async () => {
+  const { authority, certificate } = await issueForScribe();
   const signedBy = (other: { certificate: string }): boolean => {
     const issuer = new X509Certificate(other.certificate);
     return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
@@ -30,7 +38,7 @@ test('a certificate for an IPv6 address that ends in dotted form names that addr
   assert.ok(new X509Certificate(issued.certificate).checkIP('::ffff:a00:7'));
 });
 
-test('a certificate without exactly one well-formed name names nobody', async () => {
+test('nameIn returns null unless a certificate has exactly one well-formed name', async () => {
   const authority = await createAuthority(CLUSTER, 30);
   const named = async (uri: string, hosts: string[] = []): Promise<unknown> => {
     const [, , clusterId = '', role = '', ...id] = uri.split('/');
@@ -58,7 +66,7 @@ i6QBWdyaUe6QhQpB0jDJ5sXw7PL+8oQl1htX2/b0IfsCIQD+MsJd4uGvaY3U3ZGR
 AaQyVFuuyrPPPV31y9bW8lp7sA==
 -----END CERTIFICATE-----`;
 
-test('a secret stands for the same authority in every version', async () => {
+test('a certificate derived from a secret verifies against the authority that an earlier version derived', async () => {
   const earlier = new X509Certificate(EARLIER_AUTHORITY);
   const name = { clusterId: CLUSTER, role: 'worker', id: 'w1' } as const;
   const issued = await issueCertificate(await deriveAuthority(Buffer.alloc(32, 7)), { name, hosts: [], days: 1 });

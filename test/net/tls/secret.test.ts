@@ -1,3 +1,4 @@
+/** Tests TLS from a shared secret: the derived authority, queries between peers, and renewal. */
 import assert from 'node:assert/strict';
 import { createHash, X509Certificate } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
@@ -32,7 +33,7 @@ test('the authority of a secret is the same in every version', async () => {
   );
 });
 
-test('only a well-formed answer of the named peer with the same secret counts', async (context) => {
+test('a peer query accepts only a well-formed answer from the named peer with the same secret', async (context) => {
   const security = await securityOf(SECRET);
   let answer: Answer;
   const port = await answerPeers({ host: '127.0.0.1', port: 0, security }, () => answer);

@@ -1,4 +1,4 @@
-/** The admin server over real sockets. */
+/** Tests the HTTP endpoints of the admin server over real sockets, with a made-up status. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { request } from 'node:http';
@@ -32,45 +32,48 @@ describe('the admin server', () => {
   });
   after(() => server.close());
 
-  test('lives from the start', async () => {
+  test('answers /livez as soon as it has started', async () => {
     const reply = await get('/livez');
     assert.equal(reply.status, 200);
     assert.equal(await reply.text(), 'ok\n');
   });
 
-  test('is ready when its node is', async () => {
+  test('answers /readyz with 200 only when its node is ready', async () => {
     assert.equal((await get('/readyz')).status, 503);
     ready = true;
     assert.equal((await get('/readyz')).status, 200);
   });
 
-  test('tells the status of the moment as JSON', async () => {
+  test('serves the current status as JSON', async () => {
     const reply = await get('/status?pretty');
     assert.equal(reply.headers.get('content-type'), 'application/json');
     assert.deepEqual(await reply.json(), { term: 3 });
   });
 
-  test('knows no other path and no other method', async () => {
+  test('refuses unknown paths, and methods other than GET and HEAD', async () => {
     assert.equal((await get('/favicon.ico')).status, 404);
     assert.equal((await get('/status', 'POST')).status, 405);
     assert.equal((await get('/livez', 'HEAD')).status, 200);
   });
 
-  test('tells metrics as the text that Prometheus reads', async () => {
+  test("serves metrics in Prometheus' text format", async () => {
     const reply = await get('/metrics');
     assert.equal(reply.headers.get('content-type'), 'text/plain; version=0.0.4; charset=utf-8');
     assert.match(await reply.text(), /^a 1$/m);
   });
 
-  test('has a dashboard that may load nothing from elsewhere, and lives on when its data cannot be fetched', async () => {
+  test('serves a dashboard that may load nothing from other origins', async () => {
     const reply = await get('/');
     assert.match(reply.headers.get('content-security-policy') ?? '', /^default-src 'none'; script-src 'sha256-[^ ]+';/);
     assert.doesNotMatch(await reply.text(), /(src|href)="(?!data:)/);
+  });
+
+  test('answers 500 and keeps running when the status of the cluster cannot be fetched', async () => {
     assert.equal((await get('/cluster')).status, 500);
     assert.equal((await get('/livez')).status, 200);
   });
 
-  test('answers no web page that has made its own name lead to this machine', async () => {
+  test('refuses an unknown Host header, to prevent DNS rebinding', async () => {
     const [, port = ''] = server.address.split(':');
     const ask = (host: string): Promise<number> =>
       new Promise((resolve, reject) => {
@@ -83,7 +86,7 @@ describe('the admin server', () => {
     for (const name of ['localhost', 'worker1', 'WORKER1.']) assert.equal(await ask(`${name}:${port}`), 200, name);
   });
 
-  test('N12: callers that never read their answers keep nobody out', async (context) => {
+  test('N12: serves new callers while others never read their responses', async (context) => {
     const large = 'x'.repeat(16 * 1024 * 1024);
     reserveDescriptors(descriptorLimit());
     const small = await startAdminServer({ ...options, status: () => ({ large }) }).finally(() =>
@@ -107,7 +110,7 @@ describe('the admin server', () => {
     });
   });
 
-  test('N09: beyond loopback, tells callers without a certificate of the cluster only whether it lives and is ready', async (context) => {
+  test("N09: serves only /livez and /readyz beyond loopback without the cluster's certificate", async (context) => {
     const authority = await newAuthority();
     const open = async (directory: Promise<string>): Promise<Credentials> => {
       const opened = await Credentials.open(await directory, silentLogger);
@@ -134,7 +137,7 @@ describe('the admin server', () => {
     await assert.rejects(fetch(`http://127.0.0.1:${port}/status`));
   });
 
-  test('refuses to listen beyond loopback', async () => {
+  test('refuses to listen beyond loopback without certificates', async () => {
     await assert.rejects(startAdminServer({ ...options, host: '0.0.0.0' }), {
       code: 'BAD_OPTION',
       message: /only with certificates/,

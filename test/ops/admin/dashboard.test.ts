@@ -1,4 +1,4 @@
-/** The dashboard as a browser shows it, served by the admin server from made-up statistics. */
+/** Tests the dashboard in a real browser. The admin server serves it with made-up statistics. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -41,37 +41,41 @@ const OVERVIEW: OverviewText = {
   ],
 };
 
-test(
-  'a browser shows the tiles, the charts and the events, and takes no text for markup',
-  NEEDS_BROWSER,
-  async (context) => {
-    const server = await startAdminServer({
-      host: '127.0.0.1',
-      port: 0,
-      whyNotReady: () => null,
-      status: () => ({}),
-      metrics: () => [],
-      cluster: async () => OVERVIEW,
-    });
-    context.after(() => server.close());
-    await withPage(async (page) => {
-      await page.goto(`http://${server.address}/`);
-      await page.locator('#delays canvas').waitFor();
+test('the dashboard in a browser', NEEDS_BROWSER, async (context) => {
+  const server = await startAdminServer({
+    host: '127.0.0.1',
+    port: 0,
+    whyNotReady: () => null,
+    status: () => ({}),
+    metrics: () => [],
+    cluster: async () => OVERVIEW,
+  });
+  context.after(() => server.close());
+  await withPage(async (page) => {
+    await page.goto(`http://${server.address}/`);
+    await page.locator('#delays canvas').waitFor();
+    await context.test('shows the tiles, tables, charts and events', async () => {
       assert.match((await page.locator('.tile').first().textContent())!, /^Leaderw2since .*for 1\smin$/);
-      assert.equal(await page.locator('#scribes .state').textContent(), `slow: ${MARKUP}`);
       assert.equal(await page.locator('#events span').first().textContent(), 'w2 leads instead of w1');
       const labels = await page.locator('#delays .event-label').allTextContents();
       assert.deepEqual(labels, ['no leader', 'w2 leads', `${MARKUP} lost`]);
       assert.equal(await page.locator('#delays .event').count(), labels.length, 'no line is without a label');
       assert.deepEqual(await page.locator('#services td').allTextContents(), [MARKUP, '1 KiB']);
       assert.equal(await page.locator('canvas').count(), 3);
-      assert.equal(await page.locator('img').count(), 0);
+    });
 
+    await context.test('shows markup in the data as plain text', async () => {
+      assert.equal(await page.locator('#scribes .state').textContent(), `slow: ${MARKUP}`);
+      assert.equal(await page.locator('img').count(), 0);
+    });
+
+    await context.test('shows two tiles in a row on a phone', async () => {
       await page.setViewportSize({ width: 390, height: 700 });
       const tops = await page.evaluate<number[]>("[...document.querySelectorAll('.tile')].map((it) => it.offsetTop)");
-      assert.equal(tops[0], tops[1], 'a phone shows two tiles in a row');
+      assert.equal(tops[0], tops[1]);
+    });
 
-      // As in an application's server: the page finds its data below a prefix, with and without a slash.
+    await context.test('loads its data below a path prefix, with or without a trailing slash', async () => {
       await page.route('http://app.example/**', async (route) => {
         const path = /\/admin\/?(.*)/.exec(route.request().url())?.[1];
         if (path === undefined) return await route.fulfill({ status: 404 });
@@ -82,7 +86,7 @@ test(
         await page.goto(`http://app.example/${path}`);
         await page.locator('#workers .state').waitFor();
       }
-      await page.unrouteAll({ behavior: 'ignoreErrors' });
     });
-  },
-);
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+  });
+});

@@ -1,4 +1,4 @@
-/** Reads Prometheus' text format 0.0.4. Whether a text keeps to the format and its conventions is checked by `promtool`. */
+/** Parses Prometheus' text format 0.0.4. Strict checks of the format and its conventions are left to `promtool`. */
 import assert from 'node:assert/strict';
 
 const LABEL = /(\w+)="((?:[^"\\]|\\.)*)"/g;

@@ -1,4 +1,4 @@
-/** What `/metrics` prints, checked by the rules of the text format 0.0.4, and compared with the documentation. */
+/** Tests the output of `/metrics` for made-up statuses against the text format 0.0.4 and the documentation. */
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -25,11 +25,10 @@ import { missing } from '../../harness/missing.ts';
 import { ROOT } from '../../harness/root.ts';
 import { parseExposition } from './exposition-parser.ts';
 
-/** Compiled tests run from dist/test/server. */
 const DOCS = join(ROOT, 'docs', 'operating');
 const read = (...path: readonly string[]): string => readFileSync(join(DOCS, ...path), 'utf8');
 
-/** What a node with both roles prints. */
+/** Returns the metrics text of a node, which has both a scribe and a worker. */
 function print(): Promise<string> {
   const record = new WorkerMetrics(new ManualClock());
   for (const micros of [3, 64, 900, 10 ** 9]) record.stages.record('quorum', micros);
@@ -71,7 +70,7 @@ describe('the metrics', () => {
     assert.deepEqual(valuesOf('scriptorium_certificate_expiry_timestamp_seconds'), [9]);
   });
 
-  test('count what the health checker finds', () => {
+  test('count the alarms of the health checker by code and severity', () => {
     const { samples } = families.find(({ name }) => name === 'scriptorium_alarms')!;
     const bad = samples.filter(({ labels, value }) => labels.severity === 'bad' && value > 0);
     assert.deepEqual(
@@ -81,13 +80,13 @@ describe('the metrics', () => {
     assert.equal(samples.find(({ labels }) => labels.code === 'failing-flush')?.value, 0);
   });
 
-  test('are documented with their type and meaning, and no others are', () => {
+  test('match the list in metrics.md in name, type and help text', () => {
     const documented = listItemsOf('metrics.md').map(({ item }) => item);
     const told = new Set(families.map(({ name, type, help }) => `\`${name}\` (${type}): ${help}`));
     assert.deepEqual(documented.toSorted(), [...told].toSorted());
   });
 
-  test('and the alert rules pass the checks of promtool', { skip: missing('promtool') }, () => {
+  test('pass the checks of promtool, as do the alert rules', { skip: missing('promtool') }, () => {
     const check = (args: readonly string[], input = ''): void => {
       const { status, stdout, stderr } = spawnSync('promtool', ['check', ...args], { input, encoding: 'utf8' });
       assert.equal(status, 0, `${stdout}${stderr}`);
@@ -96,7 +95,7 @@ describe('the metrics', () => {
     check(['rules', join(DOCS, 'monitoring', 'alerts.yml')]);
   });
 
-  test('that alert rules and the Grafana dashboard use exist', () => {
+  test('include every metric that the alert rules and the Grafana dashboard use', () => {
     const names = new Set(families.map(({ name }) => name));
     for (const file of ['alerts.yml', 'grafana-dashboard.json']) {
       const used = new Set(read('monitoring', file).match(/\bscriptorium_\w+/g));
@@ -106,11 +105,15 @@ describe('the metrics', () => {
   });
 });
 
-test('a histogram has its durations in the right buckets, and labels may hold anything', async () => {
+async function printHistogram() {
   const value = new Durations();
   for (const micros of [3, 100, 900, 10 ** 9]) value.record(micros);
   const samples = [{ labels: { of: 'a"\\\nb' }, value }];
-  const [family] = parseExposition(await expositionOf([histogram('a_seconds', 'Help.', samples)]));
+  return parseExposition(await expositionOf([histogram('a_seconds', 'Help.', samples)]))[0];
+}
+
+test('a histogram counts its durations in the right buckets', async () => {
+  const family = await printHistogram();
   const buckets = Array.from({ length: 19 }, (_, power) => [
     `${(64 * 2 ** power) / 1e6}`,
     power < 1 ? 1 : power < 4 ? 2 : 3,
@@ -119,10 +122,14 @@ test('a histogram has its durations in the right buckets, and labels may hold an
     family?.samples.map(({ name, labels, value }) => [labels.le ?? name, value]),
     [...buckets, ['+Inf', 4], ['a_seconds_sum', 1000.001003], ['a_seconds_count', 4]],
   );
+});
+
+test('quotes, backslashes and newlines in a label are escaped', async () => {
+  const family = await printHistogram();
   assert.equal(family?.samples[0]?.labels.of, String.raw`a\"\\\nb`);
 });
 
-test('a metric with a repeated name does not spoil the others', async () => {
+test('only the first of two metrics with the same name is printed', async () => {
   const text = await expositionOf([gauge('a', 'Two\nlines.', 1), gauge('a', 'Help.', 2)]);
   assert.equal(text, '# HELP a Two\\nlines.\n# TYPE a gauge\na 1\n');
 });

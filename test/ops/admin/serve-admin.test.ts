@@ -1,3 +1,4 @@
+/** Tests `serveAdmin`, which gives an embedded worker the admin endpoints, with real servers in this process. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { serveAdmin } from '../../../src/index.ts';
@@ -12,18 +13,26 @@ const machine = {
   settings: { prefix: '#' },
 };
 
-test('an embedded worker has metrics and probes, and shows them to strangers only if it may', async (context) => {
+test('serveAdmin for an embedded worker', async (context) => {
   const worker = await (await createRig(context)).startWorker('w', { machine });
   const admin = await serveAdmin(worker, { host, port: 0 });
   context.after(() => admin.close());
   const get = (path: string): Promise<Response> => fetch(`http://${admin.address}${path}`);
 
-  assert.equal((await get('/livez')).status, 200);
-  assert.equal((await get('/readyz')).status, 503);
-  const samples = parseExposition(await (await get('/metrics')).text()).flatMap((family) => family.samples);
-  assert.ok(samples.some(({ name }) => name.startsWith('scriptorium_worker_')));
-  await assert.rejects(serveAdmin(worker, { host: '0.0.0.0', port: 0 }), { code: 'BAD_OPTION' });
-  await assert.rejects(serveAdmin({} as never, { host, port: 0 }), { code: 'BAD_OPTION', message: /node\.admin/ });
+  await context.test('serves the liveness and readiness probes', async () => {
+    assert.equal((await get('/livez')).status, 200);
+    assert.equal((await get('/readyz')).status, 503);
+  });
+  await context.test("serves the worker's metrics", async () => {
+    const samples = parseExposition(await (await get('/metrics')).text()).flatMap((family) => family.samples);
+    assert.ok(samples.some(({ name }) => name.startsWith('scriptorium_worker_')));
+  });
+  await context.test('refuses to listen beyond loopback without certificates', async () => {
+    await assert.rejects(serveAdmin(worker, { host: '0.0.0.0', port: 0 }), { code: 'BAD_OPTION' });
+  });
+  await context.test('refuses an argument that is not a server', async () => {
+    await assert.rejects(serveAdmin({} as never, { host, port: 0 }), { code: 'BAD_OPTION', message: /node\.admin/ });
+  });
 });
 
 const LATE_MAIL: AlarmKind = { code: 'late-mail', severity: 'warning', costs: 'users wait', remedy: 'hurry' };
@@ -41,7 +50,7 @@ const mail: ServiceFactory = ({ alarms }) => ({
   metrics: () => [counter('mail_sent_total', 'Mails that were sent.', 3)],
 });
 
-test("a user's service shows in the metrics, the dashboard and commands that lack its code", async (context) => {
+test("a user's service appears in the metrics, the dashboard, `status` and `check`", async (context) => {
   const rig = await startRig(context);
   const worker = await rig.startWorker('w', { machine, services: { mail } });
   await worker.propose(Buffer.from('a'), { deadlineMillis: 60_000 });

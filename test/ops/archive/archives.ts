@@ -1,4 +1,4 @@
-/** Archives in temporary folders, and things to put into them. */
+/** Helpers that create archives in temporary folders, and batches to put into them. */
 import { readdirSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import type { Batch } from '../../../src/core/types.ts';
@@ -19,7 +19,7 @@ export function temporaryArchive(key: ArchiveKey | null = null) {
     folder,
     archive: new Archive(openStore(folder), CLUSTER, key),
     pathOf: (name: string): string => join(root, name),
-    /** Of all files, sorted. */
+    /** Lists the relative paths of all files, sorted. */
     names: (): string[] =>
       readdirSync(root, { recursive: true, withFileTypes: true })
         .flatMap((entry) => (entry.isFile() ? [relative(root, join(entry.parentPath, entry.name))] : []))
@@ -27,7 +27,7 @@ export function temporaryArchive(key: ArchiveKey | null = null) {
   };
 }
 
-/** One batch for each entry. */
+/** Returns one batch for each index in the range. */
 export const batchesOf = (firstIndex: number, lastIndex: number, millisOf = (index: number) => 1000 * index): Batch[] =>
   Array.from({ length: lastIndex - firstIndex + 1 }, (_, offset) => {
     const index = firstIndex + offset;

@@ -1,4 +1,4 @@
-/** A folder as a store, and which URLs are taken. */
+/** Tests a local folder as the store of an archive, and the validation of store URLs. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -13,16 +13,16 @@ import { ALL, checkContract } from './store-contract.ts';
 
 const folder = temporaryDirectory();
 
-test('a folder keeps the contract', (context) => checkContract(context, join(folder, 'new', 'archive'), 300));
+test('a folder fulfils the store contract', (context) => checkContract(context, join(folder, 'new', 'archive'), 300));
 
-test('large objects that are written at once are whole, whether or not they end with a block', async () => {
+test('large objects are intact after concurrent writes, whether or not they end on a block boundary', async () => {
   const store = openStore(join(folder, 'large'));
   const objects = [2 ** 18 - 1, 2 ** 18, 2 ** 21, 2 ** 21 + 1, 5_000_003].map((size) => randomBytes(size));
   await Promise.all(objects.map((bytes) => store.put(`a/${bytes.length}`, [bytes])));
   for (const bytes of objects) assert.ok(readFileSync(join(folder, 'large', `a/${bytes.length}`)).equals(bytes));
 });
 
-test('a folder that cannot be used is not taken for an empty one', async () => {
+test('an unusable folder fails with STORE_FAILED instead of appearing empty', async () => {
   writeFileSync(join(folder, 'file'), '');
   const store = openStore(join(folder, 'file'));
   await assert.rejects(store.put('a/b', []), { code: 'STORE_FAILED', message: /file\/a\/b: ENOTDIR/ });
@@ -30,7 +30,7 @@ test('a folder that cannot be used is not taken for an empty one', async () => {
   await assert.rejects(store.folders(), { code: 'STORE_FAILED' });
 });
 
-test('a folder that vanishes, as an unmounted share does, is away until it is back', async () => {
+test('writes fail instead of recreating a folder that has vanished, as an unmounted share does', async () => {
   const path = join(folder, 'share');
   const store = openStore(path);
   await store.put('a/1', []);
@@ -42,9 +42,9 @@ test('a folder that vanishes, as an unmounted share does, is away until it is ba
   for (const key of ['a/2', 'b/2']) await store.put(key, []);
 });
 
-test('calls to a folder that hangs end by their deadline, and leave threads for the rest of the process', async () => {
+test("calls to a hanging folder time out without using up the process's thread pool", async () => {
   const pipe = join(folder, 'hangs');
-  execFileSync('mkfifo', [pipe]); // opening it waits for a writer
+  execFileSync('mkfifo', [pipe]); // Opening a FIFO blocks until it has a writer.
   const store = openStore(folder, { timeoutMillis: 20 });
   const hung = { code: 'STORE_FAILED', message: /not done after/ };
   await Promise.all(Array.from({ length: 8 }, () => assert.rejects(store.get('hangs', ALL), hung)));
@@ -55,9 +55,12 @@ test('calls to a folder that hangs end by their deadline, and leave threads for 
   assert.ok(isServed);
 });
 
-test('a URL has one spelling, and one with a secret is refused without repeating it', () => {
+test('a store URL is normalised to one spelling', () => {
   const taken = ['s3://bucket', 's3://bucket/a/b.c/', 'relative/', 'file:///var/archive/'];
   assert.deepEqual(taken.map(checkStoreUrl), ['s3://bucket', 's3://bucket/a/b.c', resolve('relative'), '/var/archive']);
+});
+
+test('an invalid store URL is refused without repeating a secret in it', () => {
   const secrets = [
     's3://id:hunter2@bucket/a',
     's3://id:hunter2/x@bucket',
@@ -68,7 +71,7 @@ test('a URL has one spelling, and one with a secret is refused without repeating
     assert.throws(() => checkStoreUrl(url), { code: 'BAD_OPTION', message: /^(?!.*hunter2)/ }, url);
 });
 
-test('the S3 client is not loaded before a bucket is asked', () => {
+test('the S3 client is not loaded before the first request to a bucket', () => {
   const program = `const { openStore } = await import('${new URL('../../../src/ops/archive/store/open.js', import.meta.url)}');
     openStore('s3://bucket').close();
     await openStore(${JSON.stringify(folder)}).folders();

@@ -1,4 +1,4 @@
-/** What is written to an archive is read back, as committed in test/golden/archive; anything else is refused by its name. */
+/** Tests the archive's format against the files in test/golden/archive, and with damaged and forged objects. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { copyFileSync, mkdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
@@ -54,7 +54,7 @@ for (const [kind, key] of [['plain', null] as const, ['sealed', KEY] as const]) 
     .split('\n')
     .map((line) => ({ name: line.split(' ')[0]!, bytes: Buffer.from(line.split(' ')[1]!, 'hex') }));
 
-  test(`${kind}: the committed archive is read`, async () => {
+  test(`${kind}: the golden archive can be read`, async () => {
     const made = temporaryArchive(key);
     for (const { name, bytes } of golden) {
       mkdirSync(dirname(made.pathOf(name)), { recursive: true });
@@ -64,7 +64,7 @@ for (const [kind, key] of [['plain', null] as const, ['sealed', KEY] as const]) 
     assert.deepEqual(await clustersIn(openStore(made.folder)), [CLUSTER]);
   });
 
-  test(`${kind}: an archive is written as committed, but for its nonces`, async () => {
+  test(`${kind}: a new archive has the bytes of the golden archive, except for its nonces`, async () => {
     const made = temporaryArchive(key);
     await putSamples(made.archive);
     const written = made.names().map((name, position) => {
@@ -79,7 +79,7 @@ for (const [kind, key] of [['plain', null] as const, ['sealed', KEY] as const]) 
     assert.deepEqual(written, golden);
   });
 
-  test(`${kind}: every flipped bit, cut and added byte is damage, and never a wrong key`, () => {
+  test(`${kind}: every bit flip, truncation and added byte is reported as damage, never as a wrong key`, () => {
     const envelope = new Envelope('name', key);
     const stored = envelope.wrap([Buffer.from('some content')]);
     const flips = [...bitFlips(stored)].map(({ bytes }) => bytes);
@@ -88,13 +88,17 @@ for (const [kind, key] of [['plain', null] as const, ['sealed', KEY] as const]) 
     assert.throws(() => new Envelope('other name', key).unwrap(stored), CORRUPT);
   });
 
-  test(`${kind}: whole blocks cannot be dropped or exchanged`, () => {
+  test(`${kind}: an envelope round-trips content of any size around the block boundaries`, () => {
     const envelope = new Envelope('name', key);
     for (const size of [0, 1, BLOCK_BYTES - 1, BLOCK_BYTES, 2 * BLOCK_BYTES + 1]) {
       const content = randomBytes(size);
       const stored = envelope.wrap([content.subarray(0, 1), Buffer.alloc(0), content.subarray(1)]);
       assert.deepEqual([envelope.unwrap(stored), contentSize(stored.length, key !== null)], [content, size]);
     }
+  });
+
+  test(`${kind}: an envelope with dropped or reordered blocks is refused`, () => {
+    const envelope = new Envelope('name', key);
     const stored = envelope.wrap([randomBytes(2 * BLOCK_BYTES)]);
     const step = envelope.locate(0, 1).length;
     const [first, second, last] = [0, 1, 2].map((block) =>
@@ -111,7 +115,7 @@ for (const [kind, key] of [['plain', null] as const, ['sealed', KEY] as const]) 
       );
   });
 
-  test(`${kind}: any range of a data blob is read, and damage fails only the ranges that it touches`, async () => {
+  test(`${kind}: a range read of a data blob fails only if the range is missing or damaged`, async () => {
     const made = temporaryArchive(key);
     const { archive } = made;
     const dataBlob = randomBytes(3 * BLOCK_BYTES);
@@ -129,7 +133,7 @@ for (const [kind, key] of [['plain', null] as const, ['sealed', KEY] as const]) 
   });
 }
 
-test('a wrong key, a missing key and a needless key are named as such by every read', async () => {
+test('every read fails with WRONG_KEY and the reason when the key is wrong, missing or not needed', async () => {
   const other = new ArchiveKey('f'.repeat(64));
   for (const [written, given, message] of [
     [KEY, other, `with the key ${KEY.id}, but the key ${other.id} was given`],
@@ -146,25 +150,34 @@ test('a wrong key, a missing key and a needless key are named as such by every r
   }
 });
 
-test('blocks of two sealed writes cannot be mixed, and a later format is not taken for damage', () => {
+test('an envelope that mixes the blocks of two encrypted writes is refused', () => {
   const envelope = new Envelope('name', KEY);
   const [one, other] = [0, 1].map(() => Buffer.from(envelope.wrap([randomBytes(BLOCK_BYTES + 1)]))) as [Buffer, Buffer];
   const { offset } = envelope.locate(BLOCK_BYTES, 1);
   assert.throws(() => envelope.unwrap(Buffer.concat([one.subarray(0, offset), other.subarray(offset)])), CORRUPT);
+});
+
+test('an envelope of a later format fails with UNSUPPORTED_FORMAT, not as damage', () => {
+  const envelope = new Envelope('name', KEY);
+  const one = Buffer.from(envelope.wrap([randomBytes(BLOCK_BYTES + 1)]));
   one.writeUInt32LE(2, 8);
   one.writeUInt32LE(crc32c(one, 0, 28), 28);
   assert.throws(() => envelope.unwrap(one), { code: 'UNSUPPORTED_FORMAT' });
 });
 
-test('a segment is refused if it has a gap, or is not what its name says', async () => {
+test('a segment with a gap cannot be written', async () => {
+  const { archive } = temporaryArchive();
+  await assert.rejects(archive.putSegment({ batches: [...batchesOf(1, 1), ...batchesOf(3, 3)], dataBlobs: [] }));
+});
+
+test('a segment whose content does not match its name is refused as corrupt', async () => {
   const made = temporaryArchive();
   const { archive } = made;
-  await assert.rejects(archive.putSegment({ batches: [...batchesOf(1, 1), ...batchesOf(3, 3)], dataBlobs: [] }));
   const name = await archive.putSegment(SEGMENT);
   const other = { ...name, lastIndex: 3 };
   copyFileSync(made.pathOf(segmentKey(name)), made.pathOf(segmentKey(other)));
   await assert.rejects(archive.getSegment(other), CORRUPT);
-  // Without a key, anybody can make an envelope that passes.
+  // In an unencrypted archive, anybody can make a valid envelope, so the content must be checked too.
   const content = new Envelope(`${CLUSTER}/${segmentKey(name)}`, null).unwrap(
     readFileSync(made.pathOf(segmentKey(name))),
   );
@@ -174,7 +187,7 @@ test('a segment is refused if it has a gap, or is not what its name says', async
   }
 });
 
-test('a snapshot goes in parts, and is listed only while it has them all', async () => {
+test('a snapshot is listed only while the archive has all of its parts', async () => {
   const made = temporaryArchive(KEY);
   const { archive } = made;
   const blocks = Array.from({ length: 65 }, () => randomBytes(100));
@@ -199,13 +212,17 @@ test('a snapshot goes in parts, and is listed only while it has them all', async
   await assert.rejects(allOf(read), { code: 'RANGE_GONE', message: /parts\/.*01 is missing/ });
 });
 
-test('a key file is private, read back, and never overwritten', async () => {
+test('a key file', async (context) => {
   const made = temporaryArchive();
   const path = join(made.folder, 'key');
   const { id } = await createKeyFile(path);
-  await assert.rejects(createKeyFile(path), { code: 'NOT_EMPTY' });
-  assert.deepEqual([(await readKeyFile(path)).id, statSync(path).mode & 0o777], [id, 0o600]);
-  writeFileSync(path, 'a password');
-  for (const wrong of [path, `${path}.missing`, '/dev/zero'])
-    await assert.rejects(readKeyFile(wrong), { code: 'BAD_OPTION' });
+  await context.test('is never overwritten', () => assert.rejects(createKeyFile(path), { code: 'NOT_EMPTY' }));
+  await context.test('yields the same key again, and only to its owner', async () => {
+    assert.deepEqual([(await readKeyFile(path)).id, statSync(path).mode & 0o777], [id, 0o600]);
+  });
+  await context.test('is refused if it is malformed, missing or endless', async () => {
+    writeFileSync(path, 'a password');
+    for (const wrong of [path, `${path}.missing`, '/dev/zero'])
+      await assert.rejects(readKeyFile(wrong), { code: 'BAD_OPTION' });
+  });
 });

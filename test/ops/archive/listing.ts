@@ -1,4 +1,4 @@
-/** All names in a small archive at once. */
+/** Lists all objects of a small archive in memory. */
 import type { Archive } from '../../../src/ops/archive/archive.ts';
 import { FOLDERS, parsePartKey, type SnapshotName } from '../../../src/ops/archive/format/names.ts';
 
@@ -8,7 +8,7 @@ async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
   return found;
 }
 
-/** In the reverse of the order of writing, so whatever a listed object needs is listed too, while a writer goes on. */
+/** Lists in reverse order of writing, so the dependencies of a listed object are listed too, even during writes. */
 export async function listingOf(archive: Archive) {
   const lister = archive.lister();
   const snapshots: SnapshotName[] = [];

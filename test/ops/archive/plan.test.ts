@@ -1,4 +1,7 @@
-/** Spans, holes, restores and retention on random listings, against a model that goes entry by entry. */
+/**
+ * Tests the planning of restores and of retention. Property tests compare the plans for random listings with a simple
+ * model that goes entry by entry. The later tests prune real folders.
+ */
 
 import assert from 'node:assert/strict';
 import { rmSync, truncateSync, utimesSync, writeFileSync } from 'node:fs';
@@ -29,7 +32,7 @@ import { listingOf } from './listing.ts';
 const END = 24;
 const RUNS = { numRuns: budget(300, 20_000) };
 const from = (first: number, last: number): number[] => Array.from({ length: last - first + 1 }, (_, at) => first + at);
-/** Neighbours share a time, and some times have no entry. */
+/** Pairs of entries share a time, and odd times have no entry. */
 const millisOf = (index: number): number => 2 * Math.ceil(index / 2);
 const anIndex = fc.integer({ min: 1, max: END });
 
@@ -63,7 +66,7 @@ function carryOut({ snapshot, segments }: RestorePlan, until?: Until): number {
   return index;
 }
 
-test('spans are just what can be restored, and holes just what is missing after the first', () => {
+test('spans cover exactly the restorable indexes, and holes exactly the later missing entries', () => {
   const property = fc.property(aListing, (listing) => {
     const indexes = restorable(listing);
     assert.deepEqual(
@@ -80,7 +83,7 @@ test('spans are just what can be restored, and holes just what is missing after 
   fc.assert(property, RUNS);
 });
 
-test('an index is restored exactly if it can be, and otherwise the nearest that can is named', () => {
+test('planRestore reaches every restorable index, and otherwise names the nearest restorable index', () => {
   const property = fc.property(aListing, (listing) => {
     const indexes = restorable(listing);
     for (const index of from(1, END + 1)) {
@@ -99,7 +102,7 @@ test('an index is restored exactly if it can be, and otherwise the nearest that 
   fc.assert(property, RUNS);
 });
 
-test('a restore until a time has every entry of that time that the archive knows of, and one without a limit has all', () => {
+test('a restore includes every archived entry up to its time, or all entries if it has no limit', () => {
   const property = fc.property(aListing, (listing) => {
     const end = from(0, END).findLast((index) => hasEntry(listing, index) || hasSnapshot(listing, index)) ?? 0;
     for (const millis of from(0, END + 1)) {
@@ -114,7 +117,7 @@ test('a restore until a time has every entry of that time that the archive knows
   fc.assert(property, RUNS);
 });
 
-test('a generation restores what the whole listing does, whichever pointers are lost or lead nowhere', async () => {
+test('one generation restores the same as the whole listing, even with lost or dangling pointers', async () => {
   const property = fc.asyncProperty(aListing, fc.array(aSnapshot), anIndex, async (whole, pointed, at) => {
     const heads = whole.snapshots.flatMap((name) => [snapshotKey(name), partKey(uploadOf(name), 0)]);
     const keys = [...new Set([...whole.segments.map(segmentKey), ...heads, ...pointed.flatMap(pointerKeys)])].sort();
@@ -134,8 +137,8 @@ test('a generation restores what the whole listing does, whichever pointers are 
   await fc.assert(property, RUNS);
 });
 
-test('retention keeps all that its time needs, and whatever is listed can be restored wherever it is stopped', async () => {
-  // Data blob n is committed by entry n, and is needed until the entry before `ends[n - 1]`.
+test('retention never deletes what a restore still needs, wherever it is interrupted', async () => {
+  // Data blob n is committed by entry n, and is live for `lengths[n - 1]` entries.
   const someDataBlobs = fc.array(fc.integer({ min: 1, max: END }), { minLength: END, maxLength: END });
   const someOrder = fc.array(fc.nat(), { minLength: 80, maxLength: 80 });
   const property = fc.asyncProperty(
@@ -189,7 +192,10 @@ test('retention keeps all that its time needs, and whatever is listed can be res
 const nowMillis = Date.now();
 const millisOfDay = (day: number): number => nowMillis - (40 - day) * DAY_MILLIS;
 
-/** Forty days, with a snapshot on days 10, 20 and 30. Data blob 1 lives on; data blobs 2, 3 and 4 are each live at one of them. */
+/**
+ * Writes forty days of history, with snapshots on days 10, 20 and 30. Data blob 1 is live in all three snapshots. Data
+ * blobs 2, 3 and 4 are each live in one snapshot.
+ */
 async function fill(archive: Archive) {
   for (const id of [1, 2, 3, 4]) await archive.putDataBlob(id, [Buffer.from('records')]);
   for (let day = 1; day < 40; day += 5)
@@ -216,7 +222,7 @@ async function summaryOf(archive: Archive) {
   return { spans, dataBlobs: [...listing.dataBlobs.keys()], uploads: listing.uploads.size };
 }
 
-test('only what the newest snapshot before the time replaces is deleted', async () => {
+test('pruning deletes only what the newest snapshot before the retention period replaces', async () => {
   const made = temporaryArchive();
   const { archive } = made;
   await fill(archive);
@@ -227,7 +233,7 @@ test('only what the newest snapshot before the time replaces is deleted', async 
   assert.deepEqual(await summaryOf(archive), { spans: [[30, 40]], dataBlobs: [1, 4], uploads: 1 });
 });
 
-test('the loss of the oldest objects is found, and retention looks like none wherever it is stopped', async () => {
+test('verification reports the loss of the oldest objects, but not their deletion by retention', async () => {
   const { archive, names } = temporaryArchive();
   const [first, second] = await fill(archive);
   const losses = async () =>
@@ -245,7 +251,7 @@ test('the loss of the oldest objects is found, and retention looks like none whe
     }
 });
 
-test('readers go from generation to generation, as far as a hole', async () => {
+test('readers continue across generations and stop at a hole', async () => {
   const { archive } = temporaryArchive();
   await fill(archive);
   const read = async (history: ReturnType<typeof historyFrom>): Promise<number[]> => {
@@ -262,7 +268,7 @@ test('readers go from generation to generation, as far as a hole', async () => {
   assert.deepEqual(await read(historyOfOneCode(archive, undefined)), from(21, 40));
 });
 
-test('a snapshot that is damaged, or has lost a data blob, replaces nothing', async () => {
+test('pruning does not rely on a snapshot that is damaged or lacks a data blob', async () => {
   const made = temporaryArchive();
   const { archive } = made;
   const [, second] = await fill(archive);
@@ -273,7 +279,7 @@ test('a snapshot that is damaged, or has lost a data blob, replaces nothing', as
   assert.deepEqual(await summaryOf(archive), { spans: [[10, 40]], dataBlobs: [1, 2, 3], uploads: 3 });
 });
 
-test('what an upload has left goes with the history around it, and what is not ours stays', async () => {
+test('pruning deletes the old remains of interrupted uploads, and keeps foreign files', async () => {
   const made = temporaryArchive();
   await fill(made.archive);
   const [slow, dead] = [25, 6].map((index) => uploadOf({ index, tag: 'a'.repeat(16) })) as [string, string];

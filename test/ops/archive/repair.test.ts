@@ -1,3 +1,4 @@
+/** Tests how the leader repairs and verifies archived data blobs from the scribes' copies, with fake scribes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Peer } from '../../../src/net/rpc/peers.ts';
@@ -10,7 +11,7 @@ import { BLOB_BLOCK_BYTES, encodePieces } from '../../../src/wire/blob.ts';
 import { NO_CATALOG } from '../../../src/wire/data-blob.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 
-test('a lost data blob is not written again from a copy that may be short', async (context) => {
+test('repair does not rewrite a lost data blob from a copy that may be truncated', async (context) => {
   const clusterId = 'ab'.repeat(16);
   const bytes = Buffer.alloc(BLOB_BLOCK_BYTES, 'data');
   const { signal } = context;
@@ -35,7 +36,7 @@ test('a lost data blob is not written again from a copy that may be short', asyn
   assert.ok(bytes.equals(await archive.getDataBlob(7)));
 });
 
-test('a data blob that the scribes do not deliver fails its verification, unless it has died meanwhile', async () => {
+test('verification fails for a data blob that the scribes cannot deliver, unless it is no longer live', async () => {
   const before = { index: 9, through: 9, live: [7], open: [] };
   const holder = { dataBlobs: new Map([[7, { size: 1, isWhole: true }]]) };
   const verifyWith = (live: readonly number[]): Promise<void> => {

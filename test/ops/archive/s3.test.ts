@@ -1,4 +1,4 @@
-/** Real S3 servers as stores, and what becomes of a call when the way to them fails. */
+/** Tests the S3 store against real S3 servers, through a proxy that injects faults, and against fake AWS endpoints. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -14,15 +14,15 @@ import { temporaryDirectory } from '../../harness/temporary.ts';
 import { ALL, checkContract, keysOf } from './store-contract.ts';
 
 for (const kind of S3_KINDS)
-  test(`${kind} keeps the contract`, { skip: noS3Server(kind) }, async (context) => {
+  test(`${kind} fulfils the store contract`, { skip: noS3Server(kind) }, async (context) => {
     await using server = await startS3Server(kind);
     useEndpoint(server.endpoint);
     await checkContract(context, `s3://${BUCKET}/some/prefix`, 1010);
-    await context.test('a missing bucket and wrong credentials are not taken for an empty archive', checkRefusals);
+    await context.test('a missing bucket or wrong credentials fail instead of appearing empty', checkRefusals);
     await checkFaults(context, server.endpoint);
   });
 
-test('the endpoint is the one that the tools of AWS take, and the bucket is in the path', async (context) => {
+test("the S3 store selects its endpoint as AWS's tools do, and puts the bucket in the path", async (context) => {
   const paths: string[] = [];
   const server = createServer(({ url = '' }, answer) => {
     paths.push(url.split('?')[0]!);
@@ -118,7 +118,7 @@ async function checkFaults(context: TestContext, endpoint: string): Promise<void
   const failed = { code: 'STORE_FAILED' };
 
   for (const fault of ['reset', 'silence', 'slowDown', 'notFound', 'emptyAnswer', 'cutBody', 'stalledBody'] as const)
-    await context.test(`${fault}: every call fails, and none says that an object is missing or short`, async () => {
+    await context.test(`${fault}: every call fails instead of reporting a missing or short object`, async () => {
       proxy.fault = () => fault;
       const used = fault === 'silence' || fault === 'stalledBody' ? hasty : store;
       await Promise.all([
@@ -131,7 +131,7 @@ async function checkFaults(context: TestContext, endpoint: string): Promise<void
       assert.deepEqual(await store.get('a/b', ALL), bytes);
     });
 
-  await context.test('a single fault is overcome by asking again', async () => {
+  await context.test('a retry overcomes a single fault', async () => {
     for (const fault of ['reset', 'slowDown', 'lostAnswer', 'cutBody'] as const) {
       const before = proxy.faults;
       proxy.fault = () => (proxy.faults === before ? fault : 'none');

@@ -1,4 +1,4 @@
-/** What the archiver keeps in memory, and which data blobs it names. The whole of it runs in sim/system. */
+/** Tests the in-memory parts of the archive service in isolation. The tests in sim/system run the whole service. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Batch } from '../../../src/core/types.ts';
@@ -16,7 +16,7 @@ const batchAt = (firstIndex: number, bytes = 10): Batch => {
 };
 const indexesOf = (batches: readonly Batch[]): number[] => batches.map(({ firstIndex }) => firstIndex);
 
-test('a segment is due after a while, and keeps its bytes although the batches and the slabs are reused', () => {
+test('the tail yields a segment after a delay, intact although batches and slabs are reused', () => {
   let now = 0;
   const tail = new Tail({ now: () => now, setTimer: () => () => {} });
   const add = (index: number): void => {
@@ -38,7 +38,7 @@ test('a segment is due after a while, and keeps its bytes although the batches a
     assert.ok(Buffer.from(bytes).equals(batchAt(firstIndex, 400 * KIBIBYTE).bytes));
 });
 
-test('a full tail forgets', () => {
+test('a full tail drops its oldest batches', () => {
   const tail = new Tail({ now: () => 0, setTimer: () => () => {} });
   const batch = batchAt(1, 900 * KIBIBYTE);
   for (let firstIndex = 1; firstIndex <= 100; firstIndex++) tail.add({ ...batch, firstIndex });
@@ -47,7 +47,7 @@ test('a full tail forgets', () => {
   assert.equal(tail.first?.firstIndex, 91);
 });
 
-test('a data blob is named wherever it may have been committed or needed, also if no catalog ever showed it', () => {
+test('the table lists a data blob wherever it may have been committed or live, even if no catalog showed it', () => {
   const table = new DataBlobTable();
   table.learn({ index: 30, through: 20, live: [20], open: [] }, [10, 20, 28]);
   assert.deepEqual(
@@ -60,7 +60,7 @@ test('a data blob is named wherever it may have been committed or needed, also i
   assert.deepEqual(table.forgetBefore(40), [10]);
 });
 
-test('a data blob is named only once it is closed, and not by entries that are too late to commit it', () => {
+test('the table lists a data blob only once it is closed, and not for entries too late to commit it', () => {
   const table = new DataBlobTable();
   const ids = Array.from({ length: 40 }, (_, at) => 10 + at);
   table.learn({ index: 60, through: 49, live: ids, open: [48] }, ids);
@@ -72,7 +72,7 @@ test('a data blob is named only once it is closed, and not by entries that are t
   assert.deepEqual([table.committedIn(61, 70), table.liveAt(65), table.hasUnnoted(closed)], [[48], ids, false]);
 });
 
-test('a scribe deletes by a catalog once the archive has reached it, or when it must', () => {
+test('a scribe deletes by a catalog once that is archived, or earlier if dead data blobs take too much space', () => {
   const waiting = new WaitingCatalogs();
   const calm = { maxUnarchivedBytes: 100, deadBytes: 100, isShortOfSpace: false };
   const dueAt = (archived: number, more = {}) => waiting.takeDue({ ...calm, archived, ...more })?.index;

@@ -1,4 +1,4 @@
-/** What every store must do, as subtests. */
+/** The behaviour that every store of an archive must have, as subtests that run against folders and S3 servers. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import type { TestContext } from 'node:test';
@@ -26,7 +26,7 @@ export async function checkContract(context: TestContext, url: string, listedKey
     await store.delete(['a/b']);
   });
 
-  await context.test('what is put is read, whole and by range, and can be replaced', async () => {
+  await context.test('an object can be read whole or by range, and can be replaced', async () => {
     await store.put('a/b', [Buffer.from('0123'), Buffer.from('456789')]);
     const ranges = [
       ALL,
@@ -42,7 +42,7 @@ export async function checkContract(context: TestContext, url: string, listedKey
       assert.deepEqual([key, bytes, Math.abs(writtenMillis - Date.now()) < 3_600_000], ['a/b', 3, true]);
   });
 
-  await context.test('of two writers of one large object, one wins whole', async () => {
+  await context.test('two concurrent writes of a large object leave one version intact', async () => {
     const versions = [randomBytes(9 * 2 ** 20), randomBytes(9 * 2 ** 20)];
     await Promise.all(versions.map((bytes) => store.put('a/large', [bytes])));
     const read = await store.get('a/large', ALL);
@@ -50,7 +50,7 @@ export async function checkContract(context: TestContext, url: string, listedKey
     assert.deepEqual(await keysOf(store, 'a/'), ['a/b', 'a/large']);
   });
 
-  await context.test('a listing is complete and in order, from any key on, and of one folder only', async () => {
+  await context.test('a listing has all keys of one folder after the start key, in order', async () => {
     const keys = Array.from({ length: listedKeys }, (_, number) => `c/log/${String(number).padStart(5, '0')}-x`);
     for (let start = 0; start < keys.length; start += 16)
       await Promise.all(keys.slice(start, start + 16).map((key) => store.put(key, [Buffer.from(key)])));

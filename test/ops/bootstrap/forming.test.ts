@@ -1,4 +1,8 @@
-/** Forming under random schedules: every question, answer and write is an event of its own, between crashes and wipes. */
+/**
+ * Tests the protocol by which blank scribes form a cluster, under random schedules. Every query, answer and write is a
+ * separate step, and crashes and wiped volumes come between the steps. Further tests plant a bug in one rule each, to
+ * show that the simulation finds that bug.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
@@ -29,10 +33,11 @@ interface Volume {
 interface Pod {
   readonly peer: Peer;
   volume: Volume;
-  /** Null while it is down. */
+  /** The scribe's process, as a generator that yields between steps. Null while the pod is down. */
   process: Iterator<void> | null;
 }
 
+/** Simulates one schedule for some scribes and one worker. `run` throws if the scribes split or get stuck. */
 class World {
   readonly #rules: Rules;
   readonly #pods: Pod[];
@@ -117,7 +122,7 @@ class World {
     }
   }
 
-  /** A volume that a led cluster counts as a member never founds another one. */
+  /** Checks that a volume does not found a new cluster if it is a member of a cluster that has had a leader. */
   #checkForgotten(clusterId: string, { blank }: Volume): void {
     const forgotten = blank.bootstrapPromises.some(
       (promised) => promised.clusterId !== clusterId && this.#led.has(promised.clusterId),
@@ -138,9 +143,9 @@ function explore(changed: Partial<Rules>): void {
   for (let seed = 0; seed < SCHEDULES; seed++) new World({ nextStep, whyNotFirstLeader, ...changed }, seed).run();
 }
 
-test('forming neither splits nor sticks, whatever is wiped when', () => explore({}));
+test('scribes always form exactly one cluster, whenever they crash or are wiped', () => explore({}));
 
-test('a scribe that formats after one round of answers makes two clusters', () => {
+test('the simulation catches a scribe that formats after one round of answers', () => {
   const hasty: typeof nextStep = (blank, answers) => {
     const step = nextStep(blank, answers);
     return step.kind === 'wait' && answers.every(({ kind }) => kind === 'blank')
@@ -150,7 +155,7 @@ test('a scribe that formats after one round of answers makes two clusters', () =
   assert.throws(() => explore({ nextStep: hasty }), /two clusters|has no vote/);
 });
 
-test('a scribe that takes silent peers for absent makes two clusters', () => {
+test('the simulation catches a scribe that ignores silent peers', () => {
   const heard = (answers: readonly Answer[]) => answers.filter(({ kind }) => kind !== 'silent');
   assert.throws(
     () => explore({ nextStep: (blank, answers) => nextStep(blank, heard(answers)) }),
@@ -158,17 +163,17 @@ test('a scribe that takes silent peers for absent makes two clusters', () => {
   );
 });
 
-test('a scribe that forgets its older promises loses its vote', () => {
+test('the simulation catches a scribe that forgets its older promises', () => {
   const forgetful: typeof nextStep = (blank, answers) =>
     nextStep({ ...blank, bootstrapPromises: blank.bootstrapPromises.slice(-1) }, answers);
   assert.throws(() => explore({ nextStep: forgetful }), /has no vote/);
 });
 
-test('a worker that leads before all scribes are formatted lets a cluster be forgotten', () => {
+test('the simulation catches a worker that leads before all scribes are formatted', () => {
   assert.throws(() => explore({ whyNotFirstLeader: () => null }), /formed anew/);
 });
 
-test('a blank scribe replaces its former self, after calling off a replacement that cannot end', () => {
+test('a wiped scribe replaces its former self, after cancelling a replacement that cannot finish', () => {
   const member = (scribeId: string, storageUuid: string) => ({ scribeId, storageUuid, address: `${scribeId}:1` });
   const own = member('a', '3');
   const other = member('b', '4');
@@ -181,11 +186,14 @@ test('a blank scribe replaces its former self, after calling off a replacement t
   assert.equal(changeFor(own, false, { scribes: [other] }), null, 'a removed scribe stays out');
 });
 
-test('a scribe finds itself among the peers, or says how to tell it', () => {
+test('a scribe finds itself among the peers by its address or host name', () => {
   const peers = peersAt(['s-0.s:7101', '10.0.0.1:7101']);
   assert.equal(ownPeer(peers, undefined, 's-0.s.default')?.scribeId, 's-0');
   assert.equal(ownPeer(peers, '10.0.0.1:7101', 's-0')?.scribeId, '10.0.0.1-7101');
   assert.equal(ownPeer(peers, undefined, 'laptop'), undefined);
+});
+
+test('peers get distinct ids from their addresses', () => {
   assert.deepEqual(
     peersAt(['a.x:1', 'a.y:1', 'b.x:1', 'localhost:1', '[::1]:2']).map(({ scribeId }) => scribeId),
     ['a.x-1', 'a.y-1', 'b', 'localhost-1', '__1-2'],

@@ -1,4 +1,4 @@
-/** What goes wrong in running servers reaches the health checker, and leaves it when its remedy is followed. */
+/** Causes faults in real servers, and tests that alarms report them and end when the faults are fixed. */
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
@@ -42,7 +42,7 @@ const BILLS = {
   'tokens.json': formatTokenFile([]),
 };
 
-test('a failed timer, a stopped group and a lost token file show until they are fixed', async (context) => {
+test('alarms for a failed timer, a stopped group and a lost token file last until they are fixed', async (context) => {
   const rig = await startRig(context);
   const home = writeTree(BILLS);
   const machine = { module: pathToFileURL(join(home, 'bills.mjs')) };
@@ -75,11 +75,13 @@ test('a failed timer, a stopped group and a lost token file show until they are 
   await machineClient(worker).failedTimers.drop([0], LONG);
   await until('all to end', () => worker.status().alarms?.length === 0 || undefined);
 
-  const refusal = { code: 'CHANGE_REFUSED', message: /does not require the service logs/ };
-  await assert.rejects(upgradeMachine(contacts, join(home, 'plain.mjs')), refusal);
+  await context.test('a code upgrade to a machine without named logs is then refused', async () => {
+    const refusal = { code: 'CHANGE_REFUSED', message: /does not require the service logs/ };
+    await assert.rejects(upgradeMachine(contacts, join(home, 'plain.mjs')), refusal);
+  });
 });
 
-test('an alarm from the statistics of a service is logged when it begins and ends, although nobody asks for a status', async (context) => {
+test("a service's alarm is logged when it begins and ends, even without status requests", async (context) => {
   const kind: AlarmKind = { code: 'late-mail', severity: 'warning', costs: 'users wait', remedy: 'start the relay' };
   let isLate = true;
   const mail: ServiceFactory = ({ alarms }) => ({
@@ -98,7 +100,7 @@ test('an alarm from the statistics of a service is logged when it begins and end
   assert.deepEqual(logged, ['mail is late', 'an alarm has ended']);
 });
 
-test('an engine that dies at every start can be asked why, and serves again once it is fixed', async (context) => {
+test('a worker whose engine dies at every start reports a crash loop until the engine is fixed', async (context) => {
   let isBroken = true;
   class Dying extends Dice {
     override start(worker: EngineContext): Promise<EngineServer> {
@@ -117,7 +119,7 @@ test('an engine that dies at every start can be asked why, and serves again once
   await until('it to serve', () => worker.whyNotReady() === null || undefined);
 });
 
-test('a withdrawn certificate is named as the reason, by its holder and by the health checker', async (context) => {
+test('problems with certificates are reported', async (context) => {
   const rig = await createRig(context, { scribes: 1 });
   const authority = await newAuthority();
   const { clusterId, scribes } = rig.file;
@@ -131,15 +133,20 @@ test('a withdrawn certificate is named as the reason, by its holder and by the h
   await rig.format();
   const scribe = await rig.startScribe(0, { tls: ofScribe });
   const worker = await rig.startWorker('w', { tls: ofWorker, machine: { module: release(1) } });
-  await until(
-    'the reason',
-    () => worker.whyNotReady()?.match(/^BAD_CERTIFICATE: .*worker w was withdrawn/) ?? undefined,
-  );
-
-  const opened = await openSecurity(ofOperator);
-  context.after(opened.release);
-  const contacts = { access: { clusterId, security: opened.security }, scribes: [scribe.address], workers: [] };
-  assert.match((await finds(contacts, 'refused-certificate')).message, /of scribe .* was withdrawn/);
-  writeFileSync(join(ofScribe, 'tls.key'), 'half a key');
-  await until('the file to show', () => scribe.status().alarms?.find(({ code }) => code === 'unusable-file'));
+  await context.test('a worker gives its revoked certificate as the reason why it is not ready', async () => {
+    await until(
+      'the reason',
+      () => worker.whyNotReady()?.match(/^BAD_CERTIFICATE: .*worker w was withdrawn/) ?? undefined,
+    );
+  });
+  await context.test('the health checker names the revoked certificate of a scribe', async () => {
+    const opened = await openSecurity(ofOperator);
+    context.after(opened.release);
+    const contacts = { access: { clusterId, security: opened.security }, scribes: [scribe.address], workers: [] };
+    assert.match((await finds(contacts, 'refused-certificate')).message, /of scribe .* was withdrawn/);
+  });
+  await context.test('a scribe raises an alarm when its key file becomes unusable', async () => {
+    writeFileSync(join(ofScribe, 'tls.key'), 'half a key');
+    await until('the file to show', () => scribe.status().alarms?.find(({ code }) => code === 'unusable-file'));
+  });
 });

@@ -1,4 +1,4 @@
-/** Certificates in directories: made, renewed, withdrawn, and signed by another authority, while servers use them. */
+/** Tests how the operator's tools issue, renew and revoke certificates in directories, and replace the authority. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { createPrivateKey, X509Certificate } from 'node:crypto';
@@ -23,7 +23,7 @@ import { ManualClock } from '../../harness/manual-clock.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 
 const CLUSTER = 'c'.repeat(32);
-/** Of such a life, counted from an hour ago, less than a third is left. */
+/** A lifetime in days. Certificates are valid from an hour ago, so less than a third is left and renewal is due. */
 const FEW_MINUTES = 0.01;
 
 describe('certificates in directories', () => {
@@ -43,7 +43,7 @@ describe('certificates in directories', () => {
   const read = (...path: string[]): string => readFileSync(join(root, ...path), 'utf8');
   const fits = (directory: string): boolean =>
     new X509Certificate(read(directory, 'tls.crt')).checkPrivateKey(createPrivateKey(read(directory, 'tls.key')));
-  /** Fails if OpenSSL, where it is installed, would not accept the certificate of one directory with the bundle of another. */
+  /** Fails if OpenSSL rejects the certificate in `directory` with the bundle of `server`. Passes without OpenSSL. */
   const verify = (server: string, directory: string): void => {
     const files = ['-CAfile', join(root, server, 'ca.crt'), join(root, directory, 'tls.crt')];
     try {
@@ -72,7 +72,7 @@ describe('certificates in directories', () => {
     verify('a', 'a');
   });
 
-  test('a directory with anything else in it is left alone, and nothing is issued for it', async () => {
+  test('no certificate is issued into a directory that has other contents', async () => {
     mkdirSync(join(root, 'a'));
     writeFileSync(join(root, 'a', 'thesis.txt'), 'two years');
     await assert.rejects(certify(authority, join(root, 'a'), order('scribe', 'a')), { code: 'NOT_EMPTY' });
@@ -82,7 +82,7 @@ describe('certificates in directories', () => {
     assert.equal((await authority.issued()).length, 1);
   });
 
-  test('what ends soon is renewed with a new key, for the same holder and hosts, and keeps its permissions', async () => {
+  test('a certificate that expires soon gets a new key, and keeps its holder, hosts and permissions', async () => {
     const hosts = ['db-1.example', '10.0.0.7'];
     await certify(authority, join(root, 'old'), order('scribe', 'old', FEW_MINUTES, hosts));
     await certify(authority, join(root, 'fresh'), order('scribe', 'fresh'));
@@ -96,7 +96,7 @@ describe('certificates in directories', () => {
     assert.deepEqual(await renewDue(), []);
   });
 
-  test('a key that a crash has left beside the former certificate is renewed with it', async () => {
+  test('a certificate is renewed if a crash has left a key that does not match it', async () => {
     await certify(authority, join(root, 'a'), order('scribe', 'a'));
     await certify(authority, join(root, 'b'), order('scribe', 'b'));
     writeFileSync(join(root, 'a', 'tls.key'), read('b', 'tls.key'));
@@ -113,7 +113,7 @@ describe('certificates in directories', () => {
     assert.equal(read('a', 'ca.crt'), before);
   });
 
-  test('who is withdrawn loses all certificates and gets none by renewal, but can be given a new one', async () => {
+  test('a revoked holder has no valid certificate until a new one is issued explicitly', async () => {
     await certify(authority, join(root, 'a'), order('scribe', 'a'));
     const first = await certify(authority, join(root, 'app'), order('client', 'app'));
     const second = await certify(authority, join(root, 'app'), order('client', 'app', FEW_MINUTES));
@@ -126,7 +126,7 @@ describe('certificates in directories', () => {
     await assert.rejects(authority.revoke('client/nobody'), { code: 'BAD_OPTION' });
   });
 
-  test('a holder that is withdrawn after its certificate has ended is not renewed', async () => {
+  test('a holder that is revoked after its certificate has expired is not renewed', async () => {
     await certify(authority, join(root, 'late'), order('client', 'late', -FEW_MINUTES));
     assert.equal(await authority.revoke('client/late'), 1);
     assert.ok(!(await renewDue()).includes('late'));
@@ -151,7 +151,7 @@ describe('certificates in directories', () => {
     assert.ok(accepts('b', renewed.certificate) && !accepts('b', old.certificate));
   });
 
-  test('a server renews its own certificate at the start and later, and warns once where it cannot', async () => {
+  test('a server renews its own certificate at start and later, or warns once if it has no authority', async () => {
     const clock = new ManualClock();
     const directory = join(root, 'a');
     let renewed = (): void => {};

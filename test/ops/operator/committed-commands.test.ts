@@ -1,4 +1,4 @@
-/** A feed that is behind at a snapshot goes on, holds what it reads, and can begin again from a snapshot. */
+/** Tests how the change feed and readers of snapshots cope with compaction of the log, on a real cluster. */
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
@@ -26,29 +26,37 @@ async function start(context: TestContext, more: Partial<WorkerNodeOptions> = {}
 
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 
-test('a feed goes on after a snapshot; after compaction it is refused, or begins again from the state', async (context) => {
+test('a feed', async (context) => {
   const { scribe, worker, write, read } = await start(context);
   await write('a');
   const from = await write('b');
   await worker.takeSnapshot();
   const c = await write('c');
-  assert.deepEqual(await read({ from }), ['b', 'c']);
+  await context.test('reads across a snapshot while the log is kept', async () => {
+    assert.deepEqual(await read({ from }), ['b', 'c']);
+  });
   await until('a state hash', () => worker.status().appliedIndex > c || undefined);
   const { id } = await worker.takeSnapshot({ compact: true });
   await write('d');
   assert.deepEqual(scribe.status().logStart, id);
-  assert.deepEqual(await read({}), ['d']);
-  assert.deepEqual(await read({ from: c + 1 }), ['d'], 'it has missed only a state hash');
-  await assert.rejects(read({ from: c }), { code: 'RANGE_GONE', message: /onSnapshot/ });
-  const states: unknown[] = [];
-  const onSnapshot: CommittedOptions['onSnapshot'] = ({ index, pieces }) =>
-    void states.push([index, Array.from(pieces, textOf)]);
-  assert.deepEqual(await read({ from, onSnapshot }), ['d']);
-  assert.deepEqual(await read({ from: id.index + 1, onSnapshot }), ['d']);
-  assert.deepEqual(states, [[id.index, ['a', 'b', 'c']]]);
+  await context.test('starts after the compacted entries if it misses no command', async () => {
+    assert.deepEqual(await read({}), ['d']);
+    assert.deepEqual(await read({ from: c + 1 }), ['d'], 'it has missed only a state hash');
+  });
+  await context.test('fails with RANGE_GONE if compaction has dropped a command that it needs', async () => {
+    await assert.rejects(read({ from: c }), { code: 'RANGE_GONE', message: /onSnapshot/ });
+  });
+  await context.test('passes the snapshot to onSnapshot in place of dropped commands', async () => {
+    const states: unknown[] = [];
+    const onSnapshot: CommittedOptions['onSnapshot'] = ({ index, pieces }) =>
+      void states.push([index, Array.from(pieces, textOf)]);
+    assert.deepEqual(await read({ from, onSnapshot }), ['d']);
+    assert.deepEqual(await read({ from: id.index + 1, onSnapshot }), ['d']);
+    assert.deepEqual(states, [[id.index, ['a', 'b', 'c']]]);
+  });
 });
 
-test('a live feed that is overtaken by compaction goes on from the snapshot, without gap or repeat', async (context) => {
+test('a live feed that compaction overtakes continues from the snapshot, without gap or repeat', async (context) => {
   const { where, worker, write } = await start(context);
   await write('a');
   let copy: string[] = [];
@@ -66,7 +74,7 @@ test('a live feed that is overtaken by compaction goes on from the snapshot, wit
   assert.deepEqual(copy, ['A', 'B', 'C', 'd']);
 });
 
-test('a snapshot that is being read outlives newer ones, and the log after it stays', async (context) => {
+test('a scribe keeps a snapshot that is being read, although newer snapshots replace it', async (context) => {
   const { where, scribe, worker, write } = await start(context, { retainLogMillis: 0 });
   await write('a');
   const first = await worker.takeSnapshot({ compact: true });

@@ -1,4 +1,4 @@
-/** Logs of running scribes are compared from where all of them have entries, since each may have dropped its start. */
+/** Tests `compareLogs` on real scribes with prepared logs, some of which have dropped their start. */
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
@@ -22,7 +22,7 @@ interface Shape {
   readonly dropped?: number;
 }
 
-/** A scribe for each shape. All know that the entries up to LAST are committed, as far as they have them. */
+/** Starts a scribe for each shape. Each scribe knows that all of its entries are committed. */
 async function startScribes(context: TestContext, shapes: readonly Shape[]) {
   const rig = await createRig(context, { scribes: shapes.length });
   await rig.format();
@@ -44,7 +44,7 @@ async function compared({ clusterId, scribes }: ClusterFile) {
   return { droppedIndex, sound, scribes: found.scribes.map(({ state, through }) => [state, through]) };
 }
 
-test('logs are compared after the latest start of any; one that ends before is behind', async (context) => {
+test('logs are compared from their latest start, and classified as equal, behind or differing', async (context) => {
   const contradicting = { last: LAST, term: 3, since: 5 };
   const { file } = await startScribes(context, [
     { last: LAST },
@@ -64,11 +64,11 @@ test('logs are compared after the latest start of any; one that ends before is b
   assert.deepEqual([sound, all[3]?.[0], all[4]?.[0]], [false, 'differs', 'differs']);
 });
 
-test('what is dropped while it is read is left out at the next attempt, of which there are not many', async (context) => {
+test('the comparison retries a limited number of times when a scribe drops entries meanwhile', async (context) => {
   const { file } = await startScribes(context, [{ last: LAST, dropped: 5 }]);
   const { status } = ScribeLog.prototype;
   let early = 1;
-  // What the scribe would have said before it dropped the start of its log.
+  // Reports the status that the scribe had before it dropped the start of its log.
   context.mock.method(ScribeLog.prototype, 'status', function (this: ScribeLog) {
     return { ...status.call(this), ...(early-- > 0 ? { logStart: ORIGIN } : {}) };
   });

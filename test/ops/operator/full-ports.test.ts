@@ -1,4 +1,4 @@
-/** An operator's commands while applications have all the places that they can get. */
+/** Tests on a real cluster that an operator's commands work while applications hold all the links that they may. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '../../../src/index.ts';

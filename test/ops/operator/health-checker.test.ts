@@ -1,4 +1,4 @@
-/** Each fault that the health checker knows, in made-up statuses of servers; and none where all is well. */
+/** Plants each known fault in made-up statuses of servers, and tests that the health checker raises the right alarm. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -111,7 +111,7 @@ const silentB = (answersAt: string | null, ...brokenLinks: readonly BrokenLink[]
   ],
   brokenLinks: [refused(null, 'b:1'), ...brokenLinks],
 });
-/** One letter for each scribe, and for the two workers. */
+/** Assigns zones: one of `letters` to each scribe, and `first` and `second` to the two workers. */
 const zoned = (letters: string, first = 'x', second = 'y'): Planted => ({
   scribes: [...letters].map((zone, at) => scribe('abc'.charAt(at), { zone })),
   w1: { zone: first },
@@ -153,7 +153,7 @@ const alone = (detail: string, ageMillis: number): Planted => ({
   ],
 });
 
-/** What looks like a fault, and is none. */
+/** States that look like faults, but must raise no alarm. */
 const HARMLESS: Readonly<Record<string, Planted>> = {
   'a scribe that lacks only the newest entries': {
     w1: { commitIndex: 900, settledIndex: 500, scribes: following(500) },
@@ -167,7 +167,7 @@ const HARMLESS: Readonly<Record<string, Planted>> = {
   'a worker that was taken away long ago': alone('worker', 3_600_000),
 };
 
-/** The part of a server's status that follows if `raise` is given its list of alarms. */
+/** Returns the `alarms` field of a server's status after `raise` has run on the server's alarms. */
 function raising(raise: (alarms: Alarms) => void) {
   const alarms = new Alarms(silentLogger, new ManualClock());
   raise(alarms);
@@ -189,13 +189,13 @@ const GROUP = { log: 'l', name: 'g', floor: 0, lag: 1, pending: 1, trimmed: 0, r
 const consuming = (more: object): Planted => ({
   w1: withLogs({ ...LOGS, groups: { count: 1, lagging: [{ ...GROUP, ...more }] } }),
 });
-/** The list of a worker whose services have checked sound statistics. It knows all kinds that they look for. */
+/** The alarms of a worker whose services have checked healthy statistics. They register every kind that they check. */
 const SOUND_SERVICES = new Alarms(silentLogger);
 updateLogsAlarms(SOUND_SERVICES, LOGS, true);
 updateTimersAlarms(SOUND_SERVICES, TIMERS, true);
 updateRollbackAlarm(SOUND_SERVICES, [], true);
 updateArchiveAlarms(SOUND_SERVICES, { ...ARCHIVE, progress: PROGRESS });
-/** What a server raises at an event. */
+/** The kinds of alarms that a server raises itself when an event occurs. */
 const REPORTED = [
   ...SERVER_ALARMS,
   ENDING_HTTP_CERTIFICATE,
@@ -212,7 +212,7 @@ const ALL_ALARMS = {
 };
 const FAILING = raised(FAILED_SERVICE, 'the service mail fails').alarms[0]!;
 
-/** What is planted, and what must be found: its code, its subject, and a part of its message. */
+/** Each row has a name, the planted fault, and the code, subject and message of the expected alarm. */
 const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = [
   [
     'a slow disk',
@@ -265,7 +265,7 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     /w2 does not reach b:1: connect/,
   ],
   [
-    'a server that others reach, but not whoever looks',
+    'a server that workers reach but the operator does not',
     { ...silentB(null), w1: { links: linksTo(SOUND, [{ address: 'b:1', state: 'up', failure: null }]) } },
     'cut-link',
     'this command → scribe b',
@@ -406,7 +406,13 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     'the cluster',
     /flushing named logs fails/,
   ],
-  ['a hold', { w1: withLogs({ ...LOGS, isHeld: true }) }, 'held-expiry', 'the cluster', /held since a restore/],
+  [
+    'expiry that is on hold',
+    { w1: withLogs({ ...LOGS, isHeld: true }) },
+    'held-expiry',
+    'the cluster',
+    /held since a restore/,
+  ],
   [
     'a timer that is late',
     { w1: withTimers({ ...TIMERS, lateMillis: 12_000 }) },
@@ -496,7 +502,13 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
   ],
   ['a stopped group', consuming({ trimmed: 1 }), 'stopped-group', 'the cluster', /1 consumer group$/],
   ['refused dead letters', consuming({ refused: 1 }), 'refused-dead-letters', 'the cluster', /1 consumer group$/],
-  ['a full follower', { w2: { memory: { share: 0.9, limitBytes: 2 ** 30 } } }, 'full-standby', 'worker w2', /90 %/],
+  [
+    'a learner with full memory',
+    { w2: { memory: { share: 0.9, limitBytes: 2 ** 30 } } },
+    'full-standby',
+    'worker w2',
+    /90 %/,
+  ],
   [
     'a refused certificate',
     { brokenLinks: [{ from: 'w2', address: 'b:1', why: 'BAD_CERTIFICATE: withdrawn' }] },
@@ -505,7 +517,7 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     /withdrawn/,
   ],
   ['missing data blobs', { b: dataBlobs({ missing: 2 }) }, 'missing-data-blob', 'scribe b', /lacks 2 data blobs/],
-  ['two of three in a zone', zoned('xxy'), 'zone-holds-entries', 'the cluster', /zone x \(a, b\)/],
+  ['two of three scribes in one zone', zoned('xxy'), 'zone-holds-entries', 'the cluster', /zone x \(a, b\)/],
   [
     'a zone that quorums need',
     { ...zoned('xyz'), configuration: ALL_ELECT },
@@ -514,12 +526,18 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     /3 to elect$/,
   ],
   ['workers in one zone', zoned('xyz', 'x', 'x'), 'zone-holds-workers', 'the cluster', /zone x/],
-  ['a missing label', { ...zoned('xyz'), w2: {} }, 'no-zone', 'the cluster', /for w2$/],
-  ['workers that disagree', { w2: { leaderZone: 'y' } }, 'leader-zone', 'the cluster', /w1: none, w2: y/],
+  ['a worker without a zone', { ...zoned('xyz'), w2: {} }, 'no-zone', 'the cluster', /for w2$/],
+  [
+    "workers that disagree on the leader's zone",
+    { w2: { leaderZone: 'y' } },
+    'leader-zone',
+    'the cluster',
+    /w1: none, w2: y/,
+  ],
   ['a leader without spares', { w2: { spares: SPARES } }, 'no-spare', 'worker w1', /not given/],
   ['a silent spare', { w1: { spares: { ...SPARES, spares: [SILENT_SPARE] } } }, 'no-spare', 'the cluster', /d:1/],
   [
-    'one of two spares',
+    'one unreachable spare of two',
     { w1: { spares: { ...SPARES, spares: [SILENT_SPARE, { ...SILENT_SPARE, state: 'ready' }] } } },
     'unusable-spare',
     'spare at d:1',
@@ -532,7 +550,13 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     'the cluster',
     /a, b, c/,
   ],
-  ['a replacement', { w1: { spares: { ...SPARES, waiting: 'why' } } }, 'pending-replacement', 'the cluster', /why/],
+  [
+    'a pending replacement',
+    { w1: { spares: { ...SPARES, waiting: 'why' } } },
+    'pending-replacement',
+    'the cluster',
+    /why/,
+  ],
   ['no room for data blobs', { b: dataBlobs({ isFull: true }) }, 'full-of-data-blobs', 'scribe b', /no room/],
   [
     'a refused deploy',
@@ -547,7 +571,7 @@ const each = (type: string, plant: (change: object) => Planted, values: object) 
   Object.entries(values).map(([field, value]) => [`${type}.${field}`, plant({ [field]: value })] as const);
 const timing = (change: object): Planted => ({ w1: withTimers({ ...TIMERS, ...change }) });
 
-/** For each field of a status that can hold a problem: a sound cluster in which only that field does. */
+/** Maps each status field that can report a problem to a cluster in which only that field does. */
 const PROBLEMS = new Map([
   ...each('ArchiveProgress', archiving, { gaps: [{ from: 1, to: 2 }], lagMillis: 60_000 }),
   ...each('ArchiveStatus', (it) => ({ w2: withArchive({ ...ARCHIVE, ...it }) }), {
@@ -597,7 +621,7 @@ const PROBLEMS = new Map([
 ]);
 
 describe('the health checker', () => {
-  test('finds nothing wrong with a sound cluster', () => {
+  test('finds nothing wrong with a healthy cluster', () => {
     assert.deepEqual(checkHealth(factsWith({ w1: { alarms: SOUND_SERVICES.list() } })), []);
   });
 
@@ -614,7 +638,7 @@ describe('the health checker', () => {
   for (const [what, planted] of Object.entries(HARMLESS))
     test(`finds nothing in ${what}`, () => assert.deepEqual(checkHealth(factsWith(planted)), []));
 
-  test('lets a rolling restart go on only while every scribe counts', () => {
+  test('rates a cluster as bad, which pauses a rolling restart, while any scribe cannot help a quorum', () => {
     const healthWith = (planted: Planted) => healthOf(checkHealth({ cluster: factsWith(planted).cluster }));
     const lagging = { w1: { settledIndex: 900, scribes: following(800) } };
     for (const planted of [silentB(null), lagging, { b: { state: 'joining' } }, { b: { noSpace: true } }] as const)
@@ -622,7 +646,7 @@ describe('the health checker', () => {
     assert.deepEqual([healthWith({}), healthWith({ w2: host({ version: '1.1.9' }) })], ['good', 'warning']);
   });
 
-  test('lets `check` keep sight of an alarm that gets worse, or comes and goes, and pass over a restart', () => {
+  test('treats an alarm as persistent if it worsens or recurs, but not if it comes from a brief restart', () => {
     const lasting = (...polls: readonly Planted[]) =>
       persistentAlarms(polls.map((planted) => checkHealth(factsWith(planted))))?.map(({ code }) => code) ??
       'polls again';
@@ -640,7 +664,7 @@ describe('the health checker', () => {
     );
   });
 
-  test('does not hear a former leader about the cluster', () => {
+  test("ignores a former leader's alarms about the cluster", () => {
     const w2 = { ...archiving({ lagMillis: 12_000 }).w1, role: 'leader', term: LEADER.term - 1 } as const;
     assert.deepEqual(checkHealth(factsWith({ w2 })), []);
   });
@@ -673,14 +697,14 @@ describe('the health checker', () => {
     ]);
   });
 
-  test('bounds the number and the texts of the alarms of a peer', () => {
+  test('limits the number and the length of the alarms that a server reports', () => {
     const alarms = Array(5000).fill({ ...FAILING, remedy: '\n'.repeat(5000) });
     const found = checkHealth(factsWith({ w2: { alarms } }));
     assert.equal(found.length, 2048);
     assert.equal(found[0]!.remedy, ' '.repeat(1000));
   });
 
-  test('shows every problem that a status can hold', () => {
+  test('raises an alarm for every status field that can report a problem', () => {
     assert.deepEqual(problemFields().toSorted(), [...PROBLEMS.keys()].toSorted());
     for (const [field, planted] of PROBLEMS)
       assert.ok(checkHealth(factsWith(planted)).length > 0, `nothing shows ${field}`);
@@ -693,7 +717,7 @@ describe('the health checker', () => {
     assert.deepEqual([...planted].toSorted(), Object.keys(ALL_ALARMS).toSorted());
   });
 
-  test('takes this machine for wrong if all others agree', () => {
+  test("blames this machine's clock if all servers' clocks agree", () => {
     const clocks = ['a', 'b'].map((server) => ({ server, aheadMillis: -90_000, withinMillis: 5 }));
     assert.deepEqual(
       checkHealth(factsWith({ clocks })).map(({ subject, message }) => [subject, message]),
@@ -701,7 +725,7 @@ describe('the health checker', () => {
     );
   });
 
-  test('says the same as docs/reference/alarms.md', () => {
+  test('has exactly the alarms that docs/reference/alarms.md lists', () => {
     const told = listItemsOf('alarms.md').map(({ heading, item }) => {
       const [, code, costs, remedy] = /^`(.+?)`: .+ Cost: (.+)\. Remedy: (.+)\.$/.exec(item) ?? [];
       return [code, { severity: /`(\w+)`/.exec(heading)?.[1], costs, remedy }];

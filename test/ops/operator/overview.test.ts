@@ -1,4 +1,4 @@
-/** The three questions of an operator, answered from made-up statuses of servers. */
+/** Tests what the overview says about the leader, the scribes and past events, from made-up statuses of servers. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { HistoryStatus, PastEvent } from '../../../src/net/status/event-history.ts';
@@ -109,7 +109,7 @@ describe('the overview', () => {
     assert.deepEqual(describeOverview(overview).alarms, [GONE, 'scribe b: unreachable']);
   });
 
-  test('tells of each outage once, with its length', () => {
+  test('lists each outage once, with its duration', () => {
     const outages = (events: readonly PastEvent[], maxMicros: readonly number[] = []): readonly string[] => {
       const history = remembers(...events);
       const leader = {
@@ -131,13 +131,13 @@ describe('the overview', () => {
     assert.deepEqual(outages([LED_BY_W1, LOST_W1, leads]), [], 'a quick failover');
   });
 
-  test('says that a worker leads again if it has succeeded itself', () => {
+  test('says that a worker leads again if it was re-elected', () => {
     const history = remembers(event('leader', 70_000, { who: 'w2', term: LED_BY_W1.term + 1 }));
     const { tiles } = describeOverview(overviewOf(cluster(leaderSince('elected'), [scribe('a', { history })])));
     assert.equal(tiles.find(({ label }) => label === 'Last failover')?.note, 'w2 leads again');
   });
 
-  test('tells an event once that several servers have seen', () => {
+  test('merges an event that several servers have seen into one line', () => {
     const seen = remembers(LOST_W1, event('snapshot', 5000, { detail: 'up to entry 9' }));
     const all = ['a', 'b', 'c'].map((id) => scribe(id, { history: seen }));
     const { events } = overviewOf(cluster(leaderSince('elected'), all));

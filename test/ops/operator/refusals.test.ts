@@ -1,4 +1,4 @@
-/** A server that turns an operator away is never taken for absent. */
+/** Tests with a real scribe that the operator's tools never mistake a server that refuses them for an absent server. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -14,7 +14,7 @@ import { planRecovery } from '../../../src/ops/operator/offline/unsafe-recovery.
 import { createRig } from '../../harness/cluster.ts';
 import { certified, newAuthority } from '../../net/tls/certified.ts';
 
-test('without a fit certificate, an operator learns that, and formats nothing', async (context) => {
+test("the operator's tools report a refused certificate instead of treating the scribe as absent", async (context) => {
   const rig = await createRig(context);
   const authority = await newAuthority();
   const { clusterId } = rig.file;

@@ -1,4 +1,4 @@
-/** `replay` of a log whose start was dropped: the state machines begin with the snapshot. */
+/** Tests `replay` of a log whose start was dropped, so that the state machines must begin with the snapshot. */
 
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -30,7 +30,7 @@ const increments = Array.from({ length: INCREMENTS }, (_, at) => {
   return encodeBatch({ kind: 'command', term: 1, firstIndex: 2 + at, timestampMillis: 1, count, section });
 });
 
-/** The snapshot that the state machine itself makes after the entry COVERED. */
+/** Returns the snapshot that the state machine makes after the entry at index `COVERED`. */
 async function snapshotOf(genesis: Uint8Array) {
   const host = await MachineHost.start(MACHINE);
   try {
@@ -44,7 +44,7 @@ async function snapshotOf(genesis: Uint8Array) {
   }
 }
 
-test('M08: a dropped start is replaced by the snapshot, from a directory and from a running scribe', async (context) => {
+test('M08: replay starts from the snapshot if the log start is gone, for stopped and live scribes', async (context) => {
   const rig = await createRig(context);
   const directory = rig.pathOf('s0');
   await rig.format();

@@ -1,4 +1,4 @@
-/** What `check --out` writes: what helps to find a fault, and nothing that is secret. */
+/** Tests the report that `check --out` writes, from made-up statuses in which 'hunter2' marks all private text. */
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -10,7 +10,7 @@ import { writeReport } from '../../../src/ops/operator/monitor/report.ts';
 import { madeUpCluster, madeUpScribe, madeUpWorker } from '../../harness/made-up-status.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 
-test('a report has what was found, but no text of errors that may quote commands, no digests and no settings', async () => {
+async function writeSampleReport() {
   const directory = temporaryDirectory();
   const path = join(directory, 'report.json');
   const slow = alarm('slow-disk', {
@@ -36,13 +36,25 @@ test('a report has what was found, but no text of errors that may quote commands
     diskTimes: { a: { p50Micros: 64_000, maxMicros: 70_000 } },
   };
   await writeReport(path, verdict, null);
-  const text = readFileSync(path, 'utf8');
+  return { path, verdict, text: readFileSync(path, 'utf8') };
+}
+
+test('a report leaves out digests, settings and error texts that may quote commands', async () => {
+  const { text } = await writeSampleReport();
   assert.ok(!text.includes('hunter2'), text);
+});
+
+test('a report has the version, the alarms, error codes and statistics', async () => {
+  const { text } = await writeSampleReport();
   const { version, alarms, cluster, diskTimes } = JSON.parse(text);
   assert.match(version, /^\d+\.\d+\.\d+/);
   assert.equal(alarms[0].code, 'slow-disk');
   assert.equal(cluster.workers[0].notReady, 'HALTED');
   assert.deepEqual([cluster.workers[0].logs.count, cluster.workers[0].services.mail.stats.count], [3, 3]);
   assert.equal(diskTimes.a.p50Micros, 64_000);
+});
+
+test('a report does not overwrite an existing file', async () => {
+  const { path, verdict } = await writeSampleReport();
   await assert.rejects(writeReport(path, verdict, null), { code: 'NOT_EMPTY' });
 });

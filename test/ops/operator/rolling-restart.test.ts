@@ -1,4 +1,4 @@
-/** Real servers tell the health checker enough to say when the next one may be stopped, and a scribe knows when it counts. */
+/** Tests with real servers that the health checker shows when a rolling restart may stop the next server. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -12,7 +12,7 @@ const machine = {
   settings: { prefix: '#' },
 };
 
-test('a rolling restart waits for a scribe and for a worker that are not back', async (context) => {
+test('a cluster is unhealthy until a stopped scribe or worker is back', async (context) => {
   const rig = await startRig(context, { scribes: 3 });
   const { scribes } = rig.contacts;
   const alarms = async () => checkHealth({ cluster: await new ClusterWatch().poll({ scribes, workers: [] }) });

@@ -1,4 +1,4 @@
-/** Snapshots for tests of the operator's tools, and scribes' directories whose logs begin after one. */
+/** Makes snapshots for tests of the operator's tools, and makes a scribe's log begin after a snapshot. */
 import { OfflineJournal } from '../../../src/ops/operator/offline/offline-journal.ts';
 import { BlockSums, type SnapshotSource } from '../../../src/wire/checked-blocks.ts';
 import type { Snapshot } from '../../../src/wire/snapshot.ts';

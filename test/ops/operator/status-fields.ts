@@ -1,9 +1,9 @@
-/** The fields of the statuses, and which of them tell of no problem by themselves. Every other one must lead to an alarm. */
+/** Classifies the fields of the servers' statuses. Every field that is not listed here must lead to an alarm. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from '../../harness/root.ts';
 
-/** Names, settings and amounts, and parts that have a type of their own. Rules may compare them with those of other servers. */
+/** Fields that report no problem by themselves: names, settings, amounts, and parts that have their own type. */
 const STATS: Readonly<Record<string, string>> = {
   ArchiveProgress: 'index scrub snapshotIndex',
   ArchiveStatus: 'progress',
@@ -17,9 +17,9 @@ const STATS: Readonly<Record<string, string>> = {
   NodeStatus: 'scribe worker',
   ObjectsStatus: 'bytes held repaired',
   DataBlobsStatus: 'bytes excessBytes held repaired spareBytes',
-  ScribeStatus: `address archivedIndex commitIndex configuration directIo disk durableIndex electionTimeoutMillis history host
-    isShortOfSpace leader links logBytes logBytesSinceSnapshot logStart maxLeaseMillis objects dataBlobs repaired scribeId snapshot
-    storageUuid tail term workers writeMode written zone`,
+  ScribeStatus: `address archivedIndex commitIndex configuration directIo disk durableIndex electionTimeoutMillis
+    history host isShortOfSpace leader links logBytes logBytesSinceSnapshot logStart maxLeaseMillis objects dataBlobs
+    repaired scribeId snapshot storageUuid tail term workers writeMode written zone`,
   ScrubStats: 'passed repaired',
   SettingsStatus: 'kept override settings',
   SnapshotsStatus: 'logBytes',
@@ -28,11 +28,14 @@ const STATS: Readonly<Record<string, string>> = {
   TimerStats: 'nextMillis pending',
   WorkerStatus: `answeringNodeMajor appliedIndex batchesInFlight clusterId code commitIndex configuration digests
     electionTimeoutMillis engine machineSettings
-    heartbeatMillis history host incarnation leader leaderZone links machine maxBatchesInFlight role scribeZones sessions
-    settledIndex snapshots spares stages startedCode tailIndex term tookOver workerId workers zone`,
+    heartbeatMillis history host incarnation leader leaderZone links machine maxBatchesInFlight role scribeZones
+    sessions settledIndex snapshots spares stages startedCode tailIndex term tookOver workerId workers zone`,
 };
 
-/** These only tell more of a problem, or tell it a few seconds earlier. The alarm follows from another field, or a server raises it. */
+/**
+ * Fields that only add detail to a problem, or show it a few seconds earlier. Each maps to the code of the alarm, which
+ * follows from another field or which a server raises itself.
+ */
 export const DETAILS: Readonly<Record<string, string>> = {
   'ArchiveProgress.lastError': 'failing-archive',
   'ArchiveStatus.isReachable': 'unreachable-archive',
@@ -52,7 +55,10 @@ export const DETAILS: Readonly<Record<string, string>> = {
   'TimersStatus.firingError': 'failing-job',
 };
 
-/** As `Type.field`. They are read from the public declarations, so a new field counts as a problem until it is listed above. */
+/**
+ * Lists the fields that can report a problem, as `Type.field`. The fields come from the public type declarations, so a
+ * new field counts as a problem until it is listed above.
+ */
 export function problemFields(): readonly string[] {
   const declarationsOf = (module: string): string => readFileSync(join(ROOT, 'dist/src', `${module}.d.ts`), 'utf8');
   const types = [...declarationsOf('index').matchAll(/\{([^}]*)\} from '(.*)\.ts'/g)].flatMap(([, names, module]) =>

@@ -1,4 +1,4 @@
-/** Unsafe recovery on directories of scribes that do not run: what disks cannot read, disks that are full, and kill -9. */
+/** Tests unsafe recovery from the directories of stopped scribes, with damaged logs, full disks and kill -9. */
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -44,7 +44,7 @@ interface Lost {
   readonly entries: readonly Uint8Array[];
 }
 
-/** A cluster of five of which two are left, with equal logs. */
+/** Creates the directories of the two surviving scribes of a cluster of five. Their logs are equal. */
 async function twoOfFive(entries = ENTRIES, entryBytes = ENTRY_BYTES): Promise<Lost> {
   const folder = temporaryDirectory();
   const file = createCluster(SCRIBES.map((scribeId, at) => ({ scribeId, address: `127.0.0.1:${1 + at}` })));
@@ -62,7 +62,7 @@ async function twoOfFive(entries = ENTRIES, entryBytes = ENTRY_BYTES): Promise<L
   return { file, directoryOf, entries: written };
 }
 
-/** Turns a bit in the middle of this entry. */
+/** Flips a bit in the middle of the entry at `index`. */
 async function flip(directory: string, index: number): Promise<void> {
   const { blocks, segments } = await inspectDirectory(directory, 100);
   const block = blocks.filter(({ contentBytes }) => contentBytes > ENTRY_BYTES)[index - 2]!;
@@ -72,7 +72,7 @@ async function flip(directory: string, index: number): Promise<void> {
   });
 }
 
-/** Entries 2 to `last` of the new scribe are those of the old ones, and then comes the entry that names it alone. */
+/** Checks that the new scribe has the old entries 2 to `last`, followed by a configuration entry and an index jump. */
 async function assertRecovered(lost: Lost, into: string, last: number): Promise<void> {
   const file = await readClusterFile(join(into, 'cluster.json'));
   assert.notEqual(file.clusterId, lost.file.clusterId);
@@ -90,7 +90,7 @@ async function assertRecovered(lost: Lost, into: string, last: number): Promise<
   }
 }
 
-test('P31 S11: what the best disk cannot read is read from another one', async () => {
+test('P31 S11: recovery reads from another disk an entry that is damaged on the best disk', async () => {
   const lost = await twoOfFive();
   const directories = ['a', 'b'].map(lost.directoryOf);
   await flip(directories[0]!, 4);
@@ -104,7 +104,7 @@ test('P31 S11: what the best disk cannot read is read from another one', async (
   await assertRecovered(lost, into, ENTRIES);
 });
 
-test('P31: a snapshot that is damaged on every disk, each time in another block, is pieced together', async () => {
+test('P31: recovery assembles a snapshot that has a different damaged block on each disk', async () => {
   const lost = await twoOfFive();
   const directories = ['a', 'b'].map(lost.directoryOf);
   const configuration = { id: { index: 1, term: 1 }, configuration: { scribes: lost.file.scribes } };
@@ -119,7 +119,7 @@ test('P31: a snapshot that is damaged on every disk, each time in another block,
   });
 });
 
-test('P31 R24: a log that begins at a snapshot is copied with it, from any disk that can read it', async () => {
+test('P31 R24: recovery copies the snapshot at which a log begins from any disk that can read it', async () => {
   const lost = await twoOfFive();
   const [a, b] = ['a', 'b'].map(lost.directoryOf) as [string, string];
   const { scribes } = lost.file;
@@ -168,7 +168,7 @@ test('P31 R31: the new log ends before an entry that no disk can read', async ()
   await assertRecovered(lost, into, 4);
 });
 
-test('P31: a quorum that is left is refused, unless it would be halted for ever (R31)', async () => {
+test('P31: recovery refuses a surviving quorum, unless damage would halt that quorum for ever (R31)', async () => {
   const folder = temporaryDirectory();
   const file = createCluster([{ scribeId: 'a', address: '127.0.0.1:1' }]);
   const directory = join(folder, 'a');
@@ -184,7 +184,7 @@ test('P31: a quorum that is left is refused, unless it would be halted for ever 
   assert.deepEqual(plan.lost, []);
 });
 
-test('P31 R31: not the highest term is gone on with, but the log that has what is known to be committed', async () => {
+test('P31 R31: recovery prefers the log with the committed entries to the log with the highest term', async () => {
   const lost = await twoOfFive();
   const [a, b] = ['a', 'b'].map(lost.directoryOf) as [string, string];
   const whole = await TestJournal.open(a);
@@ -206,7 +206,7 @@ test('P31 R31: not the highest term is gone on with, but the log that has what i
   await assertRecovered(lost, into, ENTRIES);
 });
 
-/** Appends to a scribe's log that these are the members. */
+/** Appends a configuration entry to a scribe's log. */
 async function appendMembers(directory: string, configuration: Configuration): Promise<void> {
   const open = await TestJournal.open(directory);
   const place = { term: 2, firstIndex: ENTRIES + 1, timestampMillis: 1 };
@@ -214,7 +214,7 @@ async function appendMembers(directory: string, configuration: Configuration): P
   await open.journal.close();
 }
 
-test('P31: in the middle of a change the log of a scribe that was to leave is gone on with', async () => {
+test('P31: recovery can use the log of an outgoing scribe during a membership change', async () => {
   const lost = await twoOfFive();
   const { scribes } = lost.file;
   await appendMembers(lost.directoryOf('a'), { scribes: scribes.slice(1), outgoing: { scribes } });
@@ -227,7 +227,7 @@ test('P31: in the middle of a change the log of a scribe that was to leave is go
   );
 });
 
-test('P31: a recovered log has no archive in it, and so needs no newer protocol than its members say', async () => {
+test('P31: recovery removes the archive setting from the configuration entries that it copies', async () => {
   const lost = await twoOfFive();
   const { scribes } = lost.file;
   await appendMembers(lost.directoryOf('a'), { scribes, archive: { url: '/archive' } });
@@ -239,7 +239,7 @@ test('P31: a recovered log has no archive in it, and so needs no newer protocol 
   assert.deepEqual(configuration, { scribes });
 });
 
-/** Puts each list of batches as one segment. */
+/** Creates an archive with one segment for each list of batches, and returns its URL. */
 async function archiveOf({ file }: Lost, ...segments: (readonly Uint8Array[])[]): Promise<string> {
   const url = temporaryDirectory();
   const archive = openOwnArchive(url, file.clusterId, null);
@@ -257,35 +257,38 @@ test('P31: recovery with the archive', async (context) => {
   const planWith = async (...segments: (readonly Uint8Array[])[]) =>
     planRecovery([a], false, { archiveUrl: await archiveOf(lost, ...segments) });
 
-  await context.test("takes each entry from whoever can read it, and the archive's end", async () => {
-    await flip(b, 4);
-    const later = entryOf(2, ENTRIES + 1);
-    const archiveUrl = await archiveOf(lost, entries(3, 5), entries(6, 7), [later]);
-    const log = join(archiveUrl, lost.file.clusterId, 'log');
-    truncateSync(join(log, readdirSync(log).sort()[1]!), 100);
-    const plan = await planRecovery([b], false, { archiveUrl });
-    assert.equal(plan.archive?.faults.length, 1);
-    const into = temporaryDirectory();
-    await recover(plan, into, false);
-    await assertRecovered({ ...lost, entries: [...lost.entries, later] }, into, ENTRIES + 1);
-    rmSync(join(log, readdirSync(log).sort()[2]!));
-    await assert.rejects(recover(plan, temporaryDirectory(), false), { message: /has changed/ });
-  });
+  await context.test(
+    'takes each entry from a disk or the archive, including entries that only the archive has',
+    async () => {
+      await flip(b, 4);
+      const later = entryOf(2, ENTRIES + 1);
+      const archiveUrl = await archiveOf(lost, entries(3, 5), entries(6, 7), [later]);
+      const log = join(archiveUrl, lost.file.clusterId, 'log');
+      truncateSync(join(log, readdirSync(log).sort()[1]!), 100);
+      const plan = await planRecovery([b], false, { archiveUrl });
+      assert.equal(plan.archive?.faults.length, 1);
+      const into = temporaryDirectory();
+      await recover(plan, into, false);
+      await assertRecovered({ ...lost, entries: [...lost.entries, later] }, into, ENTRIES + 1);
+      rmSync(join(log, readdirSync(log).sort()[2]!));
+      await assert.rejects(recover(plan, temporaryDirectory(), false), { message: /has changed/ });
+    },
+  );
 
-  await context.test("drops a disk's end that the archive shows was never committed", async () => {
+  await context.test("drops the end of a disk's log if the archive shows that it was never committed", async () => {
     assert.deepEqual((await planWith(entries(2, 5), [entryOf(3, 6)])).through, { index: 6, term: 3 });
   });
 
-  await context.test('does not join entries that may never have been committed to what follows a hole', async () => {
+  await context.test('does not append archived entries after a hole to possibly uncommitted entries', async () => {
     const { through, archive } = await planWith(entries(2, 5), [entryOf(4, ENTRIES + 1)]);
     assert.deepEqual([through.index, archive?.lastIndex], [ENTRIES, ENTRIES + 1]);
   });
 
-  await context.test('refuses one with another history', async () => {
+  await context.test('refuses an archive with a different history', async () => {
     await assert.rejects(planWith([...entries(2, 5), entryOf(2, 6)]), { code: 'WRONG_CLUSTER', message: /entry 6/ });
   });
 
-  await context.test('does without the one that the log names only if it is told to', async () => {
+  await context.test('requires the archive that the log names, unless --without-archive is given', async () => {
     await appendMembers(a, { scribes: lost.file.scribes, archive: { url: temporaryDirectory() } });
     await assert.rejects(planRecovery([a], false), { code: 'RANGE_GONE', message: /--without-archive/ });
     const { stdout } = await scriptorium('unsafe-recover', '--from', a, '--without-archive');
@@ -300,7 +303,7 @@ test('P31: the log of a scribe that was removed is refused before anything is co
   await assert.rejects(planRecovery(['a', 'b'].map(lost.directoryOf), false), refusal);
 });
 
-test('P31: one disk is not taken for two', async () => {
+test('P31: recovery refuses the same disk twice, by path or as a copy', async () => {
   const { directoryOf } = await twoOfFive();
   const a = directoryOf('a');
   await assert.rejects(planRecovery([a, join(a, '.')], false), { code: 'BAD_OPTION', message: /named twice/ });
@@ -309,11 +312,11 @@ test('P31: one disk is not taken for two', async () => {
   await assert.rejects(planRecovery([a, copied], false), { code: 'BAD_OPTION', message: /copies of one disk/ });
 });
 
-/** More than the one segment for which there is room on a disk of that size. */
+/** A log of `LONG_LOG` entries of 1 MiB needs more than the one segment that fits a disk of `ONE_SEGMENT` bytes. */
 const LONG_LOG = 68;
 const ONE_SEGMENT = 66 * MEBIBYTE;
 
-test('P31 S27: a copy that fills the disk leaves nothing behind', async (context) => {
+test('P31 S27: a recovery that fills the disk leaves nothing behind', async (context) => {
   const disk = temporaryDirectory();
   if (!mountMemory(context, disk, ONE_SEGMENT)) return;
   const lost = await twoOfFive(LONG_LOG, MEBIBYTE);
@@ -326,7 +329,7 @@ test('P31 S27: a copy that fills the disk leaves nothing behind', async (context
   await assertRecovered(lost, elsewhere, LONG_LOG);
 });
 
-/** Resolves when the directory that is made in `into` is formatted, and some of the log was written there. */
+/** Resolves when the new directory in `into` is formatted and part of the log has been copied there. */
 async function copyingIn(into: string, signal: AbortSignal): Promise<void> {
   for await (const _ of watch(into, { signal })) break;
   let writes = -1;
@@ -336,10 +339,10 @@ async function copyingIn(into: string, signal: AbortSignal): Promise<void> {
   }
 }
 
-/** Of the 67 that the copy takes. */
+/** How many of the copy's 67 writes happen before the kill. */
 const WRITES = 10;
 
-test('P31 S46: killed in the middle of the copy it leaves no cluster, and the old log as it was', async () => {
+test('P31 S46: a recovery that is killed during the copy leaves no cluster, and the old log intact', async () => {
   const lost = await twoOfFive(LONG_LOG, MEBIBYTE);
   const from = lost.directoryOf('a');
   const { confirmation } = await planRecovery([from], false);
@@ -364,7 +367,7 @@ test('P31 S46: killed in the middle of the copy it leaves no cluster, and the ol
   await assertRecovered(lost, elsewhere, LONG_LOG);
 });
 
-test('R26: a log that was cut counts for no quorum, so it can be recovered', async () => {
+test('R26: recovery accepts a log that was cut, because such a log counts for no quorum', async () => {
   const directory = temporaryDirectory();
   await formatScribe(createCluster([{ scribeId: 'a', address: '127.0.0.1:1' }]), 'a', directory, {
     segmentBytes: SEGMENT_BYTES,

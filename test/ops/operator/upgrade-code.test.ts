@@ -1,9 +1,10 @@
+/** Tests the operator's request for a dry run of new code, against a scripted worker. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { dryRunAt } from '../../../src/ops/operator/control/upgrade-code.ts';
 import { ScriptedWorker } from '../../node/client/scripted-worker.ts';
 
-test('a dry run whose answer is lost has changed nothing, and says so', async () => {
+test('a dry run whose answer is lost fails with the outcome not-executed', async () => {
   await using worker = await ScriptedWorker.welcoming();
   const code = { file: 'next.js', hash: 'ab'.repeat(16) };
   const dryRunResult = dryRunAt(worker.address, { clusterId: worker.clusterId }, code, Uint8Array.of(1));

@@ -1,4 +1,4 @@
-/** A state machine that answers each command with eight bytes of its own, so that the way of a result is counted too. */
+/** A state machine that returns eight new bytes for each command, so that the cost of results is counted too. */
 import type { StateMachine } from '../../../src/node/machine/contract.ts';
 
 export default function answering(): StateMachine {

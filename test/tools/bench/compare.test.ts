@@ -1,4 +1,4 @@
-/** Reports side by side: what is a difference, what is noise, what it costs, and what a gate makes of it. */
+/** Tests the comparison of benchmark reports and the regression gate, on made-up runs. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { rangeOf } from '../../../src/tools/bench/answer.ts';
@@ -25,17 +25,17 @@ const slower = await contender('slower', around(12));
 const fewer = await contender('fewer', around(10), 50);
 const noisy = await contender('noisy', [...around(4, 11), ...around(13, 13)]);
 
-/** Of throughput, p50 and p99. */
+/** Classifies the differences in throughput, p50 and p99 between two runs. */
 const differences = (...pair: Contender[]) => commonAnswers(pair).map(([old, now]) => differenceOf(now!, old!));
 
-test('a difference counts only beyond the noise, and a longer latency is worse', async () => {
+test('a difference counts as better or worse only if it exceeds the noise', async () => {
   assert.deepEqual(differences(steady, slower), ['within the noise', 'worse', 'worse']);
   assert.deepEqual(differences(fewer, steady), ['better', 'within the noise', 'within the noise']);
   assert.equal(differences(steady, noisy)[1], 'within the noise');
   assert.equal(differences(steady, await contender('short', [50]))[1], 'too short to tell');
 });
 
-test('slow seconds in one row say less than the same seconds far apart', () => {
+test('consecutive slow seconds widen the range more than scattered slow seconds', () => {
   const highOf = (isSlow: (second: number) => boolean): number =>
     rangeOf(
       1,
@@ -44,7 +44,7 @@ test('slow seconds in one row say less than the same seconds far apart', () => {
   assert.ok(highOf((second) => second < 6) > 1.3 * highOf((second) => second % 4 === 0));
 });
 
-test('a gate fails what is below its share, but not by noise', () => {
+test('a gate fails a run below its share of the baseline, unless noise explains the difference', () => {
   assert.match(failuresOf([steady, steady, fewer], 0.9).join(), /^fewer: Throughput: .* 50\/s instead of 100\/s$/);
   assert.equal(failuresOf([steady, slower], 0.9).length, 2);
   assert.deepEqual([...failuresOf([steady, slower], 0.8), ...failuresOf([steady, noisy], 0.9)], []);
@@ -59,17 +59,24 @@ test('a gate fails a run that is inconclusive', () => {
   assert.match(failure({ readBack: { ...steady.run.readBack, found: 1 } }), /Writes lost/);
 });
 
-test('a gate fails a baseline that is inconclusive, another workload, and a collapse however noisy', () => {
-  const changed = (change: Partial<Contender['run']>) => ({ name: 'other', run: { ...steady.run, ...change } });
-  const valued = (value: number) => changed({ answers: [{ ...steady.run.answers[0]!, value, range: [0, 200] }] });
-  const steps = steady.run.steps.map((it) => ({ ...it, load: { ...it.load, workload: 'journal' as const } }));
+const changed = (change: Partial<Contender['run']>) => ({ name: 'other', run: { ...steady.run, ...change } });
+const valued = (value: number) => changed({ answers: [{ ...steady.run.answers[0]!, value, range: [0, 200] }] });
+
+test('a gate fails a baseline that is inconclusive', () => {
   assert.match(failuresOf([changed({ isComplete: false }), steady], 0.9).join(), /^other: Stopped early/);
   assert.match(failuresOf([valued(0), steady], 0.9).join(), /^other: .*none was found/);
+});
+
+test('a gate fails a run of another workload', () => {
+  const steps = steady.run.steps.map((it) => ({ ...it, load: { ...it.load, workload: 'journal' as const } }));
   assert.match(failuresOf([steady, changed({ steps })], 0.9).join(), /journal .* instead of append/);
+});
+
+test('a gate fails a collapse of throughput, however noisy the runs are', () => {
   assert.match(failuresOf([valued(100), valued(10)], 0.9).join(), /10\/s instead of 100\/s/);
 });
 
-test('the fastest need not be the cheapest', () => {
+test('a comparison with prices names the fastest and the cheapest contender separately', () => {
   const { tiles } = comparisonOf([
     { ...steady, price: 3.6 },
     { ...fewer, price: 0.9 },
@@ -81,7 +88,7 @@ test('the fastest need not be the cheapest', () => {
   assert.equal(tiles[1]?.note, '10 for steady\n5 for fewer');
 });
 
-test('what is no report is refused', () => {
+test('parseRun refuses text that is not a valid report', () => {
   const text = JSON.stringify(steady.run);
   assert.ok(parseRun(text));
   const damaged = ['schema', 'scribes":[', 'value"', 'errors'].map((field) => text.replace(`"${field}`, `"x${field}`));

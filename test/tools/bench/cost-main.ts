@@ -1,7 +1,7 @@
 /**
- * A program that leads a cluster of three scribes, and counts what calls cost: `cost-main.js bytes|collections|system-calls`.
- * It is a process of its own because the test runner watches every promise, which allocates. It prints a `Count`
- * to stderr, because V8 prints to stdout.
+ * Usage: `cost-main.js bytes|collections|system-calls`. Leads a cluster of three scribes and counts what calls cost.
+ * This is a separate process because the test runner tracks every promise, which allocates memory. The program prints
+ * its `Count` to stderr, because V8 prints its trace to stdout.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -15,9 +15,9 @@ import { startEmbeddedCluster } from './embedded-cluster.ts';
 
 export interface Count {
   readonly total: number;
-  /** Where it comes from, the largest first. */
+  /** The sources of the total, largest first. */
   readonly parts: readonly string[];
-  /** Of the system calls of one scribe, waits included: all, and those of its event loop. */
+  /** The system calls of one scribe, including waits: of all its threads, and of its event loop alone. */
   readonly scribe?: { readonly total: number; readonly eventLoop: number };
 }
 
@@ -75,7 +75,7 @@ async function allocatedBy(call: () => Promise<unknown>): Promise<Tally> {
   return tally;
 }
 
-/** The least of several rounds: code allocates more until it is optimised, which is late on a busy machine. */
+/** Takes the minimum of three rounds, because code allocates more until it is optimised, which can take long. */
 async function minAllocatedBy(call: () => Promise<unknown>): Promise<Tally> {
   await repeat(call, WARM_CALLS, CALLERS);
   const rounds = [await allocatedBy(call), await allocatedBy(call), await allocatedBy(call)];
@@ -89,12 +89,12 @@ async function bytes(): Promise<Count> {
   return { total: calls.total - loop.total, parts: [...calls.from(3), `less the loop ${loop.total.toFixed(1)}`] };
 }
 
-/** V8 prints a line for each collection of each thread, and the test reads them. Counts the calls. */
+/** Makes calls while V8 traces each garbage collection for the test to read. Returns the number of calls. */
 async function collections(): Promise<Count> {
   const calls = 1_000_000;
   await repeat(propose, WARM_CALLS, CALLERS);
-  // V8 sets the heap's limit at each full collection, by measured speeds unless it is told otherwise. So this ends the
-  // warm-up with one, and lets the heap grow as in `scriptorium worker`.
+  // V8 sets the heap's limit at each full collection, by default from measured speeds. So the warm-up ends with a full
+  // collection, under the same growth policy as in `scriptorium worker`.
   allowHeapGrowth();
   gc!();
   setFlagsFromString('--trace-gc');
@@ -104,8 +104,8 @@ async function collections(): Promise<Count> {
 }
 
 /**
- * Returns the system calls of all threads of all processes, one a line. A `getppid` stands between two writes. strace would
- * make a write so slow that timers fire during each.
+ * Returns the system calls of all threads of all processes, one on each line. A `getppid` separates two writes. This
+ * uses perf, because strace would make writes so slow that timers fire during each.
  */
 async function traceWrites(): Promise<string> {
   const file = join(cluster.directory as string, 'trace');
@@ -131,15 +131,15 @@ function namesOfCalls(): Map<string, string> {
 }
 
 /**
- * Timers, the compiler, the collector and contended locks add calls to some writes, and on a busy machine to most. So this
- * returns the count that a tenth of the writes undercut.
+ * Returns the 10th percentile of the counts. Timers, the compiler, the garbage collector and contended locks add system
+ * calls to some writes, and on a busy machine to most.
  */
 function undercut(writes: readonly (readonly string[])[], isCounted: (call: string) => boolean): number {
   const counts = writes.map((calls) => calls.filter(isCounted).length).sort((left, right) => left - right);
   return counts[Math.floor(counts.length / 10)]!;
 }
 
-/** Leaves out the writes during which a scribe did not answer: they would look too cheap. */
+/** Counts system calls for each write. Skips writes that not all scribes answered, which would look too cheap. */
 async function systemCalls(): Promise<Count> {
   // Until a journal's window of recent blocks is full, each block takes new memory.
   await repeat(propose, 3 * SINGLE_WRITES, 1);

@@ -1,6 +1,6 @@
 /**
- * What a write costs, counted and not timed, so that a busy machine cannot fail it. If a change that needs more is worth
- * it, say so in its commit and raise the bound.
+ * Tests what a write costs on a real cluster. The costs are counted, not timed, so that a busy machine cannot fail the
+ * tests. If a change is worth a higher cost, say so in its commit and raise the bound.
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -16,17 +16,18 @@ import type { Count } from './cost-main.ts';
 import { startEmbeddedCluster } from './embedded-cluster.ts';
 
 /**
- * The JavaScript heap of the leader's main thread, with 1,000 calls in flight: a call's promise, its result of eight bytes,
- * and its share of the batch. Not the caller's `await`, the state machine's thread, or the bytes inside buffers.
+ * The heap allocation for each call on the leader's main thread, with 1,000 calls in flight. It covers the call's
+ * promise, its result of eight bytes and its share of the batch. It does not cover the caller's `await`, the state
+ * machine's thread or the bytes inside buffers.
  */
 const MAX_ALLOCATED_BYTES = 500;
 
 /**
- * Of all threads of the leader and three scribes, for a write that follows another. Calls that only wait or wake are left
- * out, since their number moves with the machine's load: 11 more on a quiet one. Measured: 17.
+ * The system calls of all threads of the leader and three scribes, for each of a series of writes. Calls that only wait
+ * or wake are left out, because their number depends on the machine's load: 11 on a quiet machine. Measured: 17.
  */
 const MAX_SYSTEM_CALLS = 18;
-/** Of one scribe, waits included: it waits, receives, writes and answers, and waits again if its disk is slow. */
+/** The system calls of one scribe: it waits, receives, writes and answers, and waits again if its disk is slow. */
 const MAX_SCRIBE_CALLS = 5;
 
 const SEAL_BYTES = 24;
@@ -40,7 +41,7 @@ async function count(what: string): Promise<Count & { readonly stdout: string }>
   return { ...(JSON.parse(stderr) as Count), stdout };
 }
 
-/** Why system calls cannot be counted, or false. A container may forbid it, in CI too. */
+/** Returns why system calls cannot be counted, or false. A container may forbid tracing, also in CI. */
 function cannotTrace(): string | false {
   const { status, error } = spawnSync('perf', ['stat', '-e', 'raw_syscalls:sys_enter', 'true']);
   if (error !== undefined) return missing('perf');
@@ -84,8 +85,8 @@ describe('the cost of a write', { timeout: 600_000 }, () => {
     // A write waits for two scribes of three, so this one may fall behind for a moment and store several at once.
     const larger = blocks.filter(({ blockBytes }) => blockBytes > 4096);
     assert.ok(larger.length <= blocks.length / 10, `${larger.length} of ${blocks.length} blocks are larger`);
-    // After a pause of some milliseconds, a seal says that all blocks before it are durable. That does not count here. But
-    // the commit index travels with the next command, and must not take a block of its own.
+    // After a pause of some milliseconds, the journal writes a seal, which records that earlier blocks are durable.
+    // Seals are allowed here. But the commit index travels with the next command, and must not take its own block.
     const empty = blocks.filter(({ contentBytes }) => contentBytes > SEAL_BYTES && contentBytes < command(0).length);
     assert.ok(empty.length <= blocks.length / 10, `${empty.length} of ${blocks.length} blocks hold no command`);
   });

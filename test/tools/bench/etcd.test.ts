@@ -1,4 +1,4 @@
-/** etcd has what the load has put, and a call that it does not answer is a failure. */
+/** Tests the benchmark's driver for etcd against a real etcd: puts are stored, and unanswered calls fail. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

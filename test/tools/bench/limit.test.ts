@@ -1,4 +1,4 @@
-/** How the limit is identified, on made-up measurements. starved.test.ts gives it real ones. */
+/** Tests how `bench` identifies what limits a load, on made-up measurements. starved.test.ts uses real clusters. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { limit, limitOf, whyMissed } from '../../../src/tools/bench/limit.ts';
@@ -11,7 +11,7 @@ const withScribes = (...changes: Partial<ScribeHardware>[]): Hardware => ({
   scribes: HARDWARE.scribes.map((scribe, at) => ({ ...scribe, ...changes[at] })),
 });
 
-/** A call takes 6 ms. `changes`: by the id of a process; null if it does not answer. */
+/** Finds the limit of a load whose calls take 6 ms. `changes` is keyed by process id; null means no answer. */
 function limitWith(changes: Record<string, Partial<Utilization> | null>, hardware = HARDWARE) {
   const step = madeUpStep({ outstanding: 6, millis: [6], callsPerSecond: 1000 });
   const utilization = step.utilization.flatMap((it) => (changes[it.id] === null ? [] : { ...it, ...changes[it.id] }));
@@ -23,7 +23,7 @@ const thread = (name: string, running: number, waiting = 0) => ({ threads: [{ na
 const crowded = { processors: { busy: 1, stolen: 0 }, ...thread('event loop', 0.3, 0.5) };
 const far = { link: { ...LINK, roundTripMicros: 5000 } };
 
-test('the disk of a quorum is the second of three, by the metric that is asked for', () => {
+test("the quorum's disk is the second best of three, by the requested metric", () => {
   const disk = (p50Micros: number, bytesPerSecond: number) => ({ disk: { ...DISK, p50Micros, bytesPerSecond } });
   const hardware = withScribes(disk(100, 2), disk(200, 1), disk(300, 3));
   assert.deepEqual([quorumDisk(hardware, 'p50Micros'), quorumDisk(hardware, 'bytesPerSecond')], [200, 2]);
@@ -31,7 +31,7 @@ test('the disk of a quorum is the second of three, by the metric that is asked f
   assert.equal(quorumDisk(withScribes({ disk: null }, { disk: null }), 'p50Micros'), undefined);
 });
 
-test('a scribe is the limit only if no quorum does without it', () => {
+test('a starved scribe is the limit only if every quorum needs a starved scribe', () => {
   for (const [starved, kind] of [
     [slow, 'disk-latency'],
     [crowded, 'processors'],
@@ -47,20 +47,23 @@ test('disks that only seem slow, because the processors are full, are not blamed
   assert.equal(limitWith({ b: { ...slow, ...crowded }, c: { ...slow, ...crowded } }).kind, 'processors');
 });
 
-test('a thread with a core to itself is the limit, however full the others are, unless calls do not pass it', () => {
+test('a saturated thread is the limit even on a busy host, but only if calls pass through it', () => {
   assert.equal(limitWith({ w1: { ...crowded, ...thread('state machine', 0.9) } }).kind, 'machine');
   assert.equal(limitWith({ w1: thread('state copy', 1) }).kind, 'unknown');
 });
 
-test('measurements that point two ways name nothing, nor do those of a leader that has changed', () => {
+test('the limit is unknown if the measurements point to two causes', () => {
   assert.match(
     limitWith({ b: slow, c: slow, load: thread('event loop', 1) }).what,
     /^cannot be told: .*generator.*disks/,
   );
+});
+
+test('the limit is unknown if the leader has changed', () => {
   assert.match(limitWith({ b: slow, c: slow, w1: null }).what, /^cannot be told: the lead has moved/);
 });
 
-test('a bandwidth is the limit only if it was measured truly', () => {
+test("a link's bandwidth is the limit only if its measurement is exact and plausible", () => {
   const kindWith = (bytesPerSecond: number, isLowerBound: boolean): string => {
     const narrow = { link: { ...LINK, bytesPerSecond, isLowerBound } };
     return limitWith({}, withScribes({}, narrow, narrow)).kind;
@@ -80,7 +83,7 @@ test('nearer hosts are advised only if there are several', () => {
   );
 });
 
-test('if only a few calls miss the p99, a busy thread is blamed only near its peak, and not if the disks stalled', () => {
+test('a missed p99 is blamed on a busy thread only near peak throughput and without disk stalls', () => {
   const step = {
     ...madeUpStep({ outstanding: 6, millis: [2, 2, 90], callsPerSecond: 10 }),
     limit: limit('leader', ''),
@@ -94,14 +97,14 @@ test('if only a few calls miss the p99, a busy thread is blamed only near its pe
   assert.equal(whyMissed(stalled, step, HARDWARE, 50_000).kind, 'disk-latency');
 });
 
-test('in a node, the leader is not blamed for the thread of its scribe, nor a scribe for that of its follower', () => {
+test("a node's scribe and worker are not blamed for each other's threads", () => {
   const writing = thread('fast path', 0.95);
   const applying = thread('state machine', 0.95);
   assert.equal(limitWith({ w1: writing, a: writing }).kind, 'unknown');
   assert.equal(limitWith({ b: applying, c: applying }).kind, 'unknown');
 });
 
-test('a scribe that has gone away hides no full bandwidth', () => {
+test('saturated bandwidth is still found when a scribe does not answer', () => {
   assert.equal(
     limitWith({ b: null }, withScribes({}, {}, { link: { ...LINK, bytesPerSecond: 3e5 } })).kind,
     'link-bandwidth',
@@ -110,7 +113,7 @@ test('a scribe that has gone away hides no full bandwidth', () => {
   assert.equal(limitWith({ a: slow, b: null, c: slow }, withScribes(shared, shared, shared)).kind, 'disk-bandwidth');
 });
 
-test('a load whose calls fail has no limit in the hardware', () => {
+test('the hardware is not blamed for a load whose calls fail', () => {
   const made = madeUpStep({ outstanding: 1, millis: [0.25], callsPerSecond: 10 });
   const step = { ...made, result: { ...made.result, errors: { NO_SPACE: 900 } } };
   const { what } = whyMissed({ ...step, limit: limitOf(step, HARDWARE) }, step, HARDWARE, 50_000);

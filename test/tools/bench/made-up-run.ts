@@ -1,4 +1,4 @@
-/** Runs with known measurements: each load answers all its calls after the same time, on three idle hosts. */
+/** Builds benchmark runs with known measurements on three idle hosts. All calls of a second take the same time. */
 
 import { Stages } from '../../../src/node/worker/health/stages.ts';
 import { limit } from '../../../src/tools/bench/limit.ts';

@@ -1,4 +1,4 @@
-/** The stores that are measured beside the log: they take its load, leave nothing behind, or say why they cannot. */
+/** Tests the other stores that `bench` measures for comparison, and how their results are shown. */
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
@@ -21,7 +21,7 @@ for (const name of ['lmdb', 'level'] as const)
     assert.deepEqual(readdirSync(folder), []);
   });
 
-test('a store that is not installed is unavailable, and nothing else', async () => {
+test('opening a store that is not installed fails with Unavailable and leaves no files', async () => {
   const { PATH } = process.env;
   process.env.PATH = folder;
   try {
@@ -32,7 +32,7 @@ test('a store that is not installed is unavailable, and nothing else', async () 
   assert.deepEqual(readdirSync(folder), []);
 });
 
-test('each store stands below the load that it shares, with a ratio', async () => {
+test('the table shows each other store below the same load, with a ratio', async () => {
   const one = { outstanding: 1, callsPerSecond: 100, millis: [1] };
   const many = { outstanding: 64, callsPerSecond: 300, millis: [1] };
   const other = madeUpStep({ ...many, callsPerSecond: 100 });

@@ -1,4 +1,4 @@
-/** The search for the highest rate on made-up systems, and that for the step in a sustained load. */
+/** Tests the benchmark plans on made-up systems: the search for the highest rate, and the sustained load. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -16,7 +16,7 @@ const [fast, slow] = [1, 100].map((millis) =>
   madeUpStep({ outstanding: 1, callsPerSecond: 1, millis: [millis, millis, millis] }),
 );
 
-/** Whether a trial is fast or overloaded, or else its p99 in milliseconds, with a fast median. */
+/** The outcome of a trial: true if fast, false if overloaded, or its p99 in milliseconds with a fast median. */
 type Outcome = boolean | number;
 
 function search(outcomeOf: (rate: number, trial: number, length: number) => Outcome, kept = fast!) {
@@ -35,7 +35,7 @@ function search(outcomeOf: (rate: number, trial: number, length: number) => Outc
   });
 }
 
-test('the highest rate is found from below and from above, and is never more than what held', async () => {
+test('the search finds a rate just below the capacity, whether it starts above or below', async () => {
   for (const capacity of [90, 1100, 37_000, 2_400_000]) {
     const { value, range, limit } = await search((rate) => rate <= capacity);
     assert.ok(value <= capacity && value > 0.85 * capacity, `${value} of ${capacity}`);
@@ -44,7 +44,7 @@ test('the highest rate is found from below and from above, and is never more tha
   }
 });
 
-test('a stall of three trials, whenever it comes, costs little, or shows in the range', async () => {
+test('a stall of three trials at any time either barely lowers the result or widens its range', async () => {
   for (let stalled = 0; stalled < 30; stalled += 1) {
     const { value, range } = await search((rate, trial) => rate <= 16_000 && Math.abs(trial - stalled) > 1);
     assert.ok(
@@ -60,12 +60,12 @@ test('after a stall that has failed five long trials, the search climbs again', 
   assert.ok(value > 0.7 * 16_000, `${value}`);
 });
 
-test('a rate that holds only for a moment is not the answer, and the range shows the doubt', async () => {
+test('a rate that holds only in short trials widens the range but is not the result', async () => {
   const { value, range } = await search((rate, _, length) => rate <= (length > 1 ? 20_000 : 40_000));
   assert.ok(value <= 20_000 && range![1] > 30_000, `${value} in ${range}`);
 });
 
-test('if pauses decide the p99 over many rates, a lucky and an unlucky search each have the other in their range', async () => {
+test("a lucky and an unlucky search have each other's result in their range when pauses decide the p99", async () => {
   const withTail = (millis: number) => search((rate) => rate <= 10_000 || (rate <= 16_000 && millis));
   const both = [await withTail(45), await withTail(55)];
   assert.ok(both[0]!.value > 1.4 * both[1]!.value);
@@ -73,7 +73,7 @@ test('if pauses decide the p99 over many rates, a lucky and an unlucky search ea
     for (const { value } of both) assert.ok(range![0] <= value && value <= range![1], `${value} in ${range}`);
 });
 
-test('a tail that misses at every rate is no bad luck, however fast the median is', async () => {
+test('the search finds no rate if the p99 always misses the goal, however fast the median is', async () => {
   const { value, range } = await search(() => 200);
   assert.ok(value === 0 && range![1] < 100, `${value} in ${range}`);
 });
@@ -88,12 +88,12 @@ test('a rate from trials of a second has no range, so that no comparison trusts 
   assert.equal((await search((rate) => rate <= 16_000, brief)).range, null);
 });
 
-test('if no rate keeps the p99, the answer is none, with its limit', async () => {
+test('the search reports zero and the limit if every trial is overloaded', async () => {
   const { value, limit } = await search(() => false);
   assert.deepEqual([value, limit?.kind], [0, 'disk-latency']);
 });
 
-test('a step is a drop that lasts: no dip, no stall at the end, no rise and no drift', () => {
+test('dropIn finds a lasting drop, but not a dip, a final stall, a rise or a drift', () => {
   const levels = (...parts: (readonly [seconds: number, level: number])[]): number[] =>
     parts.flatMap(([length, level]) => Array.from({ length }, (_, at) => level * (1 + (at % 5) / 20)));
   assert.equal(dropIn(levels([200, 100], [400, 40])), 200);
@@ -105,7 +105,7 @@ test('a step is a drop that lasts: no dip, no stall at the end, no rise and no d
   assert.equal(dropIn([]), null);
 });
 
-test('a slow probe after a sustained load counts only after a step, and a limit points to the part that it quotes', async () => {
+test('a sustained load blames disk bandwidth only after a drop, and points to the part after it', async () => {
   async function inTheEnd(callsPerSecond: number) {
     const run = await madeUpRun();
     const scribes = HARDWARE.scribes.map((it) => ({ ...it, disk: { ...DISK, bytesPerSecond: 4096 * callsPerSecond } }));
@@ -128,7 +128,7 @@ test('a slow probe after a sustained load counts only after a step, and a limit 
   assert.deepEqual(await inTheEnd(300), { kind: 'disk-bandwidth', part: 4 });
 });
 
-test('a search makes no load while the state is rebuilt for a snapshot, but does not wait for ever', async () => {
+test('a search waits a limited time while the state is rebuilt for a snapshot', async () => {
   async function readingsBeforeLoad(rebuilding: number): Promise<number> {
     let asked = 0;
     let askedAtLoad = -1;

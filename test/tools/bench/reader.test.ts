@@ -1,4 +1,4 @@
-/** The latency to a reader counts from when a call was due, and hides no call that the reader did not get. */
+/** Tests how `bench` measures the latency from a write to a reader that follows the log, on a real journal. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -13,7 +13,7 @@ const folder = temporaryDirectory();
 const CALLS = { batch: 3, valueBytes: 64, entropy: 1 };
 const MINUTE_MILLIS = 60_000;
 
-/** Makes two calls to a journal. The first was due before the measurement, the second a minute before it was made. */
+/** Makes two calls to a journal. The first is due before the measurement begins, and the second is a minute late. */
 async function measureTwoCalls(change: (follow: Follow) => Follow) {
   const subject = await journalSubject({ parentDirectory: folder, allowBuffered: true, verify: false });
   const reader = new Reader(change(subject.follow!));
@@ -30,7 +30,7 @@ async function measureTwoCalls(change: (follow: Follow) => Follow) {
   }
 }
 
-test('a call counts from when it was due, and one of the warm-up does not count', async () => {
+test("a reader's latency counts from when a call was due, and excludes the warm-up", async () => {
   const { latencyMicros, unseen, error } = await measureTwoCalls((follow) => follow);
   assert.deepEqual([unseen, error, Math.round(latencyMicros.max / 1000 / MINUTE_MILLIS)], [0, null, 1]);
 });

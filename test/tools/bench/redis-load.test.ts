@@ -1,4 +1,4 @@
-/** The load through the Redis protocol: it finds what it has written, misses what is gone, and leaves nothing behind. */
+/** Tests the benchmark's Redis client and its verification of keys, against a real RESP server and fake servers. */
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -26,7 +26,7 @@ after(async () => {
   await server.close();
 });
 
-test('a key that lost its last value is missed, and all keys are removed', async () => {
+test('a key-value load', async (context) => {
   const options = {
     host: '127.0.0.1',
     port: splitAddress(server.address).port,
@@ -38,13 +38,19 @@ test('a key that lost its last value is missed, and all keys are removed', async
   const target = subject.target({ batch: 10, valueBytes: 64, entropy: 0.5 });
   const call = target.caller();
   for (const first of [0, 10, 20]) target.acknowledged(await call(first, performance.now()), first);
-  assert.deepEqual(await subject.readBack(), { of: 'keys', acknowledged: 30, found: 30, inSnapshot: 0 });
-  await control.send(words('DEL bench:0007'));
-  await control.send(words('SET bench:0008 0000000000000001'));
-  assert.equal((await subject.readBack())?.found, 28);
-  await control.send(words('SET somebody else'));
-  await subject.close();
-  assert.deepEqual(await control.send(words('DBSIZE')), [1]);
+  await context.test('reads back every key that it wrote', async () => {
+    assert.deepEqual(await subject.readBack(), { of: 'keys', acknowledged: 30, found: 30, inSnapshot: 0 });
+  });
+  await context.test('detects keys that were deleted or changed', async () => {
+    await control.send(words('DEL bench:0007'));
+    await control.send(words('SET bench:0008 0000000000000001'));
+    assert.equal((await subject.readBack())?.found, 28);
+  });
+  await context.test('removes only its own keys when it closes', async () => {
+    await control.send(words('SET somebody else'));
+    await subject.close();
+    assert.deepEqual(await control.send(words('DBSIZE')), [1]);
+  });
 });
 
 /** Answers every request with the same bytes, in pieces. */
@@ -65,7 +71,7 @@ async function answering(pieces: readonly string[]): Promise<{ readonly port: nu
   return { port: (fake.address() as AddressInfo).port, close };
 }
 
-test('replies are understood however they are cut', async () => {
+test('replies are parsed wherever they are split', async () => {
   const fake = await answering(['*2\r\n$', '5\r\nhe', 'llo\r', '\n$-1\r\n+O', 'K\r\n']);
   const connection = await RedisConnection.open('127.0.0.1', fake.port);
   assert.deepEqual(await connection.send(words('ANY'), 2), [['hello', null], 'OK']);

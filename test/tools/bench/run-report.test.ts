@@ -1,4 +1,4 @@
-/** What a run is turned into: lines for a terminal, warnings, a page that draws its charts, and an interval log. */
+/** Tests the outputs of a made-up run: the text for a terminal, the interval log, and the page in a real browser. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HistogramLogReader } from 'hdr-histogram-js';
@@ -12,7 +12,7 @@ const one = { outstanding: 1, callsPerSecond: 100, millis: [0.4, 0.4, 0.4] };
 const many = { outstanding: 512, callsPerSecond: 300, millis: [4, 8, 4] };
 const run = await madeUpRun(one, many);
 
-test('the terminal has the answers of the page, the hardware, and ratios to the disk', () => {
+test('the terminal output shows the results, the hardware and the ratios to the disk', () => {
   const text = describeRun(run);
   assert.ok(Math.max(...text.split('\n').map((line) => line.length)) <= 110, text);
   assert.match(text, /^1 at a time +100 +0\.02 +400 µs +2\.00 +400 µs /m);
@@ -22,7 +22,7 @@ test('the terminal has the answers of the page, the hardware, and ratios to the 
   assert.match(text, /^Verdict +✓ Verified: 1,200 of 1,200 /m);
 });
 
-test('an interval log holds every call, and other tools can read it', () => {
+test('HdrHistogram reads every call from an interval log', () => {
   const reader = new HistogramLogReader(intervalLogOf(run));
   const seconds = Array.from({ length: 6 }, () => reader.nextIntervalHistogram());
   assert.equal(reader.nextIntervalHistogram(), null);

@@ -1,7 +1,7 @@
 /**
- * Starves one thing at a time in a real cluster, and has `bench` name the limit. A wrong name fails, and so does "cannot be
- * told" too often. A soak checks the search for the highest rate, other runs one heavy load. No test of equal priority may run
- * meanwhile: it would truly be the limit.
+ * Starves one resource at a time in a real cluster, and tests that `bench` names it as the limit. A wrong name fails,
+ * and so do too many answers of "cannot be told". A soak runs the search for the highest rate, and other tiers run one
+ * heavy load. No test of equal priority may run at the same time, because that test would become the real limit.
  */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -38,7 +38,7 @@ const SLOW_MACHINE = moduleOf(
   };`,
 );
 const CALLS = moduleOf('calls.mjs', 'export const commands = { work: () => Buffer.alloc(1) };');
-/** Like an application that shares the leader's event loop, from when it gets a signal. */
+/** Simulates an application that keeps the leader's event loop busy. It starts when the process gets SIGURG. */
 const BUSY_LOOP = moduleOf(
   'busy.cjs',
   `function work() { for (const end = performance.now() + 10; performance.now() < end; ); setImmediate(work); }
@@ -48,7 +48,7 @@ const BUSY_LOOP = moduleOf(
 interface Starved {
   readonly options?: ClusterOptions;
   readonly slowDisks?: number;
-  /** From when `bench` says this, the scribes may write 24 MiB/s together. */
+  /** Once `bench` prints a line that matches, all scribes together may write only 24 MiB/s. */
   readonly diskCappedAt?: RegExp;
   readonly busy?: 'leader' | 'load';
   readonly flags?: readonly string[];
@@ -56,7 +56,7 @@ interface Starved {
 
 const LOAD_BEGINS = /^bench( 1\/1|: one write)/;
 
-/** Null if this machine cannot starve that. */
+/** Runs `bench` on a starved cluster. Skips the test and returns null if this machine cannot starve the resource. */
 async function bench(context: TestContext, starved: Starved, plan: readonly string[]): Promise<BenchRun | null> {
   const { options, slowDisks = 0, diskCappedAt, busy, flags = [] } = starved;
   const group =
@@ -103,7 +103,7 @@ async function bench(context: TestContext, starved: Starved, plan: readonly stri
 const LARGER = ['--value-bytes', '8192'];
 
 const CASES: readonly (readonly [string, Starved, ...Limit['kind'][]])[] = [
-  // A quorum does without that disk, so the limit is what it would be anyway.
+  // A quorum does not need that disk, so any of the usual limits is right.
   ['a slow disk on one scribe', { slowDisks: 1 }, 'processors', 'load', 'leader', 'snapshots', 'disk-latency'],
   ['a slow disk on two scribes', { slowDisks: 2 }, 'disk-latency'],
   ['capped disk bandwidth', { diskCappedAt: /^writing /, flags: LARGER }, 'disk-bandwidth'],
@@ -144,9 +144,9 @@ describe('bench names the limit', { skip: noLazyDisk() ?? false }, () => {
       assert.match(warningsOf(run).join(), /The disk of a on .* only when another/);
     });
 
-  test('in most of these', () => assert.ok(untold.length <= budget(3, 1), untold.join('\n')));
+  test('in most of the cases above', () => assert.ok(untold.length <= budget(3, 1), untold.join('\n')));
 
-  test('and the step of a disk that is throttled midway', async (context) => {
+  test('and the time of the drop when a disk is throttled midway', async (context) => {
     const run = await bench(context, { diskCappedAt: /^[4-9] s / }, ['--sustain', '0.15', '--outstanding', '16']);
     if (run === null) return;
     const [before, after] = run.answers.filter(({ unit }) => unit === 'bytes/s');

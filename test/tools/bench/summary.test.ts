@@ -1,4 +1,4 @@
-/** What the report of a run finds. */
+/** Tests the warnings in the report of a run and its explanations of slow seconds, on made-up runs. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Stages, stagesBetween } from '../../../src/node/worker/health/stages.ts';
@@ -8,20 +8,30 @@ import { warningsOf } from '../../../src/tools/bench/summary.ts';
 import type { SystemSample } from '../../../src/tools/bench/system-samples.ts';
 import { DISK, HARDWARE, madeUpRun, madeUpStep, syncsOf } from './made-up-run.ts';
 
-test('a run warns of other programs, of steal time, of a slow disk that the quorum hides, and of a rate that will not repeat', async () => {
-  const run = await madeUpRun({ outstanding: 1, millis: [1], callsPerSecond: 10 });
-  const warnings = (change: Partial<typeof run>): string => warningsOf({ ...run, ...change }).join();
+const run = await madeUpRun({ outstanding: 1, millis: [1], callsPerSecond: 10 });
+const warnings = (change: Partial<typeof run>): string => warningsOf({ ...run, ...change }).join();
+
+test('a run warns when other programs used the processors', () => {
   const samples = [{ cpuSeconds: 1, othersShare: 0.5, blockedMicros: 0 }];
-  const scribes = HARDWARE.scribes.map((it) => (it.id === 'b' ? { ...it, disk: { ...DISK, p50Micros: 9000 } } : it));
-  const rate = { ...run.answers[0]!, name: 'Highest rate', value: 100 };
   assert.match(warnings({ steps: [{ ...run.steps[0]!, samples }] }), /^Other programs used 50 %/);
+});
+
+test('a run warns of steal time', () => {
   const utilization = run.steps[0]!.utilization.map((it) =>
     it.id === 'c' ? { ...it, processors: { busy: 0.5, stolen: 0.12 } } : it,
   );
   assert.match(warnings({ steps: [{ ...run.steps[0]!, utilization }] }), /^The hypervisor took up to 12 % .* of vm3/);
   const missed = { ...madeUpStep({ outstanding: 1, millis: [90, 90, 90], callsPerSecond: 1 }), utilization };
   assert.match(warnings({ p99Micros: 50_000, steps: [...run.steps, missed] }), /^The hypervisor took up to 12 %/);
+});
+
+test('a run warns of a slow disk that the quorum hides', () => {
+  const scribes = HARDWARE.scribes.map((it) => (it.id === 'b' ? { ...it, disk: { ...DISK, p50Micros: 9000 } } : it));
   assert.match(warnings({ hardware: { ...HARDWARE, scribes } }), /^The disk of b on vm2 takes 9/);
+});
+
+test('a run warns when its highest rate is too uncertain to be repeatable', () => {
+  const rate = { ...run.answers[0]!, name: 'Highest rate', value: 100 };
   assert.match(
     warnings({ p99Micros: 50_000, answers: [{ ...rate, range: [89, 119] }] }),
     /cannot be expected to agree within 20 %/,
@@ -30,8 +40,7 @@ test('a run warns of other programs, of steal time, of a slow disk that the quor
   assert.equal(warnings({ p99Micros: 50_000, answers: [{ ...rate, range: [94, 112] }] }), '');
 });
 
-test('a run warns of a leader or scribe that was away during one of its loads', async () => {
-  const run = await madeUpRun({ outstanding: 1, millis: [1], callsPerSecond: 10 });
+test('a run warns of a leader or scribe that was away during one of its loads', () => {
   const step = run.steps[0]!;
   const without = (id: string): string =>
     warningsOf({
@@ -42,7 +51,7 @@ test('a run warns of a leader or scribe that was away during one of its loads', 
   assert.match(without('b'), /^Scribe b did not answer/);
 });
 
-test('the stages between two statuses are those of the batches between them', () => {
+test('stagesBetween covers only the batches between two statuses', () => {
   const stages = new Stages();
   for (const micros of [3, 9000, 9000, 9000, 9000]) stages.record('fsync', micros);
   const before = stages.histograms();
@@ -51,7 +60,7 @@ test('the stages between two statuses are those of the batches between them', ()
   assert.deepEqual(stagesBetween(before, after).fsync, { count: 3, p50Micros: 3, p99Micros: 12, maxMicros: 12 });
 });
 
-// The report says what happened in a second that stands out, and names only what was seen.
+// The report explains unusually slow seconds, and names only causes that were observed at that time.
 
 /** The calls of 00:42 and 00:43 take 200 ms, all others 2. */
 const millis = Array.from({ length: 60 }, (_, second) => (second === 42 || second === 43 ? 200 : 2));
@@ -72,14 +81,14 @@ for (const [step, seen] of [
   [seeing({ cpuSeconds: 0.1 }), 'the load and the servers used less than half of their usual CPU time'],
   [{ ...stalled, events: [{ seconds: 42.5, text: 'w2 leads instead of w1' }] }, 'w2 leads instead of w1'],
 ] as const)
-  test(`two slow seconds are one moment, in which ${seen}`, () => {
+  test(`two adjacent slow seconds are one outlier, explained by "${seen}"`, () => {
     assert.deepEqual(
       outliersOf(step).map(({ from, to, seen: said }) => [from, to, said]),
       [[42, 44, seen]],
     );
   });
 
-test('what happened at another time explains nothing', () => {
+test('an event at another time does not explain an outlier', () => {
   const step = { ...seeing({ blockedMicros: 190_000 }, 10, 11), events: [{ seconds: 10, text: 'a snapshot' }] };
   assert.equal(outliersOf(step)[0]?.seen, 'nothing that explains it');
 });

@@ -1,4 +1,4 @@
-/** The answers at the top of the pages of `bench`, and how tables are set. */
+/** Tests the tiles at the top of the pages of `bench`, its load curves and the layout of tables, on a made-up run. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isNumberColumn, unbroken } from '../../../src/ops/web/browser/data.ts';
@@ -20,11 +20,15 @@ test('the tiles show the load with the lowest p99 of those that are about as fas
   assert.equal(shown(run, 'Latency, p99'), '2.00 ms');
 });
 
-test('a load with failed calls is not recommended, and the verdict tells of failed calls and lost writes', () => {
-  const steps = run.steps.map((step, at) =>
-    at === 1 ? { ...step, result: { ...step.result, errors: { BUSY: 1 } } } : step,
-  );
+const steps = run.steps.map((step, at) =>
+  at === 1 ? { ...step, result: { ...step.result, errors: { BUSY: 1 } } } : step,
+);
+
+test('the tiles do not show a load with failed calls', () => {
   assert.equal(shown({ ...run, steps }, 'Throughput'), '300/s');
+});
+
+test('the verdict reports failed calls and lost writes', () => {
   const lost = { ...run.readBack!, found: 1199 };
   assert.deepEqual(
     [run, { ...run, readBack: null }, { ...run, steps }, { ...run, steps, readBack: lost }].map((it) =>
@@ -34,7 +38,7 @@ test('a load with failed calls is not recommended, and the verdict tells of fail
   );
 });
 
-test('a line joins its loads by their calls in flight, also where more calls give less throughput', () => {
+test('a curve connects its loads in the order of calls in flight, even where throughput falls', () => {
   const point = (line: string, outstanding: number, throughput: number) => ({
     line,
     outstanding,
@@ -50,10 +54,13 @@ test('a line joins its loads by their calls in flight, also where more calls giv
   );
 });
 
-test('numbers are told from words, and keep their units', () => {
+test('a column counts as numeric if it has numbers, with or without units', () => {
   const isNumbers = (cell: string): boolean => isNumberColumn([['–'], [cell]], 0);
   for (const cell of ['1,024', '→ 5/s\n2.5 ms', '−3 %', '01:42', '1.6 MiB']) assert.ok(isNumbers(cell), cell);
   for (const cell of ['none', 'w1', '3 scribes', '127.0.0.1:7101', '1 at a time']) assert.ok(!isNumbers(cell), cell);
   assert.ok(isNumberColumn([['2 ms'], ['same host']], 0));
+});
+
+test('a number and its unit are joined by a no-break space', () => {
   assert.equal(unbroken('1 min 15 s ago, 3 scribes').replaceAll('\u00a0', '_'), '1_min_15_s ago, 3 scribes');
 });

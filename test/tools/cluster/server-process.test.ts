@@ -1,4 +1,4 @@
-/** Child processes and the file they print to: what a child said last counts, of this start and of no other. */
+/** Tests how `ServerProcess` reads the error of a child process from its log file, with small real children. */
 import assert from 'node:assert/strict';
 import { appendFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,21 +13,21 @@ function child(program: string) {
   return { name: 'child', program: script, logFile: join(scratch, 'child.log') };
 }
 
-test('a child whose log was removed may end: that ends nobody else', async () => {
+test('the exit of a child whose log file was removed causes no error in the parent', async () => {
   const options = child("process.send('ready'); process.once('disconnect', () => {});");
   const server = await ServerProcess.start([], options);
   rmSync(options.logFile);
   server.kill('SIGKILL');
   assert.deepEqual(await server.exited, { code: null, signal: 'SIGKILL' });
-  await new Promise((resolve) => setImmediate(resolve)); // a rejection that nobody handles would fail this test by now
+  await new Promise((resolve) => setImmediate(resolve)); // An unhandled rejection would fail the test by now.
 });
 
-test('the last line of a child that cannot start is its error', async () => {
+test('a failed start rejects with the error in the last line of the log', async () => {
   const options = child("console.error('scriptorium: LOCKED: by another'); process.exit(3);");
   await assert.rejects(ServerProcess.start([], options), { code: 'LOCKED', message: 'child: by another' });
 });
 
-test('the last line of an earlier start is not taken for the error of this one', async () => {
+test('a failed start ignores the error that an earlier start has logged', async () => {
   const options = child("process.kill(process.pid, 'SIGKILL');");
   appendFileSync(options.logFile, 'scriptorium: LOCKED: by another\n');
   await assert.rejects(ServerProcess.start([], options), { code: 'IO_ERROR', message: /ended with SIGKILL/ });

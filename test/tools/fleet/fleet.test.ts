@@ -1,4 +1,4 @@
-/** The texts and archives that `fleet` sends, given to the real `sh`, `tar` and `systemd-analyze`. */
+/** Tests the scripts, archives and units that `fleet` sends, with the real `sh`, `tar` and `systemd-analyze`. */
 import assert from 'node:assert/strict';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -29,14 +29,17 @@ const fleet = new Fleet(scratch, {
 
 const printedBy = async (script: string): Promise<string> => (await runCommand('sh', '-ec', script)).stdout;
 
-test('any text stays one word, and gets into a file as it is', async () => {
+test('sh quotes any text as one word', async () => {
   assert.equal(await printedBy(sh`printf '[%s]' ${AWFUL} ${['', '-n', 'a\nb']}`), `[${AWFUL}][][-n][a\nb]`);
+});
+
+test('putFile writes any text to any path unchanged', async () => {
   const path = join(scratch, 'put', AWFUL);
   await printedBy(putFile(path, `${AWFUL}\n`));
   assert.equal(readFileSync(path, 'utf8'), `${AWFUL}\n`);
 });
 
-test("a folder is the fleet's only with the marker of this very host", async () => {
+test("a folder counts as the fleet's only if it has this host's marker", async () => {
   const host = fleet.hosts[0]!;
   const other = fleet.hosts[1]!;
   const state = async (): Promise<string> => (await printedBy(folderState(fleet, host))).trim();
@@ -51,7 +54,7 @@ test("a folder is the fleet's only with the marker of this very host", async () 
   assert.equal(await state(), 'ours');
 });
 
-test('nothing is run on a host where another user could swap the folder', async (context) => {
+test("nothing is run on a host where another user could replace the fleet's folder", async (context) => {
   context.mock.method(Ssh.prototype, 'run', (script: string) => runCommand('sh', '-c', script));
   const runAfter = async (change: string): Promise<string> => {
     const top = join(temporaryDirectory(), AWFUL);
@@ -96,7 +99,7 @@ test('tar reads the archive, also with long paths and with files that fill their
   for (const { path, content } of files) assert.deepEqual(readFileSync(join(scratch, path)), content);
 });
 
-test('a release has the client for S3, although that is no dependency', async () => {
+test('a release includes the S3 client, although the package does not depend on it', async () => {
   const folder = temporaryDirectory();
   writeFileSync(join(folder, 'release.tgz'), await releasesFor(folder)(ownSystem()).compressed());
   const program = `import('./dist/src/ops/archive/store/s3-sdk.js').then((it) => it.checkSdkFor('s3://bucket'))`;

@@ -1,4 +1,4 @@
-/** A load on a target that stalls: what an open loop shows, and a closed loop does not. */
+/** Tests how open and closed load loops measure a fake target that stalls or never answers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -31,7 +31,7 @@ test('every second is reported, the last one too', async () => {
   assert.equal(perSecond.length, 1);
 });
 
-test('a call that nobody answers counts as failed, and with all the time that it has waited', async () => {
+test('an unanswered call counts as failed, with its whole waiting time as latency', async () => {
   const answer = (first: number): Promise<void> => (first === 3 ? new Promise(() => {}) : delay(1));
   const target = { caller: () => answer, acknowledged: () => undefined };
   const options = { outstanding: 2, rate: null, batch: 1, seconds: 1, warmupSeconds: 0, timeoutSeconds: 0.1 };
@@ -47,7 +47,7 @@ test('an open loop counts the calls that were due when a target stalled for the 
   assert.ok(latencyMicros.p50 > 100_000, `p50 is ${latencyMicros.p50} µs`);
 });
 
-test('a call that fails only after the load was stopped is no failure of it', async () => {
+test('a call that fails after the load was stopped does not count as a failure', async () => {
   let fail = (_: Error): void => {};
   const open = new Promise((_, reject) => {
     fail = reject;

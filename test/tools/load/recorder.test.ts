@@ -1,4 +1,4 @@
-/** What a recorder makes of acknowledgements at known times. */
+/** Tests the recorder of a load and its histograms, with acknowledgements at known times. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { build, encodeIntoCompressedBase64 } from 'hdr-histogram-js';
@@ -14,7 +14,7 @@ const finished = (recorder: Recorder, endMillis: number): Recorded => {
 };
 
 describe('the recorder', () => {
-  test('percentiles are exact to three digits', () => {
+  test('gives percentiles that are exact to three digits', () => {
     const recorder = new Recorder(0);
     for (let millis = 1; millis <= 1000; millis += 1) recorder.acknowledge(1, 0, 0, millis);
     const { latencyMicros } = finished(recorder, 1000);
@@ -25,7 +25,7 @@ describe('the recorder', () => {
     near(latencyMicros.max, 1_000_000);
   });
 
-  test('counts entries, not calls, and by the second they came in', () => {
+  test('counts entries, not calls, in the second in which they were acknowledged', () => {
     const recorder = new Recorder(100);
     recorder.acknowledge(100, 100, 100, 600);
     recorder.acknowledge(50, 600, 600, 1099);
@@ -39,7 +39,7 @@ describe('the recorder', () => {
     );
   });
 
-  test('the longest gap counts from the start and to the end', () => {
+  test('includes the start and the end of the load in the longest gap', () => {
     const gap = (times: readonly number[], end: number): number => {
       const recorder = new Recorder(0);
       for (const time of times) recorder.acknowledge(1, time, time, time);
@@ -51,7 +51,7 @@ describe('the recorder', () => {
     assert.equal(gap([], 70), 70_000);
   });
 
-  test('a call that is open when the time is over counts with all it waited, and is no throughput', () => {
+  test('counts a call that is open at the end in the latency, but not in the throughput', () => {
     const recorder = new Recorder(0);
     recorder.acknowledge(1, 0, 0, 500);
     recorder.end(1000);
@@ -63,7 +63,7 @@ describe('the recorder', () => {
     near(latencyMicros.max, 9_000_000);
   });
 
-  test('a call that was made late counts from when it was due, and its service time from when it was made', () => {
+  test('measures latency from when a call was due, and service time from when it was made', () => {
     const recorder = new Recorder(0);
     recorder.acknowledge(1, 100, 600, 700);
     const { latencyMicros, serviceMicros } = finished(recorder, 1000);
@@ -71,7 +71,7 @@ describe('the recorder', () => {
     near(serviceMicros.max, 100_000);
   });
 
-  test('failures are counted by code', () => {
+  test('counts failures by code', () => {
     const recorder = new Recorder(0);
     for (const code of ['NO_LEADER', 'NO_LEADER', 'CONNECTION_LOST']) recorder.fail(code);
     assert.equal(recorder.failed, 3);

@@ -1,4 +1,4 @@
-/** `--machine`: the calls, what they cost, and what `stress` finds with them. */
+/** Tests the option `--machine` of `bench` and `stress`, with small state machines that are written for each test. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { loadMachine } from '../../../src/tools/machine/calls.ts';
@@ -24,28 +24,40 @@ const OF_BYTES = `export default () => {
   };
 };`;
 
-test('a byte-level state machine: consent is needed, and a broken invariant and a reply or state that differs are found', async (context) => {
+test('stress on a byte-level state machine', async (context) => {
   const machine = moduleWith(OF_BYTES);
   const stress = await stressOn(context, machine);
   const only = async (...commands: string[]) =>
     stress(await load(machine, `export const commands = ${JSON.stringify(commands)};`));
   const calls = `export const commands = ['a'], invariants = { few: (machine) => Number(machine.read()) < 9 };`;
-  await assert.rejects(
-    stress(await loadMachine({ machine, calls: moduleWith(calls) })),
-    /nothing was written.*--allow-random-commands/,
-  );
   const counted = await load(machine, calls);
-  assert.throws(() => counted.checkRunsOn({ code: 'other' } as never), /is not that of --machine/);
-  assert.match(await stress(counted), /^invalid: .*the invariant "few" returns false/);
-  assert.match(await only('throw', 'no bytes'), /^unknown: .*refused every call/);
-  assert.match(
-    await only(...Array(9).fill('worded'), 'tell pid'),
-    /^invalid: .*apply\('tell pid'\) returns '\d+', but in a replay it returns/,
-  );
-  assert.match(await only('keep pid'), /^invalid: .*a worker has another state than a replay/);
+  await context.test('writes nothing without --allow-random-commands', async () => {
+    await assert.rejects(
+      stress(await loadMachine({ machine, calls: moduleWith(calls) })),
+      /nothing was written.*--allow-random-commands/,
+    );
+  });
+  await context.test('refuses a cluster that runs other code', () => {
+    assert.throws(() => counted.checkRunsOn({ code: 'other' } as never), /is not that of --machine/);
+  });
+  await context.test('finds a broken invariant', async () => {
+    assert.match(await stress(counted), /^invalid: .*the invariant "few" returns false/);
+  });
+  await context.test('has the verdict unknown if the machine refuses every call', async () => {
+    assert.match(await only('throw', 'no bytes'), /^unknown: .*refused every call/);
+  });
+  await context.test('finds a reply that differs in a replay', async () => {
+    assert.match(
+      await only(...Array(9).fill('worded'), 'tell pid'),
+      /^invalid: .*apply\('tell pid'\) returns '\d+', but in a replay it returns/,
+    );
+  });
+  await context.test('finds a state that differs in a replay', async () => {
+    assert.match(await only('keep pid'), /^invalid: .*a worker has another state than a replay/);
+  });
 });
 
-test('a call that is lost, applied twice, or applied though it was said not to be', () => {
+test('the replay checker finds a call that is lost, or applied more often than allowed', () => {
   const at = (index: number, command = 'a'): Answered => ({ index, command, ending: 'returned', answer: '', text: '' });
   const afterOne = (): ReplayChecker => {
     const checker = new ReplayChecker();
@@ -65,7 +77,7 @@ test('a call that is lost, applied twice, or applied though it was said not to b
   assert.throws(() => checker.replayed(at(7, 'c'), true), /it is lost/);
 });
 
-test('each cost is that of its command, and a refusal has none', async () => {
+test('costs are measured for each command separately, and refused calls have no cost', async () => {
   const calls = `export const commands = { slow: () => 'slow', quick: ['a'], never: ['throw'], out: [] };`;
   const commands = await measureCommands(await load(moduleWith(OF_BYTES), calls));
   assert.equal(commands.map(({ name }) => name).join(), '(empty),slow,quick,never');
@@ -75,7 +87,7 @@ test('each cost is that of its command, and a refusal has none', async () => {
   assert.match(refusalsOf({ commands, refusedShare: 1 / 3 }).join(), /Most calls of never \(it .+\) were refused/);
 });
 
-test('a typed machine in CommonJS: its table of costs, however many events it emits, and its invariants', async () => {
+test('a typed machine in CommonJS that emits large events', async (context) => {
   const text = `const { defineMachine, Refusal } = require('scriptorium/machine');
     module.exports = defineMachine({ name: 'two', state: () => ({ count: 0 }), commands: (command) => ({
       yes: command((state, _, context) => { state.count++; context.emit('large', new Uint8Array(1_000_000)); }),
@@ -84,12 +96,16 @@ test('a typed machine in CommonJS: its table of costs, however many events it em
     moduleWith(text, 'cjs'),
     'export const invariants = { none: ({ count }) => count === 0 };',
   );
-  const { rows } = costTable({ commands: await measureCommands(machine), refusedShare: 0.5 });
-  assert.match(rows.join(';'), /^\(empty\),[\d.]+,0\.0,0\s%;yes,[\d.]+,[\d.]+,0\s%;no,,,100\s%$/);
-  await using copy = machine.copy();
-  assert.equal((await copy.run({ checks: true })).broken, null);
-  const entries = [{ index: 1, term: 1, timestampMillis: 1, command: machine.commands[0]!.bytesOf(undefined) }];
-  assert.equal((await copy.run({ entries, checks: true })).broken, '"none" returns false');
+  await context.test('has a row in the table of costs for each command', async () => {
+    const { rows } = costTable({ commands: await measureCommands(machine), refusedShare: 0.5 });
+    assert.match(rows.join(';'), /^\(empty\),[\d.]+,0\.0,0\s%;yes,[\d.]+,[\d.]+,0\s%;no,,,100\s%$/);
+  });
+  await context.test('has its invariants checked', async () => {
+    await using copy = machine.copy();
+    assert.equal((await copy.run({ checks: true })).broken, null);
+    const entries = [{ index: 1, term: 1, timestampMillis: 1, command: machine.commands[0]!.bytesOf(undefined) }];
+    assert.equal((await copy.run({ entries, checks: true })).broken, '"none" returns false');
+  });
 });
 
 test('mistakes in the module of calls are refused', async () => {

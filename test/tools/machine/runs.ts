@@ -1,3 +1,4 @@
+/** Helpers that load a state machine from source text and run `stress` with it on a small real cluster. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';

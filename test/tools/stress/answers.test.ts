@@ -1,10 +1,10 @@
-/** An answer that cannot be read makes a run invalid. Any other error would only make its verdict unknown. */
+/** Tests that a malformed reply throws `WrongAnswer`, which makes a run invalid. Other errors only make it unknown. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeAnswer } from '../../../src/apps/kv/format.ts';
 import { repliesToQuery, replyToCommand, WrongAnswer } from '../../../src/tools/stress/answers.ts';
 
-test('whole replies are read', () => {
+test('well-formed replies are parsed', () => {
   assert.equal(replyToCommand(Buffer.from(':7\r\n')), 7);
   assert.deepEqual(repliesToQuery(encodeAnswer(2, '$-1\r\n*1\r\n+a\r\n'), 2), [null, ['a']]);
 });

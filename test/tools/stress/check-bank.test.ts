@@ -1,4 +1,4 @@
-/** The checker of the bank finds each way in which a transfer can go wrong. */
+/** Tests the checker of the bank workload on hand-written histories, one for each way that a transfer can go wrong. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { BankOperation, BankPhase } from '../../../src/tools/stress/bank.ts';
@@ -34,11 +34,15 @@ const second = transfer(2, 5, [3, 4], [-15, 15, 4]);
 describe('the checker of the bank', () => {
   const cases: readonly (readonly [string, BankPhase, RegExp | null])[] = [
     [
-      'accepts what the ledger explains',
+      'accepts a history that matches the ledger',
       { operations: [first, second, balances(5, 6, [-15, 15, 0, 0, 0], 4)], ledger: '1,2,' },
       null,
     ],
-    ['accepts a lost answer either way', { operations: [first, transfer(2, 5, [3, 4])], ledger: '1,' }, null],
+    [
+      'accepts an unanswered transfer that took no effect',
+      { operations: [first, transfer(2, 5, [3, 4])], ledger: '1,' },
+      null,
+    ],
     [
       'finds a transfer that was lost',
       { operations: [first, second], ledger: '1,' },
@@ -51,7 +55,7 @@ describe('the checker of the bank', () => {
     ],
     ['finds a transfer that nobody asked for', { operations: [first], ledger: '1,7,' }, /nobody asked for/],
     [
-      'finds a transfer that was promised not to take effect',
+      'finds a transfer that took effect although it was reported as not executed',
       { operations: [{ ...first, ending: { kind: 'not-executed' } }], ledger: '1,' },
       /promised not to/,
     ],
@@ -61,7 +65,7 @@ describe('the checker of the bank', () => {
       /the balances there were -10 10/,
     ],
     [
-      'finds a read of the past',
+      'finds a stale read',
       { operations: [first, balances(3, 4, [0, 0, 0, 0, 0], 0)], ledger: '1,' },
       /balances.*\n {2}took effect before\n.*transfer 1/,
     ],

@@ -1,4 +1,7 @@
-/** What keeps the faults of a fleet from doing lasting harm. The faults themselves are tried by `npm run e2e -- fleet`. */
+/**
+ * Tests the safeguards that keep injected faults from doing lasting damage to a fleet's hosts, with a local shell in
+ * place of ssh. `npm run e2e -- fleet` tests the faults themselves.
+ */
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
@@ -23,7 +26,7 @@ function scratchHost(): Host {
   return hostAt(scratch);
 }
 
-test('a fault that fails half way is undone, and names its host', async () => {
+test('a fault injection that fails halfway is undone, and its error names the host', async () => {
   const host = scratchHost();
   const mark = join(host.root, 'mark');
   const injection = { host, apply: `touch ${mark}\necho "it's broken" >&2\nfalse\ntrue`, undo: `rm '${mark}'` };
@@ -63,7 +66,7 @@ test('a server that cannot be brought back does not keep its fleet from being re
   });
 });
 
-test('a disk to which another program writes is left alone, and an nft that is refused does not count', async () => {
+test('the inventory of a host', async (context) => {
   const { root: disk } = scratchHost();
   const root = join(disk, 'fleet');
   mkdirSync(root);
@@ -74,13 +77,17 @@ test('a disk to which another program writes is left alone, and an nft that is r
   const run = (script: string) => runCommand('sh', '-c', `PATH=${root}:$PATH\n${script}`);
   const inventory = () => takeInventory({ root, run } as unknown as Host, { servers: [] } as unknown as Fleet);
   await using _own = await open(join(root, 'journal'), 'w');
-  const alone = await inventory();
-  assert.deepEqual([alone.diskObstacle, alone.tools.includes('nft')], [null, false]);
-  await using _others = await open(join(disk, 'a database'), 'w');
-  assert.match((await inventory()).diskObstacle ?? '', /another program writes to the same disk .*a database/);
+  await context.test("ignores the fleet's own open files, and an nft that fails", async () => {
+    const alone = await inventory();
+    assert.deepEqual([alone.diskObstacle, alone.tools.includes('nft')], [null, false]);
+  });
+  await context.test('rules out disk faults if another program writes to the disk', async () => {
+    await using _others = await open(join(disk, 'a database'), 'w');
+    assert.match((await inventory()).diskObstacle ?? '', /another program writes to the same disk .*a database/);
+  });
 });
 
-test('the root file system is neither filled nor frozen, and the own machine is not rebooted', async () => {
+test("faults that would damage the root file system or the operator's own machine are refused", async () => {
   const real = await takeInventory(hostAt('/etc'), { servers: [] } as unknown as Fleet);
   const here = { ...real, sudo: '', tools: ['flock', 'setsid', 'fallocate', 'fsfreeze', 'reboot'] };
   const choose = (fault: FaultName) => () =>
@@ -91,7 +98,7 @@ test('the root file system is neither filled nor frozen, and the own machine is 
   assert.throws(choose('clock'), /only a cluster that this command starts itself/);
 });
 
-test('by default, what a host cannot do is left out with its reason', () => {
+test('the default faults leave out, with a reason, each fault that a host cannot inject', () => {
   const able: Inventory = {
     host: hostAt('/mnt/nvme'),
     sudo: '',

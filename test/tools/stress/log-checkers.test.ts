@@ -1,4 +1,4 @@
-/** The checkers of the workloads of named logs pass what may happen, and name each kind of wrong answer. */
+/** Tests the checkers of the stream and consumer group workloads on hand-written valid and invalid histories. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { WrongAnswer } from '../../../src/tools/stress/answers.ts';
@@ -21,7 +21,7 @@ describe('the checker of a stream', () => {
     return made;
   }
 
-  test('passes readers who agree, with or without what is not acknowledged', () => {
+  test('accepts readers that agree, whether or not they see unacknowledged messages', () => {
     const it = newChecker();
     it.beginRead()(it.read(0, [a(1), a(2), a(3)]));
     it.beginRead()(it.read(1, [a(2), a(3), b(1)]));
@@ -41,17 +41,17 @@ describe('the checker of a stream', () => {
 
   test('finds a gap', () => finds(/lost or out of order/, () => newChecker().read(0, [a(1), a(3)])));
   test('finds a repeat', () => finds(/doubled/, () => newChecker().read(0, [a(1), b(1), a(1)])));
-  test('finds what was not sent', () => finds(/never sent/, () => newChecker().read(0, [b(1), b(2)])));
+  test('finds a message that was not sent', () => finds(/never sent/, () => newChecker().read(0, [b(1), b(2)])));
   test('finds a changed text', () => finds(/never sent/, () => newChecker().read(0, [{ ...a(1), text: '?' }])));
 
-  test('finds readers who disagree, also after it has forgotten some', () => {
+  test('finds readers that disagree, also after it has forgotten old messages', () => {
     const it = newChecker();
     it.read(0, [a(1), a(2), b(1)]);
     it.forget(1);
     finds(/changed/, () => it.read(1, [b(1)]));
   });
 
-  test('finds an end before what was acknowledged, whether or not another reader has it', () => {
+  test('finds a read that ends before an acknowledged message, whether or not another reader saw it', () => {
     const it = newChecker();
     finds(/lost: it ends at 2/, () => it.beginRead()(it.read(0, [a(1), a(2)])));
     it.read(2, [a(3)]);
@@ -79,7 +79,7 @@ describe('the checker of a consumer group', () => {
     return made;
   }
 
-  test('passes answers that overtake each other or are lost', () => {
+  test('accepts answers that overtake each other or are lost', () => {
     const it = new GroupChecker(3);
     const slow = it.beginReceive();
     receive(it, 2, 1);
@@ -93,21 +93,22 @@ describe('the checker of a consumer group', () => {
     it.finish(3);
   });
 
-  test('finds a delivery that two got', () => finds(/two consumers/, () => receive(newChecker(), 3, 2)));
+  test('finds a delivery that two consumers got', () => finds(/two consumers/, () => receive(newChecker(), 3, 2)));
   test('finds a delivery too many', () => finds(/delivery 4 of 3/, () => receive(newChecker(), 3, 4)));
   test('finds a forgotten acknowledgement', () =>
     finds(/after it was acknowledged/, () => receive(newChecker(), 2, 2)));
   test('finds a forgotten delivery', () => finds(/came after delivery 2/, () => receive(newChecker(), 3, 1)));
   test('finds jobs out of order', () =>
     finds(/first delivered after job 5/, () => newChecker().beginReceive()([job(5, 1), job(4, 1)])));
-  test('finds a stale acknowledgement that counts', () =>
+  test('finds a stale acknowledgement that was accepted', () =>
     finds(/a later one/, () => newChecker().acknowledged(job(3, 1))));
-  test('finds a job with two ends', () => finds(/is a dead letter now/, () => newChecker().deadLetter(job(2, 3))));
+  test('finds an acknowledged job that becomes a dead letter', () =>
+    finds(/is a dead letter now/, () => newChecker().deadLetter(job(2, 3))));
   test('finds a dead letter that never ran', () =>
     finds(/no handler has seen/, () => newChecker().deadLetter(job(4, 3))));
   test('finds an early dead letter', () => finds(/after 2 deliveries/, () => newChecker().deadLetter(job(3, 2))));
 
-  test('finds a skipped job, also among those that it may forget', () => {
+  test('finds a skipped job, also among the jobs that it may forget', () => {
     const it = newChecker();
     it.forget(2);
     finds(/job 1: lost/, () => it.finish(2));

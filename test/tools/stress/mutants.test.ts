@@ -1,4 +1,4 @@
-/** A cluster with a known bug is found out under faults: a verdict of "valid" would show little otherwise. */
+/** Tests that `stress` finds bugs that are planted in real servers. Otherwise its verdict "valid" would mean little. */
 
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync } from 'node:fs';
@@ -13,15 +13,15 @@ import { budget } from '../../harness/tier.ts';
 import { ruleWith } from '../../native/mutate.ts';
 import { buildMutant, SERVER_MUTANTS, type ServerMutant } from './mutants.ts';
 
-/** Whether a bug shows is random. */
+/** The upper limit of a run. It is long because a bug shows at a random time. */
 const SECONDS = 600;
-/** A bug that is found at once shows that the method works. `npm run mutants` tries all. */
+/** Outside a soak, only one bug that shows at once is tried, to check the method. `npm run mutants` tries all. */
 const TRIED = SERVER_MUTANTS.filter(({ name }) => budget(name.startsWith('all proposals of a batch'), true));
 
 const whyNot = ({ faults }: ServerMutant): string | false =>
   faults.some((name) => MOUNTING_FAULTS.includes(name)) && (noLazyDisk() ?? false);
 
-test('each patch matches the code, and one is tried', () => {
+test('every patch of a mutant matches the compiled code exactly once', () => {
   assert.ok(TRIED.length > 0);
   for (const { file, find } of SERVER_MUTANTS.flatMap(({ patches }) => patches))
     assert.equal(readFileSync(new URL(`../../../src/${file}`, import.meta.url), 'utf8').split(find).length, 2, find);

@@ -1,4 +1,4 @@
-/** Known bugs in a copy of the compiled program, for a cluster that is tried under faults. The shipped code has no switches. */
+/** Plants known bugs in a copy of the compiled program, for `stress` to find. The shipped code has no bug switches. */
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { FaultName } from '../../../src/tools/stress/faults.ts';
@@ -10,7 +10,7 @@ export interface ServerMutant {
   readonly name: string;
   readonly patches: readonly Patch[];
   readonly rule?: RulePatch;
-  /** Faults under which it shows. */
+  /** The faults under which the bug shows. */
   readonly faults: readonly FaultName[];
 }
 
@@ -21,7 +21,7 @@ const known = (name: string, ...faults: readonly FaultName[]): ServerMutant => (
   faults,
 });
 
-/** For a bug in how the core takes appends, of which it sees few beside a fast path. */
+/** Turns off the fast path, for a bug in how the core handles appends. Otherwise few appends reach the core. */
 const withoutFastPath = (mutant: ServerMutant): ServerMutant => ({
   ...mutant,
   patches: [...mutant.patches, { file: 'node/scribe/driver.js', find: 'this.#grant();', replace: '' }],
@@ -157,8 +157,8 @@ export const SERVER_MUTANTS: readonly ServerMutant[] = BUGS.map((bug) => ({
 }));
 
 /**
- * Makes the copy and returns its `scriptorium` script. It lies beside dist/src, where everything that it imports from outside
- * is found by the same paths.
+ * Makes the patched copy and returns its `scriptorium` script. The copy is a sibling of dist/src, so that its relative
+ * imports of other folders still resolve.
  */
 export async function buildMutant({
   patches,

@@ -1,4 +1,4 @@
-/** What sets the 99th percentile of a run, on made-up calls. */
+/** Tests how `stress` attributes its slowest calls to faults and explains them, on made-up calls. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Recorder } from '../../../src/tools/load/recorder.ts';

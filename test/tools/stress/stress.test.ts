@@ -1,4 +1,4 @@
-/** `scriptorium stress`, short: a cluster under two faults keeps its promises, and everything that the run promises to write is there. */
+/** Runs `scriptorium stress` on real clusters under faults, and checks the verdicts and the files that it writes. */
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -17,7 +17,7 @@ import { operate, succeed } from '../../cli/program.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { budget, SOAK_MINUTES } from '../../harness/tier.ts';
 
-test('P23: all servers killed at once, and a cut link: valid, with histories, logs and a report', async () => {
+test('P23: a run that kills all servers and cuts a link is valid, and writes all its result files', async () => {
   const scratch = temporaryDirectory();
   const out = join(scratch, 'results');
   const args = ['--seconds', '1', '--seed', '7', '--faults', 'kill-all,partition', '--out-dir', out];
@@ -44,7 +44,7 @@ test('P23: all servers killed at once, and a cut link: valid, with histories, lo
   assert.match(text('logs/w1.log'), /follows a leader|leads/);
 });
 
-test('streams and consumer groups, while all servers are killed and the archive is harmed: valid, also restored', async () => {
+test('streams and consumer groups stay valid and restorable under kills and archive faults', async () => {
   const scratch = temporaryDirectory();
   const out = join(scratch, 'results');
   const faults = 'kill-all,archive-cut,clock-step,copy';
@@ -62,14 +62,16 @@ test('streams and consumer groups, while all servers are killed and the archive 
     assert.ok(figures[what] > 0, `${what}: ${stdout}`);
 });
 
-/** Each fault that is named comes at least once. A full disk comes in the run with TLS. */
+/** Each listed fault is injected at least once. The run with TLS covers a full disk. */
 const FAULTS_BY_WORKLOAD = {
   store: budget(['bit-flip', 'slow-disk', 'frozen-disk', 'lying-disk'], faultsFor(false)),
   'streams,groups,typed': budget(['power-loss'], faultsFor(false)),
 };
 
 for (const [workloads, faults] of Object.entries(FAULTS_BY_WORKLOAD))
-  test(`${workloads} under ${faults.join(', ')}: valid`, { skip: noLazyDisk() ?? false }, async (context) => {
+  test(`a run of ${workloads} is valid under ${faults.join(', ')}`, {
+    skip: noLazyDisk() ?? false,
+  }, async (context) => {
     const scratch = temporaryDirectory();
     const length = budget(['--seconds', '1', '--seed', '7'], ['--seconds', String(SOAK_MINUTES * 60)]);
     const args = ['--faults', faults.join(), '--workloads', workloads, '--out-dir', join(scratch, 'results')];
@@ -80,7 +82,7 @@ for (const [workloads, faults] of Object.entries(FAULTS_BY_WORKLOAD))
   });
 
 for (const workloads of budget(['store'], Object.keys(FAULTS_BY_WORKLOAD)))
-  test(`${workloads} on embedded nodes: valid`, { skip: noLazyDisk() ?? false }, async () => {
+  test(`a run of ${workloads} is valid on embedded nodes`, { skip: noLazyDisk() ?? false }, async () => {
     const faults = budget(['blocked-loop'], faultsFor(true));
     const args = ['--faults', faults.join(), '--workloads', workloads, '--out-dir', temporaryDirectory()];
     const stdout = await succeed('stress', '--embedded', '--seconds', String(budget(1, SOAK_MINUTES * 60)), ...args);
@@ -97,19 +99,19 @@ test('a fault that does not fit the kind of cluster is refused by name', async (
 
 const FAULTS_WITH_TLS: readonly FaultName[] = budget(['full-disk'], faultsFor(false));
 
-test(`with TLS under ${FAULTS_WITH_TLS.join(', ')}: valid`, { skip: noLazyDisk() ?? false }, async () => {
+test(`a run with TLS is valid under ${FAULTS_WITH_TLS.join(', ')}`, { skip: noLazyDisk() ?? false }, async () => {
   const run = { seed: 7, directory: temporaryDirectory() };
   const target = await startOwnCluster({ ...run, faults: FAULTS_WITH_TLS, hasCertificates: true });
   const { verdict, report } = await runStress(target, { ...run, seconds: budget(1, SOAK_MINUTES * 60) });
   assert.equal(verdict, 'valid', report);
 });
 
-// `stress --cluster` and `bench --cluster` work on a cluster that others run and harm, and leave the keys of its users as they
-// were.
+// `stress --cluster` and `bench --cluster` use a cluster that somebody else runs and injects faults into. They must
+// leave the keys of its users unchanged.
 
 const words = (...all: readonly string[]): Buffer[] => all.map((word) => Buffer.from(word));
 
-test('a cluster with certificates that loses its leader is valid, can be measured, and has only the keys of its users afterwards', () =>
+test("stress and bench work on an existing TLS cluster that loses its leader, and leave its users' keys alone", () =>
   Cluster.with({ tls: true, workers: 2 }, async (cluster) => {
     const workers = cluster.workers.map(({ address }) => address);
     await using client = await Client.connect({ workers, tls: join(cluster.directory, 'tls') });

@@ -1,9 +1,9 @@
-/** Outages that others cause are found in the answers of the clients. */
+/** Tests how the timeline detects outages from the answers that clients get, on made-up calls. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Timeline } from '../../../src/tools/stress/timeline.ts';
 
-test('the longest time without a write is an outage once, and reads do not end it', async () => {
+test('the longest time without a successful write is recorded once as an outage, despite reads', async () => {
   const timeline = new Timeline();
   const start = performance.now();
   const answered = (isWrite: boolean, millis: number): void =>
@@ -25,7 +25,7 @@ test('the longest time without a write is an outage once, and reads do not end i
   assert.deepEqual(timeline.faults, [outage]);
 });
 
-test('each gap is kept from write to write, also one that never ends', () => {
+test('the timeline records each gap between successful writes, including a gap that never ends', () => {
   const timeline = new Timeline();
   const startMillis = performance.now() - 1000 * timeline.seconds;
   const done = { kind: 'answered', result: null } as const;

@@ -1,4 +1,4 @@
-/** The checker of a typed state machine passes what may happen, and names each kind of wrong answer. */
+/** Tests the checker of the typed machine workload on one valid history, and on a history for each wrong answer. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { WrongAnswer } from '../../../src/tools/stress/answers.ts';
@@ -33,7 +33,7 @@ function run(steps: readonly Step[]): TypedChecker {
   return checker;
 }
 
-test('a history without faults passes', () => {
+test('the checker accepts a valid history', () => {
   const calls = [answered('a', 1), set('a', 9), set('b'), set('a', 5, 'again'), answered('a', 1), cancel('b', true)];
   const end = [answered('r', 'refused'), fired('a', { atMillis: 105, version: 3 }), watched(5), finish(5)];
   const { counts, isSettled } = run([...calls, ...end]);
@@ -62,7 +62,7 @@ const WRONG: readonly [RegExp, ...Step[]][] = [
 ];
 
 for (const [message, ...steps] of WRONG)
-  test(`it finds: ${message.source}`, () => {
+  test(`the checker reports "${message.source}"`, () => {
     assert.throws(
       () => run(steps),
       (error) => error instanceof WrongAnswer && message.test(error.message),

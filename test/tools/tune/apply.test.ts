@@ -1,4 +1,4 @@
-/** `tune --apply` on a real cluster. Its links are slow and it has one batch in flight, so the size of a batch decides all. */
+/** Tests `tune --apply` on a real cluster. With slow links and one batch in flight, batch size decides throughput. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { reachCluster } from '../../../src/cli/options/cluster-contacts.ts';
@@ -22,7 +22,7 @@ async function assertInForce(cluster: Cluster, wanted: object): Promise<void> {
     assert.deepEqual([settings, override], [wanted, null]);
 }
 
-test('a better setting is kept until it is undone; a worse or unconfirmed one is not', () =>
+test('tune keeps a setting only if it is confirmed to be better, and only until --undo', () =>
   Cluster.with(HOBBLED, async (cluster) => {
     const { contacts } = await reachCluster({ cluster: cluster.clusterFile, workers: [], tls: undefined });
     const { use, keep } = await serversOf(contacts, true);
@@ -33,7 +33,7 @@ test('a better setting is kept until it is undone; a worse or unconfirmed one is
         subject,
         keep,
         goal: null,
-        valueBytes: 131_072, // a client sends smaller ones together, and they stay together,
+        valueBytes: 131_072, // A client would group smaller values, and the leader would not split the group.
         seconds: 5,
         signal: new AbortController().signal,
         onProgress: () => {},

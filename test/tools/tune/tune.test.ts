@@ -1,4 +1,4 @@
-/** What `tune` concludes from measurements: made-up ones, so that the right answer is known. */
+/** Tests what `tune` concludes from measurements. The measurements are made up, so that the right answer is known. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
@@ -23,7 +23,7 @@ import { settingsTableOf } from '../../../src/tools/tune/settings-table.ts';
 import { rangeOfMedian } from '../../../src/tools/tune/statistics.ts';
 import { loadsFor, type Tunable, type TuneReport, Tuning, verdictOf } from '../../../src/tools/tune/tune.ts';
 
-/** A load whose percentiles are all `millis`, but the median, which is half of it. */
+/** Returns a measured load whose median is half of `millis`, and whose other percentiles equal `millis`. */
 function point(outstanding: number, batch: number, throughput: number, millis: number): Point {
   const micros = millis * 1000;
   const latencyMicros = { p50: micros / 2, p90: micros, p99: micros, p999: micros, p9999: micros, max: micros };
@@ -34,7 +34,7 @@ const SINGLE = [point(1, 1, 1000, 1), point(8, 1, 7000, 1.2), point(64, 1, 39_00
 const BATCHED = [point(8, 64, 100_000, 6), point(16, 64, 104_000, 12), point(32, 64, 105_000, 24)];
 
 describe('tune', () => {
-  test('reads what to tune for', () => {
+  test('parses a goal', () => {
     assert.equal(parseGoal('max-throughput'), null);
     assert.deepEqual(parseGoal('p99<2ms'), { percentile: 'p99', belowMicros: 2000, text: 'p99<2ms' });
     assert.deepEqual(parseGoal('p99.9 < 1.5 s'), { percentile: 'p999', belowMicros: 1_500_000, text: 'p99.9 < 1.5 s' });
@@ -49,7 +49,7 @@ describe('tune', () => {
     assert.equal(chooseLoad([], null), null);
   });
 
-  test('chooses the most throughput that keeps a latency, or says that none does', () => {
+  test('chooses the highest throughput that meets a latency goal, or reports that no load meets it', () => {
     const choose = (text: string) => chooseLoad([...SINGLE, ...BATCHED], parseGoal(text) as Goal);
     assert.equal(choose('p99<3ms')?.point, SINGLE[2]);
     assert.equal(choose('p50<3ms')?.point, SINGLE[2]);
@@ -58,7 +58,7 @@ describe('tune', () => {
     assert.equal(keeps(parseGoal('p99<1ms') as Goal, SINGLE[0]!.latencyMicros), false);
   });
 
-  test('measures again what may turn out to be the best', () => {
+  test('measures again the loads that could still be the best', () => {
     assert.deepEqual(contendersOf([...SINGLE, ...BATCHED], null), BATCHED);
     // A load that just misses the latency may keep it the next time; one with half the throughput cannot win.
     assert.deepEqual(contendersOf([...SINGLE, ...BATCHED], parseGoal('p99<1.9ms') as Goal), [SINGLE[1], SINGLE[2]]);
@@ -66,7 +66,7 @@ describe('tune', () => {
     assert.deepEqual(contendersOf([], null), []);
   });
 
-  test('measures loads far beyond the best one of their row only once', () => {
+  test('measures a load only once if it is far beyond the best load of its batch size', () => {
     const all = [...SINGLE, ...BATCHED];
     assert.deepEqual(
       [64, 256, 512].map((outstanding) => isFarBeyond({ outstanding, batch: 1 }, all)),
@@ -88,17 +88,18 @@ describe('tune', () => {
         assert.ok(outstanding === 1 || outstanding * batch * valueBytes <= 16 * 1024 * 1024);
   });
 
-  test('knows how far a median can be trusted', () => {
+  test('computes a median and its confidence interval', () => {
     assert.equal(median([3, 1, 2]), 2);
     assert.equal(median([4, 1, 2, 3]), 2);
     assert.deepEqual(rangeOfMedian([1, 2, 3, 4, 5]).max, Number.POSITIVE_INFINITY);
     assert.deepEqual(rangeOfMedian([1, 2, 3, 4, 5, 6]), { median: 3, min: 1, max: 6 });
-    // 20 tosses of a coin show 5 heads or fewer, or as few tails, in 4.1 % of all cases: textbooks give the 6th and 15th.
+    // 20 tosses of a coin show 5 heads or fewer, or as few tails, in 4.1 % of all cases.
+    // Textbooks therefore give the 6th and 15th values as the interval.
     const twenty = Array.from({ length: 20 }, (_, at) => at + 1);
     assert.deepEqual(rangeOfMedian(twenty), { median: 10, min: 6, max: 15 });
   });
 
-  test('says that defaults are behind only if that is clear', () => {
+  test('reports that the defaults are slower only if the difference is significant', () => {
     const times = (count: number, ratios: readonly number[]): number[] =>
       Array.from({ length: count }, (_, at) => ratios[at % ratios.length]!);
     assert.equal(verdictOf(times(12, [1.2, 1.1, 1.3])).kind, 'behind');
@@ -114,7 +115,7 @@ describe('tune', () => {
 
 const FULL = new ScriptoriumError('NO_SPACE', 'the snapshot does not fit on the disk');
 
-/** Tunes a subject that answers at once, and fails when it is asked for calls of this size. */
+/** Tunes a subject that answers at once, and fails when it is asked for the batch size `failingBatch`. */
 function tuneFailingAt(
   failingBatch: number | null,
   failures: unknown[],
@@ -156,11 +157,11 @@ test('a failure ends tuning with a report of the loads that were measured', () =
   assert.deepEqual([isComplete, abRun, failures], [false, null, [FULL]]);
 });
 
-test('a failure before the first result is the error of tuning', async () => {
+test('tuning rejects with a failure that comes before the first result', async () => {
   await assert.rejects(tuneFailingAt(1, []), FULL);
 });
 
-test('a scribe that is away only in the middle of tuning is named', async () => {
+test('the report names a scribe that was away only in the middle of tuning', async () => {
   let asked = 0;
   async function readings(): Promise<Reading[]> {
     const { host, usage } = ownReading();
@@ -172,7 +173,7 @@ test('a scribe that is away only in the middle of tuning is named', async () => 
   assert.deepEqual(absences, [`Scribe ${LOCAL_LOG} did not answer all the time.`]);
 });
 
-test('terminal, page, code and settings file say one thing about the settings, whatever the verdict', () => {
+test('the terminal, the page, the code and the settings file give the same advice for every verdict', () => {
   const patterns = {
     unmeasured: /were compared with others/,
     unsure: /cannot be told/,
@@ -209,7 +210,7 @@ test('terminal, page, code and settings file say one thing about the settings, w
   }
 });
 
-// The table of settings must not give a second value for what the report has said already.
+// The table of settings must agree with the values that the rest of the report gives.
 
 const steady = (throughput: number, micros: number): Point => ({
   outstanding: 8,
@@ -218,7 +219,7 @@ const steady = (throughput: number, micros: number): Point => ({
   latencyMicros: { p50: micros, p90: micros, p99: micros, p999: micros, p9999: micros, max: micros },
 });
 
-test('settings are shown against the defaults, and the best with its second measurement', () => {
+test('the table shows settings relative to the defaults, and the best setting with its second measurement', () => {
   const [few, many] = [1, 64].map((value) => ({ option: 'maxBatchesInFlight', value }) as const);
   const { rows } = settingsTableOf({
     settings: [

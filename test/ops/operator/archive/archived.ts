@@ -1,4 +1,4 @@
-/** Archives for tests of restoring, written from the log of a real cluster in this process, and clusters that start from them. */
+/** Helpers for tests of restores. They archive the log of a real cluster, and start new clusters from archives. */
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -45,7 +45,7 @@ export async function startCluster(
   return { where: rig.contacts, scribe, worker, address: worker.address, write, stop: () => rig.stopAll() };
 }
 
-/** A running cluster whose history goes to a folder when the test says so, which decides where segments end. */
+/** Starts a cluster that is archived only when the test calls `segment` or `snapshot`, so the test sets the bounds. */
 export async function archivedCluster(context: TestContext, key: ArchiveKey | null = null) {
   const cluster = await newCluster();
   const root = temporaryDirectory();

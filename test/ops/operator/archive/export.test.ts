@@ -1,4 +1,4 @@
-/** An export is an archive with one snapshot. It is whole or holds nothing, on any file system, and never goes over another. */
+/** Tests exports from a real cluster, with file systems that lack features or fail. An export archives one snapshot. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { constants, promises, readFileSync, statSync } from 'node:fs';
@@ -53,7 +53,7 @@ test('an export', async (context) => {
     assert.equal(readFileSync(join(url, 'dump.rdb'), 'utf8'), 'a file');
   });
 
-  await context.test('holds nothing if it is interrupted, can be repeated, and is never overwritten', async () => {
+  await context.test('that is interrupted leaves nothing, so that it can be repeated, but only once', async () => {
     const url = temporaryDirectory();
     const keyFile = join(temporaryDirectory(), 'key');
     await createKeyFile(keyFile);
@@ -65,7 +65,7 @@ test('an export', async (context) => {
     assert.deepEqual((await withArchive({ url, keyFile }, restore)).warnings, []);
   });
 
-  await context.test('fails if the store does not give back what was written', async (inner) => {
+  await context.test('fails if the store returns other bytes than were written', async (inner) => {
     replaceCalls(inner, {
       async rename(from, to) {
         if (String(to).includes('/parts/')) damage(String(from));
@@ -76,10 +76,10 @@ test('an export', async (context) => {
   });
 });
 
-test('a second restore of one backup begins above all that the first can have reached', () => {
+test('a second restore of a backup starts above every index that the first can have reached', () => {
   assert.ok(indexJump(1, 61_000) >= indexJump(1, 1000) + 60 * 1_000_000);
 });
 
-test('a backup from a clock that stood at 1970 leaves indexes that can name a session', () => {
+test('the index jump for a backup dated 1970 stays small enough for session ids', () => {
   assert.ok(indexJump(1, Date.now()) < 2 ** 47);
 });

@@ -1,4 +1,4 @@
-/** The change feed and `replay` take from the archive what the scribes have dropped. */
+/** Tests with a real cluster that the change feed and `replay` read from the archive what the scribes have dropped. */
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { test } from 'node:test';
@@ -42,7 +42,7 @@ test('readers of a cluster that has dropped its log', async (context) => {
     return [restoredIndex, commands];
   };
 
-  await context.test('begin in the archive, and go on at the scribes', async () => {
+  await context.test('start in the archive and continue on the scribes', async () => {
     assert.deepEqual(
       [await read({ from: 1 }), await read({ from: b }), await read({ since: 0 })],
       ['abc', 'bc', 'abc'],
@@ -53,11 +53,11 @@ test('readers of a cluster that has dropped its log', async (context) => {
     assert.deepEqual(await replayed(await historyOfOneCode(archive, { index: a })), [0, 2]);
   });
 
-  await context.test('never pass over damage or a hole in it', async () => {
+  await context.test('never skip damage or a hole in the archive silently', async () => {
     const holder = await archived(b);
     const path = filesOf(archive, 'log').find((one) => one.includes(`${holder.lastIndex}`.padStart(16, '0')))!;
-    for (const harm of [damage, rmSync]) {
-      harm(path);
+    for (const injectFault of [damage, rmSync]) {
+      injectFault(path);
       await assert.rejects(read({ from: 1 }), { code: 'RANGE_GONE', message: /archive does not help/ });
       const states: number[] = [];
       assert.equal(await read({ from: 1, onSnapshot: ({ index }) => void states.push(index) }), 'ac');

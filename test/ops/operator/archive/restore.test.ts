@@ -1,4 +1,4 @@
-/** A cluster that is restored from an archive has exactly the state of the chosen moment, or the restore says why not. */
+/** Tests that a restore from a real cluster's archive has exactly the state of the chosen moment, or says why not. */
 import assert from 'node:assert/strict';
 import { cpSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,8 +24,9 @@ import { listingOf } from '../../archive/listing.ts';
 import { archivedCluster, damage, FORMAT, filesOf, restore, startCluster } from './archived.ts';
 
 /**
- * Segments that end with `a`, `d`, `e` and `f`; snapshots after `a` and `e`. `b`, `c` and `d` are one call of a client. The indexes
- * `a` and `e` are those of the state hashes after these commands, which would else come at any time.
+ * Archives the commands `a` to `f`, in segments that end with `a`, `d`, `e` and `f`, with snapshots after `a` and `e`.
+ * `b`, `c` and `d` are one call of a client. The returned indexes `a` and `e` are those of the state hashes after these
+ * commands. The helper waits for those state hashes, which would otherwise enter the log at unpredictable indexes.
  */
 async function history(context: TestContext, key: ArchiveKey | null = null) {
   const old = await archivedCluster(context, key);
@@ -69,7 +70,7 @@ const logIn = (directory: string): Promise<Batch[]> =>
     return batches;
   });
 
-/** Resolves with the error, having checked that nothing is left behind. */
+/** Expects a restore to fail and to leave nothing behind. Resolves with the error. */
 async function refusal(archive: Archive, options?: RestoreOptions): Promise<{ code: string; message: string }> {
   const root = temporaryDirectory();
   const error = await restore(archive, options, root).then(
@@ -83,7 +84,7 @@ async function refusal(archive: Archive, options?: RestoreOptions): Promise<{ co
   return error;
 }
 
-test('restoring', async (context) => {
+test('a restore', async (context) => {
   const key = new ArchiveKey(newKeyText());
   const { archive, url, a, b, e, f, last } = await history(context, key);
   const copy = (): Archive => {
@@ -92,7 +93,7 @@ test('restoring', async (context) => {
     return new Archive(openStore(copied), archive.clusterId, key);
   };
 
-  await context.test('ends at the index, also inside a call, and then the indexes jump', async (inner) => {
+  await context.test('ends at the chosen index, even inside a call, and then the indexes jump', async (inner) => {
     const { state, reached, snapshotIndex, index, cluster, configuration } = await stateOf(inner, archive, {
       until: { index: b + 1 },
     });
@@ -101,7 +102,7 @@ test('restoring', async (context) => {
     assert.deepEqual(configuration.scribes, cluster.scribes);
   });
 
-  await context.test('from entry 1 names only the new members, and obeys a later order to skip', async (inner) => {
+  await context.test('from entry 1 replaces the old members and obeys a later skip entry', async (inner) => {
     const other = copy();
     for (const path of filesOf(other, 'snapshots')) rmSync(path);
     await other.putSegment({ batches: [encodeSkipBatch({ ...last, firstIndex: f + 1 }, b)], dataBlobs: [] });
@@ -111,7 +112,7 @@ test('restoring', async (context) => {
     assert.deepEqual(named, [{ scribes: cluster.scribes }, { scribes: cluster.scribes, wasRestored: true }]);
   });
 
-  await context.test("can ask the state that it ends with, by the archive's own code", async () => {
+  await context.test("can query the restored state with the archive's own code", async () => {
     const restored = await restore(archive, { until: { index: b + 1 } });
     const state = await withRestoredState(archive, restored, NAMED_LOGS, (read) => read(Uint8Array.of(1)));
     assert.equal(Buffer.from(state).toString(), 'abc');
@@ -129,7 +130,7 @@ test('restoring', async (context) => {
     assert.equal(lastIndex(log.at(-1)!), firstEntry(cluster).index);
   });
 
-  await context.test('takes a time inside the archive, and refuses any moment outside', async () => {
+  await context.test('accepts a time inside the archive, and refuses a time or index outside it', async () => {
     const millis = last.timestampMillis;
     assert.equal((await restore(archive, { until: { millis } })).reached.index, f);
     assert.equal((await restore(archive, { until: { millis: millis - 1 } })).reached.index, e);
@@ -138,7 +139,7 @@ test('restoring', async (context) => {
     assert.match((await refusal(archive, { until: { millis: 0 } })).message, /begins after it.*--until 1`/);
   });
 
-  await context.test('falls back from a damaged snapshot, and says so', async () => {
+  await context.test('falls back on an older snapshot with a warning if the newest is damaged', async () => {
     const other = copy();
     damage(filesOf(other, 'parts').at(-1)!);
     const { reached, snapshotIndex, warnings } = await restore(other);
@@ -148,7 +149,7 @@ test('restoring', async (context) => {
     assert.deepEqual([verified.isWhole, verified.holes, verified.faults.length], [false, [], 1]);
   });
 
-  await context.test('names a hole, damage and a missing data blob, with the last moment that can be had', async () => {
+  await context.test('names the last restorable index after a hole, damage or a missing data blob', async () => {
     const until = { index: b + 1 };
     const cases: [RegExp, (other: Archive) => unknown][] = [
       [/has a hole/, (other) => rmSync(filesOf(other, 'log')[1]!)],
@@ -159,9 +160,9 @@ test('restoring', async (context) => {
           other.putSegment({ ...(await other.getSegment((await listingOf(other)).segments[1]!)), dataBlobs: [1] }),
       ],
     ];
-    for (const [named, harm] of cases) {
+    for (const [named, injectFault] of cases) {
       const other = copy();
-      await harm(other);
+      await injectFault(other);
       const { message } = await refusal(other, { until });
       assert.match(message, named);
       assert.match(message, new RegExp(`--until ${a}\``));
@@ -181,7 +182,7 @@ test('restoring', async (context) => {
     }
   });
 
-  await context.test('does not settle for less when the end of the archive is damaged', async () => {
+  await context.test('fails instead of stopping early when the end of the archive is damaged', async () => {
     const other = copy();
     damage(filesOf(other, 'log').at(-1)!);
     assert.match((await refusal(other)).message, new RegExp(`is damaged.*--until ${e}\``));
@@ -190,7 +191,7 @@ test('restoring', async (context) => {
     assert.match((await refusal(other)).message, new RegExp(`a part of .* is missing.*--until ${b + 2}\``));
   });
 
-  await context.test('takes the entries of a damaged segment from another that has them', async () => {
+  await context.test('reads the entries of a damaged segment from an overlapping segment', async () => {
     const other = copy();
     const { batches } = await other.getSegment((await listingOf(other)).segments[0]!);
     damage(filesOf(other, 'log')[0]!);
@@ -213,14 +214,14 @@ test('restoring', async (context) => {
     assert.match((await refusal(mixed)).message, /two histories: log.* and snapshots/);
   });
 
-  await context.test('tells a wrong key from damage', async () => {
+  await context.test('reports a wrong key as WRONG_KEY, not as damage', async () => {
     const other = new Archive(openStore(url), archive.clusterId, new ArchiveKey(newKeyText()));
     for (const until of [undefined, { index: 1 }]) assert.equal((await refusal(other, { until })).code, 'WRONG_KEY');
     await assert.rejects(verifyArchive(other), { code: 'WRONG_KEY' });
     assert.equal((await verifyArchive(archive)).isWhole, true);
   });
 
-  await context.test('asks which cluster is meant', async () => {
+  await context.test('lists the clusters to choose from if the store has several', async () => {
     const shared = join(copy().url, '..');
     await new Archive(openStore(shared), 'ab'.repeat(16)).putSegment({ batches: [last], dataBlobs: [] });
     const idAt = (at: string) => withArchive({ url: at }, async ({ clusterId }) => clusterId);
@@ -233,7 +234,7 @@ test('restoring', async (context) => {
     assert.equal((await refusal(archive, { signal: stop.signal, progress: () => stop.abort() })).code, 'ABORTED');
   });
 
-  await context.test('leaves nothing that a scribe starts on if it is killed halfway', async () => {
+  await context.test('leaves a directory that a scribe refuses if it is killed halfway', async () => {
     const root = temporaryDirectory();
     const killed = temporaryDirectory();
     const progress = (step: string): void => {

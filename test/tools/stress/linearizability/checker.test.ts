@@ -1,4 +1,4 @@
-/** The checker on histories whose verdict is known: what it must let pass, what it must catch, and what it says then. */
+/** Tests the linearizability checker on hand-written histories, and against a brute-force checker on generated ones. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -237,17 +237,19 @@ describe('the linearizability checker', () => {
     ['equal increments', () => increment()],
     ['deletes', () => remove],
   ] as const)
-    test(`decides a wrong history with sixty lost answers to ${name}`, () => {
+    test(`rejects a wrong history with sixty lost answers to ${name}`, () => {
       const lost = Array.from({ length: 60 }, (_, position): Row => ['b', lostAction(position), position, 'unknown']);
       const rest = Array.from({ length: 60 }, (_, position): Row => {
-        const [action, result] = position % 2 === 0 ? [set(`${position}`), null] : [get, `${position - 1}`];
-        return ['a', action, 100 + 2 * position, 101 + 2 * position, result];
+        const startedAt = 100 + 2 * position;
+        return position % 2 === 0
+          ? ['a', set(`${position}`), startedAt, startedAt + 1, null]
+          : ['a', get, startedAt, startedAt + 1, `${position - 1}`];
       });
       const verdict = checkHistory(operationsOf([...lost, ...rest, ['a', get, 900, 901, 'never written']]));
       assert.equal(verdict.verdict, 'invalid');
     });
 
-  test('follows a long history of eight clients at work at once', () => {
+  test('decides a long history of eight concurrent clients', () => {
     // Rounds of eight overlapping increments: any order fits until the answers are compared.
     const rows = Array.from({ length: 400 }, (_, round) =>
       Array.from(
@@ -293,8 +295,8 @@ describe('the recorder', () => {
   });
 });
 
-// The checker on generated histories. Those made from a sequential execution are right by construction; of arbitrary small
-// ones the naive checker says what they are.
+// Generated histories. A history that is made from a sequential execution is linearizable by construction. For
+// arbitrary small histories, the naive checker gives the expected verdict.
 
 const word = fc.constantFrom('1', '2', 'x');
 const action: fc.Arbitrary<Action> = fc.oneof(
@@ -309,7 +311,7 @@ const action: fc.Arbitrary<Action> = fc.oneof(
   fc.constant<Action>({ kind: 'take' }),
 );
 
-/** One call of a sequential execution: how long before and after its moment its span reaches, and whether its answer was lost. */
+/** One call of a sequential execution: how far it extends before and after it takes effect, and how it ends. */
 const call = fc.record({
   action,
   before: fc.nat(40),
@@ -318,7 +320,7 @@ const call = fc.record({
 });
 type Call = typeof call extends fc.Arbitrary<infer T> ? T : never;
 
-/** Ten positions per call; a call's moment is in the middle of its ten. */
+/** Turns calls into a history. Each call gets ten units of time, and takes effect in the middle of them. */
 function execute(calls: readonly Call[]): Operation[] {
   let value: Value;
   return calls.map(({ action, before, after, fate }, position) => {

@@ -1,7 +1,6 @@
 /**
- * The definition of linearizability, tried out by brute force: every choice of the unknown operations that took effect,
- * every order, every check. Hopeless beyond a handful of operations, and too simple to be wrong; the real checker is held
- * against it.
+ * A brute-force linearizability checker, as an oracle for the real checker. It tries every subset of the operations
+ * with unknown outcome, in every order. It is too slow for more than a few operations, but simple enough to trust.
  */
 import type { Operation } from '../../../../src/tools/stress/linearizability/history.ts';
 import { perform, type Value } from '../../../../src/tools/stress/linearizability/model.ts';
@@ -9,7 +8,7 @@ import { perform, type Value } from '../../../../src/tools/stress/linearizabilit
 const endOf = (operation: Operation): number =>
   operation.ending.kind === 'answered' ? operation.ending.at : Number.POSITIVE_INFINITY;
 
-/** Whether `rest` can be put in an order after `value` in which every answer is right and nothing precedes its past. */
+/** Whether some order of `rest`, starting from `value`, respects real time and explains every answer. */
 function canOrder(rest: readonly Operation[], value: Value): boolean {
   if (rest.length === 0) return true;
   return rest.some((operation, position) => {
