@@ -1,4 +1,7 @@
-/** Nodes with real ports, disks and TLS. The simulator's `wipedNode` and `grownNode` try the same under faults. */
+/**
+ * Tests how nodes form a cluster, with real ports, disks and TLS. The simulator's scenarios `wipedNode` and `grownNode`
+ * cover the same steps under faults.
+ */
 
 import assert from 'node:assert/strict';
 import { createHook } from 'node:async_hooks';
@@ -44,7 +47,7 @@ const untilSays = (servers: Servers, why: RegExp) =>
     assert.match(servers.whyNotReady() ?? 'ready', why),
   );
 
-/** Saves the last snapshot of a worker. */
+/** Stops the servers without the snapshot that a worker takes at an orderly stop, which saves time. */
 async function kill(servers: Servers): Promise<void> {
   await servers.worker?.kill();
   await servers.stop();
@@ -62,7 +65,7 @@ async function threeAt(context: TestContext, host: string) {
   return { peers, of, start };
 }
 
-test('a stop in the midst of forming leaves no port and no timer; loopback stays loopback', async (context) => {
+test('two of three nodes that are forming a cluster', async (context) => {
   const { of, start } = await threeAt(context, '127.0.0.1');
   const timers = new Set<number>();
   const hook = createHook({
@@ -75,17 +78,21 @@ test('a stop in the midst of forming leaves no port and no timer; loopback stays
   await untilSays(b, /is blank; \S+ is blank; \S+ does not answer/);
   const isRefused = (host: string) =>
     assert.rejects(once(connect(splitAddress(a.address).port, host), 'connect'), /ECONNREFUSED/);
-  await isRefused('127.0.0.2');
-  await assert.rejects(start({ ...of(2), directory: of(0).directory }), { code: 'WRONG_IDENTITY' });
-  await assert.rejects(start(of(0)), { code: 'PORT_IN_USE' });
-  await Promise.all([a.stop(), b.stop()]);
-  await assert.rejects(a.started, { code: 'CLOSED' });
-  await isRefused('127.0.0.1');
-  await turn();
-  assert.equal(timers.size, 0);
+  await context.test('listen only on the loopback address that they were given', () => isRefused('127.0.0.2'));
+  await context.test('keep another node from taking their directory or port', async () => {
+    await assert.rejects(start({ ...of(2), directory: of(0).directory }), { code: 'WRONG_IDENTITY' });
+    await assert.rejects(start(of(0)), { code: 'PORT_IN_USE' });
+  });
+  await context.test('leave no open port and no timer when they are stopped', async () => {
+    await Promise.all([a.stop(), b.stop()]);
+    await assert.rejects(a.started, { code: 'CLOSED' });
+    await isRefused('127.0.0.1');
+    await turn();
+    assert.equal(timers.size, 0);
+  });
 });
 
-test('a mistake in the settings is refused at once, under the name of the option', async (context) => {
+test('a node refuses a wrong setting at once, with an error that names the option', async (context) => {
   const { peers, of, start } = await threeAt(context, '127.0.0.1');
   const mistakes: readonly (readonly [object, RegExp])[] = [
     [{ secret: undefined }, /^secret: it is needed/],
@@ -106,48 +113,70 @@ test('a mistake in the settings is refused at once, under the name of the option
     await assert.rejects(start({ ...of(0), ...given }), { code: 'BAD_OPTION', message });
 });
 
-test('a node with only a directory grows to three, with a secret and new code at once', async (context) => {
+test('a node that was started with only a directory', async (context) => {
   const { peers, of, start } = await threeAt(context, 'localhost');
   const bare = { directory: of(0).directory, machine };
   const alone = await start(bare);
   await write(alone.worker!, 'a');
   await alone.worker!.kill();
   context.mock.method(alone.worker!, 'stop', () => Promise.reject(new Error('stuck')));
-  await assert.rejects(alone.stop(), /stuck/); // the directory is free all the same
+  await assert.rejects(alone.stop(), /stuck/); // The failed stop still releases the directory.
   const b = await start({ ...of(1), roles: ['scribe'], peers: peers.toSpliced(1, 1) });
   const a = await start({ ...of(0), machine: machineOf(2) });
   const c = await start({ ...of(2), roles: ['scribe'], secret: Buffer.from(`${secret}\n`) });
-  for (const servers of [a, b, c]) await untilSays(servers, /^ready$/);
-  await write(a.worker!, 'b');
-  assert.equal(await read(a.worker!), 'ab');
-  const secretFile = join(writeTree({ secret }), 'secret');
-  const { stdout, stderr } = await scriptorium('status', '--json', '--peers', b.address, '--secret-file', secretFile);
-  assert.equal(JSON.parse(stdout || '{}').scribes?.length, 3, stderr);
+
+  await context.test('grows to three nodes, and gets a secret and new code in the same restart', async () => {
+    for (const servers of [a, b, c]) await untilSays(servers, /^ready$/);
+    await write(a.worker!, 'b');
+    assert.equal(await read(a.worker!), 'ab');
+    const secretFile = join(writeTree({ secret }), 'secret');
+    const { stdout, stderr } = await scriptorium('status', '--json', '--peers', b.address, '--secret-file', secretFile);
+    assert.equal(JSON.parse(stdout || '{}').scribes?.length, 3, stderr);
+  });
   await kill(a);
 
-  await assert.rejects(start(bare), { code: 'BAD_OPTION', message: /further members/ });
+  await context.test('refuses to start alone again after the cluster has grown', async () => {
+    await assert.rejects(start(bare), { code: 'BAD_OPTION', message: /further members/ });
+  });
   await c.stop();
-  const directory = temporaryDirectory();
-  cpSync(bare.directory, directory, { recursive: true });
-  await assert.rejects(start({ ...of(2), directory }), { code: 'WRONG_IDENTITY', message: /belongs to scribe first/ });
-  await untilSays(
-    await start({ ...of(2), directory: temporaryDirectory(), secret: `${secret}!` }),
-    /not of this secret/,
-  );
 
-  // It loses its disk and its peers while no worker runs, so nobody calls it.
-  await b.stop();
-  rmSync(bare.directory, { recursive: true });
+  await context.test("refuses to run a copy of its directory at another member's address", async () => {
+    const directory = temporaryDirectory();
+    cpSync(bare.directory, directory, { recursive: true });
+    await assert.rejects(start({ ...of(2), directory }), {
+      code: 'WRONG_IDENTITY',
+      message: /belongs to scribe first/,
+    });
+  });
+
+  await context.test('is not joined by a node that has another secret', async () => {
+    await untilSays(
+      await start({ ...of(2), directory: temporaryDirectory(), secret: `${secret}!` }),
+      /not of this secret/,
+    );
+  });
+
   const forgetful = { ...of(0), peers: undefined, roles: ['scribe'] } as const;
-  const stray = await start(forgetful);
-  await stray.started;
-  await start({ ...of(1), machine: machineOf(2) });
-  await until('it is told', () => stray.scribe!.summary.alarms.find(({ code }) => code === 'second-cluster'));
-  await stray.stop();
-  await assert.rejects(start({ ...forgetful, secret: undefined }), { code: 'BAD_OPTION', message: /has had one/ });
-  rmSync(bare.directory, { recursive: true });
-  await untilSays(
-    await start({ ...of(0), peers: [a.address] }),
-    /call this address, so no new one is formed: give peers/,
-  );
+  await context.test('raises an alarm if it has formed a second cluster after losing its disk and peers', async () => {
+    // No worker runs when the node starts again, so no server of the old cluster calls the node in time.
+    await b.stop();
+    rmSync(bare.directory, { recursive: true });
+    const stray = await start(forgetful);
+    await stray.started;
+    await start({ ...of(1), machine: machineOf(2) });
+    await until('the alarm', () => stray.scribe!.summary.alarms.find(({ code }) => code === 'second-cluster'));
+    await stray.stop();
+  });
+
+  await context.test('refuses to start without a secret once it has had one', async () => {
+    await assert.rejects(start({ ...forgetful, secret: undefined }), { code: 'BAD_OPTION', message: /has had one/ });
+  });
+
+  await context.test('forms no new cluster on a blank disk while the old cluster calls its address', async () => {
+    rmSync(bare.directory, { recursive: true });
+    await untilSays(
+      await start({ ...of(0), peers: [a.address] }),
+      /call this address, so no new one is formed: give peers/,
+    );
+  });
 });

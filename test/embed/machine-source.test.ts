@@ -1,4 +1,7 @@
-/** Every way to give a state machine ends in the same code and meets the same checks. */
+/**
+ * Tests the ways to pass a state machine: as a value, by its URL, or built beforehand. Each must give the same code and
+ * get the same checks. The tests write small projects into temporary folders.
+ */
 import assert from 'node:assert/strict';
 import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +23,7 @@ import { writeTree } from '../harness/temporary.ts';
 
 const IMPORT = "import { defineMachine } from 'scriptorium/machine';";
 
-/** The text of a call that defines the machine `shop`, whose query `price` answers with the expression. */
+/** Returns source code that defines the machine `shop`, whose query `price` returns the expression `price`. */
 const shop = (price = '10'): string => `defineMachine({
   name: 'shop',
   state: () => ({}),
@@ -28,7 +31,7 @@ const shop = (price = '10'): string => `defineMachine({
   queries: (query) => ({ price: query(() => ${price}) }),
 })`;
 
-/** Writes the files into a project that has this package. Returns what gives the URL of each. */
+/** Writes the files into a project that has this package installed. Returns a function that gives a file's URL. */
 function project(files: Record<string, string>): (name: string) => URL {
   const folder = writeTree(files);
   linkPackage(folder);
@@ -42,7 +45,7 @@ async function priceIn(module: URL): Promise<unknown> {
   return answer instanceof Uint8Array ? seen(answer)[1] : assert.fail(answer);
 }
 
-/** Each makes a module of a call of `defineMachine`, and finds the machine among what `import` gives for it. */
+/** The ways to export a machine. `text` writes the module, and `machineIn` finds the machine among its exports. */
 const EXPORTS = {
   'the default export': {
     file: 'shop.mjs',
@@ -62,7 +65,7 @@ const EXPORTS = {
 };
 
 for (const [form, { file, text, machineIn }] of Object.entries(EXPORTS)) {
-  test(`${form} has one hash as a value, by its URL and built beforehand, and runs`, async () => {
+  test(`${form} has the same hash as a value, by its URL and built beforehand`, async () => {
     const at = project({ [file]: text(shop()) });
     const { hash } = await buildMachine({ module: at(file), out: at('built.mjs') });
     const ways = [
@@ -102,7 +105,7 @@ const USES_OF_THE_HOST = [
 ] as const;
 
 for (const [line, message] of USES_OF_THE_HOST)
-  test(`a file that the machine imports may not have: ${line}`, async () => {
+  test(`a machine is refused if a file that it imports contains: ${line}`, async () => {
     const at = project({
       'price.mjs': `${line}\nexport const price = () => env;`,
       'shop.mjs': `${IMPORT} import { price } from './price.mjs'; export default ${shop('price()')};`,
@@ -110,12 +113,12 @@ for (const [line, message] of USES_OF_THE_HOST)
     await assert.rejects(sourceOf(at('shop.mjs')), { code: 'BAD_OPTION', message });
   });
 
-test('a variable, a property or a text that is merely called process is no use of the host', async () => {
+test('a machine may have a variable, a property or a string that is merely named process', async () => {
   const price = "((process) => process.env + ({ process: 1 }).process + 'process.env'.length)({ env: 100 })";
   assert.equal(await priceIn(project({ 'shop.mjs': `${IMPORT} export default ${shop(price)};` })('shop.mjs')), 112);
 });
 
-test('a library finds the environment empty', async () => {
+test('a library that a machine imports sees an empty process.env', async () => {
   assert.ok(process.env.PATH);
   const at = project({
     'node_modules/prices/index.js': `require('node:fs');
@@ -135,7 +138,7 @@ const WAYS_TO_THE_PROCESS = [
 ];
 
 for (const line of WAYS_TO_THE_PROCESS)
-  test(`a library finds the environment empty, and the rest of the process as it is, after: ${line}`, async () => {
+  test(`a library sees an empty environment but the real process.version after: ${line}`, async () => {
     assert.ok(process.env.PATH);
     const at = project({
       'node_modules/prices/index.js': `${line} export const seen = () => [host.env.PATH, host.version].join();`,
@@ -162,7 +165,7 @@ test('a machine that is installed as a package may not read process.env in any f
   await assert.rejects(sourceOf(at('node_modules/@acme/shop/rules/shop.mjs')), /uses process\.env \(.*price\.mjs:1\)/);
 });
 
-test('a module that listens through a library is refused when it is loaded', async () => {
+test('a machine is refused at load if its module opens a port through a library', async () => {
   const at = project({
     'node_modules/web/index.js': "exports.serve = () => require('node:http').createServer().listen(0);",
     'shop.mjs': `${IMPORT} import { serve } from 'web'; serve(); export default ${shop()};`,
@@ -170,7 +173,7 @@ test('a module that listens through a library is refused when it is loaded', asy
   await assert.rejects(priceIn(at('shop.mjs')), /server\.listen\(\).*a module of its own \(shop\.mjs:1\)/);
 });
 
-test('a machine that a helper has made is taken from the module that has called the helper', async () => {
+test('a machine that a helper function defines is loaded from the module that called the helper', async () => {
   const at = project({
     'make.mjs': `${IMPORT} export const make = (price) => ${shop('price')};`,
     'shop.mjs': "import { make } from './make.mjs'; export default [7].map((price) => make(price))[0];",
@@ -179,7 +182,7 @@ test('a machine that a helper has made is taken from the module that has called 
   assert.equal(await priceIn(module), 7);
 });
 
-test('a machine is refused if its module defines another, which workers might take for it', async () => {
+test('a machine is refused if its module defines a second machine, which workers might load instead', async () => {
   const at = project({ 'shop.mjs': `${IMPORT} export default ${shop('1')}; export const next = ${shop('2')};` });
   await assert.rejects(sourceOf((await import(at('shop.mjs').href)).next), /defines 2 state machines/);
 });
@@ -192,7 +195,7 @@ const BESIDE_THE_MACHINE = {
 };
 
 for (const [what, text] of Object.entries(BESIDE_THE_MACHINE))
-  test(`a worker refuses a module that exports a machine by name, and by default ${what}`, async () => {
+  test(`a worker refuses a module that exports a machine by name, and whose default export is ${what}`, async () => {
     const at = project({ 'first.mjs': `${IMPORT} export default ${shop('1')};`, 'shop.mjs': `${IMPORT} ${text}` });
     await assert.rejects(priceIn(at('shop.mjs')), { code: 'BAD_OPTION', message: /export exactly one machine/ });
   });
@@ -224,7 +227,7 @@ test('a module that does not export its machine is refused before it runs', asyn
   await assert.rejects(sourceOf(at('shop.mjs')), /does not export its state machine/);
 });
 
-/** It prints a line as its side effect, and then why its node has not started. */
+/** Returns a program that prints one line as its side effect, and then prints why its node did not start. */
 const application = (machine: string): string => `import { startNode } from 'scriptorium';
   ${machine}
   console.log('the application runs');
@@ -245,13 +248,13 @@ async function assertWrongPlace(program: URL, problem: RegExp): Promise<void> {
 }
 
 for (const declaration of ['const', 'export const'])
-  test(`\`${declaration} machine\` in the application's file is refused with the two files that it should be`, async () => {
+  test(`\`${declaration} machine\` in the application's file is refused, with advice to split the file`, async () => {
     const at = project({ 'app.mjs': application(`${IMPORT} ${declaration} machine = ${shop()};`) });
     await assertWrongPlace(at('app.mjs'), /app\.mjs, together with the application that calls startNode/);
   });
 
 for (const external of [[], ['scriptorium']])
-  test(`a machine in the application's bundle is refused with the command that builds it; external: [${external}]`, async () => {
+  test(`a machine in the application's bundle is refused with advice to build it (external: [${external}])`, async () => {
     const at = project({
       'shop.mjs': `${IMPORT} export default ${shop()};`,
       'app.mjs': application("import machine from './shop.mjs';"),
@@ -289,7 +292,7 @@ for (const [settings, step] of [
   [{}, '2'],
   [{ step: 3 }, '3'],
 ] as const)
-  test(`a factory of bytes whose parameter has a default gets the step ${step} for the settings ${JSON.stringify(settings)}`, async () => {
+  test(`a byte-level factory with a default parameter gets step ${step} from ${JSON.stringify(settings)}`, async () => {
     const at = project({
       'bytes.mjs':
         'export default ({ step } = { step: 2 }) => ({ apply() {}, read: () => Buffer.from(String(step)) });',
@@ -299,14 +302,14 @@ for (const [settings, step] of [
     assert.equal(String(Buffer.from(answer as Uint8Array)), step);
   });
 
-test('a module that was built in the format 1 is still read', async () => {
+test('a machine that was built in format 1 still loads', async () => {
   const golden = new URL('../../../test/golden/machines/built-machine-v1.txt', import.meta.url);
   const host = await MachineHost.start({ module: golden });
   const [answer] = await host.read([Buffer.from('echo')]).finally(() => host.stop());
   assert.deepEqual([host.machineName, String(Buffer.from(answer as Uint8Array))], ['echo', 'echo']);
 });
 
-test('a build replaces what an earlier one has written, and no other file', async () => {
+test("a build overwrites an earlier build's output, and no other file", async () => {
   const at = project({ 'shop.mjs': `${IMPORT} export default ${shop()};`, 'own.js': 'mine', 'typed.d.ts': 'mine' });
   const buildTo = (out: string) =>
     scriptorium('build', '--machine', at('shop.mjs').pathname, '--out', at(out).pathname);
@@ -316,19 +319,22 @@ test('a build replaces what an earlier one has written, and no other file', asyn
   assert.deepEqual([readFileSync(at('own.js'), 'utf8'), readFileSync(at('typed.d.ts'), 'utf8')], ['mine', 'mine']);
 });
 
-test('a build refuses a module that has no machine, and takes a byte-level state machine in both kinds of module', async () => {
+test('a build refuses a module that has no machine', async () => {
+  const at = project({ 'prices.mjs': 'export const price = 1;' });
+  await assert.rejects(buildMachine({ module: at('prices.mjs'), out: at('built.mjs') }), /has no state machine/);
+  assert.ok(!existsSync(at('built.mjs')));
+});
+
+test('a build accepts a byte-level state machine as an ES module and as CommonJS', async () => {
   const factory = '() => ({ apply() {}, read() {} })';
   const at = project({
-    'prices.mjs': 'export const price = 1;',
     'bytes.mjs': `export default ${factory}; export const price = 1;`,
     'bytes.cjs': `module.exports = ${factory};`,
   });
-  await assert.rejects(buildMachine({ module: at('prices.mjs'), out: at('built.mjs') }), /has no state machine/);
-  assert.ok(!existsSync(at('built.mjs')));
   for (const file of ['bytes.mjs', 'bytes.cjs']) await buildMachine({ module: at(file), out: at('built.mjs') });
 });
 
-test('code that has the secret is refused', async () => {
+test("a machine is refused if its code contains the cluster's secret", async () => {
   const secret = 'f'.repeat(64);
   const at = project({ 'shop.mjs': `${IMPORT} export default ${shop(`'${secret}'`)};` });
   const { default: machine } = await import(at('shop.mjs').href);
@@ -336,7 +342,10 @@ test('code that has the secret is refused', async () => {
   await assert.rejects(sourceOf({ module: at('shop.mjs') }, Buffer.from(secret, 'hex')), /its code has the secret/);
 });
 
-test("a module must be a URL, and a bundle's copy of the named logs finds the installed one", async () => {
+test('a machine is refused if its `module` is not a URL', async () => {
   for (const module of ['machine.js', undefined]) await assert.rejects(sourceOf({ module }), { code: 'BAD_OPTION' });
+});
+
+test("a copy of NAMED_LOGS in the application's bundle resolves to the installed module", async () => {
   assert.deepEqual((await sourceOf({ ...NAMED_LOGS, module: pathToFileURL('/bundle.js') })).module, NAMED_LOGS.module);
 });

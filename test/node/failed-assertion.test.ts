@@ -1,4 +1,4 @@
-/** What a failed assertion does to a real scribe and a real worker in the same thread. */
+/** Tests what a failed assertion does to a real scribe and a real worker that run in the same thread. */
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { connect } from 'node:net';
@@ -14,7 +14,7 @@ const machine = { module: new URL('./machine/machines/recorder.js', import.meta.
 const TIMEOUT = { deadlineMillis: 600_000 };
 const REPORT = { name: 'InvariantError', message: /"one is two"\. This is a bug in Scriptorium\..*Start it again/ };
 
-/** The error is caught, as it would be by code that takes it for one failed request. */
+/** Fails an assertion and catches the error, as code would that mistakes it for one failed request. */
 const failAnAssertion = (): void => assert.throws(() => assertInvariant(false, 'one is two'), REPORT);
 
 /** Starts a scribe and a worker, which have acknowledged the command "one". */

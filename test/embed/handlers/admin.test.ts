@@ -1,4 +1,4 @@
-/** The admin pages and the metrics of real nodes, in the server and the registry of an application. */
+/** Tests the admin pages and metrics of real nodes, mounted in an application's HTTP server and Prometheus registry. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { collectDefaultMetrics, Registry } from 'prom-client';
@@ -15,7 +15,7 @@ after(() => Promise.all([node.stop(), forming.stop()]));
 await node.ready();
 
 for (const [server, mount] of Object.entries(SERVERS))
-  test(`${server}: all but the probes need the consent of the application`, async (context) => {
+  test(`${server}: every admin page except the probes is forbidden unless \`allow\` accepts`, async (context) => {
     const base = await listen(
       context,
       mount((options) => node.admin({ ...options, allow })),
@@ -27,13 +27,13 @@ for (const [server, mount] of Object.entries(SERVERS))
     assert.deepEqual(await codes(OPS), [200, 200, 200, 200, 200, 200, 200, 404]);
   });
 
-test("without `allow` there are only the probes, and other paths stay the application's", async (context) => {
+test('without `allow`, the admin handler serves only the probes and passes other paths on', async (context) => {
   assert.equal((await ask(node.admin(), '/status', OPS)).status, 404);
   const base = await listen(context, express().use(node.admin()));
   assert.match(await (await fetch(new URL('/', base))).text(), /Cannot GET/);
 });
 
-test('a node that waits for its peers lives, and names them only to those who are allowed', async () => {
+test('a node that waits for its peers is live but not ready, and tells only allowed callers why', async () => {
   const admin = forming.admin({ allow });
   assert.equal((await ask(admin, '/livez')).status, 200);
   const probe = await ask(admin, '/readyz');
@@ -42,7 +42,7 @@ test('a node that waits for its peers lives, and names them only to those who ar
   assert.equal((await ask(admin, '/cluster', OPS)).status, 503);
 });
 
-test('/metrics has each family and each series once, for both roles', async () => {
+test('/metrics lists each family and each series once, for both roles', async () => {
   const families = parseExposition(await (await ask(node.admin({ allow }), '/metrics', OPS)).text());
   const terms = families.filter(({ name }) => name === 'scriptorium_term');
   assert.deepEqual(
@@ -51,7 +51,7 @@ test('/metrics has each family and each series once, for both roles', async () =
   );
 });
 
-test("nodes share the application's registry until they stop", async () => {
+test("nodes that share the application's registry", async (context) => {
   const registry = new Registry();
   const waiting = ask(forming.streams({ read: ['a'] }), '/v1/stream/a');
   for (const each of [forming, node, node]) await each.registerMetrics(registry);
@@ -60,26 +60,40 @@ test("nodes share the application's registry until they stop", async () => {
   const lines = [forming, node].map(
     ({ address }, value) => `scriptorium_ready{node="${address}",role="node"} ${value}`,
   );
-  assert.deepEqual(await ready(), lines);
-  assert.match(
-    await registry.metrics(),
-    /^scriptorium_scribe_sync_duration_seconds_bucket\{node=.*le="\+Inf"\} [1-9]/m,
-  );
-  const put = await ask(node.streams({ read: [], write: ['a'] }), '/v1/stream/a', { method: 'PUT' });
-  assert.equal(put.status, 501, 'a state machine without named logs gets no request for a stream');
-  await registry.metrics();
-  assert.match(await registry.metrics(), /http_responses_total.*"501"/, 'a metric that came later');
-  registry.setContentType(Registry.OPENMETRICS_CONTENT_TYPE as never);
-  assert.match(await registry.metrics(), /^scriptorium_worker_leaderships_total\{/m);
 
-  const reused = new Registry();
-  await forming.registerMetrics(reused);
-  await forming.stop();
-  await node.registerMetrics(reused);
-  assert.match(await reused.metrics(), /^scriptorium_ready.* 1$/m);
-  assert.equal((await waiting).status, 503, 'a request that has waited for the cluster ends too');
-  assert.deepEqual(await ready(), lines.slice(1));
-  await node.stop();
-  assert.doesNotMatch(await registry.metrics(), /scriptorium/);
-  assert.match(await registry.metrics(), /^process_open_fds \d/m);
+  await context.test('each export their metrics once, with their address as a label', async () => {
+    assert.deepEqual(await ready(), lines);
+    assert.match(
+      await registry.metrics(),
+      /^scriptorium_scribe_sync_duration_seconds_bucket\{node=.*le="\+Inf"\} [1-9]/m,
+    );
+  });
+
+  await context.test('export a metric that first appears after the registration', async () => {
+    const put = await ask(node.streams({ read: [], write: ['a'] }), '/v1/stream/a', { method: 'PUT' });
+    assert.equal(put.status, 501, 'a state machine without named logs gets no request for a stream');
+    await registry.metrics();
+    assert.match(await registry.metrics(), /http_responses_total.*"501"/, 'a metric that came later');
+  });
+
+  await context.test('keep the names of their counters in the OpenMetrics format', async () => {
+    registry.setContentType(Registry.OPENMETRICS_CONTENT_TYPE as never);
+    assert.match(await registry.metrics(), /^scriptorium_worker_leaderships_total\{/m);
+  });
+
+  await context.test('can register in a registry whose only node has stopped', async () => {
+    const reused = new Registry();
+    await forming.registerMetrics(reused);
+    await forming.stop();
+    await node.registerMetrics(reused);
+    assert.match(await reused.metrics(), /^scriptorium_ready.* 1$/m);
+    assert.equal((await waiting).status, 503, 'a request that has waited for the cluster ends too');
+  });
+
+  await context.test('remove their own metrics, and no others, when they stop', async () => {
+    assert.deepEqual(await ready(), lines.slice(1));
+    await node.stop();
+    assert.doesNotMatch(await registry.metrics(), /scriptorium/);
+    assert.match(await registry.metrics(), /^process_open_fds \d/m);
+  });
 });

@@ -1,4 +1,7 @@
-/** What the handlers keep for a server of `node:http`, although a library converts its requests into the classes of `fetch`. */
+/**
+ * Tests the handlers in a server of `node:http`, mostly over raw sockets. A library converts the server's requests into
+ * the classes of `fetch`, and that conversion must not change what clients and middleware see.
+ */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
@@ -29,12 +32,12 @@ const untilRequests = (count: number) =>
     return JSON.parse(await status.text()).worker.http.requests === count || undefined;
   });
 
-test("the application's classes Request and Response are not replaced", async (context) => {
+test('the handlers do not replace the global classes Request and Response', async (context) => {
   assert.equal(await (await fetch(`${await listen(context, streams)}/v1/stream/news`)).text(), 'a');
   assert.deepEqual([Request, Response], classesBefore);
 });
 
-test('a path with two dots does not lead to another stream than the one that middleware has seen', async (context) => {
+test('a path with `..` cannot reach a stream other than the one that middleware saw', async (context) => {
   const socket = connectTo(await listen(context, streams), get(`${ROOT}/public/../news`));
   assert.match(await text(socket), /^HTTP\/1\.1 403/);
 });
@@ -64,7 +67,7 @@ test('pipelined live reads end when their connection is lost', async (context) =
   await untilRequests(0);
 });
 
-test('nothing is written or logged after a middleware has answered in our place', async (context) => {
+test('a handler writes and logs nothing after middleware has answered the request', async (context) => {
   const logged = context.mock.method(console, 'error');
   const decision = new EventTarget();
   const allow = async () => {
@@ -78,7 +81,7 @@ test('nothing is written or logged after a middleware has answered in our place'
   });
   const socket = connectTo(url, get(`${PREFIX}/status`));
   assert.match(String(await once(socket, 'data')), /^HTTP\/1\.1 504/);
-  await ask(admin, `${PREFIX}/status`); // the node's thread answers in order, so the first page is made as well
+  await ask(admin, `${PREFIX}/status`); // The node's thread answers in order, so the first page is ready too.
   await new Promise(setImmediate);
   assert.equal(logged.mock.callCount(), 0);
   socket.destroy();

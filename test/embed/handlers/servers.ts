@@ -1,4 +1,4 @@
-/** Real servers of applications, each with a handler below one prefix. */
+/** Helpers that mount a handler under one prefix in real HTTP servers: `node:http`, Express and Hono. */
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import { createRequire } from 'node:module';
@@ -13,7 +13,7 @@ import { type HandlerOptions, type HttpHandler, type NodeOptions, startNode } fr
 import { reservePortBlock } from '../../../src/net/free-ports.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 
-// These two come without types.
+// These two packages have no type declarations.
 const require = createRequire(import.meta.url);
 export const express = require('express');
 const compression = require('compression');
@@ -31,7 +31,7 @@ export const SERVERS = {
     getRequestListener(new Hono().use(compress({ threshold: 0 })).mount(PREFIX, make({}).fetch).fetch),
 };
 
-/** Resolves with the URL of the prefix. */
+/** Starts a server for the duration of the test, and resolves with the URL of the prefix. */
 export async function listen(context: TestContext, listener: RequestListener): Promise<string> {
   const server = createServer(listener).listen(0, '127.0.0.1');
   context.after(() => server.close().closeAllConnections());

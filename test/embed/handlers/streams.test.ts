@@ -1,4 +1,4 @@
-/** Durable Streams in real servers of applications, on one real node, which the last test stops. */
+/** Tests the Durable Streams handler in real HTTP servers. All tests share one real node, which the last test stops. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { get, type IncomingMessage, request } from 'node:http';
@@ -32,7 +32,7 @@ for (let count = 0; count < 24; count++) await send(count === 0 ? 'PUT' : 'POST'
 
 for (const [server, mount] of Object.entries(SERVERS))
   describe(server, { timeout: 60_000 }, () => {
-    test('the stock client writes, and follows by events and by long polls', async (context) => {
+    test('the official client appends, and follows by server-sent events and by long polls', async (context) => {
       const url = `${await listen(context, mount(open))}/v1/stream/${server}/chat`;
       const stream = await DurableStream.create({ url, contentType: 'application/json' });
       for (const live of ['sse', 'long-poll'] as const) {
@@ -49,7 +49,7 @@ for (const [server, mount] of Object.entries(SERVERS))
       assert.equal((await fetch(url, { method: 'HEAD' })).headers.has('stream-earliest-offset'), true);
     });
 
-    test('a location and the source of a fork have the prefix, and an ETag serves for If-Match', async (context) => {
+    test("a fork is created and appended to through prefixed URLs, with the stream's ETag", async (context) => {
       const url = `${await listen(context, mount(open))}/v1/stream/forks/${server}`;
       const made = await fetch(url, { method: 'PUT', headers: { 'stream-forked-from': `${PREFIX}/v1/stream/news` } });
       assert.equal(new URL(made.headers.get('location')!, url).href, url);
@@ -58,7 +58,7 @@ for (const [server, mount] of Object.entries(SERVERS))
       assert.equal(await (await fetch(url)).text(), 'ab');
     });
 
-    test('a reader that stalls holds one page, and later gets all', async (context) => {
+    test('the server buffers only one page for a stalled reader, who later gets the whole stream', async (context) => {
       const [response] = await once(get(`${await listen(context, mount(open))}/v1/stream/large`), 'response');
       const { unsentBytes } = await untilCalls('the reader to stall', (status) => status.unsentBytes > 0);
       assert.ok(unsentBytes <= 2 * MIB);
@@ -67,8 +67,8 @@ for (const [server, mount] of Object.entries(SERVERS))
       assert.equal(bytes, 24 * MIB);
     });
 
-    test('an answer that is cut off does not look complete', async (context) => {
-      context.mock.method(console, 'error', () => {}); // Hono's server logs it
+    test('a response ends in a reset if its stream is deleted during the read', async (context) => {
+      context.mock.method(console, 'error', () => {}); // Hono's server logs the reset.
       const url = `${await listen(context, mount(open))}/v1/stream/cut`;
       await fetch(url, { method: 'PUT', headers: { 'stream-forked-from': '/v1/stream/large' } });
       const [response] = await once(get(url), 'response');
@@ -76,7 +76,7 @@ for (const [server, mount] of Object.entries(SERVERS))
       await assert.rejects(response.toArray(), { code: 'ECONNRESET' });
     });
 
-    test('half a body appends nothing, and too large a one is refused', async (context) => {
+    test('a request whose body is incomplete or too large appends nothing', async (context) => {
       const url = `${await listen(context, mount(open))}/v1/stream/news`;
       const [half, large] = [1, 2].map(() => request(url, { method: 'POST', headers: TEXT }).on('error', () => {}));
       half!.write('half');
@@ -89,7 +89,7 @@ for (const [server, mount] of Object.entries(SERVERS))
       assert.equal(await (await fetch(url)).text(), 'a');
     });
 
-    test('a client that leaves while it is being checked leaves nothing behind', async (context) => {
+    test('a client that disconnects during the access check leaves no open request', async (context) => {
       let leave = (): void => {};
       const left = new Promise<boolean>((resolve) => (leave = () => resolve(true)));
       const read = () => {
@@ -105,8 +105,11 @@ for (const [server, mount] of Object.entries(SERVERS))
     });
   });
 
-test('only what is named may be read, and nothing written', async () => {
+test('the streams handler cannot be made without the option `read`', () => {
   assert.throws(() => node.streams({} as never), { code: 'BAD_OPTION', message: /^read/ });
+});
+
+test('a handler with only a `read` list serves the listed streams privately, and forbids the rest', async () => {
   const feed = node.streams({ read: ['news'] });
   const { status, headers } = await ask(feed, '/v1/stream/n%65ws');
   assert.deepEqual([status, headers.get('access-control-allow-origin')], [200, null]);
@@ -117,7 +120,7 @@ test('only what is named may be read, and nothing written', async () => {
     assert.equal((await ask(feed, '/v1/stream/news', { method })).status, 403);
 });
 
-test('who may not write cannot fill the buffer for bodies', async () => {
+test('a client without write access cannot fill the buffer for request bodies', async () => {
   const body = new ReadableStream({ start: (controller) => controller.enqueue(Buffer.alloc(MIB)) });
   const leaving = new AbortController();
   void ask(node.streams({ read: [] }), '/v1/stream/a', {
@@ -132,14 +135,22 @@ test('who may not write cannot fill the buffer for bodies', async () => {
   assert.equal(bufferedBytes, 0);
 });
 
-test('a function decides, also about the source of a fork; if it throws, only the log says why', async () => {
+test('a `write` function', async (context) => {
   const own = node.streams({ read: [], write: async (name, { headers }) => name === headers['x-user']!.toLowerCase() });
   const put = (headers: Record<string, string>) => ask(own, '/v1/stream/ada', { method: 'PUT', headers });
-  assert.equal((await put({ 'x-user': 'Bob' })).status, 403);
-  assert.equal((await put({ 'x-user': 'Ada', 'stream-forked-from': '/x/v1/stream/news' })).status, 403);
-  assert.match(await (await put({})).text(), /^not executed: the request could not be checked/);
-  await until('the alarm', () => node.alarms.find(({ detail }) => detail?.includes('toLowerCase')));
-  assert.equal((await put({ 'x-user': 'Ada' })).status, 201);
+  await context.test('forbids a write by returning false', async () => {
+    assert.equal((await put({ 'x-user': 'Bob' })).status, 403);
+  });
+  await context.test('does not allow a fork of a stream that the client may not read', async () => {
+    assert.equal((await put({ 'x-user': 'Ada', 'stream-forked-from': '/x/v1/stream/news' })).status, 403);
+  });
+  await context.test('that throws has its error reported in an alarm, and not to the client', async () => {
+    assert.match(await (await put({})).text(), /^not executed: the request could not be checked/);
+    await until('the alarm', () => node.alarms.find(({ detail }) => detail?.includes('toLowerCase')));
+  });
+  await context.test('allows a write by returning true', async () => {
+    assert.equal((await put({ 'x-user': 'Ada' })).status, 201);
+  });
 });
 
 test("another site's form cannot append with its visitor's cookie", async () => {
@@ -156,7 +167,7 @@ test("another site's form cannot append with its visitor's cookie", async () => 
     );
 });
 
-test('after a body parser, the bytes are stored as they were sent, or not at all', async (context) => {
+test('behind a body parser, the handler stores the bytes as they were sent or refuses them', async (context) => {
   const body = '[9007199254740993]';
   const init = { method: 'PUT', headers: JSON_TYPE, body };
   const verify = (incoming: IncomingMessage, _: unknown, rawBody: Buffer) => Object.assign(incoming, { rawBody });
@@ -189,7 +200,7 @@ test('readers of many streams cause no warning of too many listeners', async (co
   assert.equal(warned.mock.callCount(), 0);
 });
 
-test('a stop ends live reads in good order, and answers an append in flight', { timeout: 60_000 }, async (context) => {
+test('a stop ends live reads cleanly, and answers an append in flight', { timeout: 60_000 }, async (context) => {
   const bases = await Promise.all(Object.values(SERVERS).map((mount) => listen(context, mount(open))));
   const read = (live: string) =>
     Promise.all(bases.map((base) => fetch(`${base}/v1/stream/news?offset=now&live=${live}`)));

@@ -1,4 +1,4 @@
-/** An embedded node without peers: calls, tasks, stops, and the process around it. */
+/** Tests a real embedded node without peers: calls, leader tasks, stopping, and its effect on the host process. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -15,34 +15,43 @@ import tally from './tally.ts';
 
 const directory = temporaryDirectory();
 
-test('one node', async (context) => {
+test('a node without peers', async (context) => {
   await using node = await startNode({ directory, machine: tally, logger: silentLogger });
   await node.ready();
 
-  await context.test('has the types of its machine, and errors keep what they say', async () => {
+  await context.test("returns a command's result with the type that the machine declares", async () => {
     assert.equal((await node.commands.tick(undefined, LONG_DEADLINE)) satisfies number, 1);
+  });
+
+  await context.test('rejects a refused or invalid command with all fields of the error', async () => {
     await assert.rejects(node.commands.refuse(), { name: 'Refusal', code: 'NO' });
     // @ts-expect-error: it takes a number
     await assert.rejects(node.commands.order('1'), {
       code: 'INVALID_INPUT',
       issues: [{ message: 'no number', path: [] }],
     });
+  });
+
+  await context.test('answers a query that is sent together with a failing query', async () => {
     const wrong = node.read(Buffer.of(255));
     const beside = node.queries.count();
     await assert.rejects(wrong, { name: 'ScriptoriumError', code: 'COMMAND_FAILED' });
     assert.equal(await beside, 1);
+  });
+
+  await context.test('keeps a second node from starting in its directory', async () => {
     await assert.rejects(start({ directory }), { code: 'LOCKED', outcome: 'not-executed' });
     await assert.rejects(start({ directory, zone: (() => {}) as never }), { code: 'BAD_OPTION' });
   });
 
-  await context.test('carries out-of-line values', async () => {
+  await context.test('stores an out-of-line value and reads it back', async () => {
     const log = node.logs.log('large');
     const bytes = randomBytes(2 ** 21);
     await log.append(bytes);
     for await (const record of log.follow()) return assert.ok(bytes.equals(record.bytes));
   });
 
-  await context.test('lets no deadline pass because the application was blocked', async () => {
+  await context.test("does not time a call out because the application's event loop was blocked", async () => {
     const sent = node.commands.tick(undefined, { deadlineMillis: 2000 });
     await setImmediate();
     const unsent = node.queries.count(undefined, { deadlineMillis: 2000 });
@@ -50,9 +59,9 @@ test('one node', async (context) => {
     assert.deepEqual([await sent, await unsent], [2, 2]);
   });
 
-  await context.test('does not take the memory of the application for state, which would count twice', async () => {
+  await context.test("does not count the application's memory a second time, as state", async () => {
     const needed = async (): Promise<number> => {
-      block(300); // the meter looks four times a second, after it has answered
+      block(300); // The meter samples four times a second, after it has answered a call.
       for (let call = 0; call < 2; call++) await node.queries.count();
       const { share, limitBytes } = (await node.status()).worker!.memory!;
       return share * limitBytes;
@@ -62,21 +71,21 @@ test('one node', async (context) => {
     assert.ok(beyond < ballast.length / 2, `${beyond} bytes beyond what the process has`);
   });
 
-  await context.test('calls a task again that has thrown, and tells of the alarm', async () => {
+  await context.test('restarts a leader task that has thrown, and raises an alarm', async () => {
     const alarms = on(node, 'alarm');
     const ending = new AbortController();
     let runs = 0;
     await node.whileLeader(() => (++runs < 3 ? assert.fail('no mail') : ending.abort()), { signal: ending.signal });
     const code = 'failing-leader-task';
     for await (const [alarm] of alarms) {
-      if (alarm.code !== code) continue; // a busy host has others
+      if (alarm.code !== code) continue; // A busy host may raise other alarms.
       assert.deepEqual([runs, alarm.detail, alarm.isOver], [3, 'no mail', false]);
       break;
     }
     assert.ok((await node.status()).worker?.alarms?.some((one) => one.code === code));
   });
 
-  await context.test('ends all loops at a stop, and serves their handlers until they are done', async () => {
+  await context.test('ends all consumer loops at a stop, and serves their handlers until they finish', async () => {
     await node.commands.order(7);
     const allBegun = deferred();
     const stopping = deferred();
@@ -112,7 +121,7 @@ test('one node', async (context) => {
   });
 });
 
-test('a restarted program ends by itself after a stop, which answers the calls before it; its flags stay its own', () => {
+test('a program that restarts the node and then stops it', async (context) => {
   const preload = join(writeTree({ 'preload.cjs': "require('fs').writeSync(1, 'loaded ')" }), 'preload.cjs');
   const program = `import { startNode } from '${new URL('../../../src/index.js', import.meta.url)}';
     const node = await startNode({ directory: '${directory}', machine: new URL('${TALLY}') });
@@ -126,7 +135,11 @@ test('a restarted program ends by itself after a stop, which answers the calls b
     console.log(await first, await endless);`;
   const flags = ['--expose-gc', '-r', preload, '--input-type=module', '-e', program];
   const { status, stdout, stderr } = spawnSync(process.execPath, flags, { encoding: 'utf8', timeout: 120_000 });
-  assert.deepEqual([status, stdout], [0, 'loaded 0\n0\n63 CLOSED not-executed\n'], stderr);
-  assert.match(stderr, /^(scriptorium node warning: .*\n)+$/, 'only warnings are printed; a busy host may add some');
-  assert.match(stderr, /a function of onStop has thrown \{ error: 'no server' \}/);
+  await context.test('gets answers to the calls before the stop, runs its preload once, and exits by itself', () => {
+    assert.deepEqual([status, stdout], [0, 'loaded 0\n0\n63 CLOSED not-executed\n'], stderr);
+  });
+  await context.test('prints only warnings, among them the error of an onStop function', () => {
+    assert.match(stderr, /^(scriptorium node warning: .*\n)+$/, 'only warnings are printed; a busy host may add some');
+    assert.match(stderr, /a function of onStop has thrown \{ error: 'no server' \}/);
+  });
 });

@@ -1,4 +1,4 @@
-/** The application's end of the calls, with the test in the place of the node's thread. */
+/** Tests `Caller`, the application's end of the channel to the node's thread. The tests play the node's thread. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
@@ -33,7 +33,7 @@ function itemsIn(frame: unknown): Item[] {
   return items;
 }
 
-test('the calls of a tick share a frame; an abort withdraws a call, or follows it', async (context) => {
+test('an aborted call is left out of an unsent frame, or followed by an abort message if sent', async (context) => {
   const { caller, sent } = open(context);
   const early = new AbortController();
   const late = new AbortController();
@@ -56,7 +56,7 @@ test('the calls of a tick share a frame; an abort withdraws a call, or follows i
   await Promise.all(ends);
 });
 
-test('a thread that hangs gets a bounded number of bytes, and each call ends with a true outcome', async (context) => {
+test('the caller sends a hung thread a bounded number of bytes, and holds back later calls', async (context) => {
   const { caller, sent } = open(context);
   const write = (_: unknown, at: number) =>
     caller.proposer
@@ -74,7 +74,7 @@ test('a thread that hangs gets a bounded number of bytes, and each call ends wit
   );
 });
 
-test('stuck writes hold up no query, waiting queries no write, and neither a probe', async (context) => {
+test('stuck writes and stuck queries block neither each other nor a probe', async (context) => {
   const write = (caller: Caller) => caller.proposer.propose(Buffer.alloc(2 ** 20));
   const read = (caller: Caller) => caller.read(Buffer.alloc(2 ** 20), {});
   const probe = (caller: Caller) => caller.request({ name: 'status', input: null, transfer: [], writes: false }, {});
@@ -89,7 +89,7 @@ test('stuck writes hold up no query, waiting queries no write, and neither a pro
   }
 });
 
-test('a large frame is used again, once its last write has ended, and no query loses its bytes by that', async (context) => {
+test("a large frame's memory is reused only after its last write ends, and its query stays intact", async (context) => {
   const { caller, sent } = open(context);
   const { port1, port2 } = new MessageChannel();
   const slow = deferred();
@@ -121,7 +121,7 @@ test('a large frame is used again, once its last write has ended, and no query l
 
 test('an answer that arrives while a handler blocks the event loop is read before its deadline is checked', async () => {
   const answer = new Calls().start({ deadlineMillis: 500 }, (call) => {
-    // Due with the timer that checks deadlines, and right after it.
+    // This timer is due together with the timer that checks deadlines, and fires right after it.
     setTimeout(() => {
       block(500);
       void setImmediate().then(() => call.resolve('in time'));
@@ -131,7 +131,7 @@ test('an answer that arrives while a handler blocks the event loop is read befor
   assert.equal(await answer, 'in time');
 });
 
-test('an error keeps its class, fields and causes, whatever is in them', () => {
+test('an error keeps its class, fields and cause across the channel, even with a cycle or a function in it', () => {
   const cause = Object.assign(new Error('inner'), { code: 7, call() {} });
   const error = new ScriptoriumError('INDEX_TAKEN', 'outer', { outcome: 'unknown', nextIndex: 5, cause });
   cause.cause = error;
@@ -140,7 +140,7 @@ test('an error keeps its class, fields and causes, whatever is in them', () => {
   assert.deepEqual([{ ...copy }, copy.message, (copy.cause as typeof cause).code], [{ ...error }, 'outer', 7]);
 });
 
-test('warnings that nobody reads any more do not end the process', () => {
+test('a warning does not crash the process when the pipe of stderr is closed', () => {
   const code = `import('${new URL('../../../src/embed/channel/output.js', import.meta.url)}').then(({ stderrLogger }) => {
     for (const millis of [1, 20, 40]) setTimeout(() => stderrLogger().warn({}, '.'.repeat(2 ** 17)), millis);
   })`;

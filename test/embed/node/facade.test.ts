@@ -1,4 +1,4 @@
-/** Stops and tasks of an embedded node, with the test in the place of the node's thread, which answers no call. */
+/** Tests `stop`, `ready` and leader tasks of `EmbeddedNode`. A fake that answers no call replaces the node's thread. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type TestContext, test } from 'node:test';
@@ -24,7 +24,7 @@ function open(context: TestContext) {
       : (NodeThread.prototype.request.call(thread, name, input, options) as never);
   const thread = { caller, request, stop: async () => void events.push('stopped') } as unknown as NodeThread;
   const node = new EmbeddedNode(thread, { ...silentLogger, warn: (_, message) => events.push(message) });
-  /** Tells of these leaders at once, as after a blocked event loop. */
+  /** Reports these leaders in immediate succession, as happens after the event loop was blocked. */
   const lead = async (...leaders: [term: number, isSelf: boolean][]): Promise<void> => {
     for (const [term, isSelf] of leaders) {
       thread.observer!.viewed({ ...EMPTY_VIEW, leader: { address: 'a:1', term, isSelf } });
@@ -35,12 +35,12 @@ function open(context: TestContext) {
   return { node, thread, events, lead };
 }
 
-/** More than a stop takes that waits for nothing. */
+/** Waits more turns of the event loop than a stop needs when it has nothing to wait for. */
 async function turns(): Promise<void> {
   for (let turn = 0; turn < 10; turn++) await setImmediate();
 }
 
-test('a stop waits for the task of the leader, even if functions of onStop throw or stop again', async (context) => {
+test('a stop waits for the leader task, even if onStop functions throw or call stop again', async (context) => {
   const { node, events, lead } = open(context);
   const finishing = deferred();
   const done = node.onStop(() => {
@@ -57,14 +57,14 @@ test('a stop waits for the task of the leader, even if functions of onStop throw
   assert.deepEqual(events, ['a function of onStop has thrown', 'finished', 'stopped']);
 });
 
-test('a stop is bounded', async (context) => {
+test('a stop gives up waiting after drainMillis, with a warning', async (context) => {
   const { node, events } = open(context);
   node.onStop(() => {});
   await node.stop({ drainMillis: 1 });
   assert.deepEqual(events, ['the node stops before all calls, consumers and tasks have ended', 'stopped']);
 });
 
-test('a stop does not wait for `ready`', async (context) => {
+test('a stop rejects a pending `ready` instead of waiting for it', async (context) => {
   const { node, events } = open(context);
   await assert.rejects(node.ready({ signal: AbortSignal.abort() }), { code: 'DEADLINE_BEFORE_SEND' });
   const refused = assert.rejects(node.ready(), { code: 'CLOSED', outcome: 'not-executed' });
@@ -73,7 +73,7 @@ test('a stop does not wait for `ready`', async (context) => {
   await refused;
 });
 
-test('`ready` outwaits late peers and says so, unless it has a deadline or time fixes nothing', async (context) => {
+test('`ready` warns and keeps waiting, unless it has a deadline or the error is permanent', async (context) => {
   const { node, thread, events } = open(context);
   const codes: ErrorCode[] = ['NO_QUORUM', 'HALTED', 'DEADLINE_BEFORE_SEND', 'NO_QUORUM'];
   context.mock.method(thread, 'request', async () => {
@@ -86,27 +86,33 @@ test('`ready` outwaits late peers and says so, unless it has a deadline or time 
   assert.deepEqual(events, Array(2).fill('ready() still waits'));
 });
 
-test('`ready` says why the node has failed', async (context) => {
+test('`ready` rejects with the reason when the node fails', async (context) => {
   const { node, thread } = open(context);
   const ends = [assert.rejects(node.ready(), { code: 'CLOSED', message: /failed: no disk/ }), once(node, 'error')];
   thread.observer!.failed(new Error('no disk'));
   await Promise.all(ends);
 });
 
-test('a task runs for no term that is over, and never twice at a time; one that ignores its signal is an alarm', async (context) => {
+test('a leader task that ignores its abort signal', async (context) => {
   context.mock.timers.enable({ apis: ['setInterval'] });
   const { node, events, lead } = open(context);
   const hanging = deferred();
   void node.whileLeader((_, term) => events.push(term) && hanging.promise);
-  await lead([1, true], [2, false]);
-  await lead([3, true]);
-  context.mock.timers.tick(10_000);
-  await lead([4, true]);
-  assert.deepEqual(events.splice(0), [3]);
-  context.mock.timers.tick(10_000);
-  assert.match(String(events.splice(0)), /goes on although its signal is aborted/);
-  hanging.resolve();
-  await turns();
-  context.mock.timers.tick(10_000);
-  assert.deepEqual(events, [4]);
+  await context.test('runs neither for a term that is over nor twice at the same time', async () => {
+    await lead([1, true], [2, false]);
+    await lead([3, true]);
+    context.mock.timers.tick(10_000);
+    await lead([4, true]);
+    assert.deepEqual(events.splice(0), [3]);
+  });
+  await context.test('is reported as failing', () => {
+    context.mock.timers.tick(10_000);
+    assert.match(String(events.splice(0)), /goes on although its signal is aborted/);
+  });
+  await context.test('runs for the current term once its earlier run has ended', async () => {
+    hanging.resolve();
+    await turns();
+    context.mock.timers.tick(10_000);
+    assert.deepEqual(events, [4]);
+  });
 });

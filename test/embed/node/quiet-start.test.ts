@@ -1,3 +1,4 @@
+/** Tests, on a manual clock, that a starting worker does not warn of peers that may still be starting. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
@@ -6,7 +7,7 @@ import { unavailableView } from '../../../src/node/worker/health/cluster-view.ts
 import { Readiness } from '../../../src/node/worker/health/readiness.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 
-test('a worker gives the others time to start before it warns of them', () => {
+test('a starting worker waits 30 seconds before it warns of unreachable scribes', () => {
   const clock = new ManualClock();
   const warnings: string[] = [];
   const scribes = [{ scribeId: 'a', storageUuid: '1', address: 'a:1', isReached: false }];

@@ -1,3 +1,4 @@
+/** Helpers for the tests of embedded nodes. */
 import { once } from 'node:events';
 import type { Worker } from 'node:worker_threads';
 import { type EmbeddedNode, type NodeEvents, type NodeOptions, startNode } from '../../../src/index.ts';
@@ -6,9 +7,10 @@ import type tally from './tally.ts';
 export type Node = EmbeddedNode<typeof tally>;
 
 export const TALLY = new URL('./tally.js', import.meta.url);
-/** A busy host must not fail a test. */
+/** Long enough that a busy host does not fail a test. */
 export const LONG_DEADLINE = { deadlineMillis: 60_000 };
 
+/** Starts a node with the tally machine. Also returns the node's thread, so that a test can kill it. */
 export async function start(options: NodeOptions<typeof tally>): Promise<{ node: Node; thread: Worker }> {
   let thread!: Worker;
   const note = (worker: Worker): void => {
@@ -19,7 +21,8 @@ export async function start(options: NodeOptions<typeof tally>): Promise<{ node:
   return { node, thread };
 }
 
-export async function told(node: Node, event: keyof NodeEvents, holds: () => unknown): Promise<void> {
+/** Waits until `holds` returns a truthy value, checking again at each `event`. */
+export async function untilEvent(node: Node, event: keyof NodeEvents, holds: () => unknown): Promise<void> {
   while (!holds()) await once(node, event);
 }
 

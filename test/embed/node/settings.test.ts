@@ -1,4 +1,4 @@
-/** The option `settings` of `startNode`. */
+/** Tests the option `settings` of `startNode`, with real nodes. */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,7 +18,7 @@ import tally from './tally.ts';
 const SHOP = new URL('../../apps/typed/settings/shop.js', import.meta.url);
 const secret = '4f1c9a7be2d05836'.repeat(4);
 
-test('a node whose peers are absent refuses at its start', async (context) => {
+test('startNode refuses, before it reaches a peer or creates its directory,', async (context) => {
   const peers = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
   const directory = join(temporaryDirectory(), 'data');
   const place = { directory, address: peers[0], peers, secret, logger };
@@ -49,12 +49,12 @@ test('a node whose peers are absent refuses at its start', async (context) => {
   await refuses('settings for named logs', /takes no settings/, () =>
     startNode({ ...place, machine: NAMED_LOGS, settings: { priceCents: 5 } }),
   );
-  await refuses("settings that hold the cluster's secret", /they have the secret/, () =>
+  await refuses("settings that contain the cluster's secret", /they have the secret/, () =>
     startNode({ ...place, machine: SHOP, settings: { priceCents: 5, secret } }),
   );
 });
 
-test('a restart with the same settings in another order is no deploy', async () => {
+test('a restart with the same settings in another order does not start a deploy', async () => {
   const directory = temporaryDirectory();
   const codeWith = async (settings: { priceCents: number; openingCents: number }) => {
     await using node = await startNode({ directory, machine: shop, settings, logger });
@@ -66,24 +66,24 @@ test('a restart with the same settings in another order is no deploy', async () 
   assert.deepEqual(await codeWith({ openingCents: 1, priceCents: 5 }), [code, code]);
 });
 
-test('a machine that was built beforehand takes settings as its source does', async (context) => {
+test('a machine that was built beforehand', async (context) => {
   const out = join(temporaryDirectory(), 'shop.built.mjs');
   await buildMachine({ module: SHOP, out });
   const built: BuiltMachine<typeof shop> = (await import(pathToFileURL(out).href)).default;
   const directory = temporaryDirectory();
 
-  await context.test('and refuses missing ones', async () => {
+  await context.test('is refused without its settings', async () => {
     // @ts-expect-error: the settings are missing
     await assert.rejects(startNode({ directory, machine: built, logger }), /shop needs settings/);
   });
 
-  await context.test('and is named in the refusal by its source, not by a path at which there is no file', async () => {
+  await context.test('is named by its source file when its settings are refused', async () => {
     // @ts-expect-error: the price is a number
     const starting = startNode({ directory, machine: built, settings: { priceCents: '5' }, logger });
     await assert.rejects(starting, { message: /^the state machine shop\.js cannot be loaded: / });
   });
 
-  await context.test('and deploys a change of them over the data of its source', async () => {
+  await context.test('deploys changed settings over the data that its source wrote', async () => {
     const first = await startNode({ directory, machine: shop, settings: { priceCents: 5 }, logger });
     await first.commands.buy(undefined, LONG_DEADLINE).finally(() => first.stop());
     await using node = await startNode({ directory, machine: built, settings: { priceCents: 7 }, logger });

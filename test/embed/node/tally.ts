@@ -1,8 +1,8 @@
-/** The machine of the tests of an embedded node. */
+/** The state machine that the tests of embedded nodes run: a counter, and a named log of jobs. */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { defineMachine, Refusal } from 'scriptorium/machine';
 
-/** A library of schemas would take longer to load than these tests run. */
+/** A handwritten schema, because a schema library would take longer to load than these tests run. */
 const NUMBER: StandardSchemaV1<number> = {
   '~standard': {
     version: 1,

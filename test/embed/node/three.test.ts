@@ -1,4 +1,7 @@
-/** Three embedded nodes, one step after the other: forming, a busy application, a stop and a crash. */
+/**
+ * Tests a cluster of three real embedded nodes through forming, a busy application, a stop and a crash. Each test
+ * continues with the cluster that the test before it has left.
+ */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,10 +16,10 @@ import { startNode } from '../../../src/index.ts';
 import { freePorts } from '../../../src/net/free-ports.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
-import { block, LONG_DEADLINE, type Node, start, told } from './rig.ts';
+import { block, LONG_DEADLINE, type Node, start, untilEvent } from './rig.ts';
 
 const running = new Map<Node, Worker>();
-/** The first leader comes back without its worker. */
+/** The first leader, after it was restarted as a scribe only. */
 let scribe: Node | undefined;
 after(() => Promise.all([...running.keys(), scribe].map((node) => node?.stop())));
 
@@ -28,7 +31,7 @@ const logger = { ...silentLogger, warn, error: warn };
 const common = { peers, secret: '4f1c9a7be2d05836'.repeat(4), electionTimeoutMillis: 1500 };
 const tasks: { node: Node; term: number; signal: AbortSignal }[] = [];
 
-/** Keeps what the machine prints out of the report. */
+/** Standard output is filtered, to keep the machine's long lines out of the test report. */
 const write = process.stdout.write.bind(process.stdout);
 let printed = 0;
 mock.method(process.stdout, 'write', (bytes: Uint8Array) => (bytes.length > 60_000 ? ++printed > 0 : write(bytes)));
@@ -49,7 +52,7 @@ async function roles(): Promise<{ leader: Node; follower: Node }> {
   return { leader, follower: nodes.find((node) => node !== leader)! };
 }
 
-/** Keeps commands in flight during `fault`. Each must be answered, and count once. */
+/** Keeps commands in flight during `fault`, and asserts that each is answered and applied exactly once. */
 async function tickThrough(node: Node, fault: () => Promise<unknown>): Promise<void> {
   const first = await node.commands.tick(undefined, LONG_DEADLINE);
   const counts: number[] = [];
@@ -66,7 +69,7 @@ async function tickThrough(node: Node, fault: () => Promise<unknown>): Promise<v
   );
 }
 
-/** Each thread of libuv's pool waits for a writer of a named pipe. */
+/** Blocks every thread of libuv's pool until disposal, by opening a named pipe that has no writer. */
 function fillThreadPool(): AsyncDisposable {
   const pipe = join(temporaryDirectory(), 'pipe');
   execFileSync('mkfifo', [pipe]);
@@ -80,34 +83,46 @@ function fillThreadPool(): AsyncDisposable {
   };
 }
 
-test('calls wait for the cluster to form, and say at their deadline who is missing', async () => {
+test('while three nodes form a cluster', async (context) => {
   const node = await startAt(peers[0]!);
   while ((await node.status()).notReady === 'it is starting') await pause(10);
-  const refusal = { code: 'DEADLINE_BEFORE_SEND', outcome: 'not-executed', message: new RegExp(peers[2]!) };
-  await assert.rejects(node.commands.tick(undefined, { deadlineMillis: 50 }), refusal);
-  await assert.rejects(node.propose(Buffer.of(1), { deadlineMillis: 50 }), refusal);
-  await assert.rejects(node.ready({ deadlineMillis: 50 }), refusal);
-  const early = node.commands.tick(undefined, LONG_DEADLINE);
+
+  await context.test('a call that reaches its deadline names the missing peers', async () => {
+    const refusal = { code: 'DEADLINE_BEFORE_SEND', outcome: 'not-executed', message: new RegExp(peers[2]!) };
+    await assert.rejects(node.commands.tick(undefined, { deadlineMillis: 50 }), refusal);
+    await assert.rejects(node.propose(Buffer.of(1), { deadlineMillis: 50 }), refusal);
+    await assert.rejects(node.ready({ deadlineMillis: 50 }), refusal);
+  });
+
   const members = once(node, 'members');
-  for (const address of peers.slice(1)) await startAt(address);
-  assert.equal(await early, 1);
-  await members;
-  for (const each of running.keys()) await each.ready(LONG_DEADLINE);
-  assert.deepEqual(
-    node.members,
-    peers.map((address) => ({ address, isVoter: true })),
-  );
-  const { leader, follower } = await roles();
-  assert.deepEqual(follower.leader, { address: leader.address, term: leader.leader?.term, isSelf: false });
-  // A host may be so busy that the first leader is lost, and that is rightly told.
-  const excused = tasks.length > 1 ? ['cannot serve', 'serves again'] : [];
-  assert.deepEqual(
-    warnings.filter((message) => !excused.includes(message)),
-    [],
-  );
+  await context.test('a call with a long deadline waits, and is then answered', async () => {
+    const early = node.commands.tick(undefined, LONG_DEADLINE);
+    for (const address of peers.slice(1)) await startAt(address);
+    assert.equal(await early, 1);
+  });
+
+  await context.test('the nodes learn the members and the leader', async () => {
+    await members;
+    for (const each of running.keys()) await each.ready(LONG_DEADLINE);
+    assert.deepEqual(
+      node.members,
+      peers.map((address) => ({ address, isVoter: true })),
+    );
+    const { leader, follower } = await roles();
+    assert.deepEqual(follower.leader, { address: leader.address, term: leader.leader?.term, isSelf: false });
+  });
+
+  await context.test('no node logs a warning', () => {
+    // On a very busy host the first leader may be lost, and then these two warnings are correct.
+    const excused = tasks.length > 1 ? ['cannot serve', 'serves again'] : [];
+    assert.deepEqual(
+      warnings.filter((message) => !excused.includes(message)),
+      [],
+    );
+  });
 });
 
-test('a blocked event loop and a full thread pool change no leader and hold up no other node, even if the machine prints', async (context) => {
+test('a cluster keeps its leader and serves while the event loop and the thread pool are blocked', async (context) => {
   const left = new Int32Array(new SharedArrayBuffer(4)).fill(50);
   const options = { ...common, address: fourth, roles: ['worker'] };
   const writer = new Worker(new URL('./writer-thread.js', import.meta.url), {
@@ -133,7 +148,7 @@ test('a blocked event loop and a full thread pool change no leader and hold up n
   await once(writer, 'exit');
 });
 
-test('a stop ends the task of the leader, and then transfers leadership', async () => {
+test('stopping the leader ends its leader task and transfers leadership', async () => {
   const { leader, follower } = await roles();
   const task = tasks.at(-1)!;
   assert.deepEqual([task.node.address, task.term, task.signal.aborted], [leader.address, leader.leader?.term, false]);
@@ -154,14 +169,14 @@ test('a stop ends the task of the leader, and then transfers leadership', async 
   assert.ok(tasks.at(-1)!.node === next && tasks.at(-1)!.term > task.term);
 });
 
-test('when the thread of the leader dies, its application hears of it, and the calls of the others take effect once', async () => {
+test("a crash of the leader's thread is reported to its application, and other nodes' calls apply once", async () => {
   const { leader, follower } = await roles();
   const task = tasks.at(-1)!;
   const failed = once(leader, 'error');
   await tickThrough(follower, async () => {
     await running.get(leader)?.terminate();
     await using _ = fillThreadPool();
-    await told(follower, 'leader', () => (follower.leader?.term ?? 0) > task.term);
+    await untilEvent(follower, 'leader', () => (follower.leader?.term ?? 0) > task.term);
   });
   running.delete(leader);
   assert.match((await failed)[0].message, /thread died/);
@@ -169,21 +184,30 @@ test('when the thread of the leader dies, its application hears of it, and the c
   await assert.rejects(leader.commands.tick(), { code: 'CLOSED', outcome: 'not-executed', message: /thread died/ });
 });
 
-test('without a quorum, the task of the leader ends and calls say why; what was in flight at a crash is unknown', async () => {
+test('when the quorum is lost', async (context) => {
   const { leader } = await roles();
   await leader.commands.tick(undefined, LONG_DEADLINE);
   await scribe!.stop();
-  await told(leader, 'leader', () => leader.leader?.isSelf !== true);
-  assert.ok(tasks.every(({ signal }) => signal.aborted));
-  await assert.rejects(leader.commands.tick(undefined, { deadlineMillis: 200 }), {
-    code: 'NO_QUORUM',
-    outcome: 'not-executed',
+  await untilEvent(leader, 'leader', () => leader.leader?.isSelf !== true);
+
+  await context.test('the leader task is aborted', () => {
+    assert.ok(tasks.every(({ signal }) => signal.aborted));
   });
-  const ends = [
-    assert.rejects(leader.propose(Buffer.of(1), LONG_DEADLINE), { code: 'CLOSED', outcome: 'unknown' }),
-    assert.rejects(leader.queries.count(undefined, LONG_DEADLINE), { code: 'CLOSED', outcome: 'not-executed' }),
-    once(leader, 'error'),
-  ];
-  await leader.status();
-  await Promise.all([running.get(leader)?.terminate(), ...ends]);
+
+  await context.test('a command fails with NO_QUORUM', async () => {
+    await assert.rejects(leader.commands.tick(undefined, { deadlineMillis: 200 }), {
+      code: 'NO_QUORUM',
+      outcome: 'not-executed',
+    });
+  });
+
+  await context.test("a crash of the node's thread leaves the outcome of a pending command unknown", async () => {
+    const ends = [
+      assert.rejects(leader.propose(Buffer.of(1), LONG_DEADLINE), { code: 'CLOSED', outcome: 'unknown' }),
+      assert.rejects(leader.queries.count(undefined, LONG_DEADLINE), { code: 'CLOSED', outcome: 'not-executed' }),
+      once(leader, 'error'),
+    ];
+    await leader.status();
+    await Promise.all([running.get(leader)?.terminate(), ...ends]);
+  });
 });

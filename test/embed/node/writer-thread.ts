@@ -1,4 +1,7 @@
-/** An application with an event loop of its own. When told, it writes through its node, and counts that in shared memory. */
+/**
+ * An application with its own event loop, for three.test.ts. On a message, it sends commands through its own node, and
+ * counts them down in shared memory, which the blocked test thread can read.
+ */
 import { once } from 'node:events';
 import { parentPort, workerData } from 'node:worker_threads';
 import { silentLogger } from '../../../src/base/log.ts';

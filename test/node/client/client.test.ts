@@ -1,4 +1,4 @@
-/** What a client says of its calls is true, whatever the worker at the other end does. */
+/** Tests that a client reports the true outcome of each call. A `ScriptedWorker` plays the worker. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
@@ -25,14 +25,14 @@ const commandsOf = (request: ProposeRequest): string[] =>
   [...iterateEntries(request.section)].map((entry) => Buffer.from(entry).toString());
 const nothing = (count: number): Uint8Array =>
   encodeResults(Array.from({ length: count }, () => ({ failed: false, bytes: new Uint8Array(0) })));
-/** A call of somebody else's, passed on once. */
+/** Forwards a command once, as a learner does with a call from its own client. */
 const passOn = (client: Client, name: string): Promise<Proposed> =>
   new Calls().start({}, (call) =>
     client.passOn(call, EncodedCommands.of([bytes(name)]), (error) => call.reject(error)),
   );
 
 describe('a client', () => {
-  test('C06: a command given up before there was a connection is not executed, and not sent when there is one', async () => {
+  test('C06: never sends a command that was aborted before the connection was open', async () => {
     await using worker = await ScriptedWorker.start();
     await using client = await Client.connect({ workers: [worker.address] });
     const controller = new AbortController();
@@ -49,7 +49,7 @@ describe('a client', () => {
     assert.equal((await second).index, 5);
   });
 
-  test('N05: results that are not those of the proposal leave its outcome unknown', async () => {
+  test('N05: reports an unknown outcome if the results do not match the proposal', async () => {
     await using worker = await ScriptedWorker.welcoming();
     await using client = await Client.connect({ workers: [worker.address] });
     const proposed = client.propose(bytes('command'));
@@ -58,7 +58,7 @@ describe('a client', () => {
     await assert.rejects(proposed, { code: 'BAD_FRAME', outcome: 'unknown' });
   });
 
-  test('C01: a command whose answer was lost is sent again with the same number, and has the index of its first answer', async () => {
+  test('C01: resends a command under the same number if its answer was lost, and returns the first index', async () => {
     await using worker = await ScriptedWorker.welcoming();
     await using client = await Client.connect({ workers: [worker.address] });
     const proposed = client.propose(bytes('command'));
@@ -72,7 +72,7 @@ describe('a client', () => {
     assert.deepEqual(await proposed, { index: 5, result: Buffer.from('x') });
   });
 
-  test('C12: a command whose answer was lost is never called not executed, whatever refuses it later', async () => {
+  test('C12: reports an unknown outcome for a command whose answer was lost, whatever refuses the retry', async () => {
     for (const code of ['BAD_OPTION', 'HALTED', 'NO_LEADER'] as const) {
       await using worker = await ScriptedWorker.welcoming();
       await using client = await Client.connect({ workers: [worker.address] });
@@ -90,7 +90,7 @@ describe('a client', () => {
     }
   });
 
-  test('a client is ready when its session is open, and later at once', async () => {
+  test('is ready once its session is open', async () => {
     await using worker = await ScriptedWorker.start();
     await using client = await Client.connect({ workers: [worker.address] });
     await assert.rejects(client.ready({ deadlineMillis: 50 }), { code: 'DEADLINE_BEFORE_SEND' });
@@ -99,7 +99,7 @@ describe('a client', () => {
     await client.ready({ deadlineMillis: 1 });
   });
 
-  test('C03: a session that the workers have forgotten is not used again', async () => {
+  test('C03: opens a new session after the workers have forgotten the old one', async () => {
     await using worker = await ScriptedWorker.welcoming();
     await using client = await Client.connect({ workers: [worker.address] });
     const forgotten = client.propose(bytes('one'));
@@ -115,7 +115,7 @@ describe('a client', () => {
     assert.equal((await next).index, 10);
   });
 
-  test('addresses and a cluster id that are none are refused before anybody is dialled', async () => {
+  test('refuses invalid addresses and an invalid cluster id before it connects', async () => {
     const workers = ['127.0.0.1:7120'];
     for (const [option, bad] of [
       ['workers', { workers: [] }],
@@ -125,7 +125,7 @@ describe('a client', () => {
       await assert.rejects(Client.connect(bad), { code: 'BAD_OPTION', message: new RegExp(`^${option}: `) });
   });
 
-  test('C11: a deadline that is no time is refused with what may be given, and one that has passed as passed', async () => {
+  test('C11: refuses an invalid deadline with the allowed range, and treats zero as already passed', async () => {
     await using client = await Client.connect({ workers: ['127.0.0.1:1'] });
     const proposed = (deadlineMillis: unknown): Promise<unknown> =>
       client.propose(bytes('command'), { deadlineMillis: deadlineMillis as number });
@@ -136,7 +136,7 @@ describe('a client', () => {
     await assert.rejects(proposed(0), { code: 'DEADLINE_BEFORE_SEND', outcome: 'not-executed' });
   });
 
-  test('C04: what is no bytes is refused, and not written down as something else', async () => {
+  test('C04: refuses a command or query that is not a Uint8Array', async () => {
     await using client = await Client.connect({ workers: ['127.0.0.1:1'] });
     const none: unknown[] = ['text', [1, 2], new DataView(new ArrayBuffer(1)), 5, null, undefined];
     for (const bad of none as Uint8Array[]) {
@@ -149,14 +149,14 @@ describe('a client', () => {
     await assert.rejects(client.proposeBatch(notAnArray), { code: 'BAD_OPTION', outcome: 'not-executed' });
   });
 
-  test('C04: a query beyond its bound is refused before it could break the link', async () => {
+  test('C04: refuses a query that is too large, before it could break the connection', async () => {
     await using worker = await ScriptedWorker.start();
     await using client = await Client.connect({ workers: [worker.address] });
     const tooLarge = client.read(new Uint8Array(MAX_QUERY_BYTES + 1));
     await assert.rejects(tooLarge, { code: 'TOO_LARGE', outcome: 'not-executed' });
   });
 
-  test('M06: a query that a state machine may have died of is not asked again', async () => {
+  test('M06: does not retry a query that may have crashed a state machine', async () => {
     await using worker = await ScriptedWorker.welcoming();
     await using client = await Client.connect({ workers: [worker.address] });
     const read = client.read(bytes('query'));
@@ -165,7 +165,7 @@ describe('a client', () => {
     await assert.rejects(read, { code: 'STATE_MACHINE_FAILED' });
   });
 
-  test('calls with different deadlines share a frame, but not with those that pass a full leader', async () => {
+  test('sends calls with different deadlines in one frame, and `evenIfFull` calls in another', async () => {
     await using worker = await ScriptedWorker.welcoming();
     await using client = await Client.connect({ workers: [worker.address] });
     await client.ready();
@@ -177,7 +177,7 @@ describe('a client', () => {
     }
   });
 
-  test('C04: calls of one turn that are too large for one batch together travel apart', async () => {
+  test('C04: splits the calls of one tick if together they are too large for one batch', async () => {
     await using worker = await ScriptedWorker.start();
     await using client = await Client.connect({ workers: [worker.address] });
     const large = Array.from({ length: 4 }, () => new Uint8Array(1024 * 1024 - 64));
@@ -191,7 +191,7 @@ describe('a client', () => {
     await Promise.all(calls);
   });
 
-  test('C08: more than fits the outbox at once waits for room, and costs no link', async () => {
+  test('C08: waits for room when its calls overflow the outbox, and keeps the connection', async () => {
     await using worker = await ScriptedWorker.start();
     await using client = await Client.connect({ workers: [worker.address] });
     const large = new Uint8Array(1024 * 1024);
@@ -208,7 +208,7 @@ describe('a client', () => {
     assert.equal(new Set((await all).map(({ index }) => index)).size, 80);
   });
 
-  test('C09: a leader that answers late is gone to when it does, and others are asked meanwhile', async () => {
+  test('C09: keeps asking other workers while the leader is slow to greet, and then uses the leader', async () => {
     await using other = await ScriptedWorker.welcoming();
     await using leader = await ScriptedWorker.start();
     await using client = await Client.connect({ workers: [other.address] });
@@ -218,8 +218,8 @@ describe('a client', () => {
       answer({ ...FAILURE, request: request.request, code: 'NOT_LEADER', leader: leader.address });
     };
     await refuse();
-    const welcome = await leader.greeting(); // and it says nothing for now
-    await refuse(); // asked again, since somebody else might lead by now
+    const welcome = await leader.greeting(); // The leader does not answer the handshake yet.
+    await refuse(); // The client asks again, since another worker might lead by now.
     void (async () => {
       for (;;) await refuse();
     })();
@@ -230,7 +230,7 @@ describe('a client', () => {
     assert.equal((await proposed).index, 5);
   });
 
-  test('P09: who reaches only a worker that names a leader out of reach is told "not executed", and does not ask in a loop', async () => {
+  test('P09: backs off, and reports "not executed", while a worker names an unreachable leader', async () => {
     const leader = await ScriptedWorker.start();
     const { address } = leader;
     await leader[Symbol.asyncDispose]();
@@ -254,7 +254,7 @@ describe('a client', () => {
     assert.ok(asked > 1 && asked < 200, `asked ${asked} times in a second`);
   });
 
-  test('N13: of what was passed on to a leader that is not asked any more, what has left is answered yet, and nothing else leaves', async () => {
+  test('N13: after closeWhenIdle, gets the answer to a forwarded call that was sent, and sends no more', async () => {
     await using worker = await ScriptedWorker.start();
     await using client = await Client.connect({ workers: [worker.address] });
     const sent = passOn(client, 'sent');
@@ -266,7 +266,10 @@ describe('a client', () => {
     answer({ kind: 'proposed', request: request.request, firstIndex: 5, count: 1, results: nothing(1) });
     assert.equal((await sent).firstIndex, 5);
     await worker.parting();
+  });
 
+  test('N13: after closeWhenIdle, does not send a forwarded call that was waiting for the connection', async () => {
+    await using worker = await ScriptedWorker.start();
     await using other = await Client.connect({ workers: [worker.address] });
     const dialling = passOn(other, 'dialling');
     const welcome = await worker.greeting();
@@ -276,7 +279,7 @@ describe('a client', () => {
     await worker.parting();
   });
 
-  test('N13: what has left is answered yet, also by a leader that has named the next one to somebody else', async () => {
+  test('N13: gets the answer to a forwarded call from a leader that has since redirected another call', async () => {
     await using worker = await ScriptedWorker.start();
     await using next = await ScriptedWorker.start();
     await using client = await Client.connect({ workers: [worker.address] });
@@ -293,7 +296,7 @@ describe('a client', () => {
     await worker.parting();
   });
 
-  test('C06: what is under way when a client is closed is unknown if it has left, and else not executed', async () => {
+  test('C06: on close, reports sent calls as unknown and unsent calls as not executed', async () => {
     await using worker = await ScriptedWorker.start();
     const client = await Client.connect({ workers: [worker.address] });
     const sent = client.propose(bytes('sent'));
@@ -306,7 +309,7 @@ describe('a client', () => {
     await closed;
   });
 
-  test('R31: a worker whose log stops is not asked again where it names a leader', async () => {
+  test('R31: goes to the leader that a halted worker names', async () => {
     await using halted = await ScriptedWorker.start();
     await using leader = await ScriptedWorker.start();
     await using client = await Client.connect({ workers: [halted.address] });
@@ -320,7 +323,7 @@ describe('a client', () => {
     assert.equal((await proposed).index, 5);
   });
 
-  test('a call that is settled is never tried again', async () => {
+  test('never retries a call that is settled', async () => {
     const calls = new Calls();
     const refusal = new ScriptoriumError('NOT_LEADER', 'elsewhere');
     let tries = 0;
@@ -333,7 +336,7 @@ describe('a client', () => {
     assert.equal(tries, 0);
   });
 
-  test('P27: what is no change of the members is refused before it is sent', async () => {
+  test('P27: refuses an invalid membership change before sending it', async () => {
     await using worker = await ScriptedWorker.start();
     await using client = await Client.connect({ workers: [worker.address] });
     const member = { scribeId: 'd', storageUuid: 'd', address: '127.0.0.1:1' };
@@ -346,7 +349,7 @@ describe('a client', () => {
       });
   });
 
-  test('P27: a change of the members says what became of it, and is never sent again once it left', async () => {
+  test('P27: retries a membership change only if it had no leader, and otherwise reports its outcome', async () => {
     await using worker = await ScriptedWorker.start();
     await using client = await Client.connect({ workers: [worker.address] });
     const change = { kind: 'remove', scribeId: 'c' } as const;
@@ -359,7 +362,7 @@ describe('a client', () => {
     };
     const done = client.changeMembers(change);
     worker.welcomeAll();
-    // Refused without effect by one that does not lead: asked again.
+    // A worker that does not lead refuses the change without effect, so the client asks again.
     await answerNext({ code: 'NO_LEADER', outcome: 'not-executed' });
     await answerNext('done');
     await done;
@@ -377,11 +380,11 @@ describe('a client', () => {
   });
 });
 
-// A client keeps to the cluster that answered first, whoever gets the addresses of its workers.
+// A client stays with the cluster that answered first, even if another cluster takes over the workers' addresses.
 
 const OTHER = 'd2'.repeat(16);
 
-test('after a restore at the same address, an old client is told so', async () => {
+test('a client fails with WRONG_CLUSTER when a restored cluster takes over its address', async () => {
   await using worker = await ScriptedWorker.welcoming();
   await using client = await Client.connect({ workers: [worker.address] });
   await Promise.all([client.status(), worker.answerStatus('old')]);
@@ -390,7 +393,7 @@ test('after a restore at the same address, an old client is told so', async () =
   await assert.rejects(client.status(), { code: 'WRONG_CLUSTER', outcome: 'not-executed' });
 });
 
-test('a learned address that another cluster has is not used, and ends no call', async () => {
+test('a client skips a learned address that belongs to another cluster, without failing a call', async () => {
   await using own = await ScriptedWorker.start();
   await using foreign = await ScriptedWorker.start();
   foreign.clusterId = OTHER;
@@ -407,9 +410,9 @@ test('a learned address that another cluster has is not used, and ends no call',
   assert.equal(await asked, 'own');
 });
 
-// The pause before a call is tried again.
+// The backoff before a retry.
 
-test('calls that fail together get a short pause, and it grows only if they fail again', () => {
+test('the backoff stays short for calls that fail together, and grows only if they fail again', () => {
   let now = 0;
   const backoff = new Backoff({ now: () => now });
   const longestOfMany = (): number => Math.max(...Array.from({ length: 100 }, () => backoff.next()));

@@ -1,4 +1,7 @@
-/** A client finds and keeps its worker however far away that is, however slow the link, and however busy its own process. */
+/**
+ * Tests that a client keeps its connection despite high latency, low bandwidth or a busy event loop. A relay that
+ * delays and throttles bytes sits between the client and a `ScriptedWorker`.
+ */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { freePorts } from '../../../src/net/free-ports.ts';
@@ -45,7 +48,7 @@ describe('a client', () => {
         assert.equal(worker.greetings, 1);
       }));
 
-  test('N19: does not take its own large data for silence of the other side', () =>
+  test('N19: keeps the connection while its own large commands are slow to upload', () =>
     through({ bytesPerSecond: MEBIBYTE }, async (worker, client) => {
       void answerAll(worker);
       const calls = Array.from({ length: 3 }, () =>
@@ -55,7 +58,7 @@ describe('a client', () => {
       assert.equal(worker.greetings, 1);
     }));
 
-  test('N19: nor a large answer that is on its way', () =>
+  test('N19: keeps the connection while a large answer is slow to download', () =>
     through({ bytesPerSecond: MEBIBYTE }, async (worker, client) => {
       const read = client.read(new Uint8Array(1), { deadlineMillis: 60_000 });
       const { request, answer } = await worker.request();
@@ -64,7 +67,7 @@ describe('a client', () => {
       assert.equal(worker.greetings, 1);
     }));
 
-  test('P35: connects and is answered while its own process has turns of half a second', () =>
+  test('P35: connects and is answered while each turn of its event loop takes half a second', () =>
     through({}, async (worker, client) => {
       void answerAll(worker);
       let isBusy = true;
@@ -80,7 +83,7 @@ describe('a client', () => {
       assert.equal(worker.greetings, 1);
     }));
 
-  test('refuses a silence that is no time', async () => {
+  test('refuses an invalid responseTimeoutMillis', async () => {
     for (const responseTimeoutMillis of [0, 99, 60_001, Number.NaN, '400'] as number[]) {
       const options: ClientOptions = { workers: ['127.0.0.1:1'], responseTimeoutMillis };
       await assert.rejects(Client.connect(options), { code: 'BAD_OPTION', message: /^responseTimeoutMillis: / });
@@ -88,7 +91,7 @@ describe('a client', () => {
   });
 });
 
-test('N18: a client outlives the workers it was started with, since each tells it of others', async () => {
+test('N18: a client outlives its first workers, because each worker reports the addresses of others', async () => {
   const all: ScriptedWorker[] = [];
   const begin = async (): Promise<ScriptedWorker> => {
     const worker = await ScriptedWorker.start();

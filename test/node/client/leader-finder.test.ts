@@ -1,4 +1,7 @@
-/** How a client finds a worker: standby connections, dialling several addresses at once, and the workers that it remembers. */
+/**
+ * Tests how a client finds a worker: standby connections, dialling several addresses at once, and the list of known
+ * workers. `ScriptedWorker`s play the workers.
+ */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { selectTransport } from '../../../src/net/links/transport/select.ts';
@@ -18,7 +21,7 @@ async function refuse(worker: ScriptedWorker, leader: ScriptedWorker | null): Pr
   answer({ ...REFUSAL, code, request: request.request, leader: leader?.address ?? null });
 }
 
-/** `from` and then `to` are asked, each naming the other, and at last `from` again. */
+/** Redirects one proposal from `from` to `to` and back, and then fails it. */
 async function sendAround(client: Client, from: ScriptedWorker, to: ScriptedWorker): Promise<void> {
   const proposed = assert.rejects(client.propose(new Uint8Array(1)), { code: 'BAD_BATCH' });
   await refuse(from, to);
@@ -27,12 +30,12 @@ async function sendAround(client: Client, from: ScriptedWorker, to: ScriptedWork
   await proposed;
 }
 
-/** A client that asks `first`, and has been at each of the others. */
+/** Returns a client that uses `first`, and has a standby connection to each of the other workers. */
 async function linked(first: ScriptedWorker, ...others: ScriptedWorker[]): Promise<Client> {
   const workers = [first, ...others];
   const client = await Client.connect({ workers: workers.map(({ address }) => address) });
   const asked = client.status();
-  first.welcomeAll(); // nobody else answers before
+  first.welcomeAll(); // The other workers do not answer yet, so the client picks `first`.
   await first.answerStatus();
   await asked;
   for (const other of others) other.welcomeAll();
@@ -47,7 +50,7 @@ async function asks(client: Client, worker: ScriptedWorker): Promise<void> {
 }
 
 describe('standby connections', () => {
-  test('R9: the next worker is asked over the link that stood by, and not greeted again', async () => {
+  test('R9: a client fails over to a standby connection without a new handshake', async () => {
     const first = await ScriptedWorker.start();
     await using second = await ScriptedWorker.start();
     await using client = await linked(first, second);
@@ -57,7 +60,7 @@ describe('standby connections', () => {
     assert.equal(second.greetings, greetings);
   });
 
-  test('a leader that has only ended the connection is not avoided', async () => {
+  test('a client returns to a leader that has only closed the connection', async () => {
     await using first = await ScriptedWorker.start();
     await using second = await ScriptedWorker.start();
     await using client = await linked(first, second);
@@ -73,7 +76,7 @@ describe('standby connections', () => {
     assert.ok(refusals < 8, `the other worker has named the leader ${refusals} times`);
   });
 
-  test('a standby whose process hangs is passed over', async () => {
+  test('a client skips a standby whose process hangs', async () => {
     const first = await ScriptedWorker.start();
     await using second = await ScriptedWorker.start();
     await using third = await ScriptedWorker.start();
@@ -83,7 +86,7 @@ describe('standby connections', () => {
     await asks(client, third);
   });
 
-  test('a refusal that names a worker leads over its standby, and the one who refused becomes one', async () => {
+  test('a redirected client uses its standby, and keeps the previous connection as a standby', async () => {
     await using first = await ScriptedWorker.start();
     await using second = await ScriptedWorker.start();
     await using client = await linked(first, second);
@@ -92,7 +95,7 @@ describe('standby connections', () => {
     assert.deepEqual([first.greetings, second.greetings], before);
   });
 
-  test('one that is open stays open when those dialled beside it are given up', async () => {
+  test('an open connection stays open when the dialling that opened it is aborted', async () => {
     await using worker = await ScriptedWorker.welcoming();
     const dialling = new AbortController();
     const identity = { role: 'client', id: 'client', key: 'c0'.repeat(16), address: null } as const;
@@ -119,7 +122,7 @@ interface Dialled {
   readonly address: string;
 }
 
-/** Opens answer when told to; keeps what was asked. */
+/** A fake dialler for `firstToAnswer`. It records each address, and the test decides when and how each dial ends. */
 class Exchange {
   readonly asked: string[] = [];
   readonly late: Dialled[] = [];
@@ -146,7 +149,7 @@ class Exchange {
     return firstToAnswer(addresses, this.open, (late) => this.late.push(late));
   }
 
-  /** Resolves when so many were dialled. */
+  /** Resolves when `count` addresses have been dialled. */
   dialled(count: number): Promise<void> {
     if (this.asked.length >= count) return Promise.resolve();
     return new Promise((resolve) => {
@@ -155,8 +158,8 @@ class Exchange {
   }
 }
 
-describe('the first to answer', () => {
-  test('a worker that does not answer is not waited for alone: the next is dialled too', async () => {
+describe('firstToAnswer', () => {
+  test('dials the next worker too while the first does not answer', async () => {
     const exchange = new Exchange();
     const first = exchange.first('a', 'b', 'c');
     await exchange.dialled(2);
@@ -164,7 +167,7 @@ describe('the first to answer', () => {
     assert.equal((await first).address, 'b');
   });
 
-  test('one that answers when another was taken already is handed over as late', async () => {
+  test('reports a connection as late if it opens after another has won', async () => {
     const exchange = new Exchange();
     const first = exchange.first('a', 'b');
     await exchange.dialled(2);
@@ -175,7 +178,7 @@ describe('the first to answer', () => {
     assert.deepEqual(exchange.late, [late]);
   });
 
-  test('a refusal brings the next at once, and the last refusal is the answer', async () => {
+  test('dials the next worker after a refusal, and fails with the last refusal', async () => {
     const exchange = new Exchange();
     const first = exchange.first('a', 'b');
     const failed = assert.rejects(first, /b refuses/);
@@ -186,7 +189,7 @@ describe('the first to answer', () => {
   });
 });
 
-test('N18: the first contacts are never forgotten, and of those it was told of the newest are remembered', () => {
+test('N18: a client remembers its initial addresses, and a bounded number of the newest learned ones', () => {
   const known = new KnownWorkers(['a:1', 'b:1']);
   for (let port = 1; port <= 1000; port++) assert.equal(known.learn(`w:${port}`), true);
   assert.equal(known.learn('w:1000'), false);
@@ -196,7 +199,7 @@ test('N18: the first contacts are never forgotten, and of those it was told of t
   assert.ok(addresses.length <= 34, `${addresses.length} are remembered`);
 });
 
-test('N18: whoever answers is remembered longer than whoever was only told of earlier', () => {
+test('N18: a client does not forget an address that it keeps learning again', () => {
   const known = new KnownWorkers(['a:1']);
   for (let port = 1; port <= 100; port++) {
     known.learn(`w:${port}`);

@@ -1,4 +1,7 @@
-/** What a program without types can get wrong: each mistake is a BAD_OPTION that names the option. */
+/**
+ * Tests the mistakes that a program without types can make in calls of the public API. Each mistake in the table must
+ * fail with BAD_OPTION and a message that names the option.
+ */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -26,7 +29,7 @@ after(() => Promise.all([client.close(), worker.stop(), log.close()]));
 
 type Mistake = readonly [given: unknown, message: RegExp];
 
-/** What every options object refuses. */
+/** The mistakes that apply to every options object. */
 const ALWAYS: readonly Mistake[] = [
   [null, /^options: null is not allowed; give an object$/],
   ['text', /^options: 'text' is not allowed/],
@@ -127,7 +130,7 @@ const CALLS: readonly (readonly [call: (given: never) => unknown, mistakes: read
 ];
 
 for (const [call, mistakes] of CALLS)
-  test(`${String(call).replace('(it) => ', '')} names what is wrong with it`, async () => {
+  test(`${String(call).replace('(it) => ', '')} refuses a bad argument, and names the mistake`, async () => {
     for (const [given, message] of mistakes)
       await assert.rejects(async () => call(given as never), { code: 'BAD_OPTION', outcome: 'not-executed', message });
   });

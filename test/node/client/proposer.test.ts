@@ -1,4 +1,4 @@
-/** How commands become calls: which travel together, and that each caller still gets its own answer. */
+/** Tests how `Proposer` groups commands into calls, and gives each caller its own answer. No network is involved. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
@@ -56,7 +56,7 @@ async function open(maxCallBytes = 1024): Promise<{ proposer: Proposer; sent: Se
 const ignore = (promise: Promise<unknown>): void => void promise.catch(() => {});
 
 describe('commands that are proposed in one tick', () => {
-  it('are one call, and each caller gets its own index and result or failure', async () => {
+  it('share one call, and each gets its own index and result or failure', async () => {
     using test = await open();
     const [a, b, c] = ['a', 'b', 'c'].map((command) => test.proposer.propose(Buffer.from(command)));
     await setImmediate();
@@ -72,7 +72,7 @@ describe('commands that are proposed in one tick', () => {
     );
   });
 
-  it('C01: all get their first indexes when the call was sent twice', async () => {
+  it('C01: get their original indexes when the call was sent twice', async () => {
     using test = await open();
     const both = ['a', 'b'].map((command) => test.proposer.propose(Buffer.from(command)));
     await setImmediate();
@@ -81,7 +81,7 @@ describe('commands that are proposed in one tick', () => {
     assert.deepEqual(answers, ['7A', '8B']);
   });
 
-  it('all hear of what has ended the call, with its outcome', async () => {
+  it('all fail with the error and the outcome of their call', async () => {
     using test = await open();
     const lost = ['a', 'b'].map((command) => test.proposer.propose(Buffer.from(command)));
     await setImmediate();
@@ -95,7 +95,7 @@ describe('commands that are proposed in one tick', () => {
     ]);
   });
 
-  it('share no deadline or signal that is not their own, and keep their order', async () => {
+  it('go in separate calls, in order, if their deadlines or signals differ', async () => {
     using test = await open();
     const abort = new AbortController();
     const options = { deadlineMillis: 60_000 };
@@ -119,7 +119,7 @@ describe('commands that are proposed in one tick', () => {
     );
   });
 
-  it('are not refused for a bad one among them', async () => {
+  it('are still sent when one of them is invalid', async () => {
     using test = await open();
     ignore(test.proposer.propose(Buffer.from('a')));
     const bad = test.proposer.propose('b' as never);
@@ -129,7 +129,7 @@ describe('commands that are proposed in one tick', () => {
     assert.deepEqual(test.sent[0]?.commands, ['a', 'c']);
   });
 
-  it('keep their bytes until the call ends, whatever their caller and later calls do with memory', async () => {
+  it('keep their bytes until the call ends, even if the caller or later calls reuse memory', async () => {
     const tick = fc.record({ sizes: fc.array(fc.nat(9000), { minLength: 1, maxLength: 6 }), ends: fc.nat(3) });
     await fc.assert(
       fc.asyncProperty(fc.array(tick, { maxLength: 8 }), async (ticks) => {
@@ -161,7 +161,7 @@ describe('commands that are proposed in one tick', () => {
 });
 
 describe('encoded commands', () => {
-  it('are one call with a result for each', async () => {
+  it('are sent as one call, with a result for each command', async () => {
     using test = await open();
     const records = encoded('one', 'two', 'three');
     const answered = test.proposer.proposeEncoded(records);
@@ -175,7 +175,7 @@ describe('encoded commands', () => {
     );
   });
 
-  it('are refused unless they fill their buffer', async () => {
+  it('are refused if they are malformed or too large', async () => {
     using test = await open();
     const whole = encoded('one', 'two');
     const withSessionBit = Buffer.from([24, 0, 0, 0x80, ...new Uint8Array(24).fill(1)]);

@@ -1,4 +1,4 @@
-/** Clients that reach the workers only through another address, as behind a load balancer. */
+/** Tests clients that reach the workers only through another address, as behind a load balancer. */
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -17,7 +17,7 @@ const HOST = '127.0.0.1';
 const LONG = { deadlineMillis: 120_000 };
 const machine = { module: new URL('../machine/machines/recorder.js', import.meta.url), settings: { prefix: '#' } };
 
-/** An address that leads to each of the others in turn. */
+/** Starts a round-robin TCP load balancer for the addresses, and returns its own address. */
 async function balance(context: TestContext, ...addresses: readonly string[]): Promise<string> {
   let turn = 0;
   const server = createServer((near) => {
@@ -30,10 +30,10 @@ async function balance(context: TestContext, ...addresses: readonly string[]): P
   return `${HOST}:${(server.address() as AddressInfo).port}`;
 }
 
-test('a follower serves a client that cannot reach the leader: once, and within its role', async (context) => {
+test('a learner that relays for a client that cannot reach the leader', async (context) => {
   const rig = await createRig(context);
   const { clusterId } = rig.file;
-  // Clients do not know the leader's authority, so no connection of theirs to it comes about.
+  // Clients do not trust the leader's certificate authority, so they cannot connect to the leader.
   const known = await createAuthority(clusterId, 30);
   const unknown = await createAuthority(clusterId, 30);
   const serverTls = (role: CertifiedRole, id: string) =>
@@ -52,25 +52,29 @@ test('a follower serves a client that cannot reach the leader: once, and within 
 
   await using client = await connectAs('client');
   await client.propose(Buffer.from('first'), LONG);
-  // The leader takes the next command, and its answer to the follower is lost.
-  relay.cutOff([process.pid], 'from-server');
-  const { appliedIndex } = leader.status();
-  const second = client.propose(Buffer.from('second'), LONG);
-  await until('the command to be applied', () => leader.status().appliedIndex > appliedIndex || undefined);
-  relay.interrupt(process.pid);
-  relay.heal();
-  await second;
-  const remembered = Buffer.from(await client.read(Buffer.from('all'), LONG)).toString();
-  assert.deepEqual(remembered.match(/first|second/g), ['first', 'second']);
 
-  const change = { kind: 'remove', scribeId: 's0' } as const;
-  await assert.rejects(client.changeMembers(change), { code: 'FORBIDDEN' });
-  await using operator = await connectAs('admin');
-  await assert.rejects(operator.changeMembers(change), { code: 'CHANGE_REFUSED' });
-  assert.equal(leader.status().role, 'leader');
+  await context.test("has a command applied once when the leader's answer is lost", async () => {
+    relay.cutOff([process.pid], 'from-server');
+    const { appliedIndex } = leader.status();
+    const second = client.propose(Buffer.from('second'), LONG);
+    await until('the command to be applied', () => leader.status().appliedIndex > appliedIndex || undefined);
+    relay.interrupt(process.pid);
+    relay.heal();
+    await second;
+    const remembered = Buffer.from(await client.read(Buffer.from('all'), LONG)).toString();
+    assert.deepEqual(remembered.match(/first|second/g), ['first', 'second']);
+  });
+
+  await context.test("forwards a membership change only if the client's certificate allows it", async () => {
+    const change = { kind: 'remove', scribeId: 's0' } as const;
+    await assert.rejects(client.changeMembers(change), { code: 'FORBIDDEN' });
+    await using operator = await connectAs('admin');
+    await assert.rejects(operator.changeMembers(change), { code: 'CHANGE_REFUSED' });
+    assert.equal(leader.status().role, 'leader');
+  });
 });
 
-test('a balanced address is dialled again when the worker behind it keeps refusing', async (context) => {
+test('a client dials a load balancer again when the worker behind it keeps refusing', async (context) => {
   await using cutOff = await ScriptedWorker.start();
   await using sound = await ScriptedWorker.start();
   for (const worker of [cutOff, sound]) worker.welcomeAll();

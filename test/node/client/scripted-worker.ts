@@ -1,4 +1,8 @@
-/** The far end of a client's link with a will of its own: it shakes hands and answers when, and with what, a test says. */
+/**
+ * A fake worker for tests of the client. It listens on a real port and speaks the real protocol, but queues handshakes
+ * and requests, so that the test decides when and how each is answered. It answers pings, requests to open a session
+ * and requests for the list of workers by itself.
+ */
 import assert from 'node:assert/strict';
 import { MAX_FRAME_BYTES } from '../../../src/core/limits.ts';
 import { CLOSE_POLICY } from '../../../src/net/links/transport/close-codes.ts';
@@ -20,15 +24,15 @@ export class ScriptedWorker {
   readonly #links = new Set<Link>();
   readonly #partings = new Queue<undefined>();
   #listener: Listener | undefined;
-  /** The log index that those who open a session are told, at once: a test sees only the commands. */
+  /** The log index that the worker reports for each new session. */
   openedAt = 1;
   clusterId = CLUSTER;
-  /** Answers no ping, as a process that hangs. */
+  /** If true, the worker answers no ping, like a process that hangs. */
   hangs = false;
   #others: readonly string[] = [];
-  /** Who wants to know of other workers, and under which number. */
+  /** The links that watch the list of workers, each with the number of its request. */
   readonly #watching: { readonly link: Link; readonly request: number }[] = [];
-  /** How many said hello. */
+  /** The number of handshakes that clients have begun. */
   greetings = 0;
 
   static async start(): Promise<ScriptedWorker> {
@@ -59,7 +63,7 @@ export class ScriptedWorker {
     return worker;
   }
 
-  /** Starts one that welcomes everybody at once. */
+  /** Starts a worker that accepts every handshake at once. */
   static async welcoming(): Promise<ScriptedWorker> {
     const worker = await ScriptedWorker.start();
     worker.welcomeAll();
@@ -70,12 +74,12 @@ export class ScriptedWorker {
     return `127.0.0.1:${this.#listener?.port}`;
   }
 
-  /** The next client that says hello; call the result to welcome it. */
+  /** Waits for the next handshake. Call the result to accept it. */
   greeting(): Promise<() => void> {
     return this.#welcomes.next();
   }
 
-  /** From now on everybody is welcome at once: also who had to dial again, on a machine that is busy. */
+  /** Accepts every handshake from now on. On a busy host, a client may have to dial more than once. */
   welcomeAll(): void {
     void this.greeting().then((welcome) => {
       welcome();
@@ -83,7 +87,7 @@ export class ScriptedWorker {
     });
   }
 
-  /** Tells everybody who is linked, now or later, of these workers. */
+  /** Reports these workers to all clients, including those that connect later. */
   tellOf(addresses: readonly string[]): void {
     this.#others = addresses;
     for (const { link, request } of this.#watching) link.send(encodeReply({ kind: 'workers', request, addresses }));
@@ -94,12 +98,12 @@ export class ScriptedWorker {
     for (const link of this.#links) link.close(CLOSE_POLICY, 'dropped');
   }
 
-  /** The next end of a link, greeted or not. */
+  /** Waits until a link closes, whether or not its handshake was complete. */
   parting(): Promise<undefined> {
     return this.#partings.next();
   }
 
-  /** The next request, of whichever client. */
+  /** Waits for the next request from any client. */
   request(): ReturnType<Queue<{ request: ClientRequest; answer(reply: ClientReply): void }>['next']> {
     return this.#requests.next();
   }

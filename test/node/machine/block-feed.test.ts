@@ -1,10 +1,11 @@
+/** Tests `BlockFeed`, which sends a snapshot's blocks to the state machine's thread. The tests play that thread. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
 import { BLOCKS_AHEAD, BlockFeed } from '../../../src/node/machine/block-feed.ts';
 
-test('blocks are read when they are asked for, only a few ahead, and whoever waits for one does not count as busy', async () => {
+test('a feed reads only a few blocks ahead of demand, and reports a waiting reader as not busy', async () => {
   const busy: boolean[] = [];
   const feed = new BlockFeed((isBusy) => busy.push(isBusy));
   const { port } = feed.source;
@@ -29,7 +30,7 @@ test('blocks are read when they are asked for, only a few ahead, and whoever wai
   await sent;
 });
 
-test('a block with memory of its own is moved, and one that shares its memory is copied', async () => {
+test('a feed transfers a block that owns its memory, and copies a block that shares it', async () => {
   const feed = new BlockFeed(() => {});
   const { port } = feed.source;
   const own = new Uint8Array(1000).fill(1).subarray(32);

@@ -1,4 +1,4 @@
-/** A module is bundled once, has the same identity everywhere, and runs without its files. */
+/** Tests how a state machine's module is bundled and hashed, with small projects in temporary folders. */
 import assert from 'node:assert/strict';
 import { rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -26,8 +26,9 @@ const shop = (price: number) => ({
   'node_modules/prices/index.js': `require('fs'); require('node:path'); exports.price = ${price};`,
 });
 
-test('the hash covers what is imported, but not where it lies, and threads need no file', async () => {
-  const open = (directory: string) => CodeLibrary.open({ module: pathToFileURL(join(directory, 'index.ts')) });
+const open = (directory: string) => CodeLibrary.open({ module: pathToFileURL(join(directory, 'index.ts')) });
+
+test("a bundle's hash depends on the imported code, and not on the paths of the files", async () => {
   const { 'node_modules/prices/index.js': _, ...withoutPackages } = shop(10);
   const here = writeTree(shop(10));
   const linked = writeTree(withoutPackages);
@@ -35,11 +36,16 @@ test('the hash covers what is imported, but not where it lies, and threads need 
   const library = await open(here);
   assert.deepEqual((await open(linked)).own, library.own);
   assert.notEqual((await open(writeTree(shop(20)))).own.hash, library.own.hash);
+});
+
+test('a bundle runs after its source files have been removed', async () => {
+  const here = writeTree(shop(10));
+  const library = await open(here);
   rmSync(here, { recursive: true });
   assert.equal(await answerOf(library), '111');
 });
 
-test('compiled CommonJS runs, may import this package, and a stack names the file and line', async () => {
+test('a bundle of compiled CommonJS can import this package, and its stack traces name the source line', async () => {
   const directory = writeTree({
     'machine.cjs': `Object.defineProperty(exports, '__esModule', { value: true });
       const { NAMED_LOGS } = require('scriptorium/logs'); const where = require('./where.cjs');
@@ -50,7 +56,7 @@ test('compiled CommonJS runs, may import this package, and a stack names the fil
   assert.match(answer, /^named logsError\n +at .*file:\/\/\/.*\/where\.cjs:3:/);
 });
 
-test('a native package counts by name and version, and is found under another name too', async () => {
+test("a native package's version is part of the hash, and an older version is found under an npm alias", async () => {
   const native = (name: string, version: string) => ({
     [`node_modules/${name}/package.json`]: JSON.stringify({ name: 'fast', version }),
     [`node_modules/${name}/binding.gyp`]: '{}',
@@ -67,7 +73,7 @@ test('a native package counts by name and version, and is found under another na
   assert.equal(await answerOf(library), '1.0.0');
 });
 
-test('a real native package is left out of the bundle, and works', async () => {
+test('a machine can use a real native package, which stays outside the bundle', async () => {
   const directory = writeTree({
     'machine.mjs': `import Database from 'better-sqlite3'; export default ${answering('Database.name')};`,
   });
@@ -76,19 +82,18 @@ test('a real native package is left out of the bundle, and works', async () => {
   assert.equal(await answerOf(library), 'Database');
 });
 
-test('code that the hash would not cover is refused with the remedy, and a syntax error with its place', async () => {
-  const directory = writeTree({
-    'reads.mjs': "import fs from 'node:fs'; fs.readFileSync(new URL('rules.cjs', import.meta.url));",
-    'requires.cjs': "require(['./rules', 'cjs'].join('.'));",
-    'rules.cjs': '',
-    'wrong.mjs': '\nexport default (;',
-  });
-  for (const [name, message] of [
-    ['reads.mjs', /so `import` the file/],
-    ['requires.cjs', /name its imports by constant strings/],
-    ['wrong.mjs', /wrong\.mjs:2:/],
-  ] as const) {
+for (const [what, name, message] of [
+  ['reads a file beside it, with advice to import the file', 'reads.mjs', /so `import` the file/],
+  ['requires a computed path, with advice to use a constant', 'requires.cjs', /name its imports by constant strings/],
+  ['has a syntax error, with the file and line', 'wrong.mjs', /wrong\.mjs:2:/],
+] as const)
+  test(`a module is refused if it ${what}`, async () => {
+    const directory = writeTree({
+      'reads.mjs': "import fs from 'node:fs'; fs.readFileSync(new URL('rules.cjs', import.meta.url));",
+      'requires.cjs': "require(['./rules', 'cjs'].join('.'));",
+      'rules.cjs': '',
+      'wrong.mjs': '\nexport default (;',
+    });
     const module = pathToFileURL(join(directory, name));
     await assert.rejects(MachineHost.start({ module }), { code: 'STATE_MACHINE_FAILED', message });
-  }
-});
+  });

@@ -1,4 +1,7 @@
-/** What the checksum of results leaves out, since versions of Node.js differ in it, and what it keeps. */
+/**
+ * Tests the checksum of results, which is part of the state hash. The checksum must leave out what differs between
+ * versions of Node.js, such as the text of an error.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeCalls, TYPED_COMMAND } from '../../../src/apps/typed/format/calls.ts';
@@ -8,7 +11,7 @@ import { Runner } from '../../../src/node/machine/runner.ts';
 import { EntryWriter } from '../../../src/wire/batch/entries.ts';
 import { batch, startHost } from './hosts.ts';
 
-/** With a state machine that returns these texts, and throws these errors. */
+/** Returns a runner whose state machine has returned these strings and thrown these errors, in order. */
 function runnerAfter(...results: (string | Error)[]): Runner {
   const { section, ...place } = batch(1, ...results.map(() => ''));
   const apply = (): Uint8Array => {
@@ -23,7 +26,7 @@ function runnerAfter(...results: (string | Error)[]): Runner {
 
 const checksumOf = (...results: (string | Error)[]): number => runnerAfter(...results).stateHash().results;
 
-test('the checksum begins where the log first names a version of Node.js, and goes on at later marks', () => {
+test('the checksum restarts at the first mark that names a version of Node.js, and not at later marks', () => {
   const afterMark = (result: string, nodeMajor: number): number => {
     const runner = Object.assign(runnerAfter(result), { nodeMajor });
     const mark = { ...batch(2, ''), sectionBytes: null, nodeMajor: 24 };
@@ -34,7 +37,7 @@ test('the checksum begins where the log first names a version of Node.js, and go
   assert.notEqual(afterMark('a', 20), afterMark('b', 20));
 });
 
-test('of a thrown error only the code counts, and the results around it do', () => {
+test("the checksum covers a thrown error's code and position, but not its message", () => {
   const error = new SyntaxError('Unexpected token');
   const checksum = checksumOf('a', error, 'b');
   assert.equal(checksumOf('a', new SyntaxError('Expected a name at line 1'), 'b'), checksum);
@@ -44,7 +47,7 @@ test('of a thrown error only the code counts, and the results around it do', () 
   assert.notEqual(checksumOf('a', Object.assign(error, { code: 'TAKEN' }), 'b'), checksum);
 });
 
-test('that a typed command has failed counts, but not in which words', async () => {
+test('the state hash shows that a typed command failed, but not the message', async () => {
   const stateHashAfter = async (text: string) => {
     const host = await startHost({ module: new URL('./machines/coins.js', import.meta.url) });
     const writer = new EntryWriter();

@@ -1,12 +1,12 @@
-/** When a state machine is given up, and what it is not asked again. */
+/** Tests `CrashHistory`, which decides when to give up on a crashing state machine, and which queries to refuse. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { CrashHistory } from '../../../src/node/machine/crash-history.ts';
 
 const query = (number: number): Uint8Array => Buffer.from(`query ${number}`);
 
-describe('deaths of a state machine', () => {
-  test('M06: three over the log without one more entry applied are in vain, also when the log was gone over again between them', () => {
+describe('the crash history', () => {
+  test('M06: gives up after three crashes on the log with no new entry applied, even with replays in between', () => {
     const crashes = new CrashHistory();
     crashes.applied(7);
     for (const [applied, areInVain] of [
@@ -20,7 +20,7 @@ describe('deaths of a state machine', () => {
     }
   });
 
-  test('M06: one more entry applied is a new beginning', () => {
+  test('M06: starts counting again when a new entry is applied', () => {
     const crashes = new CrashHistory();
     for (let index = 1; index <= 10; index++) {
       crashes.ofLog();
@@ -31,7 +31,7 @@ describe('deaths of a state machine', () => {
     }
   });
 
-  test('M06: those over queries are never in vain, and each query is refused from then on', () => {
+  test('M06: refuses a query that caused a crash, and never gives up because of queries', () => {
     const crashes = new CrashHistory();
     for (let number = 0; number < 10; number++) {
       assert.equal(crashes.refusal(query(number)), null);
@@ -41,7 +41,7 @@ describe('deaths of a state machine', () => {
     assert.equal(crashes.areInVain, false);
   });
 
-  test('M06: the memory of fatal queries is bounded, and the newest stay in it', () => {
+  test('M06: remembers only the newest 1024 fatal queries', () => {
     const crashes = new CrashHistory();
     for (let number = 0; number <= 1024; number++) crashes.ofQuery(query(number));
     assert.equal(crashes.refusal(query(0)), null);

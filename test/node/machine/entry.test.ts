@@ -1,3 +1,4 @@
+/** Tests the deterministic random numbers that a state machine gets with each entry. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Entry } from '../../../src/node/machine/entry.ts';
@@ -5,7 +6,7 @@ import { Entry } from '../../../src/node/machine/entry.ts';
 const DRAWS = 4;
 const drawsOf = (entry: Entry): string => Array.from({ length: DRAWS }, () => entry.random()).join();
 
-test('each entry has random numbers of its own, the same on every worker', () => {
+test('each entry has its own evenly distributed random numbers, which are the same on every worker', () => {
   const seen = new Set<string>();
   const tenths = new Array<number>(10).fill(0);
   for (let index = 1; index <= 10_000; index++) {

@@ -1,4 +1,7 @@
-/** A state machine of this package keeps its declared version only while it answers its golden history as it did. */
+/**
+ * Replays the golden histories (see histories.ts) on the built-in state machines. A machine that gives a different
+ * result needs a new version.
+ */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
@@ -25,10 +28,10 @@ function assertGolden(path: string, create: () => StateMachine): void {
 }
 
 for (const { name, version, path, create } of MACHINES)
-  test(`${name}, version ${version}: the golden history is answered as it was, also from its snapshot`, () =>
+  test(`${name}, version ${version}, reproduces its golden history, from the start and from the snapshot`, () =>
     assertGolden(path, create));
 
-test('the typed runtime answers for a bundle of each version that it loads as that version did', async () => {
+test('the typed runtime reproduces the golden history of every runtime version that it loads', async () => {
   const { path, create } = MACHINES.find(({ name }) => name === 'typed runtime')!;
   for (let version = OLDEST_RUNTIME_VERSION; version <= RUNTIME_VERSION; version++) {
     await MACHINE_RUNTIME.load(`// typed runtime ${version}\n`, async () => {});
@@ -36,7 +39,7 @@ test('the typed runtime answers for a bundle of each version that it loads as th
   }
 });
 
-test('a log of another version is refused', async () => {
+test('a built-in machine refuses a code upgrade to an older version of itself', async () => {
   const { name, version, module } = KEY_VALUE_STORE;
   const host = await MachineHost.start({ name, version, module });
   const upgrading = host.upgradeCode(namingCommand(name, { file: name, hash: hashOfVersion(version - 1) }), 2);

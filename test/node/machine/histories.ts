@@ -1,6 +1,7 @@
 /**
- * The golden histories in test/golden/machines: commands, their results, and a snapshot from the middle, for each version of
- * this package's state machines. Run as a program it writes those that are missing, and never touches one that exists.
+ * Generates the golden histories in test/golden/machines, one for each version of each built-in state machine. A
+ * history has commands, their results, and a snapshot from the middle. Run as a program, this file writes the missing
+ * histories, and never changes an existing one.
  */
 
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';

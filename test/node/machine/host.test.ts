@@ -1,3 +1,7 @@
+/**
+ * Tests `MachineHost`, which runs a state machine in its own thread. Most tests use machines/recorder.ts, whose
+ * commands can make it throw, loop, exit or return invalid results.
+ */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
@@ -41,14 +45,14 @@ const code = (expected: string) => (error: unknown) => isScriptoriumError(error)
 const failed = code('STATE_MACHINE_FAILED');
 const crash = (host: MachineHost): Promise<ScriptoriumError> => new Promise((resolve) => host.onCrash(resolve));
 
-test('entries are applied in order, with their index, term and logged time; results come back per batch', async () => {
+test('a host applies entries in order, with their index, term and logged time, and returns each result', async () => {
   const host = await start();
   assert.deepEqual(await applied(host, noop(1), batch(2, 'a', 'b'), batch(4, 'c')), ['-', '#2', '#3', '#4']);
   assert.equal(host.appliedIndex, 4);
   assert.equal(await read(host), '2/3/1002:a 3/3/1002:b 4/3/1004:c');
 });
 
-test('C01: a call that comes into the log again gets its first answer and index, and the state machine does not see it', async () => {
+test('C01: a call that is logged twice gets its first answer and index, and is not applied again', async () => {
   const host = await start();
   const call = (firstIndex: number, header: SessionHeader, ...commands: string[]): MachineBatch => {
     const writer = new EntryWriter();
@@ -85,7 +89,7 @@ test('C01: a call that comes into the log again gets its first answer and index,
   }
 });
 
-test('calls made without waiting are served in order, and a read sees what was handed over before it', async () => {
+test('a host serves pipelined calls in order, so a read sees every batch that was sent before it', async () => {
   const host = await start();
   const calls: Promise<unknown>[] = [];
   for (let index = 1; index <= 300; index++) {
@@ -96,7 +100,7 @@ test('calls made without waiting are served in order, and a read sees what was h
   assert.deepEqual(await Promise.all(calls), expected.flat());
 });
 
-test('a gap and a repetition are refused, and the state goes on where it was', async () => {
+test('a host refuses a batch that skips or repeats an index, and then accepts the right batch', async () => {
   const host = await start();
   await host.apply([batch(1, 'a')]);
   await assert.rejects(host.apply([batch(3, 'c')]), failed);
@@ -105,7 +109,7 @@ test('a gap and a repetition are refused, and the state goes on where it was', a
   assert.deepEqual(await applied(host, batch(2, 'b')), ['#2']);
 });
 
-test('M01 R33 a command that throws has that as its result, and the log goes on', async () => {
+test('M01 R33 a command that throws gets the error as its result, and later commands are applied', async () => {
   const host = await start();
   const results = await applied(host, batch(1, 'a', 'throw boom', 'throw-null', 'throw-trap', 'b'));
   assert.deepEqual(results, [
@@ -117,7 +121,7 @@ test('M01 R33 a command that throws has that as its result, and the log goes on'
   ]);
 });
 
-test('a query that throws fails alone', async () => {
+test('a query that throws does not fail the queries beside it', async () => {
   const host = await start();
   await host.apply([batch(1, 'a')]);
   const [first, second, third] = await host.read(['', 'throw boom', ''].map((query) => Buffer.from(query)));
@@ -126,7 +130,7 @@ test('a query that throws fails alone', async () => {
   assert.match((second as Error).message, /boom/);
 });
 
-test('M03 an endless loop ends with its thread at the deadline; the host takes no more calls', async () => {
+test('M03 an endless loop in a command kills the thread at the deadline, and later calls fail', async () => {
   const host = await start({ runDeadlineMillis: 1500 });
   await host.apply([batch(1, 'a')]);
   const died = crash(host);
@@ -136,12 +140,12 @@ test('M03 an endless loop ends with its thread at the deadline; the host takes n
   assert.equal(await crash(host), await died, 'a listener that comes late is told too');
 });
 
-test('M03 an endless loop in a query ends the same way', async () => {
+test('M03 an endless loop in a query fails the query at the deadline', async () => {
   const host = await start({ runDeadlineMillis: 1500 });
   await assert.rejects(read(host, 'loop'), failed);
 });
 
-test('M05 process.exit in the state machine: every pending call is told', async () => {
+test('M05 process.exit in the state machine fails every pending call', async () => {
   const host = await start();
   await host.apply([batch(1, 'a')]);
   const pending = [host.apply([batch(2, 'exit')]), host.apply([batch(3, 'b')])];
@@ -154,7 +158,7 @@ test('M05 process.exit in the state machine: every pending call is told', async 
   assert.ok(code('NO_LEADER')((await answers)[0]), 'it was not asked, and may be asked again');
 });
 
-test('M06 the query that a thread died of is told apart from those beside it, and is not asked again', async () => {
+test('M06 a host identifies the query that killed its thread, and the next host refuses only that query', async () => {
   const crashes = new CrashHistory();
   const host = await start({}, crashes);
   const asked = ['', 'exit', ''].map((query) => Buffer.from(query));
@@ -172,14 +176,14 @@ test('M06 the query that a thread died of is told apart from those beside it, an
   for (const answer of [before, after]) assert.equal(Buffer.from(answer as Uint8Array).toString(), '1/3/1001:a');
 });
 
-test('M06 the command that a thread died of is named by its index, in the middle of a run', async () => {
+test('M06 a host reports the index of the command that killed its thread in the middle of a run', async () => {
   const host = await start();
   const died = crash(host);
   await assert.rejects(host.apply([noop(1), batch(2, 'a', 'b'), batch(4, 'c', 'exit', 'd')]), failed);
   assert.match((await died).message, /died at index 5: /);
 });
 
-test('M04 M05 a state machine out of memory takes down its thread only', async () => {
+test('M04 M05 a state machine that runs out of memory kills only its own thread', async () => {
   const host = await start({ resourceLimits: { maxOldGenerationSizeMb: 24 } });
   await assert.rejects(host.apply([batch(1, 'out-of-memory')]), (error: unknown) => {
     return failed(error) && /memory limit.*--max-old-space-size/.test((error as Error).message);
@@ -187,7 +191,7 @@ test('M04 M05 a state machine out of memory takes down its thread only', async (
   assert.deepEqual(await applied(await start(), batch(1, 'a')), ['#1']);
 });
 
-test('M13 work that would go on after apply returned is refused as the result of that command', async () => {
+test('M13 a command fails if it sets a timer or returns a promise', async () => {
   const host = await start();
   const results = await applied(host, batch(1, 'late', 'promise', 'a'));
   assert.match(results[0] ?? '', /^failed: setTimeout is not available in a state machine/);
@@ -195,7 +199,7 @@ test('M13 work that would go on after apply returned is refused as the result of
   assert.equal(results[2], '#3');
 });
 
-test('M11 odd results become failed results, never a broken answer', async () => {
+test('M11 a command fails if its result is not a real Uint8Array or is too large', async () => {
   const host = await start();
   const kinds = ['string', 'function', 'proxy', 'pretender', 'huge', 'liar', 'nothing'];
   const results = await applied(host, batch(1, ...kinds.map((kind) => `return ${kind}`), 'a'));
@@ -206,13 +210,13 @@ test('M11 odd results become failed results, never a broken answer', async () =>
   assert.equal(largest?.length, 4 * 1024 * 1024);
 });
 
-/** Lengths of results; null: dropped. */
+/** Returns the length of each result, or null for a result that was dropped. */
 const lengths = (section: Uint8Array | null | undefined, count: number): (number | null)[] =>
   decodeResults(section as Uint8Array, count).map(({ failed, bytes }) =>
     failed && bytes.length === 0 ? null : bytes.length,
   );
 
-test('M11 R33 of the results of one batch those are dropped that do not fit, and the same ones whatever it is run with', async () => {
+test("M11 R33 a host drops the same results of an oversized batch, whatever shares the batch's run", async () => {
   const largest = 4 * 1024 * 1024;
   const commands = [...Array<string>(3).fill('return largest'), 'a', 'return largest', 'throw', 'return largest', 'b'];
   const expected = [largest, largest, largest, 2, null, 47, null, 2];
@@ -231,7 +235,7 @@ test('M11 R33 of the results of one batch those are dropped that do not fit, and
   }
 });
 
-test('M11 results without bound kill no thread, and those that nobody wants are not collected', async () => {
+test('M11 a host survives gigabytes of results, and collects none that are unwanted', async () => {
   const host = await start();
   const commands = Array<string>(1_200).fill('return largest'); // more than any buffer holds
   const [unwanted, wanted] = await host.apply([
@@ -242,29 +246,45 @@ test('M11 results without bound kill no thread, and those that nobody wants are 
   assert.equal(lengths(wanted, 1_200).filter((length) => length !== null).length, 4);
 });
 
-test('M11 a run of queries ends when its answers have become large, with one answer at least', async () => {
+test('M11 a run of queries ends early when its answers are large, but has at least one answer', async () => {
   const host = await start();
   const largest = Buffer.from('return largest');
   assert.equal((await host.read(Array<Buffer>(40).fill(largest))).length, 4);
   assert.equal((await host.read([largest])).length, 1);
 });
 
-test('M11 settings that are no plain data, a missing module and a module without a factory are refused', async () => {
+const machine = (name: string): URL => new URL(`./machines/${name}.js`, import.meta.url);
+
+test('M11 a host refuses settings that are not plain data', async () => {
   await assert.rejects(MachineHost.start({ module: RECORDER, settings: { make: () => 1 } }), { code: 'BAD_OPTION' });
-  await assert.rejects(MachineHost.start({ module: new URL('./machines/absent.js', import.meta.url) }), failed);
+});
+
+test('M11 a host refuses a module that is missing or exports no factory', async () => {
+  await assert.rejects(MachineHost.start({ module: machine('absent') }), failed);
   await assert.rejects(
     MachineHost.start({ module: new URL('../../../src/base/errors.js', import.meta.url) }),
     code('BAD_OPTION'),
   );
+});
+
+test('M11 a host refuses a run deadline that is too short', async () => {
   await assert.rejects(start({ runDeadlineMillis: 1 }), code('BAD_OPTION'));
-  const machine = (name: string): URL => new URL(`./machines/${name}.js`, import.meta.url);
+});
+
+test('M11 a host refuses a state machine whose `apply` is asynchronous', async () => {
   await assert.rejects(start({ module: machine('asynchronous') }), { code: 'BAD_OPTION', message: /not a promise$/ });
+});
+
+test('M11 a host refuses a state machine that has `snapshot` but no `restore`', async () => {
   await assert.rejects(start({ module: machine('half') }), { code: 'BAD_OPTION', message: /both or neither$/ });
+});
+
+test('M11 a host reports the file and line at which a factory throws', async () => {
   const place = /cannot be loaded: no table given \(.*broken\.ts:3:/;
   await assert.rejects(start({ module: machine('broken') }), { code: 'STATE_MACHINE_FAILED', message: place });
 });
 
-test('M12 more runs than the bound are refused as OVERLOADED', async () => {
+test('M12 a host with 1024 pending runs refuses the next as OVERLOADED', async () => {
   const host = await start();
   const reads = Array.from({ length: 1025 }, () => host.read([Buffer.from('')]));
   const outcomes = await Promise.allSettled(reads);
@@ -273,7 +293,7 @@ test('M12 more runs than the bound are refused as OVERLOADED', async () => {
   assert.ok(last?.status === 'rejected' && code('OVERLOADED')(last.reason));
 });
 
-test('stop tells what is unanswered, and nothing is taken afterwards', async () => {
+test('a stopped host fails pending and later calls with CLOSED', async () => {
   const host = await start();
   const pending = assert.rejects(host.apply([batch(1, 'loop')]), code('CLOSED'));
   await host.stop();
@@ -290,7 +310,7 @@ test('an idle host does not keep its process alive', async () => {
   assert.equal(exitCode, 0);
 });
 
-test('a counter of bytes counts, and refuses what is no amount', async (t) => {
+test('the byte-level counter adds amounts, and fails a command that is not a number', async (t) => {
   const host = await MachineHost.start({ module: new URL('machines/counter.js', import.meta.url) });
   t.after(() => host.stop());
   const commands = ['40', '2', 'two', '-50'].map((text) => Buffer.from(text));

@@ -1,4 +1,4 @@
-/** Hosts of state machines, which end with the test that has started them. */
+/** Helpers for the tests of `MachineHost`. A host from `startHost` is stopped when its test ends. */
 import { afterEach } from 'node:test';
 import { MachineHost } from '../../../src/node/machine/host.ts';
 import type { MachineBatch } from '../../../src/node/machine/tasks.ts';

@@ -1,4 +1,4 @@
-/** What the state machine's thread measures: how much memory the state needs, and digests that workers compare. */
+/** Tests what the state machine's thread measures: the memory that the state needs, and the state hashes. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -17,7 +17,7 @@ function batch(firstIndex: number, timestampMillis: number, ...commands: string[
   return { ...batchOf(firstIndex, ...commands), timestampMillis, wantsResults: false };
 }
 
-test('M15: garbage does not count as memory that the state needs, and what was removed counts no more', async () => {
+test('M15: neither garbage nor removed data counts as memory that the state needs', async () => {
   const host = await start({ resourceLimits: { maxOldGenerationSizeMb: HEAP_MEBIBYTES } });
   const share = (): number => host.memory?.share ?? 0;
   let index = 1;
@@ -36,7 +36,7 @@ test('M15: garbage does not count as memory that the state needs, and what was r
   assert.ok(share() < 1 / 2, `${share()} of the heap is needed, as it says`);
 });
 
-test('M14: a state hash is made at each mark and nowhere else, however the entries come to a worker', async () => {
+test('M14: a host computes a state hash exactly at each mark, however the entries are grouped into runs', async () => {
   const mark = (index: number): MachineBatch => ({ ...batch(index, 12_000, ''), section: null, nodeMajor: 24 });
   const log = [batch(1, 10_100, 'a'), mark(2), batch(3, 12_000, 'b', 'c'), mark(5), batch(6, 14_000, 'd')];
   const oneByOne = await start();
@@ -53,7 +53,7 @@ test('M14: a state hash is made at each mark and nowhere else, however the entri
   assert.deepEqual(together.digests, oneByOne.digests);
 });
 
-test('digests from before the log has named its code are forgotten: they stand for the initial state of other code', async () => {
+test("a host forgets the digests of its initial state when the log's first code replaces its own", async () => {
   const host = await start();
   await host.stateHash();
   assert.equal(host.digests.length, 1);

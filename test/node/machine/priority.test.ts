@@ -1,3 +1,4 @@
+/** Tests the scheduling priority of the thread that runs a second copy of the state machine. */
 import assert from 'node:assert/strict';
 import { getPriority, setPriority } from 'node:os';
 import { join } from 'node:path';
@@ -9,7 +10,7 @@ import { writeTree } from '../../harness/temporary.ts';
 const SOURCE = `import { getPriority } from 'node:os';
 export default () => ({ apply() {}, read: () => Buffer.from(String(getPriority())) });`;
 
-test('a copy has the priority of its process, and in the background one below that', async () => {
+test("a copy of the state machine has its process's priority, or a lower one if it is in the background", async () => {
   const own = Math.min(getPriority() + 1, 19);
   setPriority(own);
   const module = pathToFileURL(join(writeTree({ 'm.mjs': SOURCE }), 'm.mjs'));

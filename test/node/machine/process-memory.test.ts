@@ -1,4 +1,4 @@
-/** How the memory of the whole process is checked, with made-up files and readings of the kernel. */
+/** Tests how the memory of the whole process is checked, with fake kernel files and readings. */
 import assert from 'node:assert/strict';
 import { totalmem } from 'node:os';
 import { test } from 'node:test';
@@ -11,7 +11,7 @@ const GIBIBYTE = 2 ** 30;
 const limitWith = (own: string, files: Readonly<Record<string, string>>): number =>
   limitBytes((file) => (file === '/proc/self/cgroup' ? own : (files[file.replace('/sys/fs/cgroup/', '')] ?? '')));
 
-test('M15: the limit is the tightest of all enclosing cgroups', () => {
+test('M15: the memory limit is the lowest of all enclosing cgroups', () => {
   const pod = { 'pods/memory.max': '900\n', 'pods/one/memory.max': '500\n', 'pods/one/app/memory.max': 'max\n' };
   assert.equal(limitWith('0::/pods/one/app\n', { ...pod, 'pods/two/memory.max': '100\n' }), 500);
   assert.equal(limitWith('0::/pods/one/app\n', { ...pod, 'pods/memory.high': '400\n' }), 400);
@@ -24,7 +24,7 @@ test('M15: the limit is the tightest of all enclosing cgroups', () => {
   assert.equal(limitWith('', {}), totalmem());
 });
 
-test('M15: the process is charged for what cannot be read again from a file', () => {
+test('M15: the resident memory of a process includes swap, and excludes pages that files back', () => {
   const status = 'VmRSS:\t 1011 kB\nRssAnon:\t 10 kB\nRssFile:\t 1000 kB\nRssShmem:\t 1 kB\nVmSwap:\t 100 kB\n';
   assert.equal(
     residentBytes(() => status),
@@ -33,7 +33,7 @@ test('M15: the process is charged for what cannot be read again from a file', ()
   assert.ok(residentBytes() > 0 && residentBytes() < process.memoryUsage.rss());
 });
 
-test('M15: the state counts twice, native memory included, and no more often while its copy exists', () => {
+test('M15: the state, including native memory, counts exactly twice, whether or not its copy exists', () => {
   const empty = { residentBytes: 60, threadBytes: 0, hostBytes: 20, hasCopy: false };
   const need = new ProcessNeed(empty);
   const grown = { ...empty, residentBytes: 60 + 100 + 30 + 5, threadBytes: 100, hostBytes: 20 + 5 };
@@ -44,14 +44,14 @@ test('M15: the state counts twice, native memory included, and no more often whi
   assert.equal(need.bytesAt({ ...grown, residentBytes: 400, hasCopy: true }, true), 400);
 });
 
-test('M15: garbage from before a copy began does not count for as long as the copy exists', () => {
+test('M15: garbage from before a copy began stops counting once it is collected, while the copy exists', () => {
   const empty = { residentBytes: 60, threadBytes: 0, hostBytes: 20, hasCopy: false };
   const need = new ProcessNeed(empty);
   assert.equal(need.bytesAt({ ...empty, residentBytes: 60 + 100 + 50, threadBytes: 100 }, true), 360);
   assert.equal(need.bytesAt({ ...empty, residentBytes: 60 + 100 + 10, threadBytes: 100, hasCopy: true }, true), 280);
 });
 
-/** A meter in a process that may have 100 GiB, beside which this test's own heap is nothing. */
+/** Returns a meter for a fake process with a limit of 100 GiB, against which the test's own heap is negligible. */
 function meterOf(kind: MemoryMeter['kind']) {
   const gauge = new MemoryGauge();
   let seconds = 0;
@@ -68,20 +68,24 @@ function meterOf(kind: MemoryMeter['kind']) {
   return { gauge, gibibytes, meter };
 }
 
-test('M15: garbage does not fill the process, and a second copy gives up before the process is killed', () => {
-  const percentWith = ({ gauge, gibibytes, meter }: ReturnType<typeof meterOf>, kept: number, garbage = 0): number => {
-    Object.assign(gibibytes, { kept, garbage });
-    meter.worked(1);
-    return Math.round(100 * (gauge.now?.share ?? 0));
-  };
+function percentWith({ gauge, gibibytes, meter }: ReturnType<typeof meterOf>, kept: number, garbage = 0): number {
+  Object.assign(gibibytes, { kept, garbage });
+  meter.worked(1);
+  return Math.round(100 * (gauge.now?.share ?? 0));
+}
+
+test("M15: garbage does not count towards the process's share of its memory limit", () => {
   const live = meterOf('copied');
   assert.deepEqual([percentWith(live, 30, 20), percentWith(live, 40), percentWith(live, 48)], [60, 80, 96]);
+});
+
+test('M15: a second copy of the state gives up before the process reaches its memory limit', () => {
   const copy = meterOf('copy');
   assert.equal(percentWith(copy, 85, 10), 85);
   assert.throws(() => percentWith(copy, 91), /no room for a second copy/);
 });
 
-test('M15: a process is looked at seldom while it is far from its limit, and often when it is nearly full', () => {
+test('M15: the meter polls rarely when the process is far from its limit, and often when it is close', () => {
   const pollsInASecond = (gibibytes: number): number => {
     let millis = 0;
     let polls = 0;

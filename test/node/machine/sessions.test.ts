@@ -1,3 +1,4 @@
+/** Tests the session table, which makes a repeated call take effect only once. Some tests use generated histories. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
@@ -23,8 +24,8 @@ function copyOf(table: Sessions): Sessions {
 }
 
 describe('the session table', () => {
-  test('C01: calls that are sent again, late and in any order are applied at most once and keep their first answer', () => {
-    // A step begins a call, sends one of the calls again, or ends one of those that were answered.
+  test('C01: applies a call at most once and keeps its first answer, in any order of repeats', () => {
+    // Each step begins a call, sends a call (perhaps again), or ends an open call.
     const steps = fc.array(fc.record({ kind: fc.constantFrom('begin', 'send', 'end'), at: fc.nat() }), {
       minLength: 1,
       maxLength: 200,
@@ -70,7 +71,7 @@ describe('the session table', () => {
     );
   });
 
-  test('C03: of too many sessions the least recently used is forgotten, and its calls are refused, not applied', () => {
+  test('C03: forgets the least recently used session when full, and refuses its calls', () => {
     const table = new Sessions();
     const call = (session: number) => table.begin({ session, key: 5, sequence: 1, firstOpen: 1, count: 1 });
     for (let index = 1; index <= MAX_SESSIONS; index++) table.open(index, 5);
@@ -81,14 +82,14 @@ describe('the session table', () => {
     assert.equal(call(MAX_SESSIONS + 2), 'expired', 'nobody has opened it');
   });
 
-  test('a session is not shared with a client of another cluster that opened one at the same index', () => {
+  test("refuses a call that has a session's index but another key, as from a client of another cluster", () => {
     const table = new Sessions();
     table.open(3, 1);
     assert.equal(table.begin({ session: 3, key: 2, sequence: 9, firstOpen: 9, count: 1 }), 'expired');
     assert.equal(table.begin({ session: 3, key: 1, sequence: 1, firstOpen: 1, count: 1 }), 'apply');
   });
 
-  test('a call that comes again with another number of commands does not get the answer of the first', () => {
+  test('does not give the first answer to a repeat that has another number of commands', () => {
     const table = new Sessions();
     table.open(1, 5);
     const header = { session: 1, key: 5, sequence: 1, firstOpen: 1, count: 1 };
@@ -97,7 +98,7 @@ describe('the session table', () => {
     assert.equal((table.begin({ ...header, count: 2 }) as KeptAnswer).results, null);
   });
 
-  test('results take bounded memory, and whether a call is applied does not depend on them', () => {
+  test('drops the oldest results at its memory limit, and still recognises their calls as repeats', () => {
     const table = new Sessions();
     const call = (session: number, sequence: number, bytes: number) => {
       const header = { session, key: 5, sequence, firstOpen: 1, count: 1 };
@@ -114,7 +115,7 @@ describe('the session table', () => {
     assert.equal((call(2, max, 0) as KeptAnswer).results?.length, MAX_KEPT_ANSWER_BYTES);
   });
 
-  test('C01: a command keeps its result however large those of the others in its call are', () => {
+  test("C01: keeps a command's result however large the other results of its call are", () => {
     const table = new Sessions();
     const header = { session: 1, key: 5, sequence: 1, firstOpen: 1, count: 4 };
     const sizes = [40_000, MAX_KEPT_ANSWER_BYTES, 40_000, 2];
@@ -131,7 +132,7 @@ describe('the session table', () => {
     );
   });
 
-  test('the memory of calls that are numbered far apart is bounded as well', () => {
+  test('uses bounded memory for calls whose sequence numbers are far apart', () => {
     const table = new Sessions();
     const header = { key: 5, sequence: 250_000, firstOpen: 1, count: 1 };
     for (let session = 1; session <= 40; session++) {
@@ -144,7 +145,7 @@ describe('the session table', () => {
     assert.equal(table.begin({ ...header, session: 40, sequence: 2 ** 40 }), 'expired');
   });
 
-  test('a client that claims to have ended more calls than it made costs no time', () => {
+  test('takes no time over a client that reports far more ended calls than it made', () => {
     const table = new Sessions();
     table.open(1, 5);
     const far = 2 ** 47;
@@ -152,7 +153,7 @@ describe('the session table', () => {
     assert.notEqual(table.begin({ session: 1, key: 5, sequence: 5, firstOpen: 5, count: 1 }), 'apply');
   });
 
-  test('C01: a table that is restored from a snapshot decides like the old one, whatever comes', () => {
+  test('C01: makes the same decisions after a restore from a snapshot', () => {
     const step = fc.record({
       session: fc.integer({ min: 1, max: 4 }),
       sequence: fc.oneof({ weight: 4, arbitrary: fc.integer({ min: 1, max: 12 }) }, fc.integer({ min: 1, max: 9000 })),
@@ -181,7 +182,7 @@ describe('the session table', () => {
     );
   });
 
-  test('C03: a restored table is full at the same call as the old one', () => {
+  test('C03: becomes full at the same call after a restore from a snapshot', () => {
     const table = new Sessions();
     const call = (one: Sessions, session: number, sequence: number): void => {
       const header = { session, key: 5, sequence, firstOpen: 1, count: 1 };
@@ -202,7 +203,7 @@ describe('the session table', () => {
     assert.equal(size(copy), 2);
   });
 
-  test('a snapshot with an impossible table is refused', () => {
+  test('refuses a snapshot that is truncated or has an impossible table', () => {
     const table = new Sessions();
     table.open(1, 5);
     const [size, session] = [...table.snapshot()] as [Uint8Array, Uint8Array];

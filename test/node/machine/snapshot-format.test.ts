@@ -1,3 +1,4 @@
+/** Tests the encoding of a snapshot's pieces into checksummed blocks, mostly with generated sizes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
@@ -21,7 +22,7 @@ function decode(blocks: Iterable<Uint8Array>): Uint8Array[] {
   return pieces;
 }
 
-test('pieces come back as they were given, out of full blocks', () => {
+test('pieces survive encoding and decoding, and every block but the last is full', () => {
   fc.assert(
     fc.property(sizes, (lengths) => {
       const pieces = piecesOf(lengths);
@@ -38,7 +39,7 @@ test('pieces come back as they were given, out of full blocks', () => {
   );
 });
 
-test('a piece may be changed once the next is asked for', () => {
+test("a state machine may reuse a piece's memory once the encoder asks for the next piece", () => {
   const shared = new Uint8Array(3);
   const blocks = encodeBlocks(
     (function* () {
@@ -48,7 +49,7 @@ test('a piece may be changed once the next is asked for', () => {
   assert.deepEqual(decode([...blocks]), [new Uint8Array(3).fill(1), new Uint8Array(3).fill(2)]);
 });
 
-test('blocks that are damaged, missing, repeated or swapped are refused', () => {
+test('the reader refuses blocks that are damaged, missing, repeated or out of order', () => {
   fc.assert(
     fc.property(fc.nat(), fc.integer({ min: 1, max: 255 }), (at, change) => {
       const blocks = [...encodeBlocks(piecesOf([5, 2 * BLOCK_BYTES, 0, 7]))] as [Uint8Array, Uint8Array, Uint8Array];
@@ -64,7 +65,7 @@ test('blocks that are damaged, missing, repeated or swapped are refused', () => 
   );
 });
 
-test('what another program wrote is refused, whatever its checksum says', () => {
+test('the reader refuses a malformed block even if its checksum is right', () => {
   const block = (...bytes: number[]): Uint8Array => {
     const sealed = Buffer.from([...bytes, 0, 0, 0, 0]);
     sealed.writeUInt32LE(crc32(Buffer.from(bytes)), bytes.length);
@@ -77,9 +78,12 @@ test('what another program wrote is refused, whatever its checksum says', () => 
   assert.deepEqual(decode([block(2, 255, 255, 255, 255)]), []);
 });
 
-test('a piece that is not read is an error, and so is one that is not bytes', () => {
+test('the reader fails at its end if a piece was not read', () => {
   const reader = new PieceReader(encodeBlocks(piecesOf([1, 2])));
   assert.equal(reader.next()?.length, 1);
   assert.throws(() => reader.end(), /not read/);
+});
+
+test('the encoder refuses a piece that is not a Uint8Array', () => {
   assert.throws(() => [...encodeBlocks(['text'] as unknown as Uint8Array[])], /not a Uint8Array/);
 });

@@ -1,4 +1,4 @@
-/** Snapshots of a state machine in its thread: taken from one host, restored in another. */
+/** Tests taking a snapshot from one `MachineHost` and restoring it in another, including every way that can fail. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -32,7 +32,7 @@ async function* each(blocks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, 
 
 const failed = (message: RegExp) => ({ code: 'STATE_MACHINE_FAILED', message });
 
-test('a restored state machine goes on where the other one was', async () => {
+test('a restored state machine has the same state as the original, and continues in the same way', async () => {
   const one = await start();
   const other = await start();
   assert.equal(one.canSnapshot, true);
@@ -54,14 +54,14 @@ test('a restored state machine goes on where the other one was', async () => {
   assert.deepEqual(await snapshotOf(other), await snapshotOf(one));
 });
 
-test('an entry that is applied while a snapshot is taken ends the snapshot, and so does another snapshot', async () => {
+test('a snapshot in progress is aborted by an applied entry or by another snapshot', async () => {
   const host = await start();
   await apply(host, 'fill 5 300000');
   const first = host.snapshot();
   const second = host.snapshot();
   const third = host.snapshot();
   const isEnded = async (blocks: AsyncGenerator<Uint8Array, void>): Promise<void> => {
-    await blocks.next(); // was made before
+    await blocks.next(); // The thread had already produced this block.
     await assert.rejects(blocks.next(), failed(/a later call/));
   };
   await first.next();
@@ -74,7 +74,7 @@ test('an entry that is applied while a snapshot is taken ends the snapshot, and 
   assert.equal(count, 6);
 });
 
-test('a snapshot that is given up is closed before the next command or snapshot', async () => {
+test('an abandoned snapshot is closed before the next command or snapshot', async () => {
   const host = await startHost({ module: machine('cursor') });
   await host.snapshot().next();
   await host.snapshot().next();
@@ -82,19 +82,22 @@ test('a snapshot that is given up is closed before the next command or snapshot'
   assert.equal(await read(host), '1');
 });
 
-test('a state machine that throws in `snapshot` goes on with its state; one that throws in `restore` ends', async () => {
+test('a state machine keeps running after it throws in `snapshot`', async () => {
   const one = await start();
-  const other = await start();
   await apply(one, 'throw in snapshot');
   await assert.rejects(snapshotOf(one), failed(/gave no snapshot: no snapshot today/));
   await apply(one, 'a');
+});
+
+test('a state machine dies if it throws in `restore`', async () => {
+  const other = await start();
   await apply(other, 'throw in restore');
   const blocks = await snapshotOf(other);
   const third = await start();
   await assert.rejects(third.restore(1, each(blocks)), failed(/died in restore: no restore today/));
 });
 
-test('blocks that cannot be read end the thread, and their error comes back; that is no fault of the state machine', async () => {
+test("a restore fails with the error of its block source, which does not count as the machine's crash", async () => {
   const crashes = new CrashHistory();
   const one = await start();
   await apply(one, 'fill 5 300000');
@@ -110,7 +113,7 @@ test('blocks that cannot be read end the thread, and their error comes back; tha
   assert.equal(crashes.areInVain, false);
 });
 
-test('damaged, missing and surplus blocks are refused', async () => {
+test('a restore refuses damaged, missing and surplus blocks', async () => {
   const one = await start();
   const other = await start();
   await apply(one, 'fill 5 300000');
@@ -122,11 +125,14 @@ test('damaged, missing and surplus blocks are refused', async () => {
   await other.restore(1, each(blocks));
 });
 
-test('M05 the death of the thread ends both calls, and a source is not read any further', async () => {
+test('M05 a snapshot fails if the thread dies during it', async () => {
   const one = await start();
-  const other = await start();
   await apply(one, 'fill 2 300000', 'exit in snapshot');
   await assert.rejects(snapshotOf(one), failed(/exited with code 7/));
+});
+
+test('M05 a restore fails, and closes its block source, if the thread dies during it', async () => {
+  const other = await start();
   const third = await start();
   await apply(third, 'fill 2 300000', 'exit in restore', 'fill 9 300000');
   let isEnded = false;
@@ -141,8 +147,8 @@ test('M05 the death of the thread ends both calls, and a source is not read any 
   while (!isEnded) await new Promise(setImmediate);
 });
 
-test('M03 a snapshot may take longer than the deadline, but none of its blocks', async () => {
-  const transferLeadership = async (...commands: string[]): Promise<void> => {
+test('M03 the deadline applies to each block of a snapshot or restore, and not to the whole', async () => {
+  const snapshotAndRestore = async (...commands: string[]): Promise<void> => {
     const host = await start();
     await apply(host, ...commands);
     const blocks = await snapshotOf(host);
@@ -151,12 +157,12 @@ test('M03 a snapshot may take longer than the deadline, but none of its blocks',
   const isStuck = (error: unknown): boolean => isScriptoriumError(error) && /no progress/.test(error.message);
   const block = `fill 1 ${BLOCK_BYTES}`;
   const checks = ['snapshot', 'restore'].map(async (place) => {
-    await transferLeadership(
+    await snapshotAndRestore(
       ...Array<string[]>(10)
         .fill([block, `sleep in ${place}`])
         .flat(),
     );
-    await assert.rejects(transferLeadership(block, `loop in ${place}`), isStuck);
+    await assert.rejects(snapshotAndRestore(block, `loop in ${place}`), isStuck);
   });
   await Promise.all(checks);
 });

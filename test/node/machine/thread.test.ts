@@ -1,4 +1,4 @@
-/** The state machine's thread sleeps outside its event loop, and enters it only to load code and to print. */
+/** Tests the state machine's thread, which sleeps outside its event loop and enters it only to load code and print. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
@@ -19,7 +19,7 @@ async function start(context: TestContext, text: string): Promise<MachineHost> {
 const ask = async (host: MachineHost, ...queries: Uint8Array[]): Promise<string[]> =>
   (await host.read(queries)).map(String);
 
-test('M13 what a factory has left for the event loop never runs; a query brings only its own bytes', async (context) => {
+test("M13 a factory's callbacks never run, and a query's buffer holds only the bytes of its run", async (context) => {
   const host = await start(
     context,
     `export default () => {
@@ -56,7 +56,7 @@ test('the old state machine answers queries while the new code is being loaded',
   assert.deepEqual(await ask(host, new Uint8Array(1)), ['2 released']);
 });
 
-test('all that a state machine prints comes out, also if the process ends after the answer', async () => {
+test("a state machine's output is complete even if the process exits right after the answer", async () => {
   const module = moduleOf(
     `export default () => ({ apply() {}, read(query) { for (const n of [1, 2, 3]) console.log('line ' + n); return query; } });`,
   );

@@ -1,4 +1,4 @@
-/** What a state machine throws keeps its code for the caller, and its file and line for the log. */
+/** Tests that an error thrown by a state machine keeps its code for the caller, and its file and line for the log. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ThrownErrors } from '../../../src/node/machine/thrown-errors.ts';
@@ -6,7 +6,7 @@ import { codeOfThrown, decodeThrown, encodeThrown } from '../../../src/wire/thro
 
 const coded = (code: unknown): Error => Object.assign(new Error('no'), { code });
 
-test('only a number or a short string is a code, and no text can pass for one', () => {
+test("a thrown error's code is kept only if it is a number or a short string, and no message can forge one", () => {
   const passed = (text: string, thrown: unknown) => {
     const { code, message, cause } = decodeThrown(encodeThrown(text, codeOfThrown(thrown)));
     assert.deepEqual([code, message], ['COMMAND_FAILED', text]);
@@ -19,7 +19,7 @@ test('only a number or a short string is a code, and no text can pass for one', 
   assert.equal(decodeThrown(Uint8Array.of(65, 0xff, 123)).cause, undefined);
 });
 
-test('one error of each kind is noted in a minute, and a flood of codes hides no mistake', () => {
+test('each kind of thrown error is logged once a minute, and a flood of codes does not hide a bug', () => {
   const errors = new ThrownErrors();
   for (let index = 1; index <= 1000; index += 1) errors.note(coded(index), index);
   for (const index of [1001, 1002]) errors.note(new TypeError('file:///quoted.js:1'), index);

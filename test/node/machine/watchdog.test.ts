@@ -1,11 +1,11 @@
-/** A watchdog barks at a standstill, and at nothing else. */
+/** Tests the watchdog, which detects a state machine that makes no progress. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Watchdog } from '../../../src/node/machine/watchdog.ts';
 
 const SOON = 2;
 
-/** How often it looked before it barked at work that stands still from its `steps`-th look on. */
+/** Returns how often the watchdog polled before it fired, for work that stops after `steps` polls. */
 const polls = (steps: number): Promise<number> =>
   new Promise((resolve) => {
     const awake = setInterval(() => undefined, 1000); // a watchdog alone keeps no process alive
@@ -18,7 +18,10 @@ const polls = (steps: number): Promise<number> =>
     watchdog.progress(true);
   });
 
-test('M03: a standstill is noticed at the third look, and a run that gets on is left alone however long it takes', async () => {
+test('M03: the watchdog fires at the third poll of work that makes no progress', async () => {
   assert.equal(await polls(0), 3);
+});
+
+test('M03: the watchdog does not fire for as long as the work makes progress', async () => {
   assert.equal(await polls(50), 53);
 });

@@ -1,4 +1,4 @@
-/** When a scribe reads its blobs again, to find damage. */
+/** Tests, on a fake clock, how long a scribe pauses between the passes in which it checks its blobs for damage. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
@@ -7,7 +7,7 @@ import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { BlobRepair } from '../../../src/node/scribe/blobs/repair.ts';
 
-/** The pause after a pass over one blob, whose small reads take these times on a made-up clock. */
+/** Returns the pause after a pass over one blob, whose reads take these times. */
 async function pauseAfter(context: TestContext, readMillis: readonly number[]): Promise<number> {
   let now = 0;
   context.mock.method(systemClock, 'now', () => now);
@@ -28,10 +28,10 @@ async function pauseAfter(context: TestContext, readMillis: readonly number[]): 
   return timers.mock.calls.at(-1)!.arguments[0]!;
 }
 
-test('a long pass is followed by a pause a hundred times as long', async (context) => {
+test('the scrubber pauses a hundred times as long as its last pass took', async (context) => {
   assert.equal(await pauseAfter(context, Array(1000).fill(10)), 2000 + 100 * 10_000);
 });
 
-test('one stall does not put the next pass off for minutes', async (context) => {
+test("one stalled read does not delay the scrubber's next pass by minutes", async (context) => {
   assert.equal(Math.round(await pauseAfter(context, [10_000])), 12_000);
 });

@@ -1,4 +1,4 @@
-/** Which out-of-line values of a real journal become parts of data blobs, and when they no longer need the log. */
+/** Tests, on a real journal, which out-of-line values join data blobs, and when the values no longer need the log. */
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,7 +25,7 @@ async function threeValues(context: TestContext) {
   const directory = temporaryDirectory();
   const { journal: writer } = await freshJournal(directory);
   for (const index of [1, 2, 3]) writer.append(outOfLineValueAt(index));
-  await writer.close(); // or reads would come from its memory
+  await writer.close(); // Otherwise reads would come from the journal's memory.
   const opened = await TestJournal.open(directory);
   const { journal } = opened;
   context.after(() => journal.close());
@@ -44,7 +44,7 @@ async function threeValues(context: TestContext) {
   return { directory, opened, journal, files, scanner, saved };
 }
 
-test('out-of-line values that the start of the log skips are not taken, though the journal still has them', async (context) => {
+test('the scanner ignores out-of-line values that it has skipped, though the journal has them', async (context) => {
   const { scanner, files } = await threeValues(context);
   await scanner.scan(1);
   scanner.skipTo(2);
@@ -52,7 +52,7 @@ test('out-of-line values that the start of the log skips are not taken, though t
   assert.deepEqual(files.ids, [1, 3]);
 });
 
-test('an out-of-line value with a damaged stub needs the log until it is repaired, and is kept then', async (context) => {
+test('an out-of-line value with a damaged stub needs the log until the stub is repaired', async (context) => {
   const { opened, journal, files, scanner, saved } = await threeValues(context);
   const { segment, position } = journal.findBulk(0, 2, 2)!;
   const [path] = files.kept.pathsOf(segment);
@@ -68,7 +68,7 @@ test('an out-of-line value with a damaged stub needs the log until it is repaire
   assert.ok(Buffer.alloc(BLOB_BLOCK_BYTES, 2).equals(data));
 });
 
-test('out-of-line values need the log while their index cannot be saved, which is tried again', async (context) => {
+test('out-of-line values need the log until a retry succeeds in saving their index', async (context) => {
   const { directory, scanner, saved } = await threeValues(context);
   const obstacle = join(directory, 'blobs', '0000000000000001.index');
   mkdirSync(obstacle, { recursive: true });

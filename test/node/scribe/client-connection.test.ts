@@ -1,4 +1,4 @@
-/** What a scribe says to a client: its status, its snapshots, and whom to ask instead. */
+/** Tests how a scribe answers the requests of a client, over a fake link and with a fake backend. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
@@ -29,7 +29,7 @@ function open(blobs: ScribeBackend['blobs'] = NO_BLOBS) {
     remote: 'test',
   };
   return {
-    desk: openClientConnection(link, {
+    connection: openClientConnection(link, {
       blobs,
       status: () => ({ is: 'well' }),
       measureDisk: async () => TIMES,
@@ -44,26 +44,26 @@ function open(blobs: ScribeBackend['blobs'] = NO_BLOBS) {
   };
 }
 
-describe('a scribe asked by a client', () => {
-  test('N13: answers a ping, as who waits for its status asks when that takes long', () => {
-    const { desk, sent, closings } = open();
-    desk.message(PING);
-    desk.message(encodeRequest({ kind: 'status', request: 1 }));
+describe("a scribe's connection to a client", () => {
+  test('N13: answers a ping, and stays open for a status request', () => {
+    const { connection, sent, closings } = open();
+    connection.message(PING);
+    connection.message(encodeRequest({ kind: 'status', request: 1 }));
     assert.deepEqual(closings, []);
     assert.equal(livenessOf(sent[0] as Uint8Array), 'pong');
     assert.deepEqual(decodeReply(sent[1] as Uint8Array), { kind: 'statusReply', request: 1, status: { is: 'well' } });
   });
 
-  test('measures its disk when it is asked', async () => {
-    const { desk, sent } = open();
-    desk.message(encodeRequest({ kind: 'measureDisk', request: 4 }));
+  test('answers a request to measure the disk', async () => {
+    const { connection, sent } = open();
+    connection.message(encodeRequest({ kind: 'measureDisk', request: 4 }));
     await new Promise(setImmediate);
     assert.deepEqual(decodeReply(sent[0] as Uint8Array), { kind: 'statusReply', request: 4, status: TIMES });
   });
 
-  test('refuses what only a worker does', () => {
-    const { desk, sent } = open();
-    desk.message(
+  test('refuses a proposal with NOT_LEADER', () => {
+    const { connection, sent } = open();
+    connection.message(
       encodeRequest({
         kind: 'propose',
         request: 1,
@@ -78,11 +78,11 @@ describe('a scribe asked by a client', () => {
     assert.deepEqual([reply.code, reply.outcome], ['NOT_LEADER', 'not-executed']);
   });
 
-  test('C08: refuses requests for blocks beyond a bound, and takes new ones when it has answered', async () => {
+  test('C08: refuses block requests over its limit, and accepts more after it has answered one', async () => {
     const answers: ((answer: BlobAnswer) => void)[] = [];
     const call = () => new Promise<BlobAnswer>((resolve) => answers.push(resolve));
-    const { desk, sent } = open({ ...NO_BLOBS, call });
-    const ask = (request: number) => desk.message(encodeRequest({ ...REQUESTS.readBlob, request }));
+    const { connection, sent } = open({ ...NO_BLOBS, call });
+    const ask = (request: number) => connection.message(encodeRequest({ ...REQUESTS.readBlob, request }));
     for (let request = 0; request <= MAX_BLOCK_REQUESTS; request++) ask(request);
     assert.equal(answers.length, MAX_BLOCK_REQUESTS);
     const refusal = decodeReply(sent[0] as Uint8Array);
@@ -96,16 +96,16 @@ describe('a scribe asked by a client', () => {
   });
 
   test('C05: sends no blocks to a client that does not read its answers', () => {
-    const { desk, sent, link } = open({ ...NO_BLOBS, call: () => assert.fail('it was read') });
+    const { connection, sent, link } = open({ ...NO_BLOBS, call: () => assert.fail('it was read') });
     link.outboxBytes = 2 ** 30;
-    desk.message(encodeRequest(REQUESTS.readBlob));
+    connection.message(encodeRequest(REQUESTS.readBlob));
     const reply = decodeReply(sent[0] as Uint8Array);
     assert.ok(reply.kind === 'failure' && reply.code === 'OVERLOADED');
   });
 
-  test('closes a link that says what is no request', () => {
-    const { desk, closings } = open();
-    desk.message(Buffer.from('nonsense'));
+  test('closes when it receives a malformed request', () => {
+    const { connection, closings } = open();
+    connection.message(Buffer.from('nonsense'));
     assert.equal(closings.length, 1);
   });
 });

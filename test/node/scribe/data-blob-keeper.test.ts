@@ -1,10 +1,12 @@
+/** Tests which cold data blobs a scribe evicts, with fake files. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import { DataBlobKeeper, type KeeperOptions } from '../../../src/node/scribe/blobs/data-blob-keeper.ts';
 
-test('a scribe evicts only data blobs that its catalog calls live, since an export would not miss the others', async () => {
+test('a scribe evicts only data blobs that its catalog lists as live', async () => {
+  // If any other data blob were evicted, an export would not notice that it is missing.
   const ids = [1, 2, 3, 4];
   const removed: number[] = [];
   const keeper = new DataBlobKeeper({

@@ -1,4 +1,7 @@
-/** Data blobs on running scribes: stored on a quorum, spread to all, repaired, deleted, backed up and passed on to new members. */
+/**
+ * Tests data blobs on real scribes: writing to a quorum, replication, repair, deletion, backup, membership changes,
+ * read tokens, and assembly from the log. Each test has its own cluster, and the tests of a suite run concurrently.
+ */
 
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -46,12 +49,12 @@ import { DataBlobPlan } from '../../../src/wire/data-blob-plan.ts';
 import { macOf, RANGES, READ_TOKEN } from '../../../src/wire/read-token.ts';
 import { createRig } from '../../harness/cluster.ts';
 
-/** All clusters share one event loop, whose delays must not cost a leader its place. */
+/** All clusters share one event loop, and its delays must not cause an election. */
 const TIMING = { electionTimeoutMillis: 5000 };
-/** More than one piece, and no whole number of blocks. */
+/** Longer than one piece, and not a whole number of blocks. */
 const LARGE = randomBytes(2_500_000);
 const SMALL = randomBytes(5 * BLOB_BLOCK_BYTES + 1);
-/** It knows nothing of data blobs, so the catalogs are the test's. */
+/** A machine that uses no data blobs, so the tests control the catalogs. */
 const MACHINE = `export default () => ({
   apply: () => new Uint8Array(0), read: () => new Uint8Array(0), snapshot: () => [new Uint8Array(1)], restore: (pieces) => void [...pieces],
 });`;
@@ -106,7 +109,7 @@ async function startScribes(context: TestContext, count = 3, quorums?: Quorums) 
         shown.every((dataBlobs) => pairs.every(([key, value]) => Reflect.get(dataBlobs, key) === value)) || undefined
       );
     });
-  /** Puts a scribe behind a link that takes longer than anybody waits for a scribe that is not needed. */
+  /** Puts a scribe behind a link that is slower than callers wait for a scribe whose answer they do not need. */
   const slowDown = async (number: number): Promise<void> => {
     const { address } = nodes[number]!;
     await nodes[number]!.stop();
@@ -133,13 +136,13 @@ async function startScribes(context: TestContext, count = 3, quorums?: Quorums) 
   };
 }
 
-/** No file can take the name of data blob 1 in this scribe's directory. */
+/** Keeps a scribe from storing data blob 1, by creating a directory with the name of its file. */
 const keepOut = (directory: string) => mkdirSync(join(directory, 'blobs', blobFileName(1)), { recursive: true });
 
 const same = (found: Uint8Array, expected: Uint8Array) => assert.equal(Buffer.compare(found, expected), 0);
 
 describe('data blobs on scribes', { concurrency: true }, () => {
-  test('any range is read back while one scribe is down, which later fetches the data blob', async (context) => {
+  test('a data blob is written and read while one scribe is down, and that scribe fetches it later', async (context) => {
     const { nodes, all, on, start, shows } = await startScribes(context);
     await nodes[0]!.stop();
     const store = on(all);
@@ -151,7 +154,7 @@ describe('data blobs on scribes', { concurrency: true }, () => {
     await Promise.all(
       reads.map(async ([from, to]) => same(await store.read(7, from, to - from), LARGE.subarray(from, to))),
     );
-    await assert.rejects(store.read(8, 0, 1), { code: 'UNREACHABLE' }); // the one that is down may have it
+    await assert.rejects(store.read(8, 0, 1), { code: 'UNREACHABLE' }); // The stopped scribe might have it.
     await assert.rejects(on([0, 1]).write(7, [LARGE]), { code: 'UNREACHABLE' });
     await start(0);
     await shows({ held: 1, bytes: blocksIn(LARGE.length) * BLOB_BLOCK_BYTES, missing: 0, damaged: 0 });
@@ -160,7 +163,7 @@ describe('data blobs on scribes', { concurrency: true }, () => {
     await assert.rejects(store.read(8, 0, 1), { code: 'RANGE_GONE' });
   });
 
-  test('small reads that begin together share a request, and one that fails leaves the others alone', async (context) => {
+  test('concurrent small reads share a request, and a failing read does not fail the others', async (context) => {
     const store = (await startScribes(context, 1)).on([0]);
     await store.write(77, [LARGE]);
     const { mock } = context.mock.method(Peer.prototype, 'call');
@@ -171,7 +174,7 @@ describe('data blobs on scribes', { concurrency: true }, () => {
     await Promise.all([readAll(), assert.rejects(store.read(78, 0, 1), { code: 'RANGE_GONE' })]);
   });
 
-  test('each copy is damaged in another block: the data blob is read whole, and all are repaired', async (context) => {
+  test('a data blob is read and repaired when every copy is damaged in a different block', async (context) => {
     const { all, on, flip, shows } = await startScribes(context);
     await on(all).write(1, [SMALL]);
     await shows({ held: 1 });
@@ -181,7 +184,7 @@ describe('data blobs on scribes', { concurrency: true }, () => {
     for (const number of all) same(await on([number]).read(1, 0, SMALL.length), SMALL);
   });
 
-  test('files that are cut, removed or swapped are found unasked, and leftovers go', async (context) => {
+  test('a restarted scribe restores truncated, missing and wrong files, and deletes leftovers', async (context) => {
     const { cluster, nodes, all, on, start, shows, fileOf, pathOf } = await startScribes(context);
     for (const id of [1, 2, 3, 4]) await on(all).write(id, [SMALL.map((byte) => byte ^ id)]);
     await shows({ held: 4 });
@@ -197,7 +200,7 @@ describe('data blobs on scribes', { concurrency: true }, () => {
     for (const id of [1, 2, 3]) same(readFileSync(fileOf(0, id)), readFileSync(fileOf(1, id)));
   });
 
-  test('a catalog deletes only what it covers, everywhere, and an older one nothing', async (context) => {
+  test('only the newest catalog deletes data blobs, on every scribe and only within its range', async (context) => {
     const { all, on, shows, startWorker } = await startScribes(context);
     const client = await startWorker();
     for (const id of [1, 2, 3]) await on(all).write(id, [SMALL]);
@@ -211,7 +214,7 @@ describe('data blobs on scribes', { concurrency: true }, () => {
     await assert.rejects(on(all).read(1, 0, 1), { code: 'RANGE_GONE' });
   });
 
-  test('a backup has the data blobs of its snapshot, and a new cluster reads them', async (context) => {
+  test('a backup has the data blobs of its snapshot, and a restored cluster reads them', async (context) => {
     const { contacts, nodes, all, on, shows, start, startWorker, pathOf, rig } = await startScribes(context);
     const client = await startWorker();
     const store = on(all);
@@ -242,7 +245,7 @@ describe('data blobs on scribes', { concurrency: true }, () => {
     same(await on([3], restored.clusterId).read(3, 0, SMALL.length), SMALL);
   });
 
-  test('a scribe that replaces the only other one has its data blobs first, and the good blocks of a damaged one', async (context) => {
+  test('a scribe that replaces the only scribe first copies all intact blocks of its data blobs', async (context) => {
     const { cluster, on, start, startWorker, pathOf, flip } = await startScribes(context, 1);
     for (const id of [1, 2, 3]) await on([0]).write(id, [LARGE]);
     await on([0]).write(4, [SMALL]);
@@ -257,7 +260,7 @@ describe('data blobs on scribes', { concurrency: true }, () => {
     await assert.rejects(on([1]).read(4, BLOB_BLOCK_BYTES, 1), { code: 'CORRUPT' });
   });
 
-  test('a new scribe waits for the list of a slow one, if that alone is a quorum', async (context) => {
+  test('a new scribe waits for the list of data blobs of a slow scribe that alone is a quorum', async (context) => {
     const { cluster, on, start, startWorker, pathOf, slowDown } = await startScribes(context, 2, {
       commit: 1,
       vote: 2,
@@ -272,7 +275,7 @@ describe('data blobs on scribes', { concurrency: true }, () => {
     assert.equal(fresh.status().dataBlobs.held, 1);
   });
 
-  test('the leader hears of the data blobs of a slow scribe, or it would never move them', async (context) => {
+  test("the leader's list of data blob holders includes a slow scribe", async (context) => {
     const { cluster, contacts, slowDown } = await startScribes(context);
     await slowDown(1);
     const members = { memberAddresses: contacts.scribes, voterAddresses: contacts.scribes };
@@ -280,14 +283,14 @@ describe('data blobs on scribes', { concurrency: true }, () => {
     const ending = new AbortController();
     context.after(() => ending.abort());
     const history = new HistoryOnScribes(known, ending.signal);
-    let inRow = 0; // on a busy machine, the others may be as slow once
+    let inRow = 0; // On a busy host, the other scribes may once be just as slow.
     await until('all holders, three times in a row', async () => {
       inRow = (await history.dataBlobHolders()).length === 3 ? inRow + 1 : 0;
       return inRow === 3 || undefined;
     });
   });
 
-  test('that no data blob is absent is said only when a scribe of each quorum has answered', async (context) => {
+  test('the check for lost data blobs fails unless a scribe of every quorum answers', async (context) => {
     const { contacts, nodes, slowDown } = await startScribes(context, 2);
     await slowDown(1);
     await nodes[0]!.stop();
@@ -295,7 +298,7 @@ describe('data blobs on scribes', { concurrency: true }, () => {
     await assert.rejects(dataBlobsOnNoScribe(contacts, contacts.scribes, 1), { code: 'CHANGE_REFUSED' });
   });
 
-  test('a dead scribe is not removed while a data blob is short on the others', async (context) => {
+  test('a dead scribe is not removed while the others have too few copies of a data blob', async (context) => {
     const { contacts, on, pathOf, nodes } = await startScribes(context);
     keepOut(pathOf('s0'));
     await on([1, 2]).write(1, [SMALL]);
@@ -304,7 +307,7 @@ describe('data blobs on scribes', { concurrency: true }, () => {
     await assert.rejects(awaitReplicated(contacts, contacts.scribes[2]!, staying), { code: 'CHANGE_REFUSED' });
   });
 
-  test('a scribe is not removed while it has the only copy, however late it says so', async (context) => {
+  test('a slow scribe is not removed while it has the only copy of a data blob', async (context) => {
     const { on, startWorker, pathOf, nodes, slowDown } = await startScribes(context, 2);
     keepOut(pathOf('s0'));
     await on([1]).write(1, [SMALL]);
@@ -318,7 +321,7 @@ describe('data blobs on scribes', { concurrency: true }, () => {
     await remove();
   });
 
-  test('a recovered cluster has the data blobs of the survivor', async (context) => {
+  test('a cluster that is recovered from one scribe has the data blobs of that scribe', async (context) => {
     const { nodes, all, on, shows, start, pathOf, flip } = await startScribes(context);
     await on(all).write(1, [SMALL]);
     await shows({ held: 1 });
@@ -333,7 +336,7 @@ describe('data blobs on scribes', { concurrency: true }, () => {
   });
 });
 
-/** Scribes with the data blobs 1 (LARGE) and 2 (SMALL), and a client. */
+/** Starts scribes that hold the data blobs 1 (LARGE) and 2 (SMALL), and a client that has a link to each scribe. */
 async function startReader(context: TestContext) {
   const scribes = await startScribes(context);
   const { all, on, shows } = scribes;
@@ -344,7 +347,7 @@ async function startReader(context: TestContext) {
   const client = await scribes.startWorker();
   const readTokenFor = async (ranges: readonly DataBlobRange[], from = store) => (await from.readTokenFor(ranges))!;
   const read = (readToken: Uint8Array) => client.readRanges(readToken, { deadlineMillis: 60_000 });
-  // On a busy machine, a link takes longer than a read waits for it.
+  // On a busy host, a read may give up before its link is open, so the links are opened here.
   for (const number of all) {
     const readToken = await readTokenFor([ALL_OF_SMALL], on([number]));
     await until('a link', () => read(readToken).catch(() => undefined));
@@ -355,7 +358,7 @@ async function startReader(context: TestContext) {
 const ALL_OF_SMALL = { dataBlob: 2, offset: 0, length: SMALL.length };
 
 describe('read tokens', { concurrency: true }, () => {
-  test('a client reads many ranges at once, with more read tokens than a link takes, and while a scribe stops', async (context) => {
+  test('a client completes more concurrent reads than a link allows, while a scribe stops', async (context) => {
     const { readTokenFor, read, nodes } = await startReader(context);
     const readAt = async (offset: number): Promise<void> => {
       const ranges = [
@@ -373,7 +376,7 @@ describe('read tokens', { concurrency: true }, () => {
     await Promise.all([...reads, reads[20]!.then(() => nodes[0]!.stop())]);
   });
 
-  test('a read token is good for its own ranges and scribes only, and not after a restart', async (context) => {
+  test('a read token is valid only for its own ranges and scribes, and not after a restart', async (context) => {
     const { readTokenFor, read, on, nodes, start, contacts } = await startReader(context);
     const range = { dataBlob: 1, offset: 10, length: 10 };
     const { scribes } = READ_TOKEN.decode(await readTokenFor([range], on([0])));
@@ -397,7 +400,7 @@ describe('read tokens', { concurrency: true }, () => {
     await assert.rejects(askAt(0), { code: 'FORBIDDEN' });
   });
 
-  test('wrong ranges are refused, and are no damage', async (context) => {
+  test('a read of invalid ranges is refused, and no scribe counts it as damage', async (context) => {
     const { store, readTokenFor, read, nodes } = await startReader(context);
     for (const ranges of [
       [],
@@ -415,7 +418,7 @@ describe('read tokens', { concurrency: true }, () => {
     for (const node of nodes) assert.equal(node.status().dataBlobs.damaged + node.status().dataBlobs.repaired, 0);
   });
 
-  test('a damaged or removed copy is passed over, and repaired', async (context) => {
+  test('a read skips a damaged or removed copy, and the scribe repairs the copy', async (context) => {
     const { readTokenFor, read, flip, fileOf, nodes, on, shows } = await startReader(context);
     const ranges = [{ dataBlob: 1, offset: 5, length: 100_000 }];
     const readTokens = await Promise.all([0, 1, 2].map((number) => readTokenFor(ranges, on([number]))));
@@ -424,7 +427,7 @@ describe('read tokens', { concurrency: true }, () => {
     const scribes = readTokens.flatMap((readToken) => READ_TOKEN.decode(readToken).scribes);
     const reads = await Promise.allSettled([READ_TOKEN.encode({ ranges, scribes }), ...readTokens].map(read));
     assert.deepEqual(reads[0], { status: 'fulfilled', value: [LARGE.subarray(5, 100_005)] });
-    // A removed file is still read while it is open, as it is for a second after the scrubber has been there.
+    // A removed file stays readable while it is open, and it stays open for a second after the scrubber has read it.
     await until('the removal to be noticed', async () => {
       await read(readTokens[1]!).catch(() => {});
       return nodes[1]!.status().dataBlobs.repaired || undefined;
@@ -433,7 +436,7 @@ describe('read tokens', { concurrency: true }, () => {
     for (const readToken of readTokens) same((await read(readToken))[0]!, LARGE.subarray(5, 100_005));
   });
 
-  test('a reply has nothing of an earlier one, and the client notices any change of what it uses', async (context) => {
+  test('a reply leaks no bytes of an earlier reply, and its checksums detect any change', async (context) => {
     const { readTokenFor, read, contacts, on } = await startReader(context);
     const ranges = [ALL_OF_SMALL];
     await read(await readTokenFor([{ ...ALL_OF_SMALL, dataBlob: 1 }], on([0])));
@@ -464,7 +467,7 @@ describe('read tokens', { concurrency: true }, () => {
     await assert.rejects(Promise.race([read(), new Promise(setImmediate)]), { code: 'UNREACHABLE' });
   });
 
-  test('a read that misses its deadline ends the link, so that no late answer takes the bandwidth', async (context) => {
+  test('a read that misses its deadline closes its link, so that a late answer uses no bandwidth', async (context) => {
     const { readTokenFor, on, read, client } = await startReader(context);
     const { ranges, scribes } = READ_TOKEN.decode(await readTokenFor([ALL_OF_SMALL], on([0])));
     const toScribe = connect(Number(scribes[0]!.address.split(':')[1]), '127.0.0.1').on('error', () => {});
@@ -482,10 +485,11 @@ describe('read tokens', { concurrency: true }, () => {
     await until('a link', () => read(readToken).catch(() => undefined));
     toScribe.unpipe();
     await assert.rejects(client.readRanges(readToken, { deadlineMillis: 50 }), { code: 'DEADLINE_BEFORE_SEND' });
-    await assert.rejects(read(readToken), { code: 'FORBIDDEN' }); // of the worker, which dials only its own scribes
+    // The client falls back to the worker, which refuses because it dials only its own scribes.
+    await assert.rejects(read(readToken), { code: 'FORBIDDEN' });
   });
 
-  test('a key is accepted for 30 to 60 s after it was given out', () => {
+  test('a signing key is accepted for 30 to 60 s after it was handed out', () => {
     let now = 0;
     const keys = new ReadTokenKeys({ now: () => now });
     const signAt = (millis: number): Uint8Array => {
@@ -514,8 +518,8 @@ const fromCommand = (index: number, offset: number, expected: Uint8Array): Uint8
     plan.check(expected);
   });
 
-describe('data blobs that scribes make from their log', { concurrency: true }, () => {
-  test('have the bytes of commands and data blobs in any order, and a scribe that was down follows their plan later', async (context) => {
+describe('data blobs that scribes assemble from a plan in the log', { concurrency: true }, () => {
+  test('have the planned bytes, even on a scribe that was down and follows the plan later', async (context) => {
     const { all, on, nodes, start, startWorker, shows, assemble, fileOf } = await startScribes(context);
     const client = await startWorker();
     const commands = [1, 300, 2 ** 20, 70_000, 2 ** 20, 2 ** 20, 9].map((length) => randomBytes(length));
@@ -523,7 +527,8 @@ describe('data blobs that scribes make from their log', { concurrency: true }, (
     await on(all).write(1, [LARGE]);
     await shows({ held: 1 });
     await nodes[0]!.stop();
-    const [plans, expected]: [Uint8Array[], Uint8Array[]] = [[], []];
+    const plans: Uint8Array[] = [];
+    const expected: Uint8Array[] = [];
     for (const [step, position] of [6, 2, 0, 5, 2, 1, 3, 4].entries()) {
       const part = commands[position]!.subarray(position);
       const range = { dataBlob: 1, offset: (7 - step) * 30_001, length: step === 7 ? LARGE.length : 10 ** (step % 6) };
@@ -543,13 +548,13 @@ describe('data blobs that scribes make from their log', { concurrency: true }, (
     for (const number of [0, 2]) same(await on([number]).read(2, 0, whole.length), whole);
   });
 
-  test('fail without waiting for a scribe that hangs, if the others would take the bytes', async (context) => {
+  test('fail without waiting for a hung scribe when another scribe cannot follow the plan', async (context) => {
     const { all, on, shows, fileOf, nodes, assemble, startWorker } = await startScribes(context);
     await (await startWorker()).ready({ deadlineMillis: 60_000 });
     await on(all).write(1, [SMALL]);
     await shows({ held: 1 });
     for (const number of [1, 2]) rmSync(fileOf(number, 1));
-    execFileSync('mkfifo', [fileOf(2, 1)]); // to open it blocks until somebody writes
+    execFileSync('mkfifo', [fileOf(2, 1)]); // Opening a named pipe blocks until it has a writer.
     const error = await assemble(2, [planOf((plan) => plan.fromDataBlob({ dataBlob: 1, offset: 0, length: 9 }))]).catch(
       (it) => it,
     );
@@ -559,7 +564,7 @@ describe('data blobs that scribes make from their log', { concurrency: true }, (
     assert.deepEqual([error.code, error.message.includes(nodes[2]!.address)], ['CORRUPT', false]);
   });
 
-  test('show in the status while their out-of-line values cannot be kept, which is tried again', async (context) => {
+  test('raise an alarm until a retry succeeds in keeping their out-of-line values', async (context) => {
     const { contacts, nodes, startWorker, pathOf } = await startScribes(context, 1);
     const outOfLineValues = { dataBlobBytes: 2 ** 20, dataBlobMillis: 60_000 };
     const client = await startWorker(() => ({ outOfLineValues, liveDataBlobs: async () => NO_CATALOG }));

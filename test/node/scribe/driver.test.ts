@@ -1,4 +1,4 @@
-/** A scribe's driver on a log store that answers as the test says. */
+/** Tests a scribe's driver on a fake log store, and its `SpaceQueue` on a fake disk. */
 
 import assert from 'node:assert/strict';
 import { beforeEach, describe, test } from 'node:test';
@@ -53,7 +53,7 @@ class Store implements LogStore {
   }
 }
 
-describe('a driven scribe with entries 1 to 4 of term 1', () => {
+describe('the driver of a scribe that has entries 1 to 4 of term 1', () => {
   let store: Store;
   let driver: ScribeDriver;
   let sent: { readonly to: PeerKey; readonly message: Message }[];
@@ -103,14 +103,14 @@ describe('a driven scribe with entries 1 to 4 of term 1', () => {
     driver.step({ kind: 'linkUp', from: OTHER, peer: { role: 'scribe', storageUuid: 'b', scribeId: 'b' } });
   });
 
-  test('R3: entries are acknowledged when the store has said that they are durable, not when it took them', () => {
+  test('R3: acknowledges entries only after the store reports them durable', () => {
     append(batch(5, 1));
     assert.ok(!acknowledged().includes(5));
     driver.durable(store.lastWriteSequence, 1);
     assert.equal(acknowledged().at(-1), 5);
   });
 
-  test('R30: a scribe whose store fails says nothing any more', () => {
+  test('R30: stops and sends nothing more when the store fails', () => {
     store.refusal = new ScriptoriumError('JOURNAL_FAILED', 'an fsync failed');
     append(batch(5, 1));
     assert.equal(failure, store.refusal);
@@ -120,7 +120,7 @@ describe('a driven scribe with entries 1 to 4 of term 1', () => {
     assert.equal(sent.length, before);
   });
 
-  test('R29: a damaged batch is repaired when its copy is durable', () => {
+  test('R29: counts a damaged batch as repaired only when its copy is durable', () => {
     store.lost = [{ from: 3, to: 3 }];
     driver.damaged();
     offer(batch(3, 1));
@@ -130,7 +130,7 @@ describe('a driven scribe with entries 1 to 4 of term 1', () => {
     assert.deepEqual(driver.core.damaged, []);
   });
 
-  test('R29: a batch that the journal has healed itself, by moving it, is damaged no more', () => {
+  test('R29: accepts that the journal has already repaired a damaged batch by moving it', () => {
     store.lost = [{ from: 3, to: 3 }];
     driver.damaged();
     store.lost = [];
@@ -141,9 +141,9 @@ describe('a driven scribe with entries 1 to 4 of term 1', () => {
   });
 });
 
-// What reaches a scribe's machine while its disk is full, with a journal that says what it is told to.
+// Which messages reach a scribe's core while its disk is full.
 
-/** So many bytes of batches are taken; votes and the like as long as there is a reserve. */
+/** A fake disk. It admits batches of up to `free` bytes, and other records, such as votes, while `reserve` is true. */
 class Disk implements FreeSpace {
   free = 1000;
   reserve = true;
@@ -174,12 +174,12 @@ const chunk: Message = {
 const taken = (): boolean => true;
 
 describe('S27: a scribe with a full disk', () => {
-  test('takes every message as it is while there is room', () => {
+  test('accepts every message unchanged while there is still room', () => {
     const space = new SpaceQueue(new Disk(), taken);
     for (const message of [append(), append(1000), vote, fetch, read]) assert.equal(space.classify(message), 'whole');
   });
 
-  test('hears appends without storing them, from the first that does not fit until there is room for a segment', () => {
+  test('receives appends without storing them, from the first that does not fit until space is freed', () => {
     const disk = new Disk();
     const space = new SpaceQueue(disk, taken);
     disk.full = true;
@@ -194,7 +194,7 @@ describe('S27: a scribe with a full disk', () => {
     for (const message of [append(600, 600), append(), fetch, chunk]) assert.equal(space.classify(message), 'whole');
   });
 
-  test('leaves room for a snapshot, which only entries that are no commands may take', () => {
+  test('keeps headroom for a snapshot, which only configurations and marks may use', () => {
     const disk = Object.assign(new Disk(), { headroomBytes: 600, full: true });
     const space = new SpaceQueue(disk, taken);
     const of = (kind: Batch['kind'], size: number): Append => ({
@@ -213,7 +213,7 @@ describe('S27: a scribe with a full disk', () => {
     assert.equal(space.classify({ ...load, batches: hashes }), 'unstored');
   });
 
-  test('hears nothing that may have it write once the reserve is used up', () => {
+  test('drops every message that could cause a write once the reserve is used up', () => {
     const disk = new Disk();
     const space = new SpaceQueue(disk, taken);
     Object.assign(disk, { full: true, free: 0, reserve: false });
@@ -221,7 +221,7 @@ describe('S27: a scribe with a full disk', () => {
     assert.equal(space.classify(read), 'whole');
   });
 
-  test('keeps what it let through and found no room for, in order, and lets nothing more through before that is written', () => {
+  test('queues records that found no room, and writes them in order before it accepts another append', () => {
     const disk = new Disk();
     const written: string[] = [];
     const space = new SpaceQueue<string>(disk, (record) => {

@@ -1,4 +1,8 @@
-/** Two scribes on real journals get the same frames and events. One has the C++ rule of the fast path. Nothing may tell them apart. */
+/**
+ * A differential test of the fast path. Two scribes on real journals get the same random frames and events. One has the
+ * C++ rule of the fast path and the other only the core, and their replies and state must always be equal.
+ * test/native/mutants.test.ts runs this file with planted bugs, and expects exactly one test to fail.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32c, type NativeLink } from '../../../src/base/addon/addon.ts';
@@ -108,12 +112,12 @@ class Scribe {
     if (!this.#fastPath.durable(writeSequence, fsyncMicros)) this.driver.durable(writeSequence, fsyncMicros);
   }
 
-  /** What it has said since the last call. */
+  /** Returns the replies and error codes that the scribe has produced since the last call. */
   said(): unknown[] {
     return this.#said.splice(0);
   }
 
-  /** This makes the core take over from the fast path, so several appends must lie between two calls. */
+  /** Reading the state ends the fast path's grant, so leave several appends between two calls. */
   state(): unknown {
     const { hardState, tail, durableTail, commit, following } = this.driver.core;
     const stored = { ...this.journal.sublog(0), position: this.store.sizes.position };
@@ -121,12 +125,12 @@ class Scribe {
   }
 }
 
-/** Changes one bit of the frame. If `isSealed`, the checksums of the head and of the first batch are right again. */
+/** Flips one bit of the frame. If `isSealed`, also recomputes the checksums of the head and of the first batch. */
 function spoil(frame: Buffer, random: Random, isSealed: boolean): void {
   const batch = APPEND_HEAD_BYTES;
   const end = batch + 56 + frame.readUInt32LE(batch + 44);
   const at = random.integer(0, frame.length);
-  // A leader with another valid term or commit index is no spoilt frame, and would end the scene.
+  // A flip in the term or the commit index would give a valid frame with a huge value, which would derail the run.
   if (isSealed && ((at >= 24 && at < 31) || (at >= 64 && at < 71))) return;
   frame[at]! ^= 1 << (isSealed && (at === 31 || at === 71) ? 7 : random.integer(0, 8));
   if (!isSealed) return;
@@ -154,7 +158,7 @@ function batchesAfter(prev: EntryId, term: number, random: Random): Batch[] {
   });
 }
 
-test('R3, R4, R14, R22: a scribe with a fast path says, stores and promises what its core alone does', async (context) => {
+test('R3, R4, R14, R22: a scribe replies and stores the same with and without the fast path', async (context) => {
   const clock = new ManualClock();
   const random = new Random(35);
   const both = await Promise.all([Scribe.open(clock, false), Scribe.open(clock, true)]);
@@ -227,7 +231,7 @@ test('R3, R4, R14, R22: a scribe with a fast path says, stores and promises what
   assert.ok(term > 10, `only ${term} terms`);
 });
 
-test('a scribe whose fast path cannot start goes on without it, and says why until it can', async (context) => {
+test('a scribe works without a fast path that cannot start, and reports why until it starts', async (context) => {
   const scribe = await Scribe.open(new ManualClock(), true);
   const { journal, driver } = scribe;
   context.after(() => journal.close());

@@ -1,4 +1,4 @@
-/** A scribe's host on a real journal: what it lends to a log, what it passes on, and how it closes. */
+/** Tests `ScribeHost`, which owns the journal: how it routes the journal's events to logs, and opens and closes. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { systemClock } from '../../../src/base/clock.ts';
@@ -12,7 +12,7 @@ import { JournalStore } from '../../../src/node/scribe/log-store.ts';
 import { ScribeMetrics } from '../../../src/node/scribe/metrics.ts';
 import { createRig, startRig } from '../../harness/cluster.ts';
 
-/** A log that only writes down, in `calls`, what its host tells it. */
+/** Returns a fake log that records the calls of its host in `calls`. */
 function recordingLog(name: string, calls: string[], more: Partial<HostedLog> = {}): HostedLog {
   return {
     isOnFastPath: false,
@@ -62,7 +62,7 @@ async function addSecondLog(options: Parameters<typeof ScribeHost.open>[0]): Pro
   await host.close();
 }
 
-test('damage is reported only to the log that it lies in', () => {
+test('damage is reported only to the log that contains it', () => {
   const { calls, journal } = twoRoutedLogs();
   journal.onDamage({ sublog: 1, from: 4, to: 6, segment: 'segment-1.log', offset: 0 });
   journal.onDamage({ sublog: 2, from: 8, to: 9, segment: 'segment-1.log', offset: 0 });
@@ -82,13 +82,13 @@ test('the host does not count a group commit that a fast path counts', () => {
   assert.equal(metrics.syncs.count, 0);
 });
 
-test('every log falls silent before the failure of the journal is announced', () => {
+test("every log is told of the journal's failure before the host is", () => {
   const { calls, journal } = twoRoutedLogs();
   journal.onFailure(new ScriptoriumError('JOURNAL_FAILED', 'a write has failed'));
   assert.deepEqual(calls, ['first journalFailed', 'second journalFailed', 'host JOURNAL_FAILED']);
 });
 
-test('a host closes its log stage by stage, and keeps the directory locked until the log is closed', async (context) => {
+test('a host closes its log in stages, and keeps the directory locked until the log is closed', async (context) => {
   const { options } = await formattedScribe(context);
   const host = await ScribeHost.open(options);
   const calls: string[] = [];
@@ -115,7 +115,7 @@ test('a log recovers the state that the journal has under its number', async (co
   }
 });
 
-test("a scribe refuses a directory with another log than the cluster's, and unlocks it again", async (context) => {
+test("a scribe refuses, and unlocks, a directory that has a log other than the cluster's", async (context) => {
   const { rig, options } = await formattedScribe(context);
   await addSecondLog(options);
   await assert.rejects(rig.startScribe(0), { code: 'UNSUPPORTED_FORMAT' });

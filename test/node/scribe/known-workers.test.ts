@@ -1,3 +1,4 @@
+/** Tests how a scribe saves the addresses of the workers that it knows, in a real directory. */
 import assert from 'node:assert/strict';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,7 +8,7 @@ import { silentLogger } from '../../../src/base/log.ts';
 import { KnownWorkers } from '../../../src/node/scribe/known-workers.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 
-test('addresses of workers that cannot be written are an alarm until they are', async () => {
+test("a scribe raises an alarm for as long as it cannot save the workers' addresses", async () => {
   const directory = join(temporaryDirectory(), 'absent');
   const alarms = new Alarms(silentLogger);
   const known = new KnownWorkers(directory, alarms);

@@ -1,4 +1,7 @@
-/** Native links on real sockets: the thread of a scribe's fast path at one end, and a leader's held replies at the other. */
+/**
+ * Tests native links on real sockets. At the scribe's end, the fast path's thread takes appends. At the leader's end,
+ * the addon holds replies back until they make a quorum.
+ */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { selectTransport } from '../../../src/net/links/transport/select.ts';
@@ -30,7 +33,7 @@ function durableIn(frame: Uint8Array | undefined): number {
   return message?.kind === 'appendReply' ? message.durable.index : 0;
 }
 
-/** The links of one leader to so many scribes. */
+/** Connects one leader to `count` scribes, and returns both ends of each link. */
 async function connect(context: TestContext, count: number): Promise<{ readonly leader: End; readonly scribe: End }[]> {
   const server = await Server.start(await selectTransport('auto', undefined, 'scribe'));
   const transport = await selectTransport('auto', undefined, 'worker');
@@ -55,7 +58,7 @@ async function lend(context: TestContext, scribe: End): Promise<Journal> {
   return journal;
 }
 
-test('appends are stored and answered while the event loop does not run', async (context) => {
+test('the fast path stores and answers appends while the event loop is blocked', async (context) => {
   const { leader, scribe, journal } = await granted(context);
   for (let index = 2; index <= 20; index++) {
     leader.link!.send(append(index));
@@ -66,7 +69,7 @@ test('appends are stored and answered while the event loop does not run', async 
   assert.equal(decodeBatches(await journal.read(CLUSTER_SUBLOG, 2, 2 ** 20)).length, 19);
 });
 
-test('any other frame ends the grant, and is overtaken by nothing', async (context) => {
+test("a frame that is not an append ends the fast path's grant, and later frames stay in order", async (context) => {
   const { leader, scribe, journal } = await granted(context);
   const frames = [append(2), PING, append(3)].map((frame) => Buffer.from(frame));
   for (const frame of frames) leader.link!.send(frame);
@@ -75,7 +78,7 @@ test('any other frame ends the grant, and is overtaken by nothing', async (conte
   assert.equal(journal.sublog(CLUSTER_SUBLOG).tail.index, 2);
 });
 
-test('a grant that has run out takes nothing, so a scribe whose event loop hangs falls silent', async (context) => {
+test('the fast path takes no append after its grant expires, so a hung scribe stops answering', async (context) => {
   const { leader, scribe, journal } = await granted(context);
   journal.renewFastPath(0, 0);
   leader.link!.send(append(2));
@@ -83,7 +86,7 @@ test('a grant that has run out takes nothing, so a scribe whose event loop hangs
   assert.equal(journal.sublog(CLUSTER_SUBLOG).tail.index, 1);
 });
 
-test('N19: a message that stalls is left to the event loop, which hears of its first part', async (context) => {
+test('N19: the fast path hands a stalled message to the event loop, which sees its first part', async (context) => {
   const server = await Server.start(await selectTransport('auto', undefined, 'scribe'));
   const leader = await rawUpgraded(server.listener.port);
   context.after(() => leader.destroy() && server.listener.close());
@@ -118,11 +121,11 @@ test('the addon keeps neither links nor a journal alive once they are closed', a
   }
 });
 
-test('a leader hears of every scribe, of the newest reply only, and of a new round in order', async (context) => {
+test('a leader skips replies that a newer one replaces, except around the start of a round', async (context) => {
   const links = await connect(context, 3);
   const { leader, scribe } = links[0]!;
   leader.link!.native!.links.awaitQuorum(2, 1);
-  // All lie in the socket before the leader reads. No quorum needs them, so the last is passed on by the timer.
+  // All replies are in the socket before the leader reads. They make no quorum, so a timer delivers the last one.
   for (const frame of [reply(1), reply(2), reply(3), reply(4, 1), reply(5, 1), reply(6, 1)]) scribe.link!.send(frame);
   await leader.until(({ frames }) => durableIn(frames.at(-1)) === 6);
   assert.deepEqual(leader.frames.map(durableIn), [1, 3, 4, 6]);

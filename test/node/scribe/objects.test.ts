@@ -1,4 +1,4 @@
-/** Scribes among themselves: what a quorum has stored reaches all of them, and damage is repaired from peers. */
+/** Tests snapshots and bundles on real scribes: what a quorum has stored reaches all, and peers repair damage. */
 
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -63,23 +63,38 @@ async function startScribes(context: TestContext) {
 }
 
 describe('objects on scribes', { concurrency: true }, () => {
-  test('a snapshot can be read back, but is not listed and drops nothing before it is verified', async (context) => {
+  test('a snapshot that is stored on the scribes', async (context) => {
     const { access, addresses, nodes, store, whole } = await startScribes(context);
     const discarded = await store(40, addresses, 3);
-    assert.deepEqual(await collect(readSnapshot(access, addresses, discarded)), BLOCKS);
-    assert.deepEqual(await listSnapshots(access, addresses), []);
-    for (const node of nodes) assert.deepEqual([node.status().snapshot, node.status().logStart.index], [null, 0]);
-    // One by one, since only the first scribe to answer is sure to be waited for.
-    for (const address of addresses) await discardSnapshot(access, [address], discarded);
-    await until('the snapshot to go', () => nodes.every((node) => node.status().objects.held === 0) || undefined);
-    await assert.rejects(collect(readSnapshot(access, addresses, discarded)), { code: 'RANGE_GONE' });
-    await assert.rejects(markVerified(access, addresses, 2, discarded, AT_ONCE), { code: 'RANGE_GONE' });
-    const snapshot = await store(50);
-    await markVerified(access, addresses.slice(0, 1), 1, snapshot, AT_ONCE);
-    await whole(50); // the verification has spread
-    assert.deepEqual((await listSnapshots(access, addresses))[0]?.snapshot, snapshot);
-    await assert.rejects(store(30), { code: 'SNAPSHOT_REFUSED', message: /older than its start/ });
-    await assert.rejects(listSnapshots({ clusterId: 'ab'.repeat(16) }, addresses), { code: 'WRONG_CLUSTER' });
+
+    await context.test('can be read, but is not listed and replaces no log, before it is verified', async () => {
+      assert.deepEqual(await collect(readSnapshot(access, addresses, discarded)), BLOCKS);
+      assert.deepEqual(await listSnapshots(access, addresses), []);
+      for (const node of nodes) assert.deepEqual([node.status().snapshot, node.status().logStart.index], [null, 0]);
+    });
+
+    await context.test('can be neither read nor verified after it is discarded', async () => {
+      // The scribes are asked one by one, because a call may return as soon as the first scribe has answered.
+      for (const address of addresses) await discardSnapshot(access, [address], discarded);
+      await until('the snapshot to go', () => nodes.every((node) => node.status().objects.held === 0) || undefined);
+      await assert.rejects(collect(readSnapshot(access, addresses, discarded)), { code: 'RANGE_GONE' });
+      await assert.rejects(markVerified(access, addresses, 2, discarded, AT_ONCE), { code: 'RANGE_GONE' });
+    });
+
+    await context.test('counts as verified on all scribes after it is marked so on one', async () => {
+      const snapshot = await store(50);
+      await markVerified(access, addresses.slice(0, 1), 1, snapshot, AT_ONCE);
+      await whole(50);
+      assert.deepEqual((await listSnapshots(access, addresses))[0]?.snapshot, snapshot);
+    });
+
+    await context.test('is refused if it is older than the start of the log', async () => {
+      await assert.rejects(store(30), { code: 'SNAPSHOT_REFUSED', message: /older than its start/ });
+    });
+
+    await context.test('is not listed for a caller of another cluster', async () => {
+      await assert.rejects(listSnapshots({ clusterId: 'ab'.repeat(16) }, addresses), { code: 'WRONG_CLUSTER' });
+    });
   });
 
   test('a scribe that has missed a bundle and a snapshot fetches them', async (context) => {
@@ -97,7 +112,7 @@ describe('objects on scribes', { concurrency: true }, () => {
     await assert.rejects(loadObject(access, late, id, 3), { code: 'TOO_LARGE' });
   });
 
-  test('S09: each scribe is damaged in another block, and all are repaired', async (context) => {
+  test('S09: all scribes repair a snapshot when each copy is damaged in a different block', async (context) => {
     const { access, addresses, nodes, storeVerified, restart, whole } = await startScribes(context);
     const snapshot = await storeVerified(50);
     await whole(50);
@@ -107,7 +122,7 @@ describe('objects on scribes', { concurrency: true }, () => {
     for (const address of addresses) assert.deepEqual(await collect(readSnapshot(access, [address], snapshot)), BLOCKS);
   });
 
-  test('S09: a copy with other bytes and matching checksums is found by its hash, and replaced', async (context) => {
+  test('S09: a scribe replaces a copy whose checksums match but whose hash does not', async (context) => {
     const { rig, access, addresses, nodes, storeVerified, whole } = await startScribes(context);
     const snapshot = await storeVerified(50);
     await whole(50);
@@ -142,10 +157,10 @@ describe('objects on scribes', { concurrency: true }, () => {
     await whole(50);
   });
 
-  test('an upload ends with its link, and takes its blocks only in order', async (context) => {
+  test('a scribe takes only intact blocks in order, and drops an upload when its link closes', async (context) => {
     const { access, addresses } = await startScribes(context);
     const first = { kind: 'writeBlob', upload: 1, block: 0, piece: [...encodePieces([BLOCKS[0]!])][0]! } as const;
-    // A scribe takes 8 at once, so the later ones are only taken because the earlier ones were dropped.
+    // A scribe accepts 8 uploads at once, so the later uploads succeed only if the earlier ones were dropped.
     for (let count = 0; count < 20; count++) {
       const link = new Peer(access, addresses[0]!);
       await link.call({ kind: 'beginBlob', upload: 1, blob: { kind: 'bundle' } });
@@ -157,8 +172,8 @@ describe('objects on scribes', { concurrency: true }, () => {
   });
 });
 
-// It runs alone: the tests above share one thread, and can hold it for longer than a leader may be silent.
-test('a new scribe has the bundles by the time the only other one may go', async (context) => {
+// This test runs alone: the tests above share one thread, and can block it for longer than the election timeout.
+test('a scribe that replaces the only scribe has the bundles when the change completes', async (context) => {
   const rig = await startRig(context);
   const { clusterId, scribes } = rig.contacts;
   await formatNonVoter(rig.file, 's1', rig.pathOf('s1'), FORMAT);
@@ -173,12 +188,12 @@ test('a new scribe has the bundles by the time the only other one may go', async
   assert.equal(fresh.status().objects.held, 1);
 });
 
-describe('a bundle with other bytes and matching checksums', () => {
+describe('a forged bundle whose checksums match', () => {
   const CODE = Buffer.from('code');
   const forge = async (directory: string, clusterId: string, id: string) =>
     await (await BlobFiles.open(directory, clusterId)).store(id, piecesOf(Buffer.from('evil')));
 
-  test('is passed over by those who read stopped disks', async (context) => {
+  test('is skipped by the tools that read the directories of stopped scribes', async (context) => {
     const { rig, access, addresses, nodes } = await startScribes(context);
     const id = await writeObject(access, addresses, 3, 'bundle', [CODE], Buffer.alloc(16));
     await Promise.all(nodes.map((node) => node.stop()));
@@ -191,7 +206,7 @@ describe('a bundle with other bytes and matching checksums', () => {
     });
   });
 
-  /** Three scribes, of which two send such a copy, and do not notice it. So does the one that is asked first. */
+  /** Starts three scribes. Two always send a forged copy, and the very first reply is forged whoever sends it. */
   async function startLiars(context: TestContext) {
     const started = await startScribes(context);
     const id = await writeObject(started.access, started.addresses, 3, 'bundle', [CODE], Buffer.alloc(16));
@@ -205,13 +220,13 @@ describe('a bundle with other bytes and matching checksums', () => {
     return { ...started, id };
   }
 
-  test('is passed over by those who load it', async (context) => {
+  test('is skipped by loadObject in favour of a genuine copy', async (context) => {
     const { access, addresses, id } = await startLiars(context);
     await assert.rejects(loadObject(access, addresses.slice(0, 2), id, 4), { code: 'CORRUPT' });
     assert.deepEqual((await loadObject(access, addresses, id, 4)).bytes, CODE);
   });
 
-  test('does not let a new scribe vote before it has the right one', async (context) => {
+  test('does not count for a new scribe, which fetches a genuine copy before it votes', async (context) => {
     const { rig } = await startLiars(context);
     await formatNonVoter(rig.file, 's3', rig.pathOf('s3'), FORMAT);
     const fresh = await rig.startScribe(3);
@@ -223,7 +238,7 @@ describe('a bundle with other bytes and matching checksums', () => {
   });
 });
 
-// One scribe of three is gone, and another cannot read who the members are. No leader can be elected without its vote.
+// One scribe of three is gone, and a second cannot read its configuration. An election needs that second scribe's vote.
 
 /** The label of a snapshot has its manifest twice. */
 const LABELS = 2;
@@ -231,7 +246,7 @@ const CALL_OPTIONS = { deadlineMillis: 60_000 };
 
 describe('a scribe that has lost its configuration', { concurrency: true }, () => {
   for (const place of ['log', 'manifest'])
-    test(`R29: gets the ${place} from a peer without a leader, and then elects one`, async (context) => {
+    test(`R29: repairs its ${place} from a peer without a leader, and then votes`, async (context) => {
       const rig = await createRig(context, { scribes: 3 });
       const machine = { module: new URL('../machine/machines/list.js', import.meta.url) };
       const startWorker = () => rig.startWorker('w', { machine });
@@ -244,7 +259,7 @@ describe('a scribe that has lost its configuration', { concurrency: true }, () =
         await until('the log to be dropped', () => hurt.status().logStart.index > 0 || undefined);
       }
       await first.propose(Buffer.from('two'), CALL_OPTIONS);
-      await first.kill(); // a planned stop would leave a snapshot, with one more copy of the configuration
+      await first.kill(); // An orderly stop would leave a snapshot, with one more copy of the configuration.
       await hurt.stop();
 
       damage(rig.pathOf('s0'), Buffer.from(rig.contacts.scribes[2]!), place === 'manifest' ? LABELS : 1);

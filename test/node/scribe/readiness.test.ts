@@ -1,4 +1,4 @@
-/** A scribe is ready only while it counts for the quorum. */
+/** Tests the readiness of a scribe, which is ready only while it counts towards the quorum. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ScribeReadiness } from '../../../src/node/scribe/readiness.ts';
@@ -6,15 +6,19 @@ import { ScribeReadiness } from '../../../src/node/scribe/readiness.ts';
 const SOUND = { state: 'ok', noSpace: false } as const;
 const led = (agreed: number, commit: number) => ({ agreed, commit, heardAt: 1000, leaderTimeoutMillis: 300 });
 
-test('a scribe is not ready without a leader that speaks to it', () => {
+test('a scribe is ready only if it has recently received a message from a leader', () => {
   const readiness = new ScribeReadiness();
   assert.equal(readiness.whyNot(SOUND, null, 1000), 'this scribe hears from no leader');
   assert.equal(readiness.whyNot(SOUND, led(5, 5), 9000), 'this scribe hears from no leader');
   assert.equal(readiness.whyNot(SOUND, led(5, 5), 1400), null);
+});
+
+test('a scribe that is still joining is not ready', () => {
+  const readiness = new ScribeReadiness();
   assert.equal(readiness.whyNot({ ...SOUND, state: 'joining' }, led(5, 5), 1000), 'this scribe is joining');
 });
 
-test('a scribe is ready once it has caught up, may trail under load, and is not ready when it is stuck', () => {
+test('a scribe that is behind is ready only while it keeps up with the previous sample of the commit index', () => {
   const readiness = new ScribeReadiness();
   assert.match(readiness.whyNot(SOUND, led(5, 105), 1000) ?? '', /5 of 105/);
   readiness.sample(led(5, 105));
@@ -24,7 +28,7 @@ test('a scribe is ready once it has caught up, may trail under load, and is not 
   assert.match(readiness.whyNot(SOUND, led(190, 210), 1000) ?? '', /behind/);
 });
 
-test('a scribe whose link broke must catch up again', () => {
+test('a scribe whose link broke is not ready until it has caught up again', () => {
   const readiness = new ScribeReadiness();
   readiness.sample(led(5, 5));
   readiness.forget();

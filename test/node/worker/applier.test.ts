@@ -1,4 +1,4 @@
-/** Feeding a real state machine: what is committed is applied, however much is being read. */
+/** Tests `Applier`, which gives committed batches, code upgrades and queries to a real state machine. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -55,7 +55,7 @@ async function start() {
   return { host, clock, applier, applied, crash };
 }
 
-test('M12: reads that come faster than they are answered never keep a committed batch from being applied', async () => {
+test('M12: a flood of reads does not keep a committed batch from being applied', async () => {
   const { applier, applied } = await start();
   const reads: Promise<Uint8Array>[] = [];
   for (let count = 0; count < 1100; count++) {
@@ -74,7 +74,7 @@ const TALLIES = await Promise.all(
 const tally = (version: number) => TALLIES[version - 1]!.own;
 
 for (const isSkipped of [false, true]) {
-  test(`M07: a code upgrade is ${isSkipped ? 'skipped' : 'obeyed'} between the commands before and after it`, async () => {
+  test(`M07: a code upgrade ${isSkipped ? 'that is skipped changes no' : 'changes every later'} result`, async () => {
     const host = await startHost({ module: TALLY });
     const poison = new PoisonEntries();
     if (isSkipped) poison.skip(2);
@@ -104,7 +104,7 @@ for (const isSkipped of [false, true]) {
   });
 }
 
-test('R33: nothing after a poison entry is applied, also when it is skipped, until the state machine starts again', async () => {
+test('R33: nothing after a poison entry is applied before a restart, even once the entry is skipped', async () => {
   const host = await startHost({ module: RECORDER, settings: { prefix: '#' } });
   const poison = new PoisonEntries();
   poison.stopBefore(2, 'it dies');
@@ -122,7 +122,7 @@ test('R33: nothing after a poison entry is applied, also when it is skipped, unt
   applier.stop(null);
 });
 
-test('M07: a worker does not go on with a log that was written for other code than it has', async () => {
+test('M07: a worker refuses a code upgrade from code that it does not run, or to code that it lacks', async () => {
   const host = await startHost({ module: TALLY });
   const missing = (message: RegExp) => ({ code: 'CODE_MISSING', message });
   const absent = { file: 'tally-9.js', hash: tally(2).hash };
@@ -138,12 +138,12 @@ test('M07: a worker does not go on with a log that was written for other code th
   await assert.rejects(host.upgradeCode({ from: tally(1), to: changed }, 7), missing(/tally-2\.js with the hash x/));
 });
 
-test('M07: a worker does not go on with a log that is for another state machine', async () => {
+test('M07: a worker refuses a log whose first name is that of another state machine', async () => {
   const host = await startHost({ module: TALLY });
   assert.equal(host.isNamed, false);
   await host.upgradeCode(namingCommand('tally'), 2);
   assert.equal(host.isNamed, true);
-  await host.upgradeCode(namingCommand('key-value store'), 3); // came too late, so it says nothing
+  await host.upgradeCode(namingCommand('key-value store'), 3); // Only the first name in the log counts.
   await host.stop();
 
   const wrong = await startHost({ module: TALLY });
@@ -152,13 +152,13 @@ test('M07: a worker does not go on with a log that is for another state machine'
   await wrong.stop();
 });
 
-test('M12: queries whose answers do not fit one run together are answered by the next ones', async () => {
+test('M12: queries whose answers do not fit in one run are answered in later runs', async () => {
   const { applier } = await start();
   const answers = Array.from({ length: 9 }, () => ask(applier, 0, 'return largest', TIMEOUT));
   for (const { length } of await Promise.all(answers)) assert.equal(length, 4 * 1024 * 1024);
 });
 
-test('C11: a query that waits for what is never applied is given up when nobody waits for it any more', async () => {
+test('C11: a query that waits for an index that is never applied fails at its deadline', async () => {
   const { clock, applier, applied } = await start();
   const late = assert.rejects(ask(applier, 9, '?', TIMEOUT), {
     code: 'DEADLINE_EXCEEDED',
@@ -174,13 +174,13 @@ test('C11: a query that waits for what is never applied is given up when nobody 
   assert.deepEqual(clock.pending, [], 'nothing is looked through where nothing waits');
 });
 
-test('a query that comes after the end is refused at once', async () => {
+test('a stopped applier refuses a query at once', async () => {
   const { applier } = await start();
   applier.stop(new Error('over'));
   await assert.rejects(ask(applier, 9, '?', TIMEOUT), { message: 'over' });
 });
 
-test("R19 M05: a thread that dies over a query is the end: nothing is read from the next one's empty state", async () => {
+test('R19 M05: after a query kills the thread, later queries fail instead of reading an empty state', async () => {
   const { applier, applied, crash } = await start();
   applier.push([command(1, 'x')]);
   assert.equal(await applied, 1);
@@ -190,7 +190,7 @@ test("R19 M05: a thread that dies over a query is the end: nothing is read from 
   assert.equal(((await crash) as ScriptoriumError).code, dead.code);
 });
 
-test('a query is remembered as it was asked, also if its caller uses the buffer again', async () => {
+test('the applier keeps its own copy of a recent query, even if the caller reuses the buffer', async () => {
   const { host, applier } = await start();
   const query = Buffer.from('?');
   await new Promise((resolve, reject) => applier.query(0, query, TIMEOUT, { resolve, reject }));

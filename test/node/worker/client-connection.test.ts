@@ -1,4 +1,4 @@
-/** The desk with a link that takes its memory back, as uWebSockets.js does. */
+/** Tests how a worker answers the requests of a client, over a fake link and with a fake backend. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { isScriptoriumError } from '../../../src/base/errors.ts';
@@ -11,7 +11,7 @@ import { type ClientReply, decodeReply, encodeRequest } from '../../../src/wire/
 import { encodeResults } from '../../../src/wire/results.ts';
 import { REQUESTS } from '../../wire/samples.ts';
 
-/** Each test replaces what it asks for. */
+/** A backend that fails on most calls. Each test overrides the methods that it expects to be called. */
 const UNASKED: ClientBackend = {
   readWithToken: () => assert.fail('no read token is passed'),
   leaderAddress: () => null,
@@ -41,8 +41,8 @@ const linkOf = (send: Link['send'], outboxBytes = 0): Link => ({
   close: () => assert.fail('closed'),
 });
 
-describe('the client desk', () => {
-  test('keeps nothing of a frame after its handler has returned', () => {
+describe("a worker's connection to a client", () => {
+  test('copies what it keeps of a frame, because uWebSockets.js takes the memory back', () => {
     const queries: Uint8Array[] = [];
     const backend: ClientBackend = {
       ...UNASKED,
@@ -59,7 +59,7 @@ describe('the client desk', () => {
     assert.deepEqual(Buffer.from(queries[0]!), query);
   });
 
-  test('N05: of results that fit no frame together those are dropped that do not, and the link stays', () => {
+  test('N05: drops the results that do not fit in the frame, and stays open', () => {
     const sent: Uint8Array[] = [];
     const half = { failed: false, bytes: Buffer.alloc(MAX_FRAME_BYTES / 2) };
     const small = { failed: false, bytes: Buffer.from('small') };
@@ -84,7 +84,7 @@ describe('the client desk', () => {
     assert.deepEqual(Buffer.from(third as Uint8Array), small.bytes);
   });
 
-  test('C12: an error that nobody expected leaves the outcome unknown', async () => {
+  test('C12: reports an unknown outcome for an unexpected error', async () => {
     const backend: ClientBackend = {
       ...UNASKED,
       changeMembers: () => Promise.reject(new RangeError('broken')),
@@ -102,20 +102,20 @@ describe('the client desk', () => {
     assert.equal(reply.outcome, 'unknown');
   });
 
-  test('a snapshot is refused: scribes store it', () => {
+  test('refuses requests for blobs, which only scribes store', () => {
     const replies: ClientReply[] = [];
     const link = linkOf((frame) => replies.push(decodeReply(frame)) > 0);
-    const desk = openClientConnection(link, UNASKED);
+    const connection = openClientConnection(link, UNASKED);
     const { writeBlob, completeBlob, listObjects, readBlob } = REQUESTS;
     for (const request of [writeBlob, completeBlob, listObjects, readBlob]) {
-      desk.message(encodeRequest(request));
+      connection.message(encodeRequest(request));
       const reply = replies.pop();
       assert.ok(reply?.kind === 'failure' && reply.request === request.request);
       assert.deepEqual([reply.code, reply.outcome], ['SNAPSHOT_REFUSED', 'not-executed']);
     }
   });
 
-  test('C05: large answers to a client that has many on their way are left out, and what became of it is said', async () => {
+  test("C05: replaces large answers with errors while the client's outbox is full", async () => {
     const large = Buffer.alloc(1024 * 1024);
     const backend: ClientBackend = {
       ...UNASKED,
@@ -128,12 +128,12 @@ describe('the client desk', () => {
     const replies: ClientReply[] = [];
     const send = (frame: Uint8Array): boolean => replies.push(decodeReply(frame)) > 0;
     const link = linkOf(send, 5 * MAX_FRAME_BYTES);
-    const desk = openClientConnection(link, backend);
+    const connection = openClientConnection(link, backend);
     const section = Buffer.concat(['one', 'two'].map((text) => encodeEntry(Buffer.from(text))));
-    desk.message(
+    connection.message(
       encodeRequest({ kind: 'propose', request: 1, deadlineMillis: 100, evenIfFull: false, count: 2, section }),
     );
-    desk.message(encodeRequest({ kind: 'query', request: 2, deadlineMillis: 100, query: Buffer.from('?') }));
+    connection.message(encodeRequest({ kind: 'query', request: 2, deadlineMillis: 100, query: Buffer.from('?') }));
     await new Promise((resolve) => setImmediate(resolve));
     const [proposed, read] = replies;
     assert.ok(proposed?.kind === 'proposed' && read?.kind === 'failure');

@@ -1,4 +1,4 @@
-/** Workers run the code that the log names, whatever they were started with. */
+/** Tests, on a real cluster, that workers run the code that the log names, whatever code they were started with. */
 import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
@@ -12,7 +12,7 @@ import { HistoryOnScribes, type KnownScribes } from '../../../src/node/worker/st
 import { encodeRequest } from '../../../src/wire/client-protocol.ts';
 import { buy, deployed, release, SAVING, startCluster } from './releases.ts';
 
-test('new code takes over at one entry, also when no old worker and no old file is left', async (context) => {
+test('a deploy keeps the state even when no old worker and no old file is left', async (context) => {
   const cluster = await startCluster(context, { hasTls: true });
   const old = release(10);
   assert.equal(await buy(await cluster.start(0, old)), '10');
@@ -40,7 +40,7 @@ test('with TLS, a bundle on the scribes that no worker has signed is neither run
   assert.equal(await new HistoryOnScribes(worker, context.signal).bundle(bundle.hash, context.signal), null);
 });
 
-test('an order that no leader has tried does not pass the state through a snapshot that loses it', async (context) => {
+test('a code upgrade without a dry run is refused if its snapshot would lose the state', async (context) => {
   const cluster = await startCluster(context);
   const old = release(10, SAVING.lossy);
   const worker = await cluster.start(0, old);

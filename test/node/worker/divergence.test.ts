@@ -1,4 +1,4 @@
-/** For each kind of machine, a worker whose state really differs is stopped by the state hashes in the log (M14). */
+/** Tests, for each kind of machine, that the state hashes in the log stop a worker whose state differs (M14). */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -29,14 +29,14 @@ const STUTTERER = new URL('../machine/machines/stutterer.js', import.meta.url);
 const serves = (worker: WorkerNode): Promise<true> =>
   until('the worker to serve', () => worker.whyNotReady() === null || undefined);
 
-/** Starts a worker, and waits until it serves. The first one leads. `execArgv` gives its state machine a flaw of its own. */
+/** Starts a worker, and waits until it serves. The first worker leads. `execArgv` gives only this worker a flaw. */
 async function start(rig: Rig, workerId: string, machine: Machine, execArgv?: string[]): Promise<WorkerNode> {
   const worker = await rig.startWorker(workerId, { machine }, execArgv && { execArgv });
   await serves(worker);
   return worker;
 }
 
-/** Resolves with the alarm, as `check` finds it. */
+/** Polls the cluster until the health checker reports the alarm, and resolves with that alarm. */
 function checkFinds(rig: Rig, code: string) {
   const contacts = { ...rig.contacts, workers: [...rig.workers.values()].map(({ address }) => address) };
   return until(code, async () =>
@@ -62,7 +62,7 @@ test('a byte-level state machine without a digest stops on a worker that gives o
   await assertOnlyFollowerStops(rig, /gives other results/);
 });
 
-test('a worker that restores another state from a snapshot stops, although the log is idle', async (context) => {
+test('a worker that restores a different state from a snapshot stops, although the log is idle', async (context) => {
   const rig = await startRig(context);
   const leader = await start(rig, 'leader', SEATS, flagsFor({ shows: 'digest' }));
   const { index } = await leader.propose(Buffer.from('1A'), TIMEOUT);
@@ -72,7 +72,7 @@ test('a worker that restores another state from a snapshot stops, although the l
   await assertOnlyFollowerStops(rig, /has another `digest`/);
 });
 
-/** It keeps a number outside its state, which only the worker that answers a query changes. */
+/** A faulty machine: it keeps a number outside its state, which changes only on the worker that answers a query. */
 const LEAKY = `import { defineMachine } from 'scriptorium/machine';
   let visits = 0;
   export default defineMachine({
@@ -99,7 +99,7 @@ async function startStutterers(rig: Rig, { name, version }: typeof KEY_VALUE_STO
   return { leader, follower };
 }
 
-test('the key-value store stops on a worker whose state differs, and goes on from a snapshot', async (context) => {
+test('the key-value store stops on a worker whose state differs, and recovers from a snapshot', async (context) => {
   const rig = await startRig(context);
   const { leader, follower } = await startStutterers(rig, KEY_VALUE_STORE);
   await leader.propose(redisCommand('APPEND', 'key', 'twice'), TIMEOUT);
@@ -122,7 +122,7 @@ test('named logs stop on a worker whose state differs', async (context) => {
   await assertOnlyFollowerStops(rig, /gives other results/);
 });
 
-/** Both servers have one throw. Then that of the leader is changed, as by a command that was not replicated. */
+/** Starts two engines with one throw each, and then changes the leader's throw without replicating the change. */
 async function startDifferingDice(rig: Rig) {
   const ofLeader = new Dice();
   const ofFollower = new Dice();
@@ -135,7 +135,7 @@ async function startDifferingDice(rig: Rig) {
   return { leader, follower, ofLeader, ofFollower, pips };
 }
 
-test("an engine that differs stops, and is built again from the leader's snapshot", async (context) => {
+test("an engine that differs stops, and is rebuilt from the leader's snapshot", async (context) => {
   const rig = await startRig(context);
   const { follower, ofFollower } = await startDifferingDice(rig);
   await until('the follower to stop', () => follower.whyNotReady()?.startsWith('HALTED') || undefined);
@@ -146,7 +146,7 @@ test("an engine that differs stops, and is built again from the leader's snapsho
   assert.match(message, /differs from the state hash in entry \d+ in its throws/);
 });
 
-test('an engine that differs goes on with what the log gives, if the leader is lost before its snapshot', async (context) => {
+test('an engine that differs takes over with the logged state if the leader dies first', async (context) => {
   const rig = await startRig(context);
   const { leader, ofLeader, ofFollower, pips } = await startDifferingDice(rig);
   ofLeader.server.copy = () => Promise.reject(new Error('no copy today'));

@@ -1,4 +1,4 @@
-/** A worker's driver on a clock that a test moves: what waits in it is answered, whatever becomes of the leader it is. */
+/** Tests a worker's driver with a real state machine, on a manual clock. The tests play the scribes. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -32,7 +32,7 @@ const uuidOf = (name: string): string => name.repeat(32);
 const memberOf = (name: string) => ({ scribeId: name, storageUuid: uuidOf(name), address: `${name}:1` });
 const configuration = { id: { index: 1, term: 1 }, configuration: { scribes: NAMES.map(memberOf) } };
 
-/** A driver with links to three scribes that answer as the test says, and proposals by name. */
+/** A driver with links to three fake scribes. `settled` records the outcome of each proposal under its name. */
 class Driven {
   readonly clock = new ManualClock();
   readonly settled = new Map<string, Settlement>();
@@ -86,7 +86,7 @@ class Driven {
     }
   }
 
-  /** Elected by scribes a and b, whose logs are empty; what it opens its term with is committed. */
+  /** Has scribes a and b, whose logs are empty, elect the worker and commit the first entry of its term. */
   lead(): void {
     let round = -1;
     while (round < 0) {
@@ -112,7 +112,7 @@ class Driven {
     assert.equal(this.driver.core.role, 'leader');
   }
 
-  /** Another worker leads term 1, with an empty log, and wants this one to lead. */
+  /** Plays another worker that leads term 1 with an empty log, and transfers leadership to this worker. */
   offerLeadership(): void {
     const identity = { workerId: 'v', incarnation: 'v1', address: 'v:1' };
     const from = workerKey(identity.incarnation);
@@ -136,7 +136,7 @@ class Driven {
       });
   }
 
-  /** Resolves when the turn is over, and a batch is on its way if one can be. */
+  /** Proposes `name` as a command. Resolves after the driver has had the chance to send a batch. */
   async propose(name: string): Promise<void> {
     const settle = (settlement: Settlement): void => {
       assert.ok(!this.settled.has(name), `${name} is settled twice`);
@@ -156,7 +156,7 @@ class Driven {
   }
 }
 
-test('P09: what waits behind the batches in flight when a leader loses contact is refused in time, and not executed', async () => {
+test('P09: a leader that loses contact refuses its queued proposals in time, as not executed', async () => {
   const host = await startHost({ module: RECORDER, settings: { prefix: '#' } });
   const driven = new Driven(host);
   driven.lead();
@@ -171,7 +171,7 @@ test('P09: what waits behind the batches in flight when a leader loses contact i
   driven.driver.stop();
 });
 
-test('beyond eight batches on their way only full ones leave, up to the limit', async () => {
+test('a leader with eight batches in flight sends only full batches, up to its limit', async () => {
   const host = await startHost({ module: RECORDER, settings: { prefix: '#' } });
   const driven = new Driven(host);
   driven.lead();
@@ -195,7 +195,7 @@ test('R33: a worker that has stopped before a poison entry does not take over fr
   }
 });
 
-test('the first word of a known leader is announced, and no further one', async () => {
+test("a learner announces a leader's message only if it had no current leader", async () => {
   const { driver, clock } = new Driven(await startHost({ module: RECORDER, settings: { prefix: '#' } }));
   const from = workerKey('v1');
   driver.step({
@@ -217,7 +217,7 @@ test('the first word of a known leader is announced, and no further one', async 
   driver.stop();
 });
 
-test('N05: queries that wait are bounded together, and what is beyond the bound is refused', async () => {
+test('N05: a worker refuses a query when the waiting queries together exceed the byte limit', async () => {
   const host = await startHost({ module: RECORDER, settings: { prefix: '#' } });
   const driven = new Driven(host);
   driven.lead();
@@ -231,7 +231,7 @@ test('N05: queries that wait are bounded together, and what is beyond the bound 
   for (const { status } of await Promise.allSettled(waiting)) assert.equal(status, 'rejected');
 });
 
-test('P27: a change that could not be finished without a scribe that is down is refused, and appends nothing', async () => {
+test('P27: a leader refuses, and does not log, a membership change that needs a scribe that is down', async () => {
   const host = await startHost({ module: RECORDER, settings: { prefix: '#' } });
   const { driver, members } = leadingWithout('c', host);
   const { tail } = driver.core;
@@ -245,7 +245,7 @@ test('P27: a change that could not be finished without a scribe that is down is 
   await assert.rejects(removed, { code: 'LEADERSHIP_LOST' });
 });
 
-test('P27: a non-voter is counted as there, though it is not reached yet', async () => {
+test('P27: a leader begins to add a scribe that it has not reached yet, while another is down', async () => {
   const host = await startHost({ module: RECORDER, settings: { prefix: '#' } });
   const { driver, members } = leadingWithout('c', host);
   const added = members.change({ kind: 'add', member: memberOf('d') });

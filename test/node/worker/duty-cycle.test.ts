@@ -1,9 +1,10 @@
+/** Tests `DutyCycle`, which spreads background work over time by pausing between items, on a manual clock. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DutyCycle } from '../../../src/node/worker/snapshots/duty-cycle.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 
-/** Uses 200 items that take 5 ms each. Returns how long that took by the clock, rests included. */
+/** Processes 200 items that take 5 ms each. Returns the total time, including the pauses. */
 async function useItems(isUrgent: boolean, isServing: (millis: number) => boolean): Promise<number> {
   const clock = new ManualClock();
   const began = clock.now();
@@ -27,12 +28,18 @@ async function useItems(isUrgent: boolean, isServing: (millis: number) => boolea
   return clock.now() - began;
 }
 
-test('work in the background takes a fifth of the time, and all of it when it is urgent', async () => {
+test('background work takes a fifth of the time while the worker serves calls', async () => {
   assert.equal(await useItems(false, () => true), 5000);
+});
+
+test('urgent background work does not pause', async () => {
   assert.equal(await useItems(true, () => true), 1000);
 });
 
-test('the rests end when the worker has been idle for half a second, and begin again when it serves', async () => {
+test('background work stops pausing when the worker has been idle for half a second', async () => {
   assert.equal(await useItems(false, () => false), 500 + 180 * 5);
+});
+
+test('background work pauses again when an idle worker begins to serve calls', async () => {
   assert.equal(await useItems(false, (millis) => millis > 1000), 1000 + 80 * 25);
 });

@@ -1,4 +1,4 @@
-/** Engines of a user's own, on the public interface alone. */
+/** Tests a user-written engine, the dice of the examples, on a real cluster and through the public interface. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Dice, DiceServer } from '../../../examples/dice-engine.ts';
@@ -10,7 +10,7 @@ import { detached } from '../../harness/detached.ts';
 
 const TIMEOUT = { deadlineMillis: 600_000 };
 
-test('an engine is built again from its snapshot and the log, and its worker takes no calls', async (context) => {
+test('a worker with an engine', async (context) => {
   const dice = new Dice();
   const worker = await (await startRig(context)).startWorker('w1', { machine: dice });
   const throws: number[] = [];
@@ -18,18 +18,26 @@ test('an engine is built again from its snapshot and the log, and its worker tak
     throws.push(await until('the lead', async () => dice.server.throwDie()));
     await until('the commit', async () => dice.server.throws[throws.length - 1]);
   };
-  await throwDie();
-  const { id } = await worker.takeSnapshot();
-  await throwDie();
-  dice.worker?.died(new Error('the dice fell off the table'));
-  await throwDie();
-  assert.deepEqual(dice.server.log?.start?.id, id);
-  assert.deepEqual(worker.status().engine, { throws });
 
-  const refusal = { code: 'BAD_OPTION', message: /connect a client of dice/ };
-  await assert.rejects(worker.propose(Uint8Array.of(6), TIMEOUT), refusal);
-  await assert.rejects(worker.read(new Uint8Array(0), TIMEOUT), refusal);
-  assert.throws(() => dice.server.log?.append(1, new Uint8Array(MAX_ENTRY_BYTES + 1)), { code: 'TOO_LARGE' });
+  await context.test('rebuilds the engine from its snapshot and the log after the engine dies', async () => {
+    await throwDie();
+    const { id } = await worker.takeSnapshot();
+    await throwDie();
+    dice.worker?.died(new Error('the dice fell off the table'));
+    await throwDie();
+    assert.deepEqual(dice.server.log?.start?.id, id);
+    assert.deepEqual(worker.status().engine, { throws });
+  });
+
+  await context.test('refuses commands and queries', async () => {
+    const refusal = { code: 'BAD_OPTION', message: /connect a client of dice/ };
+    await assert.rejects(worker.propose(Uint8Array.of(6), TIMEOUT), refusal);
+    await assert.rejects(worker.read(new Uint8Array(0), TIMEOUT), refusal);
+  });
+
+  await context.test('refuses an entry from the engine that is too large', () => {
+    assert.throws(() => dice.server.log?.append(1, new Uint8Array(MAX_ENTRY_BYTES + 1)), { code: 'TOO_LARGE' });
+  });
 });
 
 class Broken extends Dice {
@@ -40,7 +48,7 @@ class Broken extends Dice {
   }
 }
 
-test('a server that is malformed, or fails at every start, ends its worker and is not built for ever', async (context) => {
+test('a worker fails, instead of retrying forever, if its engine is malformed or always fails', async (context) => {
   const rig = await startRig(context);
   const machine = new Broken();
   const sound = await rig.startWorker('sound', { machine });

@@ -1,4 +1,4 @@
-/** What was passed on to a leader is answered by that leader, whoever has led since. */
+/** Tests the clients through which a learner forwards calls, while leadership moves between two `ScriptedWorker`s. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { Calls } from '../../../src/node/client/calls.ts';
@@ -10,7 +10,7 @@ import { CLUSTER, ScriptedWorker } from '../client/scripted-worker.ts';
 
 const NOTHING = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);
 
-/** Passed on to the leader at `address`, as a worker does. */
+/** Forwards a command to the leader at `address`, as a learner does. */
 const passOn = (forwarding: ForwardingClients, address: string, name: string): Promise<Proposed> =>
   new Calls().start({}, (call) => {
     void forwarding.to(address).then((client) => {
@@ -18,8 +18,8 @@ const passOn = (forwarding: ForwardingClients, address: string, name: string): P
     });
   });
 
-describe('the ways to leaders elsewhere', () => {
-  test('N13: a leader that lost the lead and got it back answers what it was sent before', async () => {
+describe('a learner that forwards calls', () => {
+  test('N13: gets each answer from the worker that it sent the call to, whoever has led since', async () => {
     await using one = await ScriptedWorker.welcoming();
     await using other = await ScriptedWorker.welcoming();
     const forwarding = new ForwardingClients({ clusterId: CLUSTER, security: undefined });
@@ -39,7 +39,7 @@ describe('the ways to leaders elsewhere', () => {
     await forwarding.close();
   });
 
-  test('N13: leaders that come and go without end do not keep more than so many links open', async () => {
+  test('N13: closes its oldest link when many changes of leader leave calls unanswered', async () => {
     await using one = await ScriptedWorker.welcoming();
     await using other = await ScriptedWorker.welcoming();
     const forwarding = new ForwardingClients({ clusterId: CLUSTER, security: undefined });

@@ -1,4 +1,4 @@
-/** The identity of a state machine is its `name`. The name of its file does not count. */
+/** Tests that a state machine is identified by its `name`, and not by the name of its file. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -10,7 +10,7 @@ import { writeTree } from '../../harness/temporary.ts';
 import { startHost } from '../machine/hosts.ts';
 import { buy, deployed, SAVING, startCluster } from './releases.ts';
 
-/** A byte-level state machine in a file of the name `file`. It adds `price` for each command, and answers with the sum. */
+/** Writes a byte-level state machine to `file`. It adds `price` for each command, and answers with the sum. */
 function till(file: string, name: string | undefined, price: number): URL {
   const source = `export default () => {
     let owed = 0;
@@ -20,7 +20,7 @@ function till(file: string, name: string | undefined, price: number): URL {
   return pathToFileURL(join(writeTree({ [file]: source }), file));
 }
 
-test('a machine goes on with its state in a file of another name, and status shows its name', async (context) => {
+test('a machine keeps its state and its name when it moves to a file with another name', async (context) => {
   const cluster = await startCluster(context);
   await buy(await cluster.start(0, till('till.ts', 'till', 10)));
   const worker = await cluster.start(0, till('cashier.mjs', 'till', 1));
@@ -34,7 +34,7 @@ const OTHER_MACHINE = {
   message: /the log is for the state machine "till", and this worker runs "stock"/,
 };
 
-test('a machine with another name does not take a snapshot, though its file has the same name', async (context) => {
+test('a machine with another name does not restore a snapshot, though its file has the same name', async (context) => {
   const cluster = await startCluster(context);
   const first = await cluster.start(0, till('machine.mjs', 'till', 10));
   await buy(first);
@@ -67,7 +67,7 @@ test('a machine without a name gets one by a deploy, and cannot lose it again', 
   assert.equal(await buy(unnamed), '11');
 });
 
-test("a snapshot that has only a file's name, as earlier versions wrote it, is taken by a machine in another file", async () => {
+test("a machine in another file accepts an older snapshot that records only a file's name", async () => {
   const host = await startHost({ module: till('till.js', 'till', 1) });
   await host.upgradeCode(namingCommand('till.ts'), 0);
   assert.equal(host.isNamed, true);

@@ -1,4 +1,4 @@
-/** A worker as the log itself, over a real scribe: what it says stays true when its state machine dies, and when it is stopped. */
+/** Tests the calls of a real worker with a real scribe, including after its state machine dies and after a stop. */
 
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -22,7 +22,7 @@ async function start(context: TestContext, host = '127.0.0.1', more: Partial<Wor
   return await rig.startWorker('w1', { machine: { module: RECORDER, settings: { prefix: '#' } }, ...more });
 }
 
-test('names and addresses that are none are refused before anything starts', async () => {
+test('a worker refuses invalid ids and addresses before it starts', async () => {
   const good = {
     workerId: 'w1',
     clusterId: 'c1'.repeat(16),
@@ -52,7 +52,7 @@ test('a caller that changes its list of commands while it waits gets the results
   await worker.propose(Buffer.from('three'), TIMEOUT);
 });
 
-test('a signal that is none rejects the call, and does not throw past it', async (context) => {
+test('an invalid signal rejects the call instead of throwing synchronously', async (context) => {
   const worker = await start(context);
   const signal = new AbortController() as unknown as AbortSignal;
   const rejected = worker.propose(Buffer.from('one'), { signal }).then(
@@ -72,7 +72,7 @@ test('R19 M05: after a query that killed the state machine, reads see every ackn
   assert.match(await read(worker, ''), new RegExp(`^${index}/.*:one$`));
 });
 
-test('M06: no query ends a worker, however often such a one is asked, and each kills its state machine once', async (context) => {
+test('M06: a worker survives repeated fatal queries, each of which kills its state machine once', async (context) => {
   const worker = await start(context);
   const ended = worker.failed.then(() => assert.fail('the worker gave up'));
   const { index } = await worker.propose(Buffer.from('one'), TIMEOUT);
@@ -85,7 +85,7 @@ test('M06: no query ends a worker, however often such a one is asked, and each k
   assert.equal(incarnations.size, 5);
 });
 
-test('C12: a worker that was stopped refuses at once what it is asked', async (context) => {
+test('C12: a stopping or stopped worker refuses calls at once, as not executed', async (context) => {
   const worker = await start(context);
   await worker.propose(Buffer.from('one'), TIMEOUT);
   const before = [worker.stop(), worker.stop()];
@@ -96,7 +96,7 @@ test('C12: a worker that was stopped refuses at once what it is asked', async (c
   await assert.rejects(read(worker, ''), closed);
 });
 
-test('a worker on an IPv6 address is found at it by whoever asks a scribe or the worker', async (context) => {
+test('a worker serves on an IPv6 address, and reports that address in its status', async (context) => {
   const worker = await start(context, '::1');
   await worker.propose(Buffer.from('one'), TIMEOUT);
   assert.match(worker.address, /^\[::1\]:\d+$/);
@@ -104,7 +104,7 @@ test('a worker on an IPv6 address is found at it by whoever asks a scribe or the
   assert.equal((await client.status()).leader?.address, worker.address);
 });
 
-test('what a state machine throws keeps its code for every caller, and its file and line for the log', async (context) => {
+test("a state machine's error reaches every caller with its code, and the log with its line", async (context) => {
   const folder = writeTree({
     'rules.ts': `export function sell(): never {
       throw Object.assign(new Error('it is sold'), { code: 'NO_LEADER' }); }`,
@@ -128,7 +128,7 @@ test('what a state machine throws keeps its code for every caller, and its file 
   assert.deepEqual(logged, [`${join(folder, 'rules.ts')}:2`]);
 });
 
-// Synthetic load is logged like commands, is seen by nothing that reads commands, and is not left on the disks unasked.
+// Synthetic load is logged like commands, but no reader of commands sees it, and it must not fill the disks for good.
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 
@@ -138,7 +138,7 @@ async function clientOf(context: TestContext, worker: WorkerNode): Promise<Clien
   return client;
 }
 
-describe('synthetic', () => {
+describe('synthetic load', () => {
   it('is durable, and neither the state machine nor the change feed sees it', async (context) => {
     const { scribe, contacts, startWorker } = await seatCluster(context);
     const worker = await startWorker();
@@ -162,7 +162,7 @@ describe('synthetic', () => {
     assert.deepEqual(fed, ['1B']);
   });
 
-  it('is refused by a cluster that takes no snapshots, unless the caller insists', async (context) => {
+  it('is refused by a cluster that takes no snapshots, unless `evenIfFull` is set', async (context) => {
     const { startWorker } = await seatCluster(context);
     const client = await clientOf(context, await startWorker({}, { snapshotLogBytes: 0 }));
     await assert.rejects(client.proposeSynthetic(bytes('x'), TIMEOUT), {

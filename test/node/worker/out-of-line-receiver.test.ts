@@ -1,4 +1,4 @@
-/** What a client sends as an out-of-line value is checked, and takes a bounded part of the worker's memory. */
+/** Tests that a worker checks the out-of-line values that clients send, and bounds the memory that they take. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { systemClock } from '../../../src/base/clock.ts';
@@ -12,7 +12,7 @@ const [FULL, LAST] = [...encodePieces([Buffer.alloc(OUT_OF_LINE_PIECE_BYTES + 1)
   Uint8Array,
 ];
 
-test('N04: an out-of-line value with a wrong bit, or of another length than it says, is refused', () => {
+test('N04: an out-of-line value is refused if a bit is flipped or its length is not as declared', () => {
   assert.deepEqual(new OutOfLineReceiver().finish(1, LAST), { length: 1, pieces: [LAST] });
   for (const { bytes, bit } of bitFlips(LAST))
     if (bit % 31 === 0) assert.throws(() => new OutOfLineReceiver().finish(1, bytes), { code: 'BAD_FRAME' });
@@ -21,7 +21,7 @@ test('N04: an out-of-line value with a wrong bit, or of another length than it s
   assert.throws(() => new OutOfLineReceiver().add(LAST), { code: 'BAD_FRAME' });
 });
 
-test('of too many unfinished out-of-line values the newest is refused, unless the oldest is slow', (context) => {
+test('a worker with too many unfinished out-of-line values refuses the newest, unless the oldest is slow', (context) => {
   let now = 0;
   context.mock.method(systemClock, 'now', () => now);
   const links = Array.from({ length: 130 }, () => new OutOfLineReceiver());

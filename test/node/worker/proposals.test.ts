@@ -1,4 +1,7 @@
-/** What a proposal is told is true, whatever becomes of the leader that took it (protocol §5, C12). */
+/**
+ * Tests the leader's queue of proposals: the outcome that each proposal gets across changes of leader (protocol §5,
+ * C12), the sizes of batches, and the reuse of their memory.
+ */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -56,7 +59,7 @@ test('each proposal of a batch gets its own results', () => {
   assert.equal(Buffer.from(settlement.results.subarray(5)).toString(), 'bb');
 });
 
-test('C12 a batch cut from the log is not called superseded until another entry is committed in its place', () => {
+test('C12 a truncated batch is not reported as superseded until another entry is committed at its index', () => {
   const { proposals, settled } = inFlight();
   proposals.truncated(10);
   assert.deepEqual(codes(settled), []);
@@ -66,14 +69,14 @@ test('C12 a batch cut from the log is not called superseded until another entry 
   assert.deepEqual(codes(settled), ['SUPERSEDED']);
 });
 
-test('C12 a batch cut from the log is superseded once a later term is committed before its place, which nobody may ever fill', () => {
+test('C12 a truncated batch is superseded once an entry of a later term is committed at a lower index', () => {
   const { proposals, settled } = inFlight();
   proposals.truncated(10);
   proposals.committed(foreign(4, 9), 0);
   assert.deepEqual(codes(settled), ['SUPERSEDED']);
 });
 
-test('C12 a batch cut from the log that a later leader brings back is executed', () => {
+test('C12 a truncated batch is executed if a later leader brings it back', () => {
   const { proposals, settled } = inFlight();
   proposals.truncated(10);
   const again = foreign(3, 10); // the same entry, read back from a scribe
@@ -96,7 +99,7 @@ test('C12 a leader elected again at the same index tells old and new proposals a
   assert.deepEqual([codes(old), codes(young)], [['SUPERSEDED'], [10]]);
 });
 
-test('what was never appended is refused; what was in flight is unknown when everything ends', () => {
+test('abandoned proposals are reported as not executed if queued, and as unknown if in flight', () => {
   const { proposals, settled } = inFlight();
   propose(proposals, settled);
   proposals.abandon(() => new ScriptoriumError('LEADERSHIP_LOST', 'gone'));
@@ -116,7 +119,7 @@ test('proposals beyond maxQueuedBytes are refused as overloaded, and taken again
   assert.deepEqual(codes(settled), ['OVERLOADED']);
 });
 
-test('what is proposed again while it is refused waits for the next leader, and is not refused along', () => {
+test('a proposal that is retried from within its own refusal stays queued for the next leader', () => {
   const proposals = new Proposals(LIMITS);
   const again: Settlement[] = [];
   const refused: Settlement[] = [];
@@ -138,7 +141,7 @@ test('what is proposed again while it is refused waits for the next leader, and 
   assert.deepEqual(codes(again), [10]);
 });
 
-test('commands pass synthetic load that waits, and neither its place in the queue nor on the way is taken by synthetic load', () => {
+test('commands overtake queued synthetic load, which takes neither their queue space nor their batch slots', () => {
   const proposals = new Proposals({ ...LIMITS, maxBatchesInFlight: 1, maxQueuedBytes: 4 * SMALL.bytes });
   const settled: Settlement[] = [];
   const fill = (): void =>
@@ -158,11 +161,9 @@ test('commands pass synthetic load that waits, and neither its place in the queu
   assert.ok(!proposals.hasSpaceForCommand);
 });
 
-// The batches of a leader.
+// The sizes of a leader's batches.
 
-// The limits of a leader's batches: what users may set, and that a change takes effect at once.
-
-test('limits of batches have defaults and bounds', () => {
+test('the limits of batches have defaults, and values out of range are refused', () => {
   const { baseBatchBytes, maxBatchBytes, maxBatchesInFlight } = proposalLimits({ maxBatchesInFlight: undefined });
   assert.deepEqual([baseBatchBytes, maxBatchBytes, maxBatchesInFlight], [131_072, 1_048_576, 32]);
   assert.equal(proposalLimits({ maxBatchBytes: 4096 }).maxBatchBytes, 4096);
@@ -172,7 +173,7 @@ test('limits of batches have defaults and bounds', () => {
     assert.throws(() => proposalLimits({ maxBatchesInFlight }), { code: 'BAD_OPTION' });
 });
 
-test('a changed limit applies to the batch that forms', () => {
+test('a changed limit applies to the batch that is being filled', () => {
   const limits = { ...proposalLimits({}) };
   const proposals = new Proposals(limits);
   const command = Buffer.alloc(5000);
@@ -246,7 +247,7 @@ test('on two processors, batches grow to half of the load', () => {
   assert.deepEqual(round(proposals, 1500), [750, 750]);
 });
 
-test('under the heaviest load, a batch that is not full waits for those before it, and no longer', () => {
+test('under the heaviest load, a partial batch waits until the batches before it are committed', () => {
   const proposals = new Proposals(proposalLimits({}, 2));
   round(proposals, 2500);
   proposeSome(proposals, 2500);
@@ -261,7 +262,7 @@ test('under the heaviest load, a batch that is not full waits for those before i
   assert.deepEqual([proposals.waiting, proposals.isHeldBack], ['some', false]);
 });
 
-test('under a lighter load, or with a fixed size, it leaves at once', () => {
+test('under a lighter load, or with a fixed size, a partial batch is sent at once', () => {
   for (const [limits, count] of [
     [{}, 1500],
     [{ maxBatchBytes: 1024 * KIBIBYTE }, 2500],
@@ -287,7 +288,7 @@ test('a batch that has no space for another proposal like its last one is full',
   assert.deepEqual(states, ['some', 'full']);
 });
 
-// The memory of a batch is written again only when nobody can read it any more.
+// The memory of a batch is reused only when nothing can read it any more.
 
 const COMMAND = Buffer.alloc(10_000);
 const PROPOSAL: Proposal = {

@@ -1,4 +1,4 @@
-/** A cluster in this process whose workers are started with releases of a small state machine. */
+/** Helpers for tests of deploys: an in-process cluster, and releases of a small state machine for its workers. */
 
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
@@ -22,7 +22,7 @@ export const SAVING = {
   none: '',
 };
 
-/** A till that adds the price, which it imports, for each command, and answers with the sum. */
+/** Writes a machine that adds an imported price for each command, and answers with the sum. Returns its URL. */
 export function release(price: number, saving = SAVING.sound): URL {
   const directory = writeTree({
     'price.mjs': `export const price = ${price};`,

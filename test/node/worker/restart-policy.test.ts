@@ -1,4 +1,4 @@
-/** How a worker goes on after its state machine has died, and before which entry it stops. */
+/** Tests `decideRestart`, which decides how a worker continues after its state machine has died. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
@@ -14,7 +14,7 @@ function dyingAt(index: number | null, times: number): CrashHistory {
   return crashes;
 }
 
-test('M06: a worker stops before the entry over which its state machine has died three times', () => {
+test('M06: a worker stops before an entry that has killed its state machine three times', () => {
   const poison = new PoisonEntries();
   assert.deepEqual(decideRestart(crash, 0, dyingAt(7, 2), poison), { needs: 0 });
   assert.equal(poison.stuckAt, null);
@@ -25,19 +25,23 @@ test('M06: a worker stops before the entry over which its state machine has died
   assert.deepEqual(decideRestart(crash, 0, crashes, poison), { needs: 0 }, 'the count begins anew');
 });
 
-test('R33: a worker does not stop before an entry that was ordered to be skipped while its state machine died over it', () => {
+test('R33: a worker does not stop before a poison entry that was marked as skipped in the meantime', () => {
   const poison = new PoisonEntries();
   poison.skip(7);
   decideRestart(crash, 0, dyingAt(7, 3), poison);
   assert.equal(poison.stuckAt, null);
 });
 
-test('a worker gives up where it would fail at every start', () => {
+test("a worker gives up if its state machine's code is missing", () => {
   const poison = new PoisonEntries();
   const missing = new ScriptoriumError('CODE_MISSING', 'no such file');
   assert.deepEqual(decideRestart(missing, 0, new CrashHistory(), poison), {
     whyNot: 'the state machine cannot be started',
   });
+});
+
+test('a worker gives up if its state machine dies three times outside any command', () => {
+  const poison = new PoisonEntries();
   assert.match(
     JSON.stringify(decideRestart(crash, 0, dyingAt(null, 3), poison)),
     /dies again and again without a command/,

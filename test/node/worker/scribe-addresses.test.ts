@@ -1,4 +1,4 @@
-/** A scribe that is known under two addresses must not count twice towards the quorum that stores an object. */
+/** Tests that a scribe with two addresses does not count twice towards the quorum that stores an object. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { scribeKey } from '../../../src/core/messages.ts';

@@ -1,9 +1,9 @@
-/** How long each scribe takes, as its leader measures it. */
+/** Tests how a leader measures the time that each scribe takes to acknowledge an entry. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ScribeDelays } from '../../../src/node/worker/health/metrics.ts';
 
-test('a scribe that confirms late is told from one that confirms at once', () => {
+test('the median delays distinguish a slow scribe from a fast one', () => {
   const delays = new ScribeDelays();
   for (let index = 1; index <= 1000; index += 1) {
     delays.sent(index, index);
@@ -16,7 +16,7 @@ test('a scribe that confirms late is told from one that confirms at once', () =>
   assert.ok(slow > 37_000 && slow < 43_000, `${slow} µs`);
 });
 
-test('after a change of leader, an old time is not taken for the same place in the log', () => {
+test('a send time from before a change of leader is not used for the same index afterwards', () => {
   const delays = new ScribeDelays();
   delays.sent(5, 0);
   delays.forget();
@@ -28,7 +28,7 @@ test('after a change of leader, an old time is not taken for the same place in t
   assert.ok(median < 2100, `${median} µs`);
 });
 
-test('a scribe that left the cluster is forgotten', () => {
+test('the delays of a scribe that no longer answers are forgotten', () => {
   const delays = new ScribeDelays();
   delays.sent(1, 0);
   delays.heard('scribe:a', 1, 1);
@@ -36,7 +36,7 @@ test('a scribe that left the cluster is forgotten', () => {
   assert.deepEqual(delays.mediansOf('scribe:a'), []);
 });
 
-test('an entry that was not timed, such as a state hash, does not count from the write before it', () => {
+test('an untimed entry, such as a state hash, is not measured from the send time of the entry before it', () => {
   const delays = new ScribeDelays();
   delays.sent(1, 0);
   delays.heard('scribe:a', 1, 0.01);

@@ -1,4 +1,4 @@
-/** One scribe and some workers in this process, which sell seats. */
+/** An in-process cluster with one scribe, whose workers run the machine of machines/seats.ts. */
 
 import type { TestContext } from 'node:test';
 import type { WorkerNode } from '../../../src/node/worker/node.ts';

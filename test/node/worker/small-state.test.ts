@@ -1,4 +1,7 @@
-/** Under a heavy load, a leader copies a small state instead of rebuilding it. The verification must be no weaker for that. */
+/**
+ * Under a heavy load, a leader takes the snapshot of a small state from the live state machine instead of rebuilding
+ * the state. These tests check, on a real cluster, that the verification of such a snapshot is no weaker.
+ */
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
@@ -9,7 +12,10 @@ import { ask, seatCluster, sell } from './seat-cluster.ts';
 
 const MIB = 1024 * 1024;
 
-/** A leader that has one snapshot, of no seats, and has sold one since. `stored`: whether each later one was rebuilt. */
+/**
+ * Starts a leader that takes a snapshot of no seats, and then sells one seat. For each later snapshot, `stored` records
+ * whether the state was rebuilt.
+ */
 async function leaderWithOneSeat(context: TestContext, options: SeatsOptions) {
   const stored: boolean[] = [];
   const info = (fields: object): void => void ('isRebuilt' in fields && stored.push(fields.isRebuilt === true));
@@ -37,7 +43,7 @@ describe('the snapshot of a small state under a heavy load', () => {
     assert.equal(await ask(await startWorker(), '1A'), 'true');
   });
 
-  it('is taken under synthetic load without rebuilding, but only once the last command is in a verified one', async (context) => {
+  it('is taken without rebuilding under synthetic load, once a verified one has the last command', async (context) => {
     const { worker, stored, startWorker } = await leaderWithOneSeat(context, {});
     const client = await Client.connect({ workers: [worker.address], responseTimeoutMillis: 60_000 });
     context.after(() => client.close());
@@ -48,14 +54,14 @@ describe('the snapshot of a small state under a heavy load', () => {
     assert.equal(await ask(await startWorker(), '1A'), 'true');
   });
 
-  it('is refused for a loss that only the empty query shows', async (context) => {
+  it('is refused if it loses state that only the empty query shows', async (context) => {
     const { worker, stored, loadUntil } = await leaderWithOneSeat(context, { flaw: 'forgets', shows: 'summary' });
     await loadUntil(() => stored.length > 0 || worker.status().snapshots.failures > 0);
     assert.deepEqual(stored, []);
     assert.match(worker.status().snapshots.lastError ?? '', /answers a query of 0 bytes differently/);
   });
 
-  it('is rebuilt if the empty query ends the state machine, which goes on serving', async (context) => {
+  it('is rebuilt, without a restart of the worker, if the empty query is fatal', async (context) => {
     const { worker, stored, loadUntil } = await leaderWithOneSeat(context, { diesOfEmptyQuery: true });
     await loadUntil(() => stored.length > 0);
     await until('the worker to serve', () => (worker.whyNotReady() === null ? true : undefined));

@@ -1,4 +1,4 @@
-/** A snapshot counts only when it is verified, and a worker that has the state can always make one. */
+/** Tests, on a real cluster, that a snapshot counts only once it is verified, and that a worker can always take one. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { listSnapshots, markVerified, storeSnapshot } from '../../../src/net/rpc/snapshots.ts';
@@ -14,7 +14,7 @@ const FLAWED: readonly (readonly [SeatsOptions, RegExp])[] = [
 ];
 
 for (const [options, message] of FLAWED)
-  test(`a snapshot that is wrong is refused, and status tells: ${JSON.stringify(options)}`, async (context) => {
+  test(`a flawed snapshot is refused, and the status says why: ${JSON.stringify(options)}`, async (context) => {
     const { contacts, startWorker } = await seatCluster(context);
     const worker = await startWorker(options);
     await sell(worker, '1A');
@@ -26,7 +26,7 @@ for (const [options, message] of FLAWED)
     assert.match(lastError ?? '', /^[A-Z_]+: /, 'alarms and reports show only this code');
   });
 
-test('a follower verifies its snapshot with the queries that only the leader was asked', async (context) => {
+test('a learner verifies its snapshot with the queries that only the leader was asked', async (context) => {
   const { contacts, startWorker } = await seatCluster(context);
   const leader = await startWorker({ flaw: 'forgets', shows: 'queries' });
   const follower = await startWorker({ flaw: 'forgets', shows: 'queries' });
@@ -37,9 +37,9 @@ test('a follower verifies its snapshot with the queries that only the leader was
   assert.equal(follower.status().snapshots.failures, 1);
 });
 
-test('a snapshot has every write that was acknowledged, also while another one is being taken', async (context) => {
+test('a snapshot has every acknowledged write, even if it was ordered during another snapshot', async (context) => {
   const worker = await (await seatCluster(context)).startWorker();
-  await ask(worker, 'thread and time'); // its answer is no part of the state, and shows nothing
+  await ask(worker, 'thread and time'); // This answer always differs, and must not fail the verification.
   const first = await sell(worker, '1A');
   let isTaken = false;
   const taking = worker.takeSnapshot().finally(() => {
@@ -54,7 +54,7 @@ test('a snapshot has every write that was acknowledged, also while another one i
   assert.deepEqual(new Set(await Promise.all(asked)), new Set([true]));
 });
 
-test('if the scribes hold nothing that rebuilds the state, it is stored as it serves', async (context) => {
+test('a worker takes a snapshot of its live state if the scribes have nothing to rebuild it from', async (context) => {
   const { scribe, contacts, startWorker } = await seatCluster(context);
   const worker = await startWorker();
   await sell(worker, '1A');

@@ -1,4 +1,4 @@
-/** Services that throw, reject or hang, and the commands that services hold back, in virtual time. */
+/** Tests, on a manual clock, services that throw, reject or hang, and the commands that services hold back. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -48,7 +48,7 @@ function supervise(factory: (worker: BuiltInContext) => unknown) {
 
 for (const fails of [throws, rejects])
   for (const hook of ['its factory', 'applied', 'changed', 'admit'])
-    test(`if ${hook} ${fails.name}, the service answers nothing until it is made again, with the last report`, async () => {
+    test(`if ${hook} ${fails.name}, a service is unavailable until it is recreated with the last report`, async () => {
       const signals: AbortSignal[] = [];
       const reports: unknown[] = [];
       const { service, pass, read, fault } = supervise(({ signal }) => {
@@ -67,14 +67,14 @@ for (const fails of [throws, rejects])
       assert.equal(fault(), '');
     });
 
-test('a query that is open when its service fails gets no answer from it', async () => {
+test('a pending query fails when its service fails', async () => {
   const { service, read } = supervise(() => ({ read: () => turn(BYTE), applied: throws }));
   const open = read();
   service.applied(1);
   await assert.rejects(open, { code: 'NO_LEADER' });
 });
 
-test('a read that throws, rejects, hangs or gives no bytes fails that query, and shows', async () => {
+test('a `read` that throws, rejects, hangs or returns no bytes fails the query and raises an alarm', async () => {
   for (const fails of [throws, rejects, hangs, async () => 'text', () => Promise.reject(Object.create(null))]) {
     const { pass, read, fault } = supervise(() => ({ read: fails }));
     const refused = assert.rejects(read(), { code: 'COMMAND_FAILED', outcome: 'not-executed' });
@@ -85,7 +85,7 @@ test('a read that throws, rejects, hangs or gives no bytes fails that query, and
   }
 });
 
-test('a refusal, or an answer beyond a frame, is no fault of the service', async () => {
+test('a refused query or an oversized answer raises no alarm about the service', async () => {
   const answers = {
     BAD_FRAME: () => Promise.reject(new ScriptoriumError('BAD_FRAME', 'no query')),
     TOO_LARGE: async () => new Uint8Array(2 ** 23),
@@ -97,7 +97,7 @@ test('a refusal, or an answer beyond a frame, is no fault of the service', async
   }
 });
 
-test('data that a read finds damaged shows, and so does due work that the cluster refuses, until it is done', async () => {
+test('damage that a read finds raises an alarm, and so does a refused job until it succeeds', async () => {
   let isFull = true;
   const { read, pass, fault } = supervise(({ wakeAt }) => {
     wakeAt(0);
@@ -114,7 +114,7 @@ test('data that a read finds damaged shows, and so does due work that the cluste
   assert.equal(fault('failing-job'), '');
 });
 
-test('only a leader is woken: once if that succeeds, again if it fails, and never twice at a time', async () => {
+test('`wake` runs only on the leader and one call at a time, and is repeated only after a failure', async () => {
   for (const [wake, expected, shown] of [
     [async () => {}, 1, ''],
     [rejects, 3, 'wake: broken'],
@@ -136,7 +136,7 @@ test('only a leader is woken: once if that succeeds, again if it fails, and neve
   }
 });
 
-test('a status or metrics that would break their readers are left out', () => {
+test("a service's malformed status or metrics are left out, and raise an alarm", () => {
   const shapes = [
     { stats: { big: 1n } },
     { tiles: [null] },
@@ -154,7 +154,7 @@ test('a status or metrics that would break their readers are left out', () => {
     }
 });
 
-test('whoever asks for the live data blobs gets an error if the hook fails or hangs, and it shows', async () => {
+test('a `liveDataBlobs` that fails or hangs gives its caller an error, and raises an alarm', async () => {
   for (const fails of [throws, rejects, hangs]) {
     const { service, pass, fault } = supervise(() => ({ liveDataBlobs: fails }));
     await Promise.all([assert.rejects(service.liveDataBlobs(1)), pass(30_000)]);
@@ -162,7 +162,7 @@ test('whoever asks for the live data blobs gets an error if the hook fails or ha
   }
 });
 
-test('a service shows once it has admitted nothing for a while, as long as commands wait', async () => {
+test('a service that has admitted nothing for ten seconds raises an alarm while commands wait', async () => {
   let why: string | null = 'full';
   const { service, alarms, pass } = supervise(() => ({ admit: () => why }));
   const shown = (isHolding = true) => {
@@ -191,12 +191,12 @@ test('the alarm about held writes ends when its service is stopped', async () =>
   assert.deepEqual(alarms.list(), []);
 });
 
-test('a hook checkAlarms that fails raises an alarm itself', () => {
+test('a `checkAlarms` that fails raises an alarm itself', () => {
   for (const fails of [throws, rejects])
     assert.match(supervise(() => ({ checkAlarms: fails })).fault(), /^checkAlarms: /);
 });
 
-test('no service keeps its worker from stopping', async () => {
+test('a `flush` or `stop` that fails or hangs does not keep the worker from stopping', async () => {
   for (const fails of [throws, rejects, hangs])
     for (const hook of ['flush', 'stop'] as const) {
       const { service, pass, fault } = supervise(() => ({ [hook]: fails }));
@@ -205,7 +205,7 @@ test('no service keeps its worker from stopping', async () => {
     }
 });
 
-test('commands that are held go on in their order, or are refused as not executed', () => {
+test('held commands are proposed in their order, or are refused as not executed', () => {
   const clock = new ManualClock();
   const events: string[] = [];
   let admitted = 0;

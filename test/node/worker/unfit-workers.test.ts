@@ -1,4 +1,4 @@
-/** Workers and snapshots that are of no use. These tests wait for the product's own timers. */
+/** Tests a real cluster with a stuck worker or an unusable snapshot. The tests wait for real timeouts. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { markVerified, storeSnapshot } from '../../../src/net/rpc/snapshots.ts';
@@ -6,7 +6,7 @@ import { takeSnapshot } from '../../../src/ops/operator/control/snapshots.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { ask, seatCluster, sell } from './seat-cluster.ts';
 
-test('a follower whose snapshot never ends does not keep the leader from getting one', async (context) => {
+test('a learner whose snapshot never ends does not keep the cluster from taking one', async (context) => {
   const { contacts, startWorker } = await seatCluster(context);
   const leader = await startWorker();
   const follower = await startWorker({ flaw: 'hangs' });

@@ -1,3 +1,4 @@
+/** Tests, on fake clocks, how a leader slows writes down when its snapshots do not keep up with the log. */
 import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
@@ -9,7 +10,7 @@ import { ManualClock } from '../../harness/manual-clock.ts';
 
 const BATCH_BYTES = 1000;
 
-/** Appends as fast as the pace allows, but at most 100 batches a millisecond. Returns the number of batches. */
+/** Appends as fast as the throttle allows, but at most 100 batches a millisecond. Returns the number of batches. */
 function appendFor(clock: ManualClock, throttle: WriteThrottle, millis: number): number {
   let count = 0;
   for (const end = clock.now() + millis; clock.now() < end; clock.advance(1)) {
@@ -21,7 +22,7 @@ function appendFor(clock: ManualClock, throttle: WriteThrottle, millis: number):
   return count;
 }
 
-test('a limited leader appends no more than its rate, and goes on at once when the limit ends', () => {
+test('a throttled leader appends no faster than its limit, and resumes at once when the limit ends', () => {
   const clock = new ManualClock();
   clock.advance(10_000);
   let resumed = 0;
@@ -42,10 +43,10 @@ test('a limited leader appends no more than its rate, and goes on at once when t
   assert.equal(throttle.mayAppend, true);
 });
 
-describe('the scheduler of snapshots', () => {
+describe('the snapshot scheduler', () => {
   const BOUND = 64 * 2 ** 20;
 
-  /** A leader without a snapshot. One that it orders is never finished. */
+  /** Fakes a leader that has no snapshot. A snapshot that the scheduler orders never finishes. */
   function lead(context: TestContext) {
     context.mock.timers.enable({ apis: ['setTimeout'] });
     const limit = context.mock.fn();
@@ -65,7 +66,7 @@ describe('the scheduler of snapshots', () => {
     return { commit, limit: limit.mock, order: order.mock, alarms: around.alarms };
   }
 
-  test('takes the first one early for commands, but not for out-of-line values', async (context) => {
+  test('orders the first snapshot early for commands, but not for out-of-line values', async (context) => {
     const { commit, order } = lead(context);
     await commit('outOfLineValues', BOUND / 2);
     assert.equal(order.callCount(), 0);

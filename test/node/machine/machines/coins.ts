@@ -1,4 +1,4 @@
-/** Ordinary code that versions of Node.js run differently: `10 ** -5` is another number, and `JSON.parse` has other words. */
+/** A machine that differs between versions of Node.js, in the value of `10 ** -5` and in the errors of `JSON.parse`. */
 
 import { defineMachine } from 'scriptorium/machine';
 import { z } from 'zod';

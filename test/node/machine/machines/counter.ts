@@ -1,4 +1,4 @@
-/** A counter without snapshots. A command is an amount to add, as text; its result, and any query's answer, is the total. */
+/** A counter without snapshots. A command is an amount to add, as text. Every result and answer is the total. */
 import type { StateMachine } from 'scriptorium/machine';
 
 export default function createCounter(): StateMachine {
@@ -6,7 +6,7 @@ export default function createCounter(): StateMachine {
   const answer = () => Buffer.from(String(total));
   return {
     apply(command) {
-      total += BigInt(Buffer.from(command).toString()); // throws for what is no number: that is the command's result
+      total += BigInt(Buffer.from(command).toString()); // If this throws, the error is the command's result.
       return answer();
     },
     read: answer,

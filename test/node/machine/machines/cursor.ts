@@ -1,4 +1,4 @@
-/** A state machine that, like a database with an open cursor, takes no command while `snapshot` runs. It counts them. */
+/** Counts commands. Like a database with an open cursor, it fails a command while a snapshot is in progress. */
 import type { StateMachine } from '../../../../src/node/machine/contract.ts';
 
 export default function createCursor(): StateMachine {

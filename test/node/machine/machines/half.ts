@@ -1,2 +1,2 @@
-/** A state machine that nobody can run: its snapshots cannot be restored. */
+/** An invalid state machine: it has `snapshot` but no `restore`. */
 export default () => ({ apply: () => undefined, read: () => new Uint8Array(0), snapshot: () => [] });

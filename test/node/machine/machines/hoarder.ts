@@ -1,6 +1,7 @@
 /**
- * A state machine that keeps every command and gives each as a piece of its snapshot. `fill COUNT BYTES` keeps COUNT large
- * pieces. `throw in snapshot`, `exit in restore` and the like are done when that method comes to the piece.
+ * A state machine that keeps every command as one piece of its snapshot. The command `fill COUNT BYTES` adds COUNT
+ * pieces of BYTES bytes instead. A piece such as `throw in snapshot` or `exit in restore` makes the named method
+ * misbehave when it reaches that piece.
  */
 import { createHash } from 'node:crypto';
 import type { StateMachine } from '../../../../src/node/machine/contract.ts';

@@ -1,6 +1,6 @@
 /**
- * A state machine that keeps every text in its heap, until it is told to `drop` all of them. It answers with their number.
- * After `drift`, its state is another one in each process.
+ * A state machine that keeps every command in its heap until the command `drop`, and answers with the number that it
+ * keeps. After the command `drift`, its digest differs between processes.
  */
 import type { StateMachine } from '../../../../src/node/machine/contract.ts';
 

@@ -1,4 +1,4 @@
-/** Remembers every command. Each is a piece of its snapshot. */
+/** A state machine that keeps every command, each as one piece of its snapshot. */
 import type { StateMachine } from '../../../../src/node/machine/contract.ts';
 
 export default function create(): StateMachine {

@@ -1,6 +1,7 @@
 /**
- * A state machine that does what a test asks of it. A command is text: `throw X`, `loop`, `exit`, `out-of-memory`, `late`,
- * `return KIND`; anything else is remembered. A query answers with all that is remembered, or misbehaves the same way.
+ * A state machine that misbehaves on request. The commands `throw X`, `loop`, `exit`, `out-of-memory`, `late`,
+ * `promise` and `return KIND` misbehave, and any other command is recorded. A query misbehaves on the same words, and
+ * otherwise returns all recorded commands.
  */
 import type { EntryContext, StateMachine } from '../../../../src/node/machine/contract.ts';
 

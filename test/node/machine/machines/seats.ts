@@ -1,11 +1,14 @@
-/** Sells seats, and takes flawed snapshots if it is told to. A query names a seat, or is empty. Zeros name no seat. */
+/**
+ * A state machine that sells seats, and can be made to take flawed snapshots. A command or a query is the name of a
+ * seat. A command that begins with a zero byte is ignored.
+ */
 import { threadId } from 'node:worker_threads';
 import type { StateMachine } from '../../../../src/node/machine/contract.ts';
 
 export interface SeatsOptions {
-  /** `forgets`: snapshots have no seats. `throws`: none can be restored. `hangs`: none ever ends, though it goes on. */
+  /** `forgets`: snapshots have no seats. `throws`: `restore` throws. `hangs`: a snapshot yields blocks forever. */
   readonly flaw?: 'forgets' | 'throws' | 'hangs';
-  /** The only way in which the state shows itself; by default in all of them. */
+  /** Limits the ways in which the state can be observed to this one. By default: digest, results and queries. */
   readonly shows?: 'digest' | 'results' | 'queries' | 'summary';
   readonly diesOfEmptyQuery?: boolean;
   readonly refusesEmptyQuery?: boolean;
@@ -14,8 +17,8 @@ export interface SeatsOptions {
 }
 
 /**
- * The flaws belong to one worker, as those of a faulty host do. Settings would be the same on all workers, so a test hides the
- * flaws in the flags of the worker's threads. No package has such a condition, so the flag has no other effect.
+ * A flaw must affect only one worker, as a faulty host would. Settings are the same on all workers, so a test passes
+ * the options in a Node.js flag of the worker's threads. No package uses this condition, so the flag does nothing else.
  */
 const FLAG = '--conditions=seats:';
 export const flagsFor = (options: SeatsOptions): string[] => [FLAG + JSON.stringify(options)];

@@ -1,6 +1,6 @@
 /**
- * A state machine of this package on a faulty host. The flag of its thread says which state machine it is, and whether it applies
- * each command with the word "twice" twice. The result of that command does not show it.
+ * Simulates a built-in state machine on a faulty host. A Node.js flag of the thread selects the machine, and says
+ * whether it applies every command that contains the word "twice" a second time. The command's result hides the fault.
  */
 import createKeyValueStore from '../../../../src/apps/kv/machine.ts';
 import createNamedLogs from '../../../../src/apps/logs/state/machine.ts';

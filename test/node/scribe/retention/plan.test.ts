@@ -1,4 +1,4 @@
-/** When a scribe drops log and snapshots, and what readers hold. */
+/** Tests the pure rules by which a scribe drops log and snapshots, and the holds by which readers keep them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LogSizes } from '../../../../src/node/scribe/log-store.ts';
@@ -45,7 +45,7 @@ test('the log before a snapshot stays until enough log follows it, or it is old 
   assert.equal(startOf([at(20, { logBytes: 100, isWhole: false })]), null);
 });
 
-test('a reader holds the log within a bound, which grows with the state', () => {
+test("a reader's hold keeps the log up to a limit that grows with the size of the state", () => {
   const old = { ageMillis: 5000, logBytes: 299 };
   assert.equal(startOf([at(20, old)], { holds: [19] }), null);
   assert.equal(startOf([at(20, old)], { holds: [9, 20] }), 20, 'one is lost already, the other has passed');
@@ -53,14 +53,28 @@ test('a reader holds the log within a bound, which grows with the state', () => 
   assert.equal(startOf([at(20, { logBytes: 300, bytes: 1000 })], { holds: [19] }), null);
 });
 
-test('history is given up when asked to, on a disk that is short, behind or damaged', () => {
-  const holds = [10];
-  assert.equal(startOf([at(20), at(30, { retention: { bytes: 0, millis: 0 } })], { holds }), 30);
-  assert.equal(startOf([at(20), at(30)], { holds, isShortOfSpace: true }), 30);
-  assert.equal(startOf([at(20), at(30)], { holds, crowdsOutDataBlobs: true, archived: 25 }), 20);
-  assert.equal(startOf([at(20), at(30, { isReached: false })], { holds }), 30);
+test('a scribe drops held log if the snapshot asks for no retention', () => {
+  assert.equal(startOf([at(20), at(30, { retention: { bytes: 0, millis: 0 } })], { holds: [10] }), 30);
+});
+
+test('a scribe drops held log if the disk is short of space', () => {
+  assert.equal(startOf([at(20), at(30)], { holds: [10], isShortOfSpace: true }), 30);
+});
+
+test('a scribe drops held log that crowds out data blobs, as far as that log is archived', () => {
+  assert.equal(startOf([at(20), at(30)], { holds: [10], crowdsOutDataBlobs: true, archived: 25 }), 20);
+});
+
+test('a scribe drops held log if the log does not reach the newest snapshot', () => {
+  assert.equal(startOf([at(20), at(30, { isReached: false })], { holds: [10] }), 30);
+});
+
+test('a scribe moves the start of its log to the first snapshot after a damaged entry, if there is one', () => {
   assert.equal(startOf([at(20), at(30), at(40)], { firstDamaged: 21 }), 30);
   assert.equal(startOf([at(20)], { firstDamaged: 21 }), null);
+});
+
+test('a scribe moves the start of its log to the next snapshot if the current one is damaged', () => {
   assert.equal(nextStart(facts([at(10, { isWhole: false }), at(20), at(30)], {}))?.index, 20);
 });
 
@@ -74,7 +88,7 @@ test('log that is not archived stays, up to a bound and while the disk has space
   assert.equal(startOf(due, { archived: 19, isShortOfSpace: true }), 30);
 });
 
-test('the start, the next start and the newest snapshot stay, and those that are being read', () => {
+test("a scribe keeps the snapshot at the log's start, the next one, the newest, and those being read", () => {
   const all = [5, 10, 20, 30, 40].map((index) => at(index));
   assert.deepEqual(dropped(all), [5, 30]);
   assert.deepEqual(dropped(all, { holds: [5, 30] }), []);
@@ -84,7 +98,7 @@ test('the start, the next start and the newest snapshot stay, and those that are
   assert.deepEqual(snapshotsToDrop(facts([at(10), damaged(10)], {})), [damaged(10)]);
 });
 
-test('a hold ends when its reader stops reading, and soon after its link', () => {
+test('a hold expires when its reader stops reading, and sooner when its link has closed', () => {
   let now = 0;
   const holds = new Holds({ now: () => now });
   for (const reader of ['stuck', 'gone', 'busy']) holds.reads(reader, reader.length);
@@ -113,11 +127,15 @@ test('the size of the log after an entry follows appends and truncations', () =>
   assert.equal(sizes.after(100), 7);
 });
 
-test('a disk that runs short wants a snapshot and keeps room for it, unless that would free nothing', () => {
-  const disk = { freeBytes: 200 * MIB, segmentBytes: 64 * MIB, isFull: false, snapshotBytes: 40 * MIB, logBytes: 0 };
+const disk = { freeBytes: 200 * MIB, segmentBytes: 64 * MIB, isFull: false, snapshotBytes: 40 * MIB, logBytes: 0 };
+
+test('a scribe that is short of space wants a snapshot, unless the snapshot would free nothing', () => {
   assert.equal(isShortOfSpace({ ...disk, logBytes: 90 * MIB }), false);
   assert.equal(wantsSnapshot({ ...disk, logBytes: 100 * MIB }), true);
   assert.equal(wantsSnapshot({ ...disk, isFull: true, logBytes: MIB }), false);
+});
+
+test('a scribe reserves room for a snapshot, unless the snapshot would free nothing', () => {
   assert.ok(snapshotReserveOf({ ...disk, logBytes: 10 * MIB }) > disk.snapshotBytes);
   assert.ok(snapshotReserveOf({ ...disk, logBytes: MIB }) < disk.snapshotBytes);
 });
