@@ -71,7 +71,7 @@ const FILES = {
     'node/worker/divergence',
     'node/worker/small-state',
     'node/worker/snapshots',
-    'node/worker/unfit-workers',
+    'node/worker/unusable-workers',
     'ops/archive/s3',
     'ops/operator/archive/readers',
     'ops/operator/archive/restore',
@@ -166,7 +166,7 @@ const WAITING = [
   'net/rpc/status-queries',
   'node/client/far-away',
   'node/client/leader-finder',
-  'node/worker/unfit-workers',
+  'node/worker/unusable-workers',
 ];
 
 export const mostlyWaits = (file) => isAmong(WAITING, file);

@@ -254,7 +254,7 @@ for (const declaration of ['const', 'export const'])
   });
 
 for (const external of [[], ['scriptorium']])
-  test(`a machine in the application's bundle is refused with advice to build it (external: [${external}])`, async () => {
+  test(`a machine in the application's bundle is refused with build advice (external: [${external}])`, async () => {
     const at = project({
       'shop.mjs': `${IMPORT} export default ${shop()};`,
       'app.mjs': application("import machine from './shop.mjs';"),

@@ -41,6 +41,9 @@ test('a node without peers', async (context) => {
 
   await context.test('keeps a second node from starting in its directory', async () => {
     await assert.rejects(start({ directory }), { code: 'LOCKED', outcome: 'not-executed' });
+  });
+
+  await context.test('cannot be started with an option that is a function', async () => {
     await assert.rejects(start({ directory, zone: (() => {}) as never }), { code: 'BAD_OPTION' });
   });
 

@@ -6,7 +6,7 @@ import { silentLogger } from '../../../src/base/log.ts';
 import { DataBlobKeeper, type KeeperOptions } from '../../../src/node/scribe/blobs/data-blob-keeper.ts';
 
 test('a scribe evicts only data blobs that its catalog lists as live', async () => {
-  // If any other data blob were evicted, an export would not notice that it is missing.
+  // A tool that reads this disk alone, such as an export, learns from the catalog which data blobs are absent.
   const ids = [1, 2, 3, 4];
   const removed: number[] = [];
   const keeper = new DataBlobKeeper({

@@ -496,7 +496,10 @@ describe('read tokens', { concurrency: true }, () => {
       now = millis;
       return macOf(keys.current(), RANGES.encode([ALL_OF_SMALL]));
     };
-    const [first, late, second] = [signAt(0), signAt(29_999), signAt(30_000), signAt(59_999)];
+    const first = signAt(0);
+    const late = signAt(29_999);
+    const second = signAt(30_000);
+    signAt(59_999);
     for (const mac of [first, late, second]) keys.check([ALL_OF_SMALL], mac);
     now = 60_000;
     assert.throws(() => keys.check([ALL_OF_SMALL], first), { code: 'FORBIDDEN' });
