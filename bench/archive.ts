@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- archive [ROUNDS] [URL] [KEY_FILE]`: what an archive costs of the throughput with 1,000 writes in flight. Two
- * clusters of three scribes and a worker are measured in turn, one of them with an archive: at URL, or in a temporary folder.
- * Ends with 1 if it costs more than 10 %, or if the archive has not kept up.
+ * `npm run bench -- archive [ROUNDS] [URL] [KEY_FILE]` measures how much throughput an archive costs, with 1,000 writes
+ * in flight. Two clusters of three scribes and a worker are measured in turn. One of them has an archive, at URL or in
+ * a temporary folder. Exits with 1 if the archive costs more than 10 %, or if it has not kept up.
  */
 
 import assert from 'node:assert/strict';
@@ -18,9 +18,9 @@ const ROUND_SECONDS = 3;
 const rounds = roundsAsked(9);
 const [url, keyFile] = process.argv.slice(3);
 
-/** The processor time of an S3 server is not in it. */
+/** The result of one round. The processor time of an S3 server is not included. */
 interface Round extends Writes {
-  /** Of the archive, when the load ends. */
+  /** How far the archive is behind the log when the load ends. */
   readonly lagMillis: number;
 }
 
@@ -32,12 +32,12 @@ async function measure({ cluster, client }: Subject): Promise<Round> {
     return archive?.progress?.lagMillis ?? 0;
   };
   const lagMillis = await lagOf();
-  // What is left must not slow down the other cluster.
+  // The archive's backlog must not slow down the round of the other cluster.
   await until('the archive has caught up', async () => (await lagOf()) === 0 || undefined);
   return { ...writes, lagMillis };
 }
 
-/** Snapshots slow some rounds and not others, and they are part of the cost. A median would count all of them or none. */
+/** Returns the mean. Snapshots are part of the cost but slow only some rounds, so a median would count all or none. */
 const meanOf = (all: readonly Round[], field: keyof Round): number =>
   all.reduce((sum, round) => sum + round[field], 0) / all.length;
 

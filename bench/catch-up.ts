@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- catch-up [ROUNDS]`: what a reader of an old named log costs small appends at a fixed rate, and how fast it reads
- * from the scribes beside through a worker. The reader has a thread of its own, so that it does not delay the writer's clock.
+ * `npm run bench -- catch-up [ROUNDS]` measures how much a reader of an old named log delays small appends at a fixed
+ * rate. It also compares reading directly from the scribes with reading through a worker. The reader runs in its own
+ * thread, so that it does not disturb the writer's timing.
  */
 import { once } from 'node:events';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
@@ -20,7 +21,7 @@ const APART_MILLIS = 4;
 const OPTIONS = { deadlineMillis: 60_000 };
 const READERS = ['none', 'from the scribes', 'through the worker'] as const;
 
-/** Resolves with the bytes that it has read while the appends of one round are made. */
+/** Reads the old log again and again for the length of one round. Resolves to the number of bytes read. */
 async function readForRound(logs: NamedLogs): Promise<number> {
   const end = performance.now() + APPENDS * APART_MILLIS;
   for (let bytes = 0; ; )
@@ -30,6 +31,7 @@ async function readForRound(logs: NamedLogs): Promise<number> {
     }
 }
 
+/** Runs in the reader's thread. Each message starts a round, and is answered with the number of bytes read. */
 async function serveReads(): Promise<void> {
   const client = await Client.connect({ workers: [workerData] });
   const withoutReadTokens = Object.assign(await Client.connect({ workers: [workerData] }), { readRanges: undefined });
@@ -39,7 +41,7 @@ async function serveReads(): Promise<void> {
   });
 }
 
-/** No append waits for the one before. Resolves with the p99 in milliseconds. */
+/** Appends at a fixed rate, without waiting for earlier appends. Resolves to the p99 latency in milliseconds. */
 async function appendAtFixedRate(logs: NamedLogs): Promise<number> {
   const log = logs.log('small');
   const start = performance.now();

@@ -1,8 +1,10 @@
 /**
- * `npm run bench -- embedded [ROUNDS [NODES [CHECKOUT]]]`: what a call through `startNode` costs, beside one of a `WorkerNode` that
- * runs with its scribe in the caller's own thread, from this build or that in CHECKOUT. The result is the processor time of all
- * threads of the process that leads. Each has its own, so that neither pays for the other's timers and garbage. The other scribes
- * of the NODES (3) run here. Ends with 1 if a ratio misses its target.
+ * `npm run bench -- embedded [ROUNDS [NODES [CHECKOUT]]]` measures what the thread of `startNode` adds to a call. The
+ * baseline is a `WorkerNode` that runs with its scribe in the caller's own thread, from this build or from CHECKOUT.
+ *
+ * The result is the processor time of all threads of the leader's process. The two subjects run in separate processes,
+ * so that neither pays for the other's timers and garbage. Each cluster has NODES scribes (default 3), and all but the
+ * first run in this parent process. Exits with 1 if a ratio misses its target.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -21,7 +23,10 @@ import { inTurn, medianRatio, roundsAsked } from './rounds.ts';
 import type machine from './typed/machine.ts';
 
 const TARGET = 1.2;
-/** Rounds are short, so that both meet the same machine. V8 compiles the path of a lone call only after thousands of them. */
+/**
+ * Rounds are short, so that both subjects meet the same conditions on the host. The warm-up is long, because V8
+ * optimizes the path of a single call only after thousands of calls.
+ */
 const LOADS = [
   { inFlight: 1, calls: 100, warmUpCalls: 5000 },
   { inFlight: 1000, calls: 10_000, warmUpCalls: 100_000 },
@@ -30,7 +35,7 @@ const MACHINES = {
   'src/tools/load/counter.js': ['write of 256 bytes', 'read'],
   'bench/typed/machine.js': ['typed command', 'typed query'],
 } as const;
-/** The first snapshot applies the whole log again, and would fall into the rounds of one subject and the warm-up of the other. */
+/** The first snapshot applies the whole log again, and might fall into the measured rounds of only one subject. */
 const NO_SNAPSHOTS = { snapshotLogBytes: 0 };
 const HOST = '127.0.0.1';
 const OWN_BUILD = new URL('..', import.meta.url);
@@ -42,7 +47,10 @@ const baseBuild = checkout === undefined ? OWN_BUILD : pathToFileURL(join(checko
 
 type Name = (typeof MACHINES)[keyof typeof MACHINES][number];
 type Round = { name: Name; inFlight: number; calls: number };
-/** Each server has a directory of certificates in `root`, unless it is alone: `startNode` then has no TLS either. */
+/**
+ * The baseline's cluster. Each server has a directory of certificates in `root`, except in a cluster of one node, for
+ * which `startNode` uses no TLS either.
+ */
 type Plain = { root: string; cluster: ClusterFile; ports: number[] };
 type Subject = { module: string } & ({ plain: Plain } | { node: NodeSettings });
 
@@ -70,7 +78,7 @@ async function start(build: URL, subject: Subject): Promise<LogService & { ready
   return startWorker(clusterFile, { ...place, ...NO_SNAPSHOTS, machine });
 }
 
-/** In the process that is measured. Answers each round with the microseconds for a call. */
+/** Runs in a measured process. Answers each round with the processor time of one call, in microseconds. */
 async function serve(subject: Subject): Promise<void> {
   const build = 'node' in subject ? OWN_BUILD : baseBuild;
   const service = await start(build, subject);
@@ -139,7 +147,7 @@ async function plainCluster(root: string, ports: number[]): Promise<Plain> {
   return { root, cluster, ports };
 }
 
-/** A copy of this build's machine that imports the packages of the base, whose own machine may differ. */
+/** Copies this build's machine to where it imports the baseline's packages. The baseline's own machine may differ. */
 async function copyForBase(module: string, root: string): Promise<string> {
   await mkdir(join(root, 'node_modules'));
   await symlink(new URL('..', baseBuild), join(root, 'node_modules/scriptorium'));

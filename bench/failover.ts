@@ -1,4 +1,7 @@
-/** `npm run bench -- failover [ROUNDS]`: the write gaps after the loss of a leader, default settings, three scribes and workers. */
+/**
+ * `npm run bench -- failover [ROUNDS]` measures how long writes stop after the leader is killed or frozen, in a cluster
+ * with default settings.
+ */
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 import { describeGaps, FROZEN, KILLED, writeGaps } from '../test/e2e/write-gap.ts';
 import { roundsAsked } from './rounds.ts';

@@ -1,7 +1,9 @@
 /**
- * `npm run bench -- follow [BYTES]`: how long after its writer has the answer a follower of a quiet log has a record, at each of
- * five workers. The leader sends the log to three others; the last gets only what is committed. Writer and follower share this
- * process and its clock, but no connection. A negative delay means that the follower was first.
+ * `npm run bench -- follow [BYTES]` measures the time from the acknowledgement of an append until a client that follows
+ * the otherwise idle named log receives the record. A negative delay means that the following client was first.
+ *
+ * The delay is measured at each of five workers. The leader replicates to three learners, and the fourth receives only
+ * committed entries. Both clients share this process and its clock, but no connection.
  */
 
 import { NamedLogs } from '../src/apps/logs/client/named-logs.ts';
@@ -9,15 +11,15 @@ import { pause } from '../src/base/clock.ts';
 import { Client } from '../src/node/client/client.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 
-/** A phase ends after so many rounds or so much time, whichever comes first: on a busy machine a round takes 50 ms. */
+/** A phase ends after `rounds` or after `millis`, whichever comes first. On a busy machine a round takes 50 ms. */
 const WARM_UP = { rounds: 100, millis: 1000, quietMillis: 0 };
-/** The quiet is long enough for every thread to fall asleep. */
+/** The pause before each append, `quietMillis`, is long enough for every thread to fall asleep. */
 const SAMPLING = { rounds: 100, millis: 2500, quietMillis: 10 };
 const DEADLINE_MILLIS = 60_000;
 const RECORD = Buffer.alloc(Number(process.argv[2] ?? 256));
 
 async function delaysAt(id: string, address: string, writer: NamedLogs): Promise<number[]> {
-  // A client leaves a worker only if that refuses it, and every worker serves reads.
+  // The client stays at this worker. A client moves only when it is refused, and every worker serves reads.
   await using client = await Client.connect({ workers: [address], discover: false });
   const follow = new NamedLogs(client).log(address).follow();
   const log = writer.log(address);

@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- growing [ROUNDS [DIRECTORY]]`: a log that grows by entries of 64 KiB, beside fio, which writes as much
- * to a new file, as durably and with as many writes in flight. Then small appends to the same log. Needs fio, and a
- * disk that nothing else uses: bytes and flushes are the device's own counts. Ends with 1 if a target is missed.
+ * `npm run bench -- growing [ROUNDS [DIRECTORY]]` compares a log that grows by entries of 64 KiB with fio. fio writes
+ * the same amount to a new file, as durably and with as many writes in flight. Small appends to the same log follow.
+ * Needs fio, and a disk that nothing else uses, because bytes and cache flushes are read from the device's counters.
+ * Exits with 1 if a target is missed.
  */
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -15,7 +16,7 @@ import { roundsAsked } from './rounds.ts';
 const MIB = 1024 * 1024;
 const ENTRY = randomBytes(64 * 1024);
 const SMALL_ENTRY = randomBytes(100);
-/** One segment, so that each round includes the making of the next one. */
+/** The bytes of one round. They fill one segment, so that each round includes creating the next segment. */
 const BYTES = 64 * MIB;
 const SMALL_APPENDS = 500;
 const TARGET = { bandwidth: 0.85, written: 1.15, flushes: 1.15 };
@@ -79,7 +80,7 @@ try {
   for (const inFlight of [16, 1]) {
     const directory = join(place, 'log');
     const growing = await DurableLog.open({ directory, create: true });
-    await runLog(growing, inFlight); // the first segment has its zeros from the start
+    await runLog(growing, inFlight); // Not counted, because the first segment was filled with zeros in advance.
     const runs: { fio: Run; log: Run }[] = [];
     while (runs.length < rounds) runs.push({ log: await runLog(growing, inFlight), fio: runFio(inFlight) });
     const flushes = await flushesOfSmallAppend(growing);

@@ -1,4 +1,4 @@
-/** Key-value writes against clusters of this machine, for benchmarks that compare them in turn. */
+/** Measures key-value writes on local clusters, for benchmarks that compare several clusters in turn. */
 import assert from 'node:assert/strict';
 import { Client } from '../src/node/client/client.ts';
 import { Cluster, type ClusterOptions } from '../src/tools/cluster/cluster.ts';
@@ -21,7 +21,7 @@ export interface Writes {
   readonly cpuMicros: number;
 }
 
-/** Starts a cluster of each kind, with one worker and a client, for the time of `use`. */
+/** Starts a cluster with one worker and a client for each set of options, calls `use`, and stops the clusters. */
 export async function withSubjects(
   [kind, ...others]: readonly ClusterOptions[],
   use: (subjects: readonly Subject[]) => Promise<void>,

@@ -1,4 +1,7 @@
-/** `npm run bench -- readme [SECONDS]`: prints the table of README.md. It needs etcd and Redis, and fails if any call does. */
+/**
+ * `npm run bench -- readme [SECONDS]` prints the performance table of README.md. It needs etcd and Redis, and fails if
+ * any call fails.
+ */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -27,7 +30,7 @@ const warmupSeconds = Math.min(3, seconds - 1);
 
 type Call = () => Promise<unknown>;
 
-/** Runs `scriptorium bench`, in which the key-value store takes turns with the others. */
+/** Runs `scriptorium bench`, which measures the key-value store in turn with etcd and Redis. */
 function measureStores(): BenchRun {
   const directory = mkdtempSync(join(tmpdir(), 'scriptorium-readme-'));
   const file = join(directory, 'run.json');
@@ -40,7 +43,7 @@ function measureStores(): BenchRun {
   }
 }
 
-/** The results with one call in flight and with `many`, on a new cluster. */
+/** Starts a cluster, and returns the results with one call in flight and with `many` calls in flight. */
 async function measure(
   machine: string,
   many: number,

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- redis [ROUNDS]`: `redis-benchmark` against a cluster with Redis servers, in turn with a plain server that fsyncs
- * every write, and with that server behind a relay that only passes bytes on. Then the gap in writes when the leader is killed.
+ * `npm run bench -- redis [ROUNDS]` runs `redis-benchmark` in turn against three targets: a plain Redis that fsyncs
+ * every write, the same Redis behind a relay that only passes bytes on, and a cluster with Redis as its engine. It then
+ * measures how long writes stop when the cluster's leader is killed.
  */
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
@@ -22,7 +23,7 @@ const KILLS = 11;
 const rounds = Number(process.argv[2] ?? 3);
 if (!Number.isSafeInteger(rounds) || rounds < 1) throw new Error('the number of rounds is a whole number from 1');
 
-/** Requests a second, for each of COMMANDS. */
+/** Returns the requests per second for each of COMMANDS. */
 async function measure(port: string, { pipeline, requests }: (typeof LOADS)[number]): Promise<readonly number[]> {
   const load = ['-c', '50', '-P', `${pipeline}`, '-n', `${requests}`, '-t', COMMANDS.join(','), '--csv'];
   const { code, stdout, stderr } = await runCommand('redis-benchmark', '-p', port, ...load);
@@ -67,15 +68,20 @@ async function compare(cluster: Cluster): Promise<void> {
   }
 }
 
-/** The time between two answers for a client of the other worker, which writes all the time and connects again at once. */
+/**
+ * Kills the leader, and returns the milliseconds between the last reply before and the first reply after. The client
+ * writes to the other worker without pause, and reconnects at once.
+ */
 async function gap(cluster: Cluster): Promise<number> {
   const { leader, learner } = await roles(cluster);
   const writer = await RedisClient.connect(learner.redis);
   let count = 0;
   let lastAnswer = 0;
   const writing = (async () => {
-    while (typeof (await writer.call('INCR', 'n').catch(() => null)) === 'number')
-      [count, lastAnswer] = [count + 1, performance.now()];
+    while (typeof (await writer.call('INCR', 'n').catch(() => null)) === 'number') {
+      count += 1;
+      lastAnswer = performance.now();
+    }
     for (;;) {
       const again = await RedisClient.connect(learner.redis);
       const reply = await again.call('INCR', 'n').catch(() => null);

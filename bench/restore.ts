@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- restore [MIB]`: how fast a new worker restores a snapshot from three scribes, from its start until it has the
- * state. Each measurement stands beside what any restore must do, measured in the same run: hash the bytes, and copy them to new memory.
+ * `npm run bench -- restore [MIB]` measures how fast a new worker restores a snapshot from three scribes, from its
+ * start until it has the state. The baseline is the work that any restore must do: copying and hashing the bytes.
  */
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
@@ -20,7 +20,7 @@ const ROUNDS = 3;
 const POLL_MILLIS = 40;
 const LONG_WAIT = { responseTimeoutMillis: 60_000 };
 const VALUE = randomBytes(1024);
-/** Each command adds about so much to the state. */
+/** Each command adds about this many bytes to the state. */
 const COMMAND_BYTES = 64 * VALUE.length;
 
 const KEEPER = `export default () => {
@@ -87,7 +87,8 @@ const MACHINES: Record<string, ClusterOptions> = {
 for (const [name, options] of Object.entries(MACHINES))
   await Cluster.with({ ...options, workers: 1, workerFlags: ['--snapshot-log-mib', '0'] }, async (cluster) => {
     const snapshot = await fill(cluster.workers[0]!.address, mebibytes * MEBIBYTE);
-    const [restores, bare]: [number[], number[]] = [[], []];
+    const restores: number[] = [];
+    const bare: number[] = [];
     for (let round = 0; round < ROUNDS; round += 1) {
       restores.push(await restoreMillis(cluster, snapshot));
       bare.push(bareMillis(snapshot));

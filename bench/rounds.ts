@@ -1,7 +1,7 @@
-/** Measures several subjects in turn, so that all of them meet the same machine. */
+/** Measures several subjects in turn, so that changing load on the host affects all of them alike. */
 import { median } from '../src/base/statistics.ts';
 
-/** The number of rounds that the first argument asks for. */
+/** Returns the number of rounds that the first command-line argument gives, or `byDefault`. */
 export function roundsAsked(byDefault: number): number {
   const rounds = Number(process.argv[2] ?? byDefault);
   if (!Number.isSafeInteger(rounds) || rounds < 1) throw new Error('the number of rounds is a whole number from 1');
@@ -9,8 +9,8 @@ export function roundsAsked(byDefault: number): number {
 }
 
 /**
- * Resolves with the results of each subject. A first round, in which the code is compiled, does not count. With `alternates`,
- * every other round takes the subjects in the opposite order.
+ * Measures each subject once per round, and resolves to the results of each subject. An extra first round warms up the
+ * code and does not count. With `alternates`, every other round takes the subjects in the opposite order.
  */
 export async function inTurn<Subject, Result>(
   subjects: readonly Subject[],
@@ -25,6 +25,6 @@ export async function inTurn<Subject, Result>(
   return all.map(({ results }) => results);
 }
 
-/** The median of the rounds, each compared with its neighbour in time. */
+/** Divides each value by the baseline of the same round, and returns the median of these ratios. */
 export const medianRatio = (values: readonly number[], base: readonly number[]): number =>
   median(values.map((value, round) => value / base[round]!))!;

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- sick-scribe [SECONDS]`, as root: what a stalled or full scribe costs, beside a dead one. Three clusters
- * are written to at the same time, so that they meet the same machine. Ends with 1 if a target is missed.
+ * `npm run bench -- sick-scribe [SECONDS]` compares the cost of a stalled or full scribe with the cost of a dead one.
+ * Three clusters take writes at the same time, so that all meet the same conditions on the host. Needs root. Exits
+ * with 1 if a target is missed.
  */
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -16,7 +17,7 @@ const BOUND_MEBIBYTES = 64;
 const MIN_RATE = 0.8;
 const MAX_LOG = 2;
 const CALLERS = 16;
-/** The state has 8 MiB. */
+/** With this many keys, the state has 8 MiB. */
 const KEYS = 2048;
 const VALUE = Buffer.alloc(4096, 'x');
 const SEGMENTS = ['--segment-mebibytes', '16'];
@@ -27,7 +28,7 @@ const FAULTS = {
   full: (_: Cluster, disk: LoopDisk) => disk.fill('ballast'),
 };
 
-/** Starts a cluster whose scribe c has a small disk of its own, and harms this scribe. */
+/** Starts a cluster whose scribe c has a small disk of its own, and injects the named fault into this scribe. */
 async function prepare(name: keyof typeof FAULTS) {
   const workerFlags = ['--snapshot-log-mib', String(BOUND_MEBIBYTES)];
   const cluster = await Cluster.create({ workers: 2, initFlags: SEGMENTS, workerFlags });

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- start [ROUNDS [CHECKOUT]]`: the processor time of short processes, beside a Node.js that runs nothing, and
- * beside another built checkout if one is named. `status` asks three scribes and two workers.
+ * `npm run bench -- start [ROUNDS [CHECKOUT]]` measures the processor time of short commands and imports. It compares
+ * them with a Node.js that runs nothing, and with the built CHECKOUT if one is named. The command `status` queries
+ * three scribes and two workers.
  */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -19,7 +20,10 @@ const checkouts = [ROOT, ...process.argv.slice(3, 4).map((path) => resolve(path)
 const programOf = (checkout: string): string =>
   JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')).bin[PROGRAM];
 
-/** Of the whole process. It gets no variables: with NODE_EXTRA_CA_CERTS, Node.js alone takes twice as long. */
+/**
+ * Runs Node.js and returns the processor time of the whole process. The environment is empty, because
+ * NODE_EXTRA_CA_CERTS alone doubles the start-up time of Node.js.
+ */
 function cpuMillisOf({ cwd, args }: { readonly cwd: string; readonly args: readonly string[] }): number {
   const script = 'TIMEFORMAT="%3U %3S"; { time "$@" >/dev/null 2>&3; } 3>&2 2>&1';
   const seconds = execFileSync('bash', ['--norc', '-c', script, 'bash', process.execPath, ...args], {

@@ -1,7 +1,9 @@
 /**
- * `npm run bench -- streams [ROUNDS [TRANSPORT]]`: appends of 256 bytes by 1,000 callers, each to a log of its own and one at a time.
- * Over HTTP, a cluster of three scribes and a worker is compared with the reference server of Durable Streams, which keeps its data
- * in memory. Through `Client`, named logs are compared with `propose` to a state machine that only counts. Ends with 1 below a target.
+ * `npm run bench -- streams [ROUNDS [TRANSPORT]]` measures appends of 256 bytes by 1,000 callers. Each caller appends
+ * to its own log, one record at a time. Exits with 1 if one of these two comparisons misses its target:
+ *
+ * - Over HTTP, three scribes and a worker against the reference server of Durable Streams, which keeps data in memory.
+ * - Through `Client`, named logs against `propose` to a state machine that only counts.
  */
 import { fork } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -29,7 +31,7 @@ interface Subject {
   readonly name: string;
   /** The processes of the servers. */
   readonly pids: readonly number[];
-  /** For each caller, what makes one append. */
+  /** One function for each caller, which makes one append. */
   readonly callers: readonly Append[];
 }
 
@@ -51,7 +53,7 @@ async function connect(address: string): Promise<Client> {
 async function httpCallers(address: string): Promise<Append[]> {
   const paths = NAMES.map((name) => `/v1/stream/${name}`);
   const callers: HttpCaller[] = [];
-  // A hundred at a time fit the queue of a listening socket.
+  // Connections are opened a hundred at a time, so that they fit the backlog of the listening socket.
   const inHundreds = async (each: (path: string) => Promise<unknown>): Promise<void> => {
     for (let first = 0; first < CALLERS; first += 100) await Promise.all(paths.slice(first, first + 100).map(each));
   };
@@ -105,7 +107,7 @@ async function measure({ pids, callers }: Subject) {
 async function compare(start: () => Promise<readonly [Subject, Subject]>, target: number): Promise<void> {
   try {
     const subjects = await start();
-    // Always in the same order, because servers close connections that are idle for some seconds.
+    // The order does not alternate. A subject would then pause for two rounds, and servers close idle connections.
     const results = await inTurn(subjects, { rounds }, measure);
     for (const [position, { name }] of subjects.entries()) {
       const of = (field: 'rate' | 'serverMicros' | 'callerMicros') =>

@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- tls [ROUNDS]`: what TLS costs of the throughput with 1,000 writes in flight. Three clusters of three scribes and a
- * worker are measured in turn: without certificates, the same with `ws`, and with certificates. The second tells what the library
- * costs from what encryption does. Ends with 1 if TLS costs more than 15 %.
+ * `npm run bench -- tls [ROUNDS]` measures how much throughput TLS costs, with 1,000 writes in flight. Three clusters
+ * of three scribes and a worker are measured in turn: without TLS, without TLS over the library `ws`, and with TLS. The
+ * second separates the cost of the library from the cost of encryption. Exits with 1 if TLS costs more than 15 %.
  */
 import { median } from '../src/base/statistics.ts';
 import { describeTransport } from '../src/net/links/links.ts';

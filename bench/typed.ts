@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- typed [ROUNDS [PART …]]`: what a typed state machine costs. The parts are counter, hold, timers, map and apply.
- * A target compares two measurements of this run. Ends with 1 if a line misses its target.
+ * `npm run bench -- typed [ROUNDS [PART …]]` measures what a typed state machine costs. The parts are counter, hold,
+ * timers, map and apply. Each target compares two measurements of this run. Exits with 1 if a target is missed.
  */
 import assert from 'node:assert/strict';
 import { fileURLToPath } from 'node:url';
@@ -27,13 +27,13 @@ const TYPED = './typed/machine.js';
 
 const rounds = roundsAsked(5);
 
-/** Keys from all over the state, so that the processor's caches do not hold them. */
+/** `anyKey` draws keys from all over the state, so that the processor's caches do not hold them. */
 let draws = 0;
 const anyKey = (size: number): string => keyOf((Math.imul(++draws, 0x9e3779b1) >>> 0) % size);
 
 type Measure = () => number | Promise<number>;
 
-/** The medians of both, and of their ratio in each round. */
+/** Measures both subjects in turn. Returns the median of each, and the median of their ratios in each round. */
 async function compare(base: Measure, other: Measure): Promise<{ base: number; other: number; ratio: number }> {
   const [bases = [], others = []] = await inTurn([base, other], { rounds }, (measure) => measure());
   return { base: median(bases)!, other: median(others)!, ratio: medianRatio(others, bases) };
@@ -91,7 +91,10 @@ async function sizesInCluster(small: Client, large: Client): Promise<void> {
   report(`Map: ${costs}, ${ratio.toFixed(2)} × the cost (target: at most 2)`, ratio <= 2);
 }
 
-/** Measures microseconds for each `apply`. Without log and network, nothing hides what the size of the state costs. */
+/**
+ * Fills a state machine, and returns a function that measures the microseconds of one `apply`. There is no log and no
+ * network, so nothing hides what the size of the state costs.
+ */
 function filledMachine(shape: Shape, size: number): Measure {
   const instance = machine(undefined);
   const context = { index: 0, term: 1, timestampMillis: 0, random: () => 0 };

@@ -1,4 +1,7 @@
-/** An engine that throws dice, which no state machine may. Give `new Dice()` to `startWorker` as the option `machine`. */
+/**
+ * An example of an engine. It throws dice, which a state machine must not do with real randomness. Pass `new Dice()` to
+ * `startWorker` as the option `machine`.
+ */
 import { createHash, randomInt } from 'node:crypto';
 import type {
   Engine,
@@ -12,7 +15,7 @@ import type {
 
 const hashOf = (throws: readonly number[]): Buffer => createHash('sha256').update(Uint8Array.from(throws)).digest();
 
-/** A throw counts only when it comes back from the log, so this state never has what is not committed. */
+/** A throw counts only when it comes back from the log, so the state never holds an uncommitted throw. */
 export class DiceServer implements EngineServer {
   readonly version = '1';
   readonly whyNotReady = null;
@@ -26,7 +29,7 @@ export class DiceServer implements EngineServer {
     return this.#base?.id.term ?? 0;
   }
 
-  /** Undefined if it may not execute commands now. */
+  /** Throws a die and appends the result to the log. Returns undefined if this server may not execute commands now. */
   throwDie(): number | undefined {
     const pips = randomInt(1, 7);
     if (this.log?.append(this.#term, Uint8Array.of(pips)) !== true) return undefined;
@@ -54,7 +57,7 @@ export class DiceServer implements EngineServer {
     }
   }
 
-  /** The state hash comes behind all that was appended, so it must cover the throws that are not committed yet. */
+  /** The state hash follows all appended entries in the log, so it must also cover the uncommitted throws. */
   async logStateHashes(): Promise<void> {
     const hash = hashOf([...this.throws, ...this.#uncommitted]);
     if (this.log?.appendStateHash(this.#term, hash) === false) this.log.requestStateHashes();

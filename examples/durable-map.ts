@@ -1,6 +1,6 @@
 /**
- * A map with a million keys that survives a crash. Every change is appended to a log before it is applied. Now and then the
- * whole map is saved to a snapshot, so that a restart reads the snapshot and only the log after it.
+ * A map with a million keys that survives a crash. Every change is appended to a log before it is applied. Now and
+ * then the whole map is saved to a snapshot, so that a restart reads the snapshot and only the log after it.
  *
  * Run `node dist/examples/durable-map.js ./map` twice: the first run fills the map, and the second recovers it.
  */

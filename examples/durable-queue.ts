@@ -1,6 +1,7 @@
 /**
- * An embedded durable queue: what was put is taken in order, at least once, also after a crash. A task leaves the disk when
- * the work on it is done; whoever dies in the middle of one finds it again. One process at a time, one consumer.
+ * A durable queue on an embedded log. Tasks are handled in order and at least once. A task is removed from the disk
+ * only when its handler has finished, so a task that a crash interrupts is handled again. The queue supports one
+ * process at a time, and one consumer.
  *
  *   node dist/examples/durable-queue.js ./tasks put "feed the cat"
  *   node dist/examples/durable-queue.js ./tasks work
@@ -29,7 +30,7 @@ export class DurableQueue {
     await this.#log.append(Buffer.from(task));
   }
 
-  /** Works on one task after the other. With `until`, waits for more, which this process puts, until that is aborted. */
+  /** Handles the stored tasks in order. With `until`, also waits for new tasks until that signal is aborted. */
   async work(handle: (task: string) => Promise<void>, until?: AbortSignal): Promise<void> {
     const records = until ? this.#log.follow({ signal: until }) : this.#log.read();
     for await (const { index, bytes } of records) {

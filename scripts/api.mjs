@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
- * Reads the public API of the compiled package with TypeDoc. Fails if an export or one of its members has no docstring, a docstring
- * has a broken link, or a signature names a type that no entry point exports.
+ * Reads the public API of the compiled package with TypeDoc. Fails if an export or one of its members has no docstring,
+ * a docstring has a broken link, or a signature names a type that no entry point exports.
  *
  *   node scripts/api.mjs [DIRECTORY]      also writes the reference there, as web pages
  */
@@ -18,7 +18,10 @@ const hasDocstring = (item) =>
     (part) => part?.comment !== undefined,
   );
 
-/** An export and its members need docstrings. A class describes its constructor, and `await using` needs no explanation. */
+/**
+ * Returns the export and its members as far as they lack a docstring. A constructor needs none, because its class
+ * describes it, and `await using` needs no explanation.
+ */
 function undocumented(item) {
   const members = (item.children ?? []).filter(
     (member) => member.name !== '[asyncDispose]' && !member.kindOf(Kind.Constructor),

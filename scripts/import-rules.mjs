@@ -2,13 +2,14 @@
  * The rules for imports in src/, as a configuration of dependency-cruiser. `npm run lint` applies them.
  * Imports of types and calls of `import()` count like any other import.
  *
- * docs/internals/code-map.md describes the layers; change both together. test/conventions/imports.test.ts shows that each rule can fail.
+ * docs/internals/code-map.md describes the layers, so change both files together. test/conventions/imports.test.ts
+ * shows that each rule can fail.
  */
 import { readFileSync } from 'node:fs';
 
 /**
- * The layers, each with its folders. A layer imports only the layers before it, and a folder only the folders before it in its
- * layer. So neither layers nor folders can form a circle, and both can be read in this order.
+ * The layers, each with its folders. A layer imports only the layers before it, and a folder only the folders before it
+ * in its layer. So neither layers nor folders can form a cycle, and both can be read in this order.
  */
 const LAYERS = {
   base: ['addon', 'alarms'],
@@ -27,7 +28,10 @@ const LAYERS = {
 /** The layers that know no application. */
 const KERNEL = ['base', 'core', 'wire', 'storage', 'net', 'node'];
 
-/** The two roles meet only in messages, a scribe runs no user's code, and a worker stores nothing. */
+/**
+ * Pairs of folders that must not import each other. Scribes and workers interact only through messages, a scribe runs
+ * no user's code, and a worker stores nothing.
+ */
 const KEPT_APART = [
   ['core/scribe', 'core/worker'],
   ['core/scribe', 'node/worker'],
@@ -37,11 +41,14 @@ const KEPT_APART = [
   ['storage', 'node/worker'],
 ];
 
-/** The one exception: the rig of a test cluster formats scribes and starts workers. No entry point may offer formatting (R26). */
+/**
+ * The rig, which runs a test cluster, is the only application that may import beyond the kernel. It must format scribes
+ * and start workers, and no entry point may offer formatting (R26).
+ */
 const RIG = '^src/apps/testing/(rig|servers)\\.ts$';
 const RIG_IMPORTS = ['^src/ops/operator/files/cluster-file\\.ts$', '^src/start-worker\\.ts$'];
 
-/** An application reaches the servers only through these: the contracts that it implements, and the type of a running worker. */
+/** An application may import only the servers' contracts that it implements, and the type of a running worker. */
 const SERVERS = '^src/(core|node)/(scribe|worker)/';
 const SERVER_CONTRACTS = '^src/node/worker/(service|built-in-service|engine|node)\\.ts$';
 
@@ -53,7 +60,7 @@ const ENTRY_POINTS = '^src/[^/]+$';
 const inFolder = (folder) => `^src/${folder}/`;
 const after = (names, name) => names.slice(names.indexOf(name) + 1);
 
-/** The files directly in src/ offer the applications and the embedded node to users, so they belong to the layer `embed`. */
+/** The entry points directly in src/ export the applications and the embedded node, so they belong to `embed`. */
 const inLayer = (layer) => (layer === 'embed' ? [inFolder(layer), ENTRY_POINTS] : [inFolder(layer)]);
 
 const inLayersAfter = (layer) => after(LAYER_NAMES, layer).flatMap(inLayer);

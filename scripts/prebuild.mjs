@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
- * Fills `prebuilds/` with the binaries of the npm package. Zig compiles them, because it has the headers and libraries
- * of all these systems. What has not changed is taken from Zig's cache. No binary of an earlier run is left.
+ * Fills `prebuilds/` with the binaries of the npm package, after deleting those of earlier runs. Zig compiles them,
+ * because it has the headers and libraries of all target systems. Unchanged files come from Zig's cache.
  *
  *   npm run prebuild                 all systems; without Zig only this machine's, as `npm run setup` has built it
  *   npm run prebuild -- SYSTEM …     only these, with Zig
@@ -15,8 +15,8 @@ const PREBUILDS = join(ROOT, 'prebuilds');
 const GET_ZIG = 'install Zig (https://ziglang.org/download), and put it on the PATH or set ZIG to its path';
 
 /**
- * The systems that get a binary, with Zig's options for each. The CRC instruction must be allowed
- * here, although old processors do not have it: crc32c.cc asks the processor before it uses this instruction.
+ * The systems that get a binary, with Zig's options for each. The options allow the CRC instruction although old
+ * processors lack it. That is safe, because crc32c.cc checks at run time whether the processor has the instruction.
  */
 const SYSTEMS = new Map([
   ['linux-x64-glibc', ['-target', 'x86_64-linux-gnu.2.31', '-mcpu=baseline+crc32']],
@@ -42,8 +42,9 @@ function findZig() {
   return found;
 }
 
-/** Reads what to compile from binding.gyp, so that both builds are the same. Its syntax is JavaScript's, but for `#`. */
+/** Reads the sources and flags from binding.gyp, so that Zig builds the same as node-gyp. */
 function readTarget() {
+  // Without its `#` comments, the file is a JavaScript expression.
   const text = readFileSync(join(ROOT, 'binding.gyp'), 'utf8').replace(/^\s*#.*$/gm, '');
   return runInNewContext(`(${text})`).targets[0];
 }

@@ -24,12 +24,12 @@ const SIM_ENGINE_STAMP = join(ROOT, 'build', 'sim', 'made-from.txt');
 // Packages ------------------------------------------------------------------------------------------------------------
 
 /**
- * The makers of uWebSockets.js publish on no registry, so the lock file has a third party's copy under that name (SECURITY.md).
- * Only tests and benchmarks of that transport need it. Somebody who merely runs Scriptorium never downloads it.
+ * The makers of uWebSockets.js publish on no registry, so the lock file has a third party's copy under that name (see
+ * SECURITY.md). Only tests and benchmarks of that transport need the copy, so `--to-run` never downloads it.
  */
 const UWS = 'uWebSockets.js';
 
-/** Whether the packages of the lock file are installed in exactly their versions. Optional packages may be missing. */
+/** Whether the packages of the lock file are installed in their exact versions. Optional packages may be missing. */
 function packagesAreCurrent(toRun) {
   const installedPath = join(ROOT, 'node_modules', '.package-lock.json');
   if (!existsSync(installedPath)) return false;
@@ -44,7 +44,8 @@ function packagesAreCurrent(toRun) {
 
 async function installPackages(toRun) {
   if (packagesAreCurrent(toRun)) return;
-  // `npm ci` cannot leave out one package. `npm uninstall --no-save` installs all others of the lock file, and changes no file.
+  // `npm ci` cannot leave out one package. `npm uninstall --no-save` installs all other packages of the lock file, and
+  // leaves the lock file unchanged.
   const action = toRun ? ['uninstall', '--no-save', UWS] : ['ci'];
   // Skip install scripts: no package needs one, and the addon is built later with clearer errors.
   const args = [...action, '--include=dev', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'];
@@ -162,7 +163,10 @@ async function buildSimulatedEngine() {
 
 // TypeScript ----------------------------------------------------------------------------------------------------------
 
-/** Compiles with `tsc -b`, which does nothing if no source has changed. Skips the tests if they never were compiled, or cannot be. */
+/**
+ * Compiles with `tsc -b`, which does nothing if no source has changed. With `toRun`, skips the tests if they were never
+ * compiled before, or if a package that they need is missing.
+ */
 async function compileTypeScript(toRun) {
   const isNew = !existsSync(join(ROOT, 'dist', 'tsconfig.tsbuildinfo'));
   const canCompileTests = existsSync(join(ROOT, 'node_modules', UWS));
@@ -174,12 +178,13 @@ async function compileTypeScript(toRun) {
 }
 
 /**
- * Files that the package needs in `dist/` and that the compiler does not put there. `binding.gyp` must not lie at the top of
- * the package: pnpm 10 would then offer to compile the addon that is already there. `npm run compile` takes it from `dist/`.
+ * Files that the package needs in `dist/` and that the compiler does not put there. `binding.gyp` must not be at the
+ * top of the package, or pnpm 10 would offer to compile the prebuilt addon again.
+ * `npm run compile` takes `binding.gyp` from `dist/`.
  */
 const COPIED_FILES = ['src/ops/web/browser/style.css', 'binding.gyp'];
 
-/** A current copy is left alone, because a server may be reading it. */
+/** Copies COPIED_FILES to `dist/`. A copy that is up to date is left alone, because a server may be reading it. */
 function copyFiles() {
   for (const name of COPIED_FILES) {
     const content = readFileSync(join(ROOT, name));

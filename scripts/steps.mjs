@@ -1,4 +1,4 @@
-/** What the scripts that build something share: they run commands, and say what they do and how long it has taken. */
+/** Helpers that the build scripts share, to run commands and to report their progress and failures. */
 import { spawn, spawnSync } from 'node:child_process';
 import { basename, dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -36,7 +36,7 @@ export function run(what, command, args) {
 
 /**
  * Runs a slow command. Prints a message at the start, progress every few seconds, and the total time at the end.
- * `progress` gets what the command has printed, and returns what is said before the time.
+ * `progress` receives the command's output so far, and returns the text that precedes the time in a progress message.
  */
 export async function runLong(what, command, args, progress = () => '') {
   say(what);

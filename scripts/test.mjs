@@ -1,10 +1,11 @@
 #!/usr/bin/env node
 /**
- * Runs test files, two or three at a time, and ends with the line `N passed, N failed`. Exits with 1 if a test failed or none ran.
+ * Runs test files, two or three at a time, and prints `N passed, N failed` last. Exits with 1 if a test failed or none
+ * ran. Each file runs in its own process, and tiers.mjs decides which files run and in which order.
  *
  *   node scripts/test.mjs [--tier fast|default|all|soak] [--minutes N] [--verbose] [folder-or-file …]
  *
- * Files that are named run whatever their tier is. They are found among the sources, so a compiled leftover of a deleted
+ * Named files run whatever their tier is. Files are looked up among the sources, so the compiled leftover of a deleted
  * test never runs. `--minutes` is the length of a soak (default 480).
  */
 import { spawn } from 'node:child_process';
@@ -27,11 +28,11 @@ import {
   usesRegistry,
 } from './tiers.mjs';
 
-/** Outside of a soak, a file that takes longer hangs. */
+/** Outside of a soak, a file that runs longer than this counts as hung and is killed. */
 const FILE_TIMEOUT_MILLIS = 900_000;
-/** A file that only computes runs thousands of seeds, and at the lowest priority it may have to wait for all other files. */
+/** A file that only computes gets longer. It runs thousands of seeds, at the lowest priority if others are running. */
 const COMPUTING_TIMEOUT_MILLIS = 5_400_000;
-/** The failures share so many characters when they are repeated at the end, since a log of CI may keep only its end. */
+/** Failures are repeated at the end, because CI may keep only the end of a log. They share this many characters. */
 const REPEATED_CHARACTERS = 1800;
 const LOWEST_PRIORITY = ['chrt', '-i', '0'];
 const TICKS_PER_SECOND = 100;
@@ -70,14 +71,14 @@ function chooseFiles() {
 
 function environmentOf(file) {
   const env = { ...process.env };
-  // With this variable, each of thousands of processes would spend a tenth of a second on certificates when it starts.
+  // With this variable, each of thousands of processes would spend 0.1 s on loading certificates when it starts.
   if (!usesRegistry(file)) env.NODE_EXTRA_CA_CERTS = undefined;
   return env;
 }
 
 let countedTicks = 0;
 
-/** The processor time of the children that have ended since the last call, with that of their own children. */
+/** Returns the processor time of the child processes that have ended since the last call, with their descendants. */
 function takeCpuSeconds() {
   const [user, system] = readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1).split(' ').slice(13).map(Number);
   const ticks = user + system - countedTicks;
@@ -116,7 +117,7 @@ function report(file, result, seconds) {
   const times = `${seconds.toFixed(1)} s (CPU ${takeCpuSeconds().toFixed(1)} s)`;
   console.log(`${result.failed > 0 ? '✖' : '✔'} ${file}: ${result.passed} tests in ${times}`);
   const lines = result.output.split('\n');
-  // Each skipped test says why, so that nobody takes it for passed.
+  // Skipped tests are always shown with their reason, so that nobody takes them for passed.
   const isShown = (line) => (values.verbose || result.failed > 0 ? !line.startsWith('ℹ') : /^\s*﹣/.test(line));
   const shown = lines.filter(isShown).map((line) => `    ${line}`);
   for (const line of shown) console.log(line);
@@ -126,7 +127,7 @@ function report(file, result, seconds) {
   failures.set(file, telling.map((line) => `  ${line.trim()}`).join('\n'));
 }
 
-/** Takes files from the queues, the first queue first, until all are empty. */
+/** Runs files one after the other until all queues are empty, beginning with the first queue. */
 async function runSlot(queues, prefix = []) {
   for (const queue of queues)
     for (let file = queue.shift(); file !== undefined; file = queue.shift()) {
@@ -136,7 +137,7 @@ async function runSlot(queues, prefix = []) {
     }
 }
 
-/** Runs the files that mostly wait, and then one of `queue` whenever the other slots have left half a processor unused. */
+/** Runs the files that mostly wait. Then runs a file of `queue` whenever the other slots leave half a core unused. */
 async function runSpareSlot(waiting, queue) {
   await runSlot([waiting]);
   const idleMillis = () => cpus().reduce((sum, { times }) => sum + times.idle, 0);
@@ -153,9 +154,11 @@ const waiting = files.filter(mostlyWaits);
 const computing = files.filter(onlyComputes);
 const others = files.filter((file) => !onlyComputes(file) && !mostlyWaits(file) && !needsQuiet(file));
 const queues = [others, waiting, computing];
-// Tests of real processes often wait, and that time goes to the simulator. A soak runs one at a time: its loads fill the machine.
+// Tests of real processes often wait. An idle slot of the lowest priority gives that time to files that only compute.
 const hasIdleSlot = queues[0].length > 0 && canRun(LOWEST_PRIORITY[0], [...LOWEST_PRIORITY.slice(1), 'true']);
-// In the end, one slot leaves its processor to the idle one, whose last file would else wait for all others and then run alone.
+// The second slot then takes no such file, and so leaves its core to the idle slot in the end. Otherwise the idle
+// slot's last file would wait for all other files and then run alone.
+// A soak has no second slot, because its loads fill the machine.
 const secondQueues = hasIdleSlot ? queues.slice(0, -1) : queues;
 const idle = hasIdleSlot && runSlot([computing], LOWEST_PRIORITY);
 await runSlot([files.filter(needsQuiet)]);

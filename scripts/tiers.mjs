@@ -1,8 +1,8 @@
 /**
- * Says when a test file runs. A name is a file or a folder of test/; the longest name that fits decides.
+ * Assigns each test file to a tier. A name is a file or a folder of test/, and the longest matching name decides.
  *
  * - `fast`: no server processes and no mounts. `npm run test:fast` runs them.
- * - `default`: files that no name fits, and a few of real processes. `npm test` runs them and `fast`.
+ * - `default`: files that match no name, and a few tests of real processes. `npm test` runs them and `fast`.
  * - `system`: slow, or needs root or tools beyond a compiler. `.ci/run` runs all three tiers.
  */
 const FILES = {
@@ -156,11 +156,11 @@ export function tierOf(file) {
   return Object.keys(FILES).find((tier) => FILES[tier].includes(name)) ?? 'default';
 }
 
-/** Tests in virtual time or on disks in memory only compute, so no delay can fail them. */
+/** Tests in virtual time or on disks in memory only compute, so a busy machine cannot make them fail. */
 export const onlyComputes = (file) =>
   isAmong(['model', 'native/mutants', 'native/native', 'native/sanitizers', 'sim', 'transcripts'], file);
 
-/** These spend most of their time waiting for real timers, so they run beside the others. */
+/** These files spend most of their time waiting for real timers, so they run in an extra slot. */
 const WAITING = [
   'net/rpc/log-reader',
   'net/rpc/status-queries',
@@ -171,7 +171,7 @@ const WAITING = [
 
 export const mostlyWaits = (file) => isAmong(WAITING, file);
 
-/** These assert on what is slow, so only a file of the lowest priority runs beside them. */
+/** These files assert which resource limits a load, so only a file of the lowest priority runs beside them. */
 const QUIET = ['tools/bench/starved'];
 
 export const needsQuiet = (file) => isAmong(QUIET, file);

@@ -1,7 +1,7 @@
 /**
- * Makes the name `typescript` stand for TypeScript 6 in this process. TypeDoc and dependency-cruiser call the compiler's
- * JavaScript API, which TypeScript 7, the compiler of this project, does not have. npm cannot install a peer in a second
- * version, so package.json installs version 6 under an alias. Import this file before either tool is loaded.
+ * Makes the name `typescript` stand for TypeScript 6 in this process. TypeDoc and dependency-cruiser call the
+ * compiler's JavaScript API, which TypeScript 7, the compiler of this project, does not have. npm cannot install a peer
+ * in a second version, so package.json installs version 6 under an alias. Import this file before loading either tool.
  */
 import { createRequire, register } from 'node:module';
 import { isMainThread } from 'node:worker_threads';

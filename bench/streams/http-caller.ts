@@ -1,4 +1,4 @@
-/** A connection that repeats one request. `fetch` and `node:http` cost more for a request than the servers that they would measure. */
+/** A minimal HTTP client. `fetch` and `node:http` spend more time on a request than the measured servers do. */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { splitAddress } from '../../src/net/address.ts';
@@ -6,7 +6,7 @@ import { splitAddress } from '../../src/net/address.ts';
 const TYPE = 'application/octet-stream';
 const RECEIVED = Buffer.alloc(4096);
 
-/** Only for answers without a body, as those to appends are. */
+/** A connection that repeats one append request. It can parse only responses without a body. */
 export class HttpCaller {
   readonly #socket: Socket;
   readonly #request: Buffer;

@@ -1,11 +1,14 @@
-/** Measures a hold with an idempotency key. It uses the public API alone, so that it can also measure another build. */
+/**
+ * Measures the ledger's command `hold` with an idempotency key. This file uses only the public API, so that it can also
+ * measure another build.
+ */
 import { testCluster } from 'scriptorium/testing';
 import ledger from './ledger.ts';
 
 const IN_FLIGHT = 512;
 const ACCOUNTS = 1000;
 const DEADLINE_MILLIS = 60_000;
-/** Counts, not seconds: the state grows with each hold, and a faster build must not get a larger one. */
+/** The counts are fixed, not the time. Otherwise a faster build would make more holds, and get a larger state. */
 const HOLDS = { warmUp: 20_000, measured: 50_000 };
 
 async function callMany(count: number, call: (position: number) => Promise<unknown>): Promise<void> {
@@ -16,7 +19,7 @@ async function callMany(count: number, call: (position: number) => Promise<unkno
   await Promise.all(Array.from({ length: IN_FLIGHT }, caller));
 }
 
-/** Microseconds of processor time for one hold: of a client, a scribe and two workers together. */
+/** Returns the processor time of one hold in microseconds, summed over a client, a scribe and two workers. */
 export async function holdMicros(): Promise<number> {
   await using cluster = await testCluster(ledger);
   const { commands } = cluster.client;

@@ -15,7 +15,7 @@ const initialState = () => ({
 
 type Put = (state: ReturnType<typeof initialState>, key: string) => unknown;
 
-/** For each shape of state: how it gets an entry, and how one is changed. No change alters the size. */
+/** For each shape of state, `add` adds an entry and `change` changes an entry without altering the size. */
 export const SHAPES = {
   'Map, entry changed': {
     add: (state, key) => state.map.set(key, { visits: 0 }),

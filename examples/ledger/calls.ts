@@ -1,4 +1,7 @@
-/** For `bench`, `tune` and `stress`: `--machine examples/ledger/ledger.ts --calls examples/ledger/calls.ts`. */
+/**
+ * Calls and invariants of the ledger for `bench`, `tune` and `stress`. Pass them with
+ * `--machine examples/ledger/ledger.ts --calls examples/ledger/calls.ts`.
+ */
 import type { State } from './ledger.ts';
 
 export const commands = {

@@ -38,7 +38,7 @@ async function sendMail(to: string, text: string, idempotencyKey: string): Promi
   if (!response.ok) throw new Error(`the mail service has answered ${response.status}`);
 }
 
-// All copies of the service share the events as one consumer group. An event whose mail fails five times goes to another log.
+// All copies of the service form one consumer group. An event whose mail fails five times goes to another log.
 const mailQueue = node.logs.ledger.group('mail', { maxDeliveries: 5, deadLetter: 'failed-mail' });
 
 // This resolves when the node stops.

@@ -1,4 +1,4 @@
-/** Keeps reminders until they are sent. It only keeps the books: sending is I/O, which is left to a service. */
+/** A state machine that keeps reminders until they are sent. Sending is I/O, so it is left to service.ts. */
 import type { StateMachine } from 'scriptorium/machine';
 
 export interface Reminder {

@@ -1,4 +1,4 @@
-/** Posts each reminder to a URL when it is due. That happens at least once, so the receiver should skip ids that it knows. */
+/** Posts each reminder to a URL when it is due. A post may be repeated, so the receiver should skip known ids. */
 import { gauge, type ServiceFactory } from 'scriptorium/service';
 import { encode, type Reminder } from './machine.ts';
 
@@ -13,7 +13,7 @@ export function reminderService(url: string): ServiceFactory {
         worker.wakeAt(state.next?.dueMillis ?? null);
         worker.resumeWrites();
       },
-      // Only the leader is woken. If this rejects, `scriptorium check` says so, and it is called again.
+      // Only the leader is woken. If `wake` rejects, `scriptorium check` reports that, and `wake` is called again.
       async wake() {
         const { next } = state;
         const signal = AbortSignal.timeout(5000);
@@ -22,7 +22,7 @@ export function reminderService(url: string): ServiceFactory {
         if (!response.ok) throw new Error(`${url} answers ${response.status}`);
         await worker.client.propose(encode({ sent: next?.id }), { evenIfFull: true });
       },
-      // It slows writers down, but a burst may pass before the next report.
+      // This refuses writes while too many reminders are pending. A burst may exceed the limit before the next report.
       admit: () => (state.count < MAX_PENDING ? null : 'too many reminders are pending'),
       status: () => ({ stats: { pending: state.count } }),
       metrics: () => [gauge('reminders_pending', 'Reminders that are not sent yet.', state.count)],

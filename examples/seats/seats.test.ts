@@ -1,4 +1,4 @@
-/** The rules of the reservation, on a real cluster in this process. */
+/** Tests the rules of the seat reservation on a real cluster in this process. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { testCluster } from 'scriptorium/testing';

@@ -1,4 +1,4 @@
-/** The rules of a seat reservation: a hold lasts a minute, and only who holds a seat can buy it. */
+/** The rules of a seat reservation: a hold lasts a minute, and only the user who holds a seat can buy it. */
 import { defineMachine, Refusal } from 'scriptorium/machine';
 import { z } from 'zod';
 

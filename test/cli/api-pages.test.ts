@@ -1,4 +1,4 @@
-/** The examples in docstrings, which the API reference shows, compile against the types that an installed package has. */
+/** Compiles the examples in docstrings, which the API reference shows, against the types of the installed package. */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ import { compile } from './document-programs.ts';
 
 const namesOnlyIn = (entry: object): string[] => Object.keys(entry).filter((name) => !(name in main));
 
-/** What the examples in docstrings take for granted. */
+/** The imports and variables that the examples in docstrings use without declaring them. */
 const GIVEN = `
 import { Client, type ClusterFile, committedCommands, isScriptoriumError } from 'scriptorium';
 import { type AdminServer, readClusterFile, ScriptoriumError, serveAdmin, type WorkerNode } from 'scriptorium';
@@ -26,7 +26,7 @@ declare const streams: StreamsPort, group: ConsumerGroup, message: Message;
 declare const log: DurableLog, logs: NamedLogs, orders: NamedLog, signal: AbortSignal, error: unknown;
 `;
 
-/** And those of typed state machines, in which `cluster` is one for a test. */
+/** The same for the examples of typed state machines, in which `cluster` is a test cluster. */
 const GIVEN_TYPED = `
 import { after } from 'node:test';
 import { buildMachine, Client, type EmbeddedNode, startNode } from 'scriptorium';
@@ -39,6 +39,7 @@ declare const registry: import('scriptorium').MetricsRegistry, isOperator: () =>
 declare const cluster: TestCluster<typeof seats>, state: { seats: Map<string, object> }, seat: string, error: unknown;
 `;
 
+/** Returns one program with the examples of either the typed API or the rest of src/, each in a function. */
 function docstringExamples(ofTyped: boolean): string {
   const files = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' }).filter(
     (it) => it.endsWith('.ts') && /^(apps\/(typed|testing)|embed)\b/.test(it) === ofTyped,

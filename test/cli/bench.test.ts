@@ -1,4 +1,4 @@
-/** `bench` from beginning to end: it finds again what it has written, writes its reports and leaves nothing else. */
+/** Runs `scriptorium bench` as a process with short loads, and checks its output, reports and exit codes. */
 
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -13,7 +13,7 @@ import { succeed } from './program.ts';
 
 const folder = temporaryDirectory();
 
-test('bench reads back everything, and writes the reports that it is asked for', { timeout: 60_000 }, async () => {
+test('bench verifies every write and leaves only the requested reports behind', { timeout: 60_000 }, async () => {
   const files = ['html', 'json', 'hlog'].flatMap((kind) => [
     kind === 'json' ? '--out' : `--${kind}`,
     join(folder, `run.${kind}`),
@@ -30,10 +30,10 @@ test('bench reads back everything, and writes the reports that it is asked for',
   );
 });
 
-test('without a given load, bench searches, and the terminal and the page have the same answers', async () => {
+test('bench without a given load prints the same search results in the terminal and on the page', async () => {
   const page = join(temporaryDirectory(), 'run.html');
   const flags = `--seconds 4 --batch 1 --p99 1s --scribe-count 1 --allow-buffered --base-port ${await reservePortBlock()}`;
-  // On a busy machine, loads that are so short may have no answer, which ends with 5.
+  // The exit code is not checked. On a busy machine, such short loads may give no result, and bench then exits with 5.
   const { stdout, stderr } = await scriptorium('bench', ...flags.split(' '), '--html', page);
   const html = readFileSync(page, 'utf8').replaceAll('\u00a0', ' ');
   for (const label of ['One write, p50', 'Highest rate, 1 per call', 'Written', 'Read']) {
@@ -43,8 +43,9 @@ test('without a given load, bench searches, and the terminal and the page have t
   }
 });
 
-// `bench compare` as a shell sees it: a table, and an exit code that a build can use.
+// `bench compare` prints a table, and exits with a code that a CI build can act on.
 
+/** Writes a made-up report whose latency is about `millis`, and returns its path. */
 const reportOf = async (name: string, millis: number): Promise<string> => {
   const path = join(folder, name);
   const seconds = Array.from({ length: 12 }, (_, second) => millis + (second % 3) / 10);
@@ -52,24 +53,32 @@ const reportOf = async (name: string, millis: number): Promise<string> => {
   return path;
 };
 
-test('a regression ends with 5 at a gate, and a report of something else with 2', async () => {
+test('bench compare exits with 5 when a regression exceeds --fail-below', async () => {
   const before = await reportOf('before.json', 10);
   const slower = await reportOf('after.json', 15);
   const failed = await scriptorium('bench', 'compare', before, slower, '--fail-below', '0.9');
   assert.equal(failed.code, 5, failed.stderr);
   assert.match(failed.stdout, /^after +15\.2 ms +1\.49 ×, worse /m);
   assert.match(failed.stdout, /^failed: after: Latency, p99: 64 at once.* instead of 10\.2 ms$/m);
+});
+
+test('bench compare succeeds when both reports are the same', async () => {
+  const before = await reportOf('before.json', 10);
   await succeed('bench', 'compare', before, before, '--fail-below', '0.9');
+});
+
+test('bench compare exits with 2 when a file is not a report', async () => {
+  const before = await reportOf('before.json', 10);
   const refused = await scriptorium('bench', 'compare', before, import.meta.filename);
   assert.match(refused.stderr, /^scriptorium: BAD_OPTION: .*bench\.test\.js is not a report/);
   assert.equal(refused.code, 2);
 });
 
-test('a report that could not be written is refused before the load', async () => {
+test('bench refuses a directory as the path of its report', async () => {
   assert.match((await scriptorium('bench', '--out', folder)).stderr, /^scriptorium: BAD_OPTION: .* is a directory/);
 });
 
-test('a search and tuning refuse a disk that they might fill, and write nothing to it', async (context) => {
+test('bench and tune refuse a disk that they might fill, and write nothing to it', async (context) => {
   const small = temporaryDirectory();
   if (!mountMemory(context, small, 2 ** 20)) return;
   for (const command of ['bench', 'tune']) {

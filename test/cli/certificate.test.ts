@@ -1,4 +1,7 @@
-/** `certificate` and the certificates that `init` makes. What they do to files is in test/ops/operator/certificates.test.ts. */
+/**
+ * Runs `scriptorium certificate` and `scriptorium init` as processes. The tests share one cluster directory, in order.
+ * test/ops/operator/certificates.test.ts checks the files in more detail.
+ */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,18 +17,21 @@ describe('certificates', () => {
   const certificate = (...args: readonly string[]): Promise<string> =>
     succeed('certificate', ...args, '--cluster', file);
 
-  test('init makes them where a scribe is on another host, and says what it means to have none', async () => {
-    const scribes = ['--scribe', 'a=db-1.example:7101'];
+  const scribes = ['--scribe', 'a=db-1.example:7101'];
+
+  test('init creates certificates when a scribe is on another host', async () => {
     await succeed('init', '--dir', cluster, ...scribes);
     for (const directory of [join(cluster, 'a', 'tls'), join(cluster, 'tls')])
       assert.deepEqual(readdirSync(directory).sort(), ['ca.crt', 'revoked', 'tls.crt', 'tls.key']);
+  });
 
+  test('init --insecure creates no certificates and warns about it', async () => {
     const open = await scriptorium('init', '--dir', join(folder, 'open'), ...scribes, '--insecure');
     assert.match(open.stderr, /no certificates: .*--insecure/);
     assert.equal(existsSync(join(folder, 'open', 'ca')), false);
   });
 
-  test('a client gets one, which is withdrawn in the directory of every server', async () => {
+  test("a revoked client certificate is listed as withdrawn and recorded in the scribe's directory", async () => {
     await certificate('client', 'app', '--host', 'app.example');
     await certificate('revoke', 'client/app');
     const list = await certificate('list');
@@ -34,7 +40,7 @@ describe('certificates', () => {
     assert.match(readFileSync(join(cluster, 'a', 'tls', 'revoked'), 'utf8'), /^[0-9A-F]+ # client\/app\n$/);
   });
 
-  test('the authority is replaced in three commands', async () => {
+  test('replace-ca, renew and replace-ca --finish leave a single certificate authority', async () => {
     await certificate('replace-ca');
     assert.match(await certificate('renew', '--all'), /^renewed scribe\/a /m);
     await certificate('replace-ca', '--finish');

@@ -1,4 +1,4 @@
-/** What holds for all commands: each has an example, a flag has one meaning, a variable reaches one command. */
+/** Checks the rules that hold for all commands of the command line, by parsing arguments without running anything. */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,7 +23,7 @@ function examplesInHelp(name: string): readonly string[][] {
   return examples;
 }
 
-test('the help of each command and parent command has examples, and they are accepted', () => {
+test('the help of every command has examples that the parser accepts', () => {
   for (const command of commands) {
     if (command.parent !== undefined) examplesInHelp(command.parent);
     for (const args of examplesInHelp(fullNameOf(command))) {
@@ -47,7 +47,7 @@ test('a command that can connect to a cluster takes --cluster', () => {
     assert.ok('cluster' in command.options, fullNameOf(command));
 });
 
-test('a command ignores the variables of all others, those that name no command, and those of Kubernetes', () => {
+test('a command ignores environment variables of other commands, of no command, and of Kubernetes', () => {
   const ofServices = ['SCRIPTORIUM', ...commands.map((command) => `SCRIPTORIUM_${command.name.toUpperCase()}`)].flatMap(
     (service) => ['PORT', 'SERVICE_HOST', 'SERVICE_PORT', 'PORT_7101_TCP'].map((end) => `${service}_${end}`),
   );
@@ -60,7 +60,7 @@ test('a command ignores the variables of all others, those that name no command,
   }
 });
 
-test('a command reads its own variables, as the units of systemd set them', () => {
+test('a command reads its own environment variables, as the systemd units set them', () => {
   const environment = { SCRIPTORIUM_WORKER_LISTEN: 'h:7120', SCRIPTORIUM_MEMBERS_LIST_CLUSTER: 'other.json' };
   const worker = parseCommandLine(commands, ['worker', '--id', 'w1'], environment);
   assert.equal('settings' in worker && worker.settings.listen, 'h:7120');
@@ -68,7 +68,7 @@ test('a command reads its own variables, as the units of systemd set them', () =
   assert.equal('settings' in members && members.settings.cluster, 'other.json');
 });
 
-test('the documents and the units of systemd use only commands and flags that exist', () => {
+test('the documents and the systemd units use only commands and flags that exist', () => {
   const filesIn = (folder: string, ending: string): string[] =>
     readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' })
       .filter((name) => name.endsWith(ending))

@@ -1,4 +1,4 @@
-/** The demonstration, shortened: it must end by itself, lose nothing and leave nothing behind. */
+/** Runs a short `scriptorium demo` as a process. It must end by itself, lose no write and leave no directory behind. */
 
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 
-test('demo kills the leader, finds everything again and cleans up', { timeout: 120_000 }, async () => {
+test('demo loses no write when it kills the leader, and removes its cluster', { timeout: 120_000 }, async () => {
   const left = (): string[] => readdirSync(tmpdir()).filter((name) => /^scriptorium-\w{6}$/.test(name));
   const before = left();
   const { code, stdout, stderr } = await scriptorium(

@@ -1,4 +1,7 @@
-/** `dev`: a whole cluster in one command, which ends as a whole and goes on with what its directory holds. */
+/**
+ * Runs `scriptorium dev`, which starts a whole cluster with one command, as a process. The tests of each group share a
+ * cluster and run in order. The first group starts the servers one by one instead.
+ */
 
 import assert from 'node:assert/strict';
 import type { ChildProcess } from 'node:child_process';
@@ -19,6 +22,7 @@ import { until } from '../../src/tools/cluster/until.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { firstLine, start, startWith, succeed } from './program.ts';
 
+/** The line that `dev --json` prints when its cluster runs. */
 interface Ready {
   readonly ready: true;
   readonly clusterId: string;
@@ -34,21 +38,21 @@ const isAlive = (pid: number): boolean => {
   }
 };
 
-/** Processes that are not our children can only be looked at. */
+/** Polls until all the processes have ended. They are not children of this process, so they emit no `exit` event. */
 async function allGone(pids: readonly number[]): Promise<void> {
   while (pids.some(isAlive)) await delay(10);
 }
 
 const pidsOf = ({ scribes, workers }: Ready): number[] => [...scribes, ...workers].map(({ pid }) => pid);
 
-/** Any bytes will do: what the store makes of them is a result like another. */
+/** Appends an entry to the log. The text is no valid command, but a command that fails is in the log all the same. */
 const appendOne = async (client: Client, text: string): Promise<void> => {
   await client.propose(Buffer.from(text)).catch((error: { code?: string }) => {
     if (error.code !== 'COMMAND_FAILED') throw error;
   });
 };
 
-describe('by hand', { timeout: 60_000 }, () => {
+describe('servers started by hand', { timeout: 60_000 }, () => {
   test('scribes and a worker started with flags alone find each other', async () => {
     const folder = temporaryDirectory();
     const port = await reservePortBlock();
@@ -79,8 +83,8 @@ describe('by hand', { timeout: 60_000 }, () => {
         admin: null,
       });
       assert.equal((await awaitLeader([listen])).workerId, 'hand');
-      const told = JSON.parse((await scriptorium('status', '--json', '--scribes', addresses.join(','))).stdout);
-      assert.deepEqual([told.clusterId, told.leader, told.workers.length], [clusterId, 'hand', 1]);
+      const status = JSON.parse((await scriptorium('status', '--json', '--scribes', addresses.join(','))).stdout);
+      assert.deepEqual([status.clusterId, status.leader, status.workers.length], [clusterId, 'hand', 1]);
       const nobody = `127.0.0.1:${port + 30}`;
       const named = await scriptorium('status', '--scribes', addresses.join(','), '--workers', nobody);
       assert.match(named.stdout, new RegExp(`^${nobody} +unreachable$`, 'm'));
@@ -120,7 +124,7 @@ describe('dev', { timeout: 120_000 }, () => {
     await allGone(pidsOf(ready));
   });
 
-  test('tells in one line what runs where', () => {
+  test('dev --json prints the id and the address of every server in one line', () => {
     assert.equal(ready.ready, true);
     assert.match(ready.clusterId, /^[\da-f]{32}$/);
     assert.deepEqual(
@@ -137,46 +141,53 @@ describe('dev', { timeout: 120_000 }, () => {
     assert.ok(pidsOf(ready).every(isAlive));
   });
 
-  test('R8: every server has the election time-out that dev was given', async () => {
+  test('R8: every server has the election timeout that dev was given', async () => {
     const { scribes, workers } = await status();
     const times = [...scribes, ...workers].map(({ electionTimeoutMillis }) => electionTimeoutMillis);
     assert.deepEqual([...new Set(times)], [400]);
     assert.equal(workers[0].heartbeatMillis, 80);
   });
 
-  test('its workers answer on their admin port and status names the leader', async () => {
-    const told = await status();
-    assert.ok(ready.workers.some(({ id }) => id === told.leader));
-    assert.ok(told.term >= 2);
-    assert.ok(told.appliedIndex >= 1);
+  test('status names the leader and shows all scribes as ok', async () => {
+    const reported = await status();
+    assert.ok(ready.workers.some(({ id }) => id === reported.leader));
+    assert.ok(reported.term >= 2);
+    assert.ok(reported.appliedIndex >= 1);
     assert.deepEqual(
-      told.scribes.map((it: { scribeId: string; state: string }) => [it.scribeId, it.state]),
+      reported.scribes.map((it: { scribeId: string; state: string }) => [it.scribeId, it.state]),
       [
         ['a', 'ok'],
         ['b', 'ok'],
         ['c', 'ok'],
       ],
     );
-    for (const { admin } of ready.workers) assert.equal((await fetch(`http://${admin}/readyz`)).status, 200);
-    const shown = (await (await fetch(`http://${ready.workers[0]!.admin}/cluster`)).json()) as OverviewText;
-    assert.equal(shown.tiles[0]?.value, told.leader);
-    const top = await scriptorium('top', '--once', '--cluster', file);
-    assert.match(top.stdout, new RegExp(`Leader +${told.leader} `));
   });
 
-  test('a port that is taken ends a second cluster with 4, and nothing of it is left running', async () => {
+  test('every worker reports on its admin port that it is ready', async () => {
+    for (const { admin } of ready.workers) assert.equal((await fetch(`http://${admin}/readyz`)).status, 200);
+  });
+
+  test('the dashboard and top show the same leader as status', async () => {
+    const { leader } = await status();
+    const shown = (await (await fetch(`http://${ready.workers[0]!.admin}/cluster`)).json()) as OverviewText;
+    assert.equal(shown.tiles[0]?.value, leader);
+    const top = await scriptorium('top', '--once', '--cluster', file);
+    assert.match(top.stdout, new RegExp(`Leader +${leader} `));
+  });
+
+  test('a second dev exits with 4 when its ports are taken', async () => {
     const { code, stderr } = await scriptorium('dev', '--dir', join(folder, 'second'), '--base-port', String(basePort));
     assert.equal(code, 4);
     assert.match(stderr, /^scriptorium: PORT_IN_USE: [abc]: [^\n]+\n$/);
   });
 
-  test('a base port that is not the one of the directory is refused', async () => {
+  test('dev refuses a base port other than the one that its directory was made with', async () => {
     const { code, stderr } = await scriptorium('dev', '--dir', directory, '--base-port', String(basePort + 1));
     assert.equal(code, 2);
     assert.match(stderr, new RegExp(`was made with base port ${basePort}, not ${basePort + 1}`));
   });
 
-  test('SIGTERM stops everything; the same directory goes on with the same log', async () => {
+  test('dev stops all servers on SIGTERM, and continues the same log when it starts again', async () => {
     const client = await Client.connect({ workers: ready.workers.map((worker) => worker.client) });
     for (let turn = 0; turn < 5; turn += 1) await appendOne(client, `before ${turn}`);
     await client.close();
@@ -192,7 +203,7 @@ describe('dev', { timeout: 120_000 }, () => {
     assert.ok(after.term > term);
   });
 
-  test('killed with SIGKILL it takes its children along, and the log survives', async () => {
+  test('the servers end when dev is killed with SIGKILL, and the log survives', async () => {
     const client = await Client.connect({ workers: ready.workers.map((worker) => worker.client) });
     for (let turn = 0; turn < 5; turn += 1) await appendOne(client, `again ${turn}`);
     await client.close();
@@ -205,7 +216,7 @@ describe('dev', { timeout: 120_000 }, () => {
     assert.equal(JSON.parse(compared).sound, true);
   });
 
-  test('bench drives it through a worker that does not lead, writes its report and leaves no key behind', async () => {
+  test('bench measures the cluster through a learner and leaves no key behind', async () => {
     const path = join(folder, 'report.json');
     const { leader } = await status();
     const workers = ready.workers.find(({ id }) => id !== leader)!.client;
@@ -257,10 +268,11 @@ describe('dev on the directory of another state machine', { timeout: 120_000 }, 
     ['log', logNamesMachine],
     ['snapshot', takeSnapshot],
   ] as const)
-    test(`is refused by its ${evidence}; the variables of \`worker\` do not reach its workers`, async (context) => {
+    test(`dev exits with 2 when the ${evidence} belongs to another state machine`, async (context) => {
       const folder = temporaryDirectory();
       const port = String(await reservePortBlock());
       const flags = ['--dir', folder, '--base-port', port, '--scribe-count', '1', '--worker-count', '1'];
+      // This variable of the command `worker` must not reach the workers of `dev`, which would then fail to start.
       const first = startWith({ SCRIPTORIUM_WORKER_ENGINE: 'absent' }, 'dev', ...flags);
       context.after(() => first.kill('SIGKILL'));
       await firstLine(first);
@@ -273,7 +285,7 @@ describe('dev on the directory of another state machine', { timeout: 120_000 }, 
     });
 });
 
-// `dev` takes the code of its state machine when a file of it is saved, and keeps the state.
+// `dev` deploys the code of its state machine whenever a source file is saved, and keeps the state.
 
 const TAKEN = /is deployed as saved/;
 
@@ -317,6 +329,7 @@ describe('dev with a state machine that is edited', { timeout: 120_000 }, () => 
     assert.deepEqual(await once(dev, 'close'), [0, null]);
   }
 
+  /** Waits until `dev` prints a matching line on its standard error. */
   async function says(pattern: RegExp): Promise<void> {
     while (!pattern.test((await notes.next()).value[0]));
   }
@@ -332,23 +345,26 @@ describe('dev with a state machine that is edited', { timeout: 120_000 }, () => 
   });
   after(() => stopDev());
 
-  test('takes an imported file that is saved by rename', async () => {
+  test('dev deploys an imported file that is saved by a rename', async () => {
     save('label.ts.new', label('renamed'));
     renameSync(at('label.ts.new'), at('label.ts'));
     await says(TAKEN);
     assert.equal(await answer(), 'renamed 1');
   });
 
-  test('says where a syntax error is, and why the state is not taken, while the old code serves', async () => {
+  test('dev reports the place of a syntax error', async () => {
     save('label.ts', 'export const = 1;');
     await says(/the old code goes on serving: .*label\.ts:1:14/);
+  });
+
+  test('the old code goes on serving when the new code cannot restore the state', async () => {
     save('label.ts', label('refused'));
     save('counter.ts', counter('./label.js', 'throw new Error("no migration")'));
     await says(/the old code goes on serving: .*no migration/);
     assert.equal(await answer(), 'renamed 1');
   });
 
-  test('ends on the last of many saves, of a file that was imported before its directory was there', async () => {
+  test('dev deploys the last of many saves of a file that was imported before its directory existed', async () => {
     save('counter.ts', counter('./texts/label.ts'));
     await says(/Could not resolve/);
     for (let version = 1; version <= 40; version++) {
@@ -360,7 +376,7 @@ describe('dev with a state machine that is edited', { timeout: 120_000 }, () => 
     while ((await answer()) !== 'save 40 41');
   });
 
-  test('after a restart, runs what is on the disk, though a code upgrade has replaced that code before', async () => {
+  test('a restarted dev deploys the code on the disk, even if a code upgrade replaced that code earlier', async () => {
     await stopDev();
     save('counter.ts', counter('./label.js'));
     save('label.ts', label('first'));

@@ -1,4 +1,7 @@
-/** Directories: made once, never over anything, and looked at without being touched (S04, S05, S41 of the fault list). */
+/**
+ * Runs the commands that create, inspect and lock a scribe's directory, as processes. A directory is formatted only
+ * once and never over other files, and inspecting it changes nothing (S04, S05, S41).
+ */
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -23,7 +26,7 @@ describe('directories', () => {
     await succeed('init', '--dir', cluster, ...scribes());
   });
 
-  /** Every file below a directory with its content, to show that nothing was touched. */
+  /** Lists every file below a directory with its modification time and size, to show that nothing was changed. */
   const contents = (directory: string): readonly string[] =>
     readdirSync(directory, { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile())
@@ -72,7 +75,7 @@ describe('directories', () => {
     assert.deepEqual(readdirSync(join(folder, 'used', 'a')), ['thesis.txt']);
   });
 
-  test('init that fails in the middle leaves blank directories, and can be repeated', async () => {
+  test('an init that fails halfway leaves blank directories, so that it can be repeated', async () => {
     const directory = join(folder, 'half');
     mkdirSync(join(directory, 'b'), { recursive: true });
     writeFileSync(join(directory, 'b', 'thesis.txt'), 'two years');
@@ -83,7 +86,7 @@ describe('directories', () => {
     await succeed('init', '--dir', directory, ...scribes());
   });
 
-  test('init --only makes the same scribe on another host, beside a certificate that is there already', async () => {
+  test('init --only formats the same scribe in another directory that holds its certificate', async () => {
     const elsewhere = join(folder, 'elsewhere');
     const file = join(cluster, 'cluster.json');
     const { clusterId } = JSON.parse(readFileSync(file, 'utf8')) as { clusterId: string };
@@ -98,12 +101,16 @@ describe('directories', () => {
     assert.equal(await uuid(elsewhere), await uuid(join(cluster, 'b')));
     await succeed('verify', '--dir', elsewhere);
     assert.deepEqual(readdirSync(join(elsewhere, 'tls')), ['ca.crt', 'tls.crt', 'tls.key']);
+  });
+
+  test('init --only refuses a scribe that is not in the cluster file', async () => {
+    const file = join(cluster, 'cluster.json');
     const { code, stderr } = await scriptorium('init', '--cluster', file, '--only', 'z', '--dir', join(folder, 'z'));
     assert.equal(code, 2);
     assert.match(stderr, /scribe z is not in the cluster file; it has a, b/);
   });
 
-  test('a directory that is no journal is refused with 3', async () => {
+  test('scribe, inspect and verify exit with 3 on a directory that is not formatted', async () => {
     mkdirSync(join(folder, 'empty'));
     for (const args of [['scribe', '--listen', `127.0.0.1:${port}`], ['inspect'], ['verify']]) {
       const { code, stderr } = await scriptorium(...args, '--dir', join(folder, 'empty'));
@@ -112,7 +119,7 @@ describe('directories', () => {
     }
   });
 
-  test('a running scribe keeps others out of its directory and off its port, and stops on SIGTERM', async () => {
+  test('a running scribe holds its directory and its port until SIGTERM stops it', async () => {
     const scribe = start('scribe', '--dir', join(cluster, 'a'), '--json');
     try {
       const ready = JSON.parse(await firstLine(scribe));
@@ -133,7 +140,7 @@ describe('directories', () => {
       assert.equal(
         (await scriptorium('verify', '--dir', join(cluster, 'a'))).code,
         0,
-        'a running scribe can be looked at',
+        'verify can read the directory of a running scribe',
       );
     } finally {
       scribe.kill('SIGTERM');
@@ -144,7 +151,7 @@ describe('directories', () => {
     assert.equal(code, 0);
   });
 
-  test('a server whose second port is taken says so, ends, and keeps neither directory nor address', async () => {
+  test('a server exits with 4 and releases its directory and address when its second port is taken', async () => {
     const taken = createServer();
     await once(taken.listen(0, '127.0.0.1'), 'listening');
     const address = `127.0.0.1:${(taken.address() as AddressInfo).port}`;
@@ -168,7 +175,7 @@ describe('directories', () => {
     }
   });
 
-  test('S08 O08: a flipped bit is found by verify, which names file and offset, with the verdict of the engine', async () => {
+  test('S08 O08: verify detects a flipped bit in a block', async (context) => {
     const damaged = join(folder, 'damaged');
     cpSync(join(cluster, 'b'), damaged, { recursive: true });
     const name = readdirSync(damaged).find((entry) => entry.endsWith('.log'))!;
@@ -183,13 +190,17 @@ describe('directories', () => {
       assert.equal(code, 5);
       return JSON.parse(stdout);
     };
-    const records = await verifyFlipped(70);
-    assert.equal(records.verdict, 'refused');
-    assert.equal(records.offset, block);
-    assert.match(String(records.file), /\.log$/);
-    // The header of a block can be told from its records and the block behind it.
-    const header = await verifyFlipped(20);
-    assert.equal(header.verdict, 'clean');
-    assert.deepEqual([header.damagedBlocks, header.rebuiltBlocks], [1, 1]);
+    await context.test('verify refuses damaged records and names their file and offset', async () => {
+      const records = await verifyFlipped(70);
+      assert.equal(records.verdict, 'refused');
+      assert.equal(records.offset, block);
+      assert.match(String(records.file), /\.log$/);
+    });
+    await context.test('verify reports a damaged block header as rebuilt', async () => {
+      // The header of a block can be rebuilt from the block's records and from the next block.
+      const header = await verifyFlipped(20);
+      assert.equal(header.verdict, 'clean');
+      assert.deepEqual([header.damagedBlocks, header.rebuiltBlocks], [1, 1]);
+    });
   });
 });

@@ -1,4 +1,7 @@
-/** Compiles programs taken from documents against the package as it is installed, and runs them as they stand there. */
+/**
+ * Extracts programs and shell commands from the documents, and runs them as a reader would: in a folder of their own,
+ * in which this checkout is installed as the package `scriptorium`.
+ */
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -9,7 +12,7 @@ import { promisify } from 'node:util';
 import { PROGRAM } from '../../src/tools/cluster/server-process.ts';
 import { ROOT } from '../harness/root.ts';
 
-/** `scriptorium` where a shell takes it for a command, and its arguments up to a comment, a pipe or the like. */
+/** Matches `scriptorium` in the place of a shell command. Captures the arguments up to a comment, pipe or the like. */
 const COMMAND_LINE =
   /(?:^|[;&|(]|\b(?:npx|do|exec|sudo(?: -u \S+)?|ssh \S+|unshare(?: --\S+)*) )\s*(?:\w+=\S* )*scriptorium((?: +(?!\d>)(?:'[^'\n]*'|"[^"\n]*"|[^\s#;&|<>)])+)+)/gm;
 
@@ -18,25 +21,24 @@ const blocksIn = (document: string, language: string): string[] => {
   return [...readFileSync(join(ROOT, document), 'utf8').matchAll(blocks)].map(([, text]) => text!);
 };
 
-/** The TypeScript blocks of a document, in order. */
+/** Returns the TypeScript blocks of a document, in order. */
 export const programsIn = (document: string): string[] => blocksIn(document, 'ts');
 
-/**
- * The ports 7100 to 7199 of the documents become `basePort` and above, since somebody may be using the documented ones.
- */
+/** Moves the documents' ports 7100 to 7199 to `basePort` and above, because the documented ports may be in use. */
 const movePorts = (text: string, basePort: number): string =>
   text.replace(/\b71(\d\d)\b/g, (_, offset) => String(basePort + Number(offset)));
 
-/** The blocks of shell commands of a document, in order, on the ports above `basePort`. */
+/** Returns the shell blocks of a document, in order, with their ports moved to `basePort` and above. */
 export const commandsIn = (document: string, basePort: number): string[] =>
   blocksIn(document, 'sh').map((text) => movePorts(text, basePort));
 
-/** The arguments of each `scriptorium` command in a shell script. */
+/** Returns the arguments of each `scriptorium` command in a shell script. */
 export const commandLinesIn = (script: string): string[][] =>
   [...script.replaceAll('\\\n', ' ').matchAll(COMMAND_LINE)].map(([, line]) =>
     (line!.match(/(?:'[^']*'|"[^"]*"|\S)+/g) ?? []).map((word) => word.replaceAll(/['"]/g, '')),
   );
-/** Makes this checkout the package `scriptorium` of `folder`, with its command. */
+
+/** Installs this checkout in `folder` as the package `scriptorium`, with its command, by a symbolic link. */
 export function linkPackage(folder: string): void {
   mkdirSync(join(folder, 'node_modules', '.bin'), { recursive: true });
   symlinkSync(ROOT, join(folder, 'node_modules', 'scriptorium'));
@@ -44,7 +46,7 @@ export function linkPackage(folder: string): void {
   writeFileSync(join(folder, 'node_modules', '.bin', 'scriptorium'), command, { mode: 0o755 });
 }
 
-/** Makes packages that this checkout has installed those of `folder` too. */
+/** Links the named packages from this checkout's node_modules into `folder`. */
 export function linkDependencies(folder: string, names: readonly string[]): void {
   for (const name of names) {
     mkdirSync(dirname(join(folder, 'node_modules', name)), { recursive: true });
@@ -52,13 +54,16 @@ export function linkDependencies(folder: string, names: readonly string[]): void
   }
 }
 
-/** What the reader of a document does next: runs shell commands, or saves a file. */
+/** One step of a document's reader: saving `text` as `file`, or running it in a shell if `file` is null. */
 export interface Step {
   readonly file: string | null;
   readonly text: string;
 }
 
-/** A block that is not for the shell names its file in the first line. A diff changes the file as it was last saved. */
+/**
+ * Returns the steps of a document, one for each code block. A block that is not for the shell names its file in its
+ * first line. A diff block changes the file as it was last saved.
+ */
 export function stepsIn(document: string): Step[] {
   const blocks = readFileSync(join(ROOT, document), 'utf8').matchAll(/^```(sh|js|ts|jsonc|python|diff)\n(.*?)^```$/gms);
   const steps: Step[] = [];
@@ -81,7 +86,10 @@ function patched(text: string, diff: string): string {
   }, text);
 }
 
-/** Follows a document as its reader does, in one shell. Fails unless it prints the lines that the document promises after `# →`. */
+/**
+ * Runs all steps of a document in one shell, after `adapt` has edited the script. Fails unless the shell prints the
+ * lines that the document promises after `# →`.
+ */
 export async function walkThrough(
   document: string,
   folder: string,
@@ -98,15 +106,15 @@ export async function walkThrough(
     cwd: folder,
     env,
     detached: true,
-    timeout: 300_000, // a document may wait in a loop; this way the failure shows what it has printed
+    timeout: 300_000, // A document may wait in a loop. Killing the shell lets the failure show what was printed.
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   const output = text(shell.stdout);
   const [code] = await once(shell, 'exit');
   try {
-    process.kill(-shell.pid!, 'SIGTERM'); // what runs in the background
+    process.kill(-shell.pid!, 'SIGTERM'); // Stops the commands that run in the background.
   } catch {
-    // All of it has ended.
+    // All of the shell's processes have ended already.
   }
   const printed = await output;
   const expected = [...script.matchAll(/# → (.*)/g)].map(([, line]) => line!);
@@ -118,7 +126,7 @@ export async function walkThrough(
   );
 }
 
-/** Compiles the programs, by name, in `folder`, to use the ports above `basePort`. */
+/** Saves each program as `NAME.ts` in `folder`, with its ports moved to `basePort` and above, and compiles them. */
 export async function compile(
   folder: string,
   basePort: number,
@@ -140,7 +148,10 @@ export async function compile(
 export const runProgram = async (folder: string, name: string): Promise<string> =>
   (await promisify(execFile)(process.execPath, [`${name}.js`], { cwd: folder })).stdout;
 
-/** Starts shell commands in `folder`, with `scriptorium` as the program of this checkout. The last command replaces the shell. */
+/**
+ * Starts shell commands in `folder`, with `scriptorium` as the program of this checkout. The last command replaces the
+ * shell, so that it receives the signals that a test sends.
+ */
 export function startShell(folder: string, commands: string): ChildProcess {
   const lines = commands.trimEnd().split('\n');
   const last = `exec ${lines.pop()}`;

@@ -1,4 +1,7 @@
-/** A cluster that forms itself does not begin empty beside the history of another, unless that is confirmed. */
+/**
+ * A cluster that forms itself must not start empty when its archive holds the history of another cluster, unless the
+ * operator confirms that. The tests run real servers beside such an archive.
+ */
 import assert from 'node:assert/strict';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -20,15 +23,16 @@ async function kill(server: ChildProcess): Promise<void> {
   if (server.kill('SIGKILL')) await once(server, 'exit');
 }
 
+/** Waits until the server logs `text`. Fails if the server reports first that it is ready, or ends. */
 async function untilSays(server: ChildProcess, text: string): Promise<void> {
   for await (const line of createInterface({ input: server.stderr! })) {
     assert.doesNotMatch(line, /worker ready/);
     if (line.includes(text)) return;
   }
-  assert.fail('it has ended');
+  assert.fail('the server has ended');
 }
 
-test('beside an archive with a history', { timeout: 120_000 }, async (context) => {
+test("a new cluster does not start empty beside another cluster's archive", { timeout: 120_000 }, async (context) => {
   const { url, archive, write, segment, stop } = await archivedCluster(context);
   await segment(await write('precious'));
   await stop();
@@ -37,22 +41,25 @@ test('beside an archive with a history', { timeout: 120_000 }, async (context) =
   const secret = join(folder, 'secret');
   writeFileSync(secret, 's'.repeat(32));
 
-  await context.test('`dev` makes nothing', async () => {
+  await context.test('dev refuses to start and creates no directory', async () => {
     const { code, stderr } = await scriptorium('dev', '--dir', join(folder, 'data'), '--archive', url);
     assert.ok(code === 1 && stderr.includes(remedy), stderr);
     assert.ok(!existsSync(join(folder, 'data')));
   });
 
-  await context.test(
-    'an older confirmation does not count, and a store that fails is not taken for empty',
-    async () => {
-      assert.ok((await whyNotEmptyStart(url, ['0'.repeat(32)]))?.endsWith(remedy));
-      assert.match(`${await whyNotEmptyStart(secret, [])}`, /does not tell/);
-      assert.equal(await whyNotEmptyStart(join(folder, 'unused'), []), null);
-    },
-  );
+  await context.test('a confirmation that names a different cluster does not count', async () => {
+    assert.ok((await whyNotEmptyStart(url, ['0'.repeat(32)]))?.endsWith(remedy));
+  });
 
-  await context.test('a worker of peers waits for a restore, or a confirmation', async (inner) => {
+  await context.test('an archive store that fails is not taken for empty', async () => {
+    assert.match(`${await whyNotEmptyStart(secret, [])}`, /does not tell/);
+  });
+
+  await context.test('an unused archive store allows an empty start', async () => {
+    assert.equal(await whyNotEmptyStart(join(folder, 'unused'), []), null);
+  });
+
+  await context.test('a worker with --peers waits for a restore or a confirmation', async (inner) => {
     const [address = '', listen = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
     const serve = (...args: string[]): ChildProcess => {
       const server = start(...args, '--peers', address, '--secret-file', secret);

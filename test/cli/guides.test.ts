@@ -1,4 +1,4 @@
-/** The programs in docs/guides, compiled against the package as it is installed and run on a cluster as they stand there. */
+/** Compiles the programs in docs/guides against the installed package, and runs them on a real cluster. */
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -33,14 +33,14 @@ async function printsWhatItPromises(name: keyof typeof PROGRAMS): Promise<void> 
   assert.deepEqual((await runProgram(folder, `${name}-guide`)).trimEnd().split('\n'), promised);
 }
 
-test('embedded-journal.md does what it says', () => printsWhatItPromises('embedded-journal'));
+test('the program of embedded-journal.md prints what the guide says', () => printsWhatItPromises('embedded-journal'));
 
 for (const [name, directory, machine] of [
   ['consumer-groups', 'jobs', 'scriptorium/logs'],
   ['named-logs', 'logs', 'scriptorium/logs'],
   ['state-machine', 'counter', join(folder, 'counter.js')],
 ] as const)
-  test(`${name}.md does what it says`, { timeout: 120_000 }, async () => {
+  test(`the program of ${name}.md prints what the guide says`, { timeout: 120_000 }, async () => {
     const flags = ['--dir', join(folder, directory), '--base-port', String(basePort), '--scribe-count', '1'];
     const dev = start('dev', ...flags, '--machine', machine);
     try {
@@ -52,7 +52,7 @@ for (const [name, directory, machine] of [
     }
   });
 
-test('the guide to backups brings back what was there, and not what came later', { timeout: 120_000 }, async () => {
+test('the backup guide restores the state of the backup, without later writes', { timeout: 120_000 }, async () => {
   const port = await reservePortBlock();
   const data = join(folder, 'data');
   const [verify = '', fromArchive = '', again = '', , takeAndExport = '', restore = ''] = commandsIn(

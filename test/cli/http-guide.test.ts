@@ -1,4 +1,4 @@
-/** docs/guides/http-streams.md, followed with curl, Python and a browser. */
+/** Follows docs/guides/http-streams.md with curl, Python and a browser, against a cluster that `dev` runs. */
 import assert from 'node:assert/strict';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -36,42 +36,38 @@ test('curl and Python print what the guide says', { skip: missing('curl') }, asy
   await walkThrough('docs/guides/http-streams.md', folder, basePort, (script) => script.replace(/^.* dev .*&$/m, ''));
 });
 
-test(
-  'the page shows each message once, and asks only for later ones after a reload',
-  NEEDS_BROWSER,
-  async (context) => {
-    const html = readFileSync(join(ROOT, 'examples', 'stream-page.html'));
-    const site = createServer((_, response) => response.setHeader('content-type', 'text/html').end(html));
-    await once(site.listen(0, '127.0.0.1'), 'listening');
-    context.after(() => site.close());
-    const stream = `http://127.0.0.1:${basePort + 24}/v1/stream/page`;
-    const send = async (method: string, message: string, more = {}): Promise<string | null> => {
-      const headers = { 'content-type': 'application/json', ...more };
-      const answer = await fetch(stream, { method, headers, body: JSON.stringify(message) });
-      assert.ok(answer.ok, await answer.text());
-      return answer.headers.get('stream-next-offset');
-    };
-    await send('PUT', '<b>one</b>');
-    await withPage(async (page) => {
-      const address = `http://127.0.0.1:${(site.address() as AddressInfo).port}/?stream=${stream}`;
-      await page.goto(address);
-      await page.getByText('live').waitFor();
-      const offset = await send('POST', 'two');
-      await page.getByText('two').waitFor();
-      await page.goto('about:blank');
-      await send('POST', 'while away');
-      const resumed = page.waitForRequest((request) => request.url().startsWith(stream));
-      await page.goto(address);
-      assert.equal(new URL((await resumed).url()).searchParams.get('offset'), offset);
-      await page.reload();
-      await send('POST', 'last', { 'stream-closed': 'true' });
-      await page.getByText('ended').waitFor();
-      assert.deepEqual(await page.locator('li').allTextContents(), ['"<b>one</b>"', '"two"', '"while away"', '"last"']);
-    });
-  },
-);
+test('the example page shows each message once, also across reloads', NEEDS_BROWSER, async (context) => {
+  const html = readFileSync(join(ROOT, 'examples', 'stream-page.html'));
+  const site = createServer((_, response) => response.setHeader('content-type', 'text/html').end(html));
+  await once(site.listen(0, '127.0.0.1'), 'listening');
+  context.after(() => site.close());
+  const stream = `http://127.0.0.1:${basePort + 24}/v1/stream/page`;
+  const send = async (method: string, message: string, more = {}): Promise<string | null> => {
+    const headers = { 'content-type': 'application/json', ...more };
+    const answer = await fetch(stream, { method, headers, body: JSON.stringify(message) });
+    assert.ok(answer.ok, await answer.text());
+    return answer.headers.get('stream-next-offset');
+  };
+  await send('PUT', '<b>one</b>');
+  await withPage(async (page) => {
+    const address = `http://127.0.0.1:${(site.address() as AddressInfo).port}/?stream=${stream}`;
+    await page.goto(address);
+    await page.getByText('live').waitFor();
+    const offset = await send('POST', 'two');
+    await page.getByText('two').waitFor();
+    await page.goto('about:blank');
+    await send('POST', 'while away');
+    const resumed = page.waitForRequest((request) => request.url().startsWith(stream));
+    await page.goto(address);
+    assert.equal(new URL((await resumed).url()).searchParams.get('offset'), offset);
+    await page.reload();
+    await send('POST', 'last', { 'stream-closed': 'true' });
+    await page.getByText('ended').waitFor();
+    assert.deepEqual(await page.locator('li').allTextContents(), ['"<b>one</b>"', '"two"', '"while away"', '"last"']);
+  });
+});
 
-test('`dev --http-tokens` lets in only those who have a token', async (context) => {
+test('dev --http-tokens admits only requests with a token', async (context) => {
   const file = join(folder, 'tokens.json');
   const token = (await scriptorium('token', 'add', '--file', file, '--name', 'shop', '--write', '*')).stdout.trim();
   const port = await reservePortBlock();

@@ -1,4 +1,4 @@
-/** Commands that make a cluster of their own remove it also when they are told to stop in the middle. */
+/** Sends SIGINT to commands that create a temporary cluster, and checks that they still remove the cluster. */
 
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { interrupted } from './program.ts';
 
-describe('told to stop', () => {
+describe('a command that receives SIGINT', () => {
   const folder = temporaryDirectory();
   const ports: string[] = [];
   before(async () => {
@@ -24,14 +24,14 @@ describe('told to stop', () => {
     assert.deepEqual(readdirSync(folder), []);
   });
 
-  test('bench reports nothing before it measures', async () => {
+  test('bench prints no report if it has measured nothing yet', async () => {
     const { code, stdout, stderr } = await interrupted(/^bench 1\/2: /, ...bench, ...ports);
     assert.match(stderr, /^scriptorium: ABORTED: told to stop/m);
     assert.deepEqual([code, stdout], [1, '']);
     assert.deepEqual(readdirSync(folder), []);
   });
 
-  test('demo removes its cluster, and claims nothing', async () => {
+  test('demo removes its cluster and prints no result', async () => {
     const { code, stdout, stderr } = await interrupted(/^1\/60 s /, 'demo', '--seconds', '60', ...ports);
     const [, directory = ''] = /^3 scribes, .* in (\/.*)$/m.exec(stderr) ?? [];
     assert.match(stderr, /^scriptorium: ABORTED: told to stop/m);

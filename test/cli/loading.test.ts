@@ -1,4 +1,7 @@
-/** A command or an entry point loads its own code, and not that of the servers and tools which it does not use. */
+/**
+ * Checks that a command or an entry point does not load the servers, tools and libraries that it does not use. Each
+ * test runs a process and asks V8's debugger for the files that were loaded.
+ */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
@@ -73,7 +76,7 @@ const CASES = [
     unwanted: /node_modules|\/src\/node\/|\/addon\//,
   },
   {
-    name: 'scriptorium/journal loads no network code, and no library but the finder of its binary',
+    name: 'scriptorium/journal loads no network code, and no library but node-gyp-build',
     args: importing('scriptorium/journal'),
     prints: /DurableLog/,
     unwanted: /node_modules\/(?!node-gyp-build\/)|\/net\//,
@@ -88,11 +91,11 @@ for (const { name, args, prints, unwanted } of CASES)
     assert.doesNotMatch(files.join('\n').replaceAll(ROOT, ''), unwanted);
   });
 
-test('a settings file is checked against the commands that were not called, too', () => {
+test('the tables of a settings file are checked even if they belong to other commands', () => {
   assert.match(run(...withSettings('status', 'members.toml')).printed, /^cluster = /);
   assert.match(run(...withSettings('status', 'misspelt.toml')).printed, /BAD_OPTION.*"members-ad".*members-add/);
 });
 
-test('help loads the command that it is asked about', () => {
+test('help loads the command that it describes', () => {
   assert.match(run(PROGRAM, 'help', 'probe-disk').printed, /--dir/);
 });

@@ -1,4 +1,4 @@
-/** The parts of `scriptorium log` that face a pipe, without a cluster. */
+/** Tests how `scriptorium log` reads from and writes to pipes, with streams in memory and without a cluster. */
 import assert from 'node:assert/strict';
 import { PassThrough, Readable, Writable } from 'node:stream';
 import { test } from 'node:test';
@@ -16,7 +16,7 @@ async function stored({ logs }: LocalLogs): Promise<Buffer[]> {
 }
 
 for (const format of FORMATS)
-  test(`what is printed as ${format} is appended unchanged, wherever the pipe cuts it`, async () => {
+  test(`records printed as ${format} are appended unchanged, wherever the pipe splits the input`, async () => {
     const texts = ['a', '', '\ufeffü\r', '"\\\0', ...(format === 'lines' ? [] : ['two\nlines'])];
     const records = [...texts.map((text) => Buffer.from(text)), Buffer.from([0xff, 0xfe])];
     const printed = Buffer.concat(
@@ -38,7 +38,7 @@ for (const [what, format, input, code] of [
     (line) => [line, 'json', `{"text":"ok"}\n${line}\n{"text":"later"}\n`, 'BAD_OPTION'] as const,
   ),
 ] as const)
-  test(`all before ${what} is appended, and nothing after it`, async () => {
+  test(`log append stores the records before ${what}, and none after it`, async () => {
     const local = new LocalLogs();
     await assert.rejects(appendInput(Readable.from([Buffer.from(input)]), format, local.logs.log('a')), {
       code,
@@ -52,7 +52,7 @@ test('a million empty lines are split into batches that fit', async () => {
   assert.equal((await appendInput(input, 'lines', new LocalLogs().logs.log('a'))).lastIndex, 1_000_000);
 });
 
-test('input waits for the cluster, and a batch in doubt ends the command while the pipe is open', async () => {
+test('log append applies backpressure, and fails on an unknown outcome while its input is still open', async () => {
   const input = new PassThrough();
   const failures: ((error: Error) => void)[] = [];
   const appending = appendInput(input, 'lines', { appendBatch: () => new Promise((_, fail) => failures.push(fail)) });
@@ -63,7 +63,7 @@ test('input waits for the cluster, and a batch in doubt ends the command while t
   await assert.rejects(appending, { code: 'DEADLINE_EXCEEDED', message: /first 0 records, perhaps the next 1 too/ });
 });
 
-test('output waits for its reader, and ends when that is gone', async () => {
+test('printing waits for a slow reader, and ends when the reader is gone', async () => {
   const writes: ((error: Error) => void)[] = [];
   const output = new Writable({ write: (_chunk, _encoding, done) => writes.push(done) }).on('error', () => {});
   let taken = 0;

@@ -1,4 +1,4 @@
-/** `scriptorium log` in the pipes of a shell, on a cluster with TLS. */
+/** Runs `scriptorium log` in shell pipes, on a cluster with TLS. The tests share the logs and run in order. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
@@ -19,13 +19,13 @@ before(async () => {
 });
 after(() => cluster.end());
 
-/** Rejects if any command of a pipe fails. */
+/** Runs a script in which `log` stands for `scriptorium log` on the cluster. Rejects if any command of a pipe fails. */
 function shell(script: string): Promise<{ stdout: string; stderr: string }> {
   const log = `log() { "${process.execPath}" "${PROGRAM}" log "$@" --cluster "${cluster.clusterFile}"; }`;
   return promisify(execFile)('bash', ['-e', '-o', 'pipefail', '-c', `${log}\n${script}`], { maxBuffer: 2 ** 24 });
 }
 
-test('records pass through pipes in order, and a reader that leaves causes no error', async () => {
+test('records pass through pipes in order, without an error when the reader closes early', async () => {
   const { stdout, stderr } = await shell(`
     seq 100000 | log append numbers --json
     log read numbers --format binary | log append copy --format binary --json
@@ -48,7 +48,7 @@ test('status names the largest log', async () => {
   });
 });
 
-test('trim refuses mistakes, and drops nothing then', async () => {
+test('log trim refuses an unknown log, an index beyond the end, and unread records', async () => {
   const settings = {
     cluster: cluster.clusterFile,
     scribes: [],
@@ -81,7 +81,7 @@ test('status shows the lag of a group', async () => {
   });
 });
 
-test('dead letters are listed and sent back', async () => {
+test('log retry sends a listed dead letter back to its group', async () => {
   await withLogs(
     { cluster: cluster.clusterFile, scribes: [], workers: [], tls: undefined, peers: [], secretFile: undefined },
     async (logs) => {
@@ -95,15 +95,19 @@ test('dead letters are listed and sent back', async () => {
   );
 });
 
-test('follow waits for a log, and goes on after its leader was killed', async (context) => {
+test('log follow waits for a log that does not exist yet, even across a failover', async (context) => {
   const follower = start('log', 'follow', 'later', '--format', 'json', '--cluster', cluster.clusterFile);
   context.after(() => follower.kill());
   assert.match(String(await once(follower.stderr!, 'data')), /there is no log later yet/);
   const lines = createInterface({ input: follower.stdout! })[Symbol.asyncIterator]();
   await cluster.process((await cluster.leader()).id).killHard();
   await shell('printf one | log append later');
-  const { timestampMillis: _, logId, ...record } = JSON.parse((await lines.next()).value);
+  const { timestampMillis: _, logId: _logId, ...record } = JSON.parse((await lines.next()).value);
   assert.deepEqual(record, { log: 'later', index: 1, text: 'one' });
+});
+
+test('log read --after-record continues after a record only if the id of the log matches', async () => {
+  const { logId } = JSON.parse((await shell('log read later --format json')).stdout);
   const { stdout } = await shell(`
     printf two | log append later
     log read later --after-record ${logId}:1
@@ -111,7 +115,7 @@ test('follow waits for a log, and goes on after its leader was killed', async (c
   assert.match(stdout, /^two\nscriptorium: LOG_DELETED/);
 });
 
-test('a cluster without named logs is told apart', () =>
+test('log exits with 2 on a cluster whose state machine has no named logs', () =>
   withCluster({ scribes: 1, workers: 1 }, async ({ clusterFile }) => {
     const { code, stderr } = await scriptorium('log', 'list', '--cluster', clusterFile);
     assert.match(stderr, /^scriptorium: BAD_OPTION: these workers run .*, which has no named logs/);

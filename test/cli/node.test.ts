@@ -1,3 +1,4 @@
+/** Runs `scriptorium node`, which is a scribe and a worker in one process. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { join } from 'node:path';
@@ -8,7 +9,7 @@ import { until } from '../../src/tools/cluster/until.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { firstLine, start, succeed } from './program.ts';
 
-test('`node` needs only a directory, serves streams and the admin pages, and outlives a kill', async (context) => {
+test('node serves streams and admin pages from a new directory, and keeps its data after a kill', async (context) => {
   const [http = '', admin = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
   const directory = join(temporaryDirectory(), 'new');
   const flags = ['--dir', directory, '--machine', 'scriptorium/logs'];
@@ -28,5 +29,9 @@ test('`node` needs only a directory, serves streams and the admin pages, and out
   assert.match(await (await fetch(`http://${admin}/metrics`)).text(), /scriptorium_scribe_.*scriptorium_worker_/s);
   await succeed('snapshot', 'take', '--cluster', join(directory, 'cluster.json'));
   assert.deepEqual(await stop('SIGTERM'), [0, null]);
+});
+
+test('node refuses --address without --secret-file', async () => {
+  const flags = ['--dir', join(temporaryDirectory(), 'new'), '--machine', 'scriptorium/logs'];
   assert.match((await scriptorium('node', ...flags, '--address', 'a:1')).stderr, /--secret-file: it is needed/);
 });

@@ -27,7 +27,7 @@ export async function succeed(...args: readonly string[]): Promise<string> {
 export const operate = ({ clusterFile }: LocalCluster, ...args: readonly string[]): Promise<string> =>
   succeed(...args, '--cluster', clusterFile);
 
-/** Runs the command, and sends it SIGINT when a line on its standard error is matched by `begun`. */
+/** Runs the command, and sends it SIGINT when a line of its standard error matches `begun`. */
 export async function interrupted(begun: RegExp, ...args: readonly string[]): Promise<Finished> {
   const child = start(...args);
   const said: string[] = [];
@@ -43,7 +43,7 @@ export async function interrupted(begun: RegExp, ...args: readonly string[]): Pr
   return { code, stdout, stderr: said.join('\n') };
 }
 
-/** The first line of a running command's standard output; rejects with what it said when it ends before. */
+/** Returns the first line of a command's standard output. Rejects with its standard error if the command ends first. */
 export async function firstLine(child: ChildProcess): Promise<string> {
   let complaint = '';
   child.stderr?.setEncoding('utf8').on('data', (text: string) => {

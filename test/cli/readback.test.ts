@@ -1,4 +1,7 @@
-/** The verification behind the demonstration: it finds what is on the disks, and misses what is not. */
+/**
+ * Tests the verification that `demo` and `bench` use: it reads the scribes' logs and counts the acknowledged entries
+ * that a quorum holds. The tests share a real cluster, whose scribes they kill one by one.
+ */
 
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -23,9 +26,10 @@ describe('reading the log back', { timeout: 120_000 }, () => {
   const folder = temporaryDirectory();
   const command = keyValueWorkload(32);
   let cluster: LocalCluster;
-  /** Index of each sequence. */
+  /** The log index of each command, by the command's sequence number. */
   const indexes: number[] = [];
 
+  /** Returns how many of the given entries the verification finds. */
   const found = async (
     acknowledged: readonly (readonly [index: number, sequence: number])[],
     quorums?: Quorums,
@@ -53,13 +57,16 @@ describe('reading the log back', { timeout: 120_000 }, () => {
   });
   after(() => cluster.stop());
 
-  test('finds every acknowledged entry', async () => {
+  test('the verification finds every acknowledged entry', async () => {
     assert.equal(await found(indexes.map((index, sequence) => [index, sequence])), ENTRIES);
   });
 
-  test('misses an entry that was never written, and one that is not where it was said to be', async () => {
+  test('the verification does not find an entry that was never written', async () => {
     const last = indexes.at(-1)!;
     assert.equal(await found([[last + 1_000, ENTRIES]]), 0, 'beyond the log');
+  });
+
+  test('the verification does not find an entry that is at another index than acknowledged', async () => {
     assert.equal(
       await found([
         [indexes[5]!, 6],
@@ -74,11 +81,11 @@ describe('reading the log back', { timeout: 120_000 }, () => {
         [indexes[5]!, 6],
       ]),
       0,
-      'two entries claim one index',
+      'two entries were acknowledged with one index',
     );
   });
 
-  test('a scribe gives its log as one unbroken run of batches', async () => {
+  test('a scribe serves its log as batches without gaps', async () => {
     const { address } = cluster.scribes[0]!;
     let next = 1;
     for await (const batch of readScribeLog({ clusterId: cluster.clusterId, address })) {
@@ -88,7 +95,7 @@ describe('reading the log back', { timeout: 120_000 }, () => {
     assert.ok(next > indexes.at(-1)!);
   });
 
-  test('the logs of all scribes compare as sound, and without one still so', async () => {
+  test('the logs compare as sound as long as a commit quorum of scribes answers', async () => {
     const file = await readClusterFile(cluster.clusterFile);
     const whole = await compareLogs(cluster, file);
     assert.equal(whole.sound, true);
@@ -98,17 +105,17 @@ describe('reading the log back', { timeout: 120_000 }, () => {
     const without = await compareLogs(cluster, file);
     assert.equal(without.sound, true);
     const byAll = await compareLogs(cluster, { ...file, quorums: { commit: 3, vote: 3 } });
-    assert.equal(byAll.sound, false, 'where all commit, one that is gone is missed');
+    assert.equal(byAll.sound, false, 'a commit quorum of 3 needs the killed scribe');
     assert.deepEqual(
       without.scribes.map(({ state }) => state),
       ['equal', 'equal', 'unreachable'],
     );
     const all = indexes.map((index, sequence) => [index, sequence] as const);
     assert.equal(await found(all), ENTRIES, 'a majority holds it all');
-    assert.equal(await found(all, { commit: 3, vote: 3 }), 0, 'where all commit, that is not enough');
+    assert.equal(await found(all, { commit: 3, vote: 3 }), 0, 'a majority is too few for a commit quorum of 3');
   });
 
-  test('entries that a snapshot has replaced are counted apart', async () => {
+  test('entries that a snapshot has replaced are counted separately', async () => {
     const taken = await operate(cluster, 'snapshot', 'take', '--compact');
     const acknowledgements = new Acknowledgements();
     for (const [sequence, index] of indexes.entries()) acknowledgements.add(index, sequence, 1);
@@ -118,13 +125,16 @@ describe('reading the log back', { timeout: 120_000 }, () => {
     assert.ok(inSnapshot > 0, taken);
   });
 
-  test('with one scribe of three, nothing is found on a majority and nothing is sound', async () => {
+  test('the verification fails when only one scribe of three answers', async () => {
     cluster.process('b').kill('SIGKILL');
     await cluster.process('b').exited;
     assert.equal(await found(indexes.map((index, sequence) => [index, sequence])), 0);
     const { code, stdout } = await scriptorium('verify', '--cluster', cluster.clusterFile);
     assert.equal(code, 5);
     assert.match(stdout, /NOT sound/);
+  });
+
+  test('verify exits with 4 when no scribe answers', async () => {
     cluster.process('a').kill('SIGKILL');
     await cluster.process('a').exited;
     const nobody = await scriptorium('verify', '--cluster', cluster.clusterFile);

@@ -1,4 +1,7 @@
-/** `repair` on real directories damaged by hand: it says what it would do, and does no more than it was told to. */
+/**
+ * Runs `scriptorium repair` on copies of a journal directory in which the tests damage single bytes. The command must
+ * report what it would do, and change no more than its flags allow.
+ */
 
 import assert from 'node:assert/strict';
 import { closeSync, cpSync, openSync, readdirSync, readFileSync, readSync, rmSync, writeSync } from 'node:fs';
@@ -16,7 +19,8 @@ const BATCHES = 5;
 const ENTRY_BYTES = 1000;
 const SEGMENT = 'segment-0000000000000001.log';
 
-interface Told {
+/** What `repair --json` prints. */
+interface RepairOutput {
   readonly verdict: string;
   readonly failure: { readonly error: { readonly code: string } } | null;
   readonly headers: readonly string[];
@@ -36,7 +40,7 @@ interface Told {
 describe('repair', () => {
   const healthy = join(temporaryDirectory(), 'healthy');
   let blocks: InspectReport['blocks'] = [];
-  /** Those of the batches, one in each; the others are seals. */
+  /** The blocks that hold a batch, one batch each. The other blocks are seals. */
   let batches: InspectReport['blocks'] = [];
 
   before(async () => {
@@ -49,7 +53,7 @@ describe('repair', () => {
     assert.equal(batches.length, BATCHES);
   });
 
-  /** A copy of the healthy directory with some bytes of its segment changed. */
+  /** Returns a copy of the healthy directory in which `change` has altered bytes of the segment. */
   const damaged = (change: (alter: (offset: number, length: number, to: (bytes: Buffer) => void) => void) => void) => {
     const directory = join(temporaryDirectory(), 'damaged');
     cpSync(healthy, directory, { recursive: true });
@@ -66,7 +70,7 @@ describe('repair', () => {
   const flip = (bytes: Buffer): void => {
     bytes[0]! ^= 1;
   };
-  /** As after a kill: nothing shows that the last batch was durable. */
+  /** Erases the seals after the last batch. As after a kill, nothing then shows that this batch was durable. */
   const unseal = (alter: (offset: number, length: number, to: (bytes: Buffer) => void) => void): void => {
     for (const { offset, blockBytes } of blocks.filter((block) => block.offset > batches.at(-1)!.offset))
       alter(offset, blockBytes, (bytes) => bytes.fill(0));
@@ -80,10 +84,10 @@ describe('repair', () => {
   const repair = async (
     directory: string,
     ...flags: readonly string[]
-  ): Promise<{ told: Told; code: number | null }> => {
+  ): Promise<{ output: RepairOutput; code: number | null }> => {
     const { stdout, stderr, code } = await scriptorium('repair', '--json', '--dir', directory, ...flags);
     assert.notEqual(stdout, '', stderr);
-    return { told: JSON.parse(stdout), code };
+    return { output: JSON.parse(stdout), code };
   };
   const tailOf = async (directory: string): Promise<number> => {
     const { journal } = await TestJournal.open(directory);
@@ -92,28 +96,28 @@ describe('repair', () => {
     return index;
   };
 
-  test('a healthy directory needs nothing', async () => {
+  test('a healthy directory needs no repair', async () => {
     const stdout = await succeed('repair', '--dir', healthy);
     assert.match(stdout, /^verdict +clean\nto do +nothing: the directory opens as it is\n$/);
   });
 
-  test('S06: a torn tail needs nothing either', async () => {
+  test('S06: a torn tail needs no repair', async () => {
     const last = batches.at(-1)!;
     const directory = damaged((alter) => {
       unseal(alter);
       alter(last.offset + 512, last.blockBytes - 512, (bytes) => bytes.fill(0));
     });
-    // A log that was killed there has no word of that block; this one was closed.
+    // This journal was closed, so its superblock records the last block. After a kill during that write it would not.
     rmSync(join(directory, 'WITNESS'));
     const before = contents(directory);
-    const { told, code } = await repair(directory, '--apply');
+    const { output, code } = await repair(directory, '--apply');
     assert.equal(code, 0);
-    assert.equal(told.verdict, 'torn');
-    assert.equal(told.cut, null);
+    assert.equal(output.verdict, 'torn');
+    assert.equal(output.cut, null);
     assert.deepEqual(contents(directory), before);
   });
 
-  test('S07: an uncertain tail is told with what a cut loses, and cut only with the place and the word', async () => {
+  test('S07: an uncertain tail is cut only with --apply and the reported place', async (context) => {
     const last = batches.at(-1)!;
     const directory = damaged((alter) => {
       unseal(alter);
@@ -121,47 +125,51 @@ describe('repair', () => {
     });
     const before = contents(directory);
     const place = `${SEGMENT}:${last.offset}`;
-    for (const flags of [[], ['--apply'], ['--cut', place]]) {
-      const { told, code } = await repair(directory, ...flags);
-      assert.equal(code, 5);
-      assert.equal(told.failure?.error.code, 'UNCERTAIN_TAIL');
-      assert.equal(`${told.cut?.segment}:${told.cut?.offset}`, place);
-      assert.deepEqual(told.cut?.loses.batches, [{ sublog: 0, from: BATCHES, to: BATCHES }]);
-      assert.deepEqual(told.cut?.keeps, [{ sublog: 0, tail: { index: BATCHES - 1, term: 1 } }]);
-      assert.deepEqual(contents(directory), before);
-    }
-    const table = await scriptorium('repair', '--dir', directory);
-    assert.match(table.stdout, new RegExp(`cut +only on demand: --cut ${place} --apply\n`));
-    assert.match(table.stdout, /loses .*entries 5 to 5 of sublog 0/);
-    const wrong = await scriptorium(
-      'repair',
-      '--dir',
-      directory,
-      '--apply',
-      '--cut',
-      `${SEGMENT}:${last.offset + 4096}`,
-    );
-    await assert.rejects(repairDirectory(directory, { segment: SEGMENT, offset: last.offset }), {
-      code: 'WRONG_IDENTITY',
+    await context.test('repair without both flags reports what a cut would lose and changes nothing', async () => {
+      for (const flags of [[], ['--apply'], ['--cut', place]]) {
+        const { output, code } = await repair(directory, ...flags);
+        assert.equal(code, 5);
+        assert.equal(output.failure?.error.code, 'UNCERTAIN_TAIL');
+        assert.equal(`${output.cut?.segment}:${output.cut?.offset}`, place);
+        assert.deepEqual(output.cut?.loses.batches, [{ sublog: 0, from: BATCHES, to: BATCHES }]);
+        assert.deepEqual(output.cut?.keeps, [{ sublog: 0, tail: { index: BATCHES - 1, term: 1 } }]);
+        assert.deepEqual(contents(directory), before);
+      }
     });
-    assert.equal(wrong.code, 2);
-    assert.match(wrong.stderr, /^scriptorium: BAD_OPTION: --cut: [^\n]+\n$/);
+    await context.test('the table shows the flags for the cut and the entries that it loses', async () => {
+      const table = await scriptorium('repair', '--dir', directory);
+      assert.match(table.stdout, new RegExp(`cut +only on demand: --cut ${place} --apply\n`));
+      assert.match(table.stdout, /loses .*entries 5 to 5 of sublog 0/);
+    });
+    await context.test('repair refuses a cut at another place', async () => {
+      const elsewhere = `${SEGMENT}:${last.offset + 4096}`;
+      const wrong = await scriptorium('repair', '--dir', directory, '--apply', '--cut', elsewhere);
+      assert.equal(wrong.code, 2);
+      assert.match(wrong.stderr, /^scriptorium: BAD_OPTION: --cut: [^\n]+\n$/);
+    });
+    await context.test("the embedded log's repairDirectory refuses a scribe's directory", async () => {
+      await assert.rejects(repairDirectory(directory, { segment: SEGMENT, offset: last.offset }), {
+        code: 'WRONG_IDENTITY',
+      });
+    });
     assert.deepEqual(contents(directory), before);
 
-    const { told, code } = await repair(directory, '--apply', '--cut', place);
-    assert.equal(code, 0);
-    assert.equal(told.verdict, 'clean');
-    assert.deepEqual(told.repaired?.setAside, [`${SEGMENT}.corrupt`]);
-    assert.deepEqual(readFileSync(join(directory, `${SEGMENT}.corrupt`)), before.get(SEGMENT));
-    assert.equal(await tailOf(directory), BATCHES - 1);
+    await context.test('repair with both flags cuts the tail and keeps a copy of the segment', async () => {
+      const { output, code } = await repair(directory, '--apply', '--cut', place);
+      assert.equal(code, 0);
+      assert.equal(output.verdict, 'clean');
+      assert.deepEqual(output.repaired?.setAside, [`${SEGMENT}.corrupt`]);
+      assert.deepEqual(readFileSync(join(directory, `${SEGMENT}.corrupt`)), before.get(SEGMENT));
+      assert.equal(await tailOf(directory), BATCHES - 1);
+    });
   });
 
-  test('S08: a corrupt block that cannot be verified is cut off with what follows it, on demand', async () => {
+  test('S08: a cut drops a corrupt block and all after it, and the scribe then refuses to start', async () => {
     const block = batches[1]!;
     const directory = damaged((alter) => alter(block.offset + 64 + 8, 1, flip));
-    const { told } = await repair(directory);
-    assert.equal(told.failure?.error.code, 'CORRUPT');
-    assert.deepEqual(told.cut?.loses.batches, [{ sublog: 0, from: 2, to: BATCHES }]);
+    const { output } = await repair(directory);
+    assert.equal(output.failure?.error.code, 'CORRUPT');
+    assert.deepEqual(output.cut?.loses.batches, [{ sublog: 0, from: 2, to: BATCHES }]);
     const { code } = await repair(directory, '--apply', '--cut', `${SEGMENT}:${block.offset}`);
     assert.equal(code, 0);
     assert.equal(await tailOf(directory), 1);
@@ -169,18 +177,18 @@ describe('repair', () => {
     await assert.rejects(started, { code: 'CORRUPT', message: /was cut.*unsafe-recover/ });
   });
 
-  test('S01: one bad copy of a header is found, and restored without losing anything', async () => {
+  test('S01: repair restores a damaged copy of a segment header without losing anything', async () => {
     const directory = damaged((alter) => alter(4096 + 60, 1, flip));
     const before = await repair(directory);
     assert.equal(before.code, 5);
-    assert.deepEqual(before.told.headers, [SEGMENT]);
-    const { told, code } = await repair(directory, '--apply');
+    assert.deepEqual(before.output.headers, [SEGMENT]);
+    const { output, code } = await repair(directory, '--apply');
     assert.equal(code, 0);
-    assert.deepEqual([told.repaired?.headers, told.headers], [[SEGMENT], []]);
+    assert.deepEqual([output.repaired?.headers, output.headers], [[SEGMENT], []]);
     assert.deepEqual(contents(directory), contents(healthy));
   });
 
-  test('S41: a directory that is open is left alone', async () => {
+  test('S41: repair refuses a directory that another process has open', async () => {
     const directory = damaged(() => {});
     const { journal } = await TestJournal.open(directory);
     const { code, stderr } = await scriptorium('repair', '--apply', '--dir', directory);

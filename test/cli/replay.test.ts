@@ -1,4 +1,4 @@
-/** `replay` on the log of a real cluster: new code is compared with the old, and nothing of the cluster is changed. */
+/** Runs `scriptorium replay` on the log of a real cluster, to compare the results of new and old code. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,14 +9,14 @@ import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 
 const COUNTER = join(import.meta.dirname, '../node/machine/machines/counter.js');
-/** As the counter, but it counts in doubles, and refuses what is negative. */
+/** A counter like COUNTER, except that it counts in floating point and refuses negative amounts. */
 const OTHER = `export default () => {
   let total = 0;
   return { apply(command) { const amount = Number(Buffer.from(command)); if (amount < 0) throw new Error('negative');
     total += amount; return Buffer.from(String(total)); }, read: () => new Uint8Array(0) };
 };`;
 
-test('M08: replay finds where new code answers an old log differently, from a running cluster and from a directory', () =>
+test('M08: replay finds the first entry for which new code gives a different result', () =>
   Cluster.with({ workers: 1, machine: COUNTER }, async (cluster) => {
     const other = join(temporaryDirectory(), 'other.mjs');
     writeFileSync(other, OTHER);

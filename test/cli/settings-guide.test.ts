@@ -16,12 +16,12 @@ const [shop = '', node = '', tests = ''] = programsIn('docs/guides/settings.md')
 before(() => compile(folder, 7100, { shop, node, tests }));
 
 for (const [name, program] of Object.entries({ node, tests }))
-  test(`the program for ${name} prints what it promises`, async () => {
+  test(`the "${name}" program of settings.md prints what the guide says`, async () => {
     const promised = [...program.matchAll(/\/\/ → (.*)$/gm)].map(([, line]) => line);
     assert.deepEqual((await runProgram(folder, name)).trimEnd().split('\n'), promised);
   });
 
-test('`dev` deploys the file of settings when it is saved', async (context) => {
+test('dev deploys the settings file of a state machine when the file is saved', async (context) => {
   const file = join(folder, 'prices.json');
   writeFileSync(file, '{ "priceCents": 500 }');
   const size = ['--scribe-count', '1', '--worker-count', '1', '--base-port', String(await reservePortBlock())];

@@ -1,4 +1,7 @@
-/** Where settings come from and what is refused, each refusal naming the place to correct. */
+/**
+ * Tests how the settings of a command are read from flags, environment variables and a file. Each refusal must name
+ * the place that the user has to correct.
+ */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -39,7 +42,7 @@ const resolve = (
   });
 
 describe('settings', () => {
-  test('names are spelled alike everywhere', () => {
+  test("the names of a flag and of its environment variable follow from the option's name", () => {
     assert.equal(dashed('electionTimeoutMinMillis'), 'election-timeout-min-millis');
     assert.equal(variable('dev', 'basePort'), 'SCRIPTORIUM_DEV_BASE_PORT');
   });
@@ -72,7 +75,7 @@ describe('settings', () => {
     assert.deepEqual(resolve({ file: file('[dev]\nscribes = ["h:1"]\n') }).settings.scribes, ['h:1']);
   });
 
-  test('a lease has the bounds that it has for a node which a program starts', () => {
+  test('the lease flag has the same bounds as the lease option of the API', () => {
     const option = lease('A lease');
     assert.match(option.description, new RegExp(`at least ${MIN_LEASE_MILLIS}\\. \\(0 to ${MAX_LEASE_MILLIS} `));
     const { leaseMillis } = workerTiming({ leaseMillis: MAX_LEASE_MILLIS });
@@ -93,40 +96,52 @@ describe('settings', () => {
     ],
     ['an empty variable', { environment: { SCRIPTORIUM_DEV_BASE_PORT: '' } }, /is not a whole number/],
     ['a fraction in the file', { file: file('[dev]\nbase-port = 1.5\n') }, /settings\.toml: base-port: 1\.5 is not/],
-    ['a word that is no choice', { flags: { transport: 'udp' } }, /^--transport: "udp" is not one of auto, ws$/],
+    [
+      'a word that is not among the choices',
+      { flags: { transport: 'udp' } },
+      /^--transport: "udp" is not one of auto, ws$/,
+    ],
     [
       'an address without a port',
       { flags: { scribes: ['localhost'] } },
       /^--scribes: "localhost" is not an address like/,
     ],
-    ['a port that is none', { flags: { scribes: ['h:99999'] } }, /is not an address/],
+    ['a port above 65535', { flags: { scribes: ['h:99999'] } }, /is not an address/],
     ['a scribe without an id', { flags: { scribe: ['=h:1'] } }, /is not a scribe like a=127/],
     ['an id with a slash', { flags: { id: '../x' } }, /^--id: "..\/x" is not an id/],
     ['an id that is too long', { flags: { id: 'x'.repeat(65) } }, /is not an id/],
-    ['a switch that is neither', { environment: { SCRIPTORIUM_DEV_JSON: 'maybe' } }, /is not true or false/],
+    [
+      'a switch that is neither true nor false',
+      { environment: { SCRIPTORIUM_DEV_JSON: 'maybe' } },
+      /is not true or false/,
+    ],
   ];
   for (const [name, from, message] of refusals)
-    test(`refuses ${name}`, () => {
+    test(`the parser refuses ${name}`, () => {
       assert.throws(() => resolve(from), { code: 'BAD_OPTION', message });
     });
 
   const badFiles: readonly (readonly [string, string, RegExp])[] = [
     [
-      'an unknown key, with the nearest',
+      'an unknown key, and suggests the nearest key',
       '[dev]\nbase-prot = 1\n',
       /unknown key "base-prot" in \[dev\] \(nearest: base-port\)/,
     ],
-    ['an unknown key near nothing', '[dev]\nzzzz = 1\n', /unknown key "zzzz" in \[dev\]$/],
-    ['an unknown table, with the nearest', '[wrker]\n', /unknown table or key "wrker" \(nearest: worker\)/],
+    ['an unknown key, and suggests nothing if no key is near', '[dev]\nzzzz = 1\n', /unknown key "zzzz" in \[dev\]$/],
+    [
+      'an unknown table, and suggests the nearest table',
+      '[wrker]\n',
+      /unknown table or key "wrker" \(nearest: worker\)/,
+    ],
     ['a key outside a table', 'dev = 1\n', /"dev" must be a table/],
-    ['a file that is not TOML, with the line', '[dev]\nbase-port = \n', /settings\.toml:2:\d+: /],
+    ['a file that is not TOML, and names the line', '[dev]\nbase-port = \n', /settings\.toml:2:\d+: /],
   ];
   for (const [name, text, message] of badFiles)
-    test(`refuses ${name}`, () => {
+    test(`the parser refuses ${name}`, () => {
       assert.throws(() => resolve({ file: file(text) }), { code: 'BAD_OPTION', message });
     });
 
-  test('refuses a settings file that is not there', () => {
+  test('the parser refuses a settings file that does not exist', () => {
     assert.throws(() => resolve({ file: join(folder, 'absent.toml') }), {
       code: 'BAD_OPTION',
       message: /absent\.toml/,

@@ -1,4 +1,4 @@
-/** `tune` from end to end, in windows so short that its measurements mean nothing. */
+/** Runs `scriptorium tune` as a process. The runs are so short that only the form of the results can be checked. */
 
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -20,7 +20,7 @@ describe('tune', () => {
   const folder = temporaryDirectory();
   const common = ['tune', '--dir', folder, '--allow-buffered'];
 
-  test('prints loads, a choice with its reasons and what to paste, and removes its cluster', async () => {
+  test('tune reports its measurements and its choice, and removes its cluster', async () => {
     const files = ['tune.html', 'tune.json'].map((name) => join(folder, name));
     const where = ['--base-port', String(await reservePortBlock()), '--html', files[0]!, '--out', files[1]!];
     const stdout = await succeed(...common, '--seconds', '3', '--target', 'p99<60s', ...where);
@@ -40,9 +40,9 @@ describe('tune', () => {
     assert.deepEqual(readdirSync(folder), ['tune.html', 'tune.json']);
   });
 
-  test('tells what it knows by then if it is told to stop', async () => {
+  test('tune reports the best load so far when it receives SIGINT', async () => {
     const file = join(folder, 'tune.json');
-    const later = /round 1: (?!1 in flight, 1 per call)/; // the first load is measured by then
+    const later = /round 1: (?!1 in flight, 1 per call)/; // The first load has been measured when another one begins.
     const { code, stdout } = await interrupted(later, ...common, '--seconds', '60', '--journal', '--out', file);
     assert.equal(code, 1);
     assert.match(stdout, /^The measurement ended before everything was tried\./m);
@@ -53,7 +53,7 @@ describe('tune', () => {
 
 const machine = fileURLToPath(new URL('../tools/tune/tickets.js', import.meta.url));
 
-test('with a typed machine on a running cluster, tune leaves the settings alone, and prints code that runs', () =>
+test('tune on a running typed machine changes no setting and prints client code that runs', () =>
   Cluster.with({ scribes: 1, workers: 1, machine }, async (cluster) => {
     const stdout = await operate(cluster, 'tune', '--seconds', '3', '--machine', machine, '--allow-random-commands');
     assert.doesNotMatch(stdout, /propose|--batch|nearer/);
@@ -78,17 +78,32 @@ test('with a typed machine on a running cluster, tune leaves the settings alone,
     }
   }));
 
-test('--apply is refused without a cluster that would keep it', async () => {
+test('tune refuses --apply without --cluster', async () => {
   assert.match((await scriptorium('tune', '--apply')).stderr, /need --cluster/);
 });
 
-test("a setting goes into a settings file and out again, and the user's text stays", () => {
+describe('tuned settings in a settings file', () => {
   const mine = '# mine\r\n[worker] # leaders\r\n  size = 1 # why\r\n\r\n[scribe]\r\ndepth = 2\r\n';
   const tuned = withTuned(withTuned(withTuned(mine, 'worker', 'size', 5), 'worker', 'size', 6), 'worker', 'depth', 7);
-  assert.deepEqual(tuned.match(/^ *\w+ = \d/gm), ['depth = 7', 'size = 6', 'depth = 2']);
-  assert.equal(withoutTuned(tuned), mine);
-  assert.deepEqual(withoutTuned(tuned.replace(/size = 6.*/, 'size = 9')).match(/^ *size = \d/gm), ['size = 9']);
-  assert.equal(withTuned('# mine', 'scribe', 'depth', 1), '# mine\n[scribe]\ndepth = 1 # set by tune --apply\n');
-  for (const odd of ['worker = { size = 1 }', '[worker]\n"size" = 1', "[worker]\na = '''\nsize = 1\n'''", '[worker'])
-    assert.throws(() => withTuned(odd, 'worker', 'size', 5), { code: 'BAD_OPTION' });
+
+  test('a tuned setting replaces the earlier value in its own table only', () => {
+    assert.deepEqual(tuned.match(/^ *\w+ = \d/gm), ['depth = 7', 'size = 6', 'depth = 2']);
+  });
+
+  test("removing the tuned settings restores the user's text", () => {
+    assert.equal(withoutTuned(tuned), mine);
+  });
+
+  test('removing the tuned settings keeps a line that the user has edited since', () => {
+    assert.deepEqual(withoutTuned(tuned.replace(/size = 6.*/, 'size = 9')).match(/^ *size = \d/gm), ['size = 9']);
+  });
+
+  test('a tuned setting gets a new table if the file lacks its table', () => {
+    assert.equal(withTuned('# mine', 'scribe', 'depth', 1), '# mine\n[scribe]\ndepth = 1 # set by tune --apply\n');
+  });
+
+  test('a file that cannot be edited line by line is refused', () => {
+    for (const odd of ['worker = { size = 1 }', '[worker]\n"size" = 1', "[worker]\na = '''\nsize = 1\n'''", '[worker'])
+      assert.throws(() => withTuned(odd, 'worker', 'size', 5), { code: 'BAD_OPTION' });
+  });
 });

@@ -1,4 +1,4 @@
-/** Servers whose output nobody takes (O06): they serve on, and end when they are told to. */
+/** Runs servers whose output cannot be written (O06). They must keep serving, and stop on SIGTERM. */
 
 import assert from 'node:assert/strict';
 import { execFileSync, type SpawnOptions, spawn } from 'node:child_process';
@@ -15,7 +15,7 @@ import { temporaryDirectory } from '../harness/temporary.ts';
 
 const { O_RDWR, O_NONBLOCK } = constants;
 
-/** A pipe that is open at both ends, with nobody reading; `descriptor` does not block. */
+/** Creates a named pipe that is open at both ends and that nobody reads. Writes to `descriptor` do not block. */
 function makePipe(folder: string, name: string): { readonly path: string; readonly descriptor: number } {
   const path = join(folder, name);
   execFileSync('mkfifo', [path]);
@@ -35,6 +35,7 @@ function fill(descriptor: number): void {
 
 const machine = join(import.meta.dirname, 'talkative-machine.js');
 
+/** Runs a scribe and a worker that print to `output`. Checks that they apply 40 commands and then stop cleanly. */
 async function serveWith(output: 'pipe' | number): Promise<void> {
   const folder = temporaryDirectory();
   const port = await reservePortBlock();
@@ -67,15 +68,17 @@ async function serveWith(output: 'pipe' | number): Promise<void> {
   }
 }
 
-test('standard output and error on a full disk cost lines, not the server (O06)', { timeout: 60_000 }, async () => {
+test('servers keep serving when their output goes to a full disk (O06)', { timeout: 60_000 }, async () => {
   const full = openSync('/dev/full', 'w');
   await serveWith(full);
   closeSync(full);
 });
 
-test('a socket that nobody reads costs lines, not the server (O06)', { timeout: 60_000 }, () => serveWith('pipe'));
+test('servers keep serving when their output goes to an unread socket (O06)', { timeout: 60_000 }, () =>
+  serveWith('pipe'),
+);
 
-test('a pipe that is full costs lines, not the server (O06)', { timeout: 60_000 }, async () => {
+test('servers keep serving when their output goes to a full pipe (O06)', { timeout: 60_000 }, async () => {
   const folder = temporaryDirectory();
   const { path, descriptor } = makePipe(folder, 'full');
   fill(descriptor);
@@ -85,7 +88,7 @@ test('a pipe that is full costs lines, not the server (O06)', { timeout: 60_000 
   closeSync(descriptor);
 });
 
-test('what waited for a reader arrives whole, and how much was dropped is told', { timeout: 10_000 }, async () => {
+test('a late reader gets whole lines, and the number of dropped lines is reported', { timeout: 10_000 }, async () => {
   const folder = temporaryDirectory();
   const { descriptor } = makePipe(folder, 'slow');
   const output = new LineOutput(descriptor);

@@ -1,4 +1,4 @@
-/** Wrong usage: one line, no stack, exit code 2, and nothing done. */
+/** Tests the help and wrong usage. Wrong usage must print one line without a stack, exit with 2, and do nothing. */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ import { succeed } from './program.ts';
 
 const commands = await loadCommands();
 
-/** Runs a command in this process. Resolves to what is printed instead of running it, if anything. */
+/** Runs a command in this process. Resolves to the text of `--help` or `--version`, or to a note with the exit code. */
 async function runHere(...args: readonly string[]): Promise<string> {
   const parsed = parseCommandLine(commands, args, {});
   return 'text' in parsed ? parsed.text : `ran, and ended with ${await parsed.command.run(parsed.settings)}`;
@@ -21,8 +21,11 @@ async function runHere(...args: readonly string[]): Promise<string> {
 describe('usage', () => {
   const folder = temporaryDirectory();
 
-  test('--version, and --help with the commands in groups, end with 0', async () => {
+  test('--version prints the version', async () => {
     assert.match(await runHere('--version'), /^\d+\.\d+\.\d+$/);
+  });
+
+  test('--help lists the commands in groups, and the exit codes', async () => {
     const stdout = await succeed('--help');
     const listed = stdout.slice(stdout.indexOf('Run:'), stdout.indexOf('Help:')).match(/^(?: {2})?\S+/gm)!;
     assert.equal(
@@ -33,13 +36,13 @@ describe('usage', () => {
     assert.match(stdout, /Exit codes: 0 done/);
   });
 
-  test('no command prints the help and ends with 2', async () => {
+  test('scriptorium without a command prints the help and exits with 2', async () => {
     const { code, stdout } = await scriptorium();
     assert.equal(code, 2);
     assert.match(stdout, /Usage: scriptorium/);
   });
 
-  test('a refusal is one line, and ends with 2: a disk to measure that is not there', async () => {
+  test('a refused command prints one line and exits with 2', async () => {
     const { code, stdout, stderr } = await scriptorium('bench', '--dir', join(folder, 'none'));
     assert.match(
       stderr,
@@ -57,15 +60,27 @@ describe('usage', () => {
       ['dev', '--scribe-count', '16'],
       /^--scribe-count: "16" is not a whole number from 1 to 15$/,
     ],
-    ['a count as addresses', ['dev', '--workers', '3'], /^dev has no --workers; use --worker-count: Number of/],
-    ['a file after a switch', ['bench', '--json=a.json'], /^bench has no --json; use --out: /],
-    ['a name as a place', ['members', 'remove', '--scribe', 'c'], /^members remove has no --scribe; use --id: /],
     [
-      'a log of others to read',
+      '--workers in place of --worker-count',
+      ['dev', '--workers', '3'],
+      /^dev has no --workers; use --worker-count: Number of/,
+    ],
+    ['--json in place of --out', ['bench', '--json=a.json'], /^bench has no --json; use --out: /],
+    [
+      '--scribe in place of --id',
+      ['members', 'remove', '--scribe', 'c'],
+      /^members remove has no --scribe; use --id: /,
+    ],
+    [
+      '--verify always on an existing cluster',
       ['bench', '--cluster', 'f', '--verify', 'always'],
       /^--verify always needs a temporary/,
     ],
-    ['faults for a cluster of others', ['stress', '--cluster', 'f', '--faults', 'kill-all'], /is not of a fleet/],
+    [
+      'faults on a cluster that is not a fleet',
+      ['stress', '--cluster', 'f', '--faults', 'kill-all'],
+      /is not of a fleet/,
+    ],
     ['a reboot without a fleet', ['stress', '--allow-reboot'], /^--allow-reboot needs the --cluster of a fleet/],
     ['an argument too many', ['status', 'now'], /^too many arguments.*$/],
     ['a settings file that is not there', ['dev', '--config', '/nowhere.toml'], /^cannot read .*nowhere\.toml.*$/],
@@ -73,32 +88,32 @@ describe('usage', () => {
     ['two scribes of one name', ['init', '--dir', 'DIR/none', '--scribe', 'a=h:1,a=h:2'], /^.*same scribeId, a$/],
     ['a scribe without a directory', ['scribe'], /^--dir is needed$/],
     ['a worker without a cluster', ['worker', '--id', 'w', '--listen', '127.0.0.1:1'], /^--cluster is needed/],
-    ['users without an engine', ['worker', '--id', 'w', '--redis-users', 'f'], /^--redis-users needs --engine/],
+    ['Redis users without an engine', ['worker', '--id', 'w', '--redis-users', 'f'], /^--redis-users needs --engine/],
     [
-      'a worker nobody could find',
+      'a worker on port 0',
       ['worker', '--cluster', 'f', '--id', 'w', '--listen', '127.0.0.1:0'],
       /^--listen needs a fixed port/,
     ],
     [
-      'a directory in one that does not exist',
+      'a directory whose parent does not exist',
       ['init', '--dir', 'DIR/none/deeper', '--scribe', 'a=127.0.0.1:1'],
       /^cannot make .*deeper: its parent directory does not exist$/,
     ],
     [
-      'a directory where none can be made',
+      'a directory that cannot be created',
       ['init', '--dir', '/proc/none', '--scribe', 'a=127.0.0.1:1'],
       /^cannot make \/proc\/none/,
     ],
-    ['members without what to do', ['members'], /^members needs one of list, add, remove, replace, moved, quorums$/],
+    ['members without a subcommand', ['members'], /^members needs one of list, add, remove, replace, moved, quorums$/],
     ['a missing argument', ['rollback'], /^rollback needs <to>: .*version.*; for example: scriptorium rollback \d/i],
-    ['a misspelt thing to do', ['members', 'lsit'], /^members needs one of .*, not lsit$/],
+    ['a misspelt subcommand', ['members', 'lsit'], /^members needs one of .*, not lsit$/],
     [
-      'a scribe that nobody could find',
+      'a scribe on port 0',
       ['init', '--dir', 'DIR/none', '--scribe', 'a=127.0.0.1:0'],
       /^--scribe: "a=127.0.0.1:0" is not a scribe like a=127.0.0.1:7101$/,
     ],
     [
-      'a scribe whose name is a way out of the directory',
+      'a scribe whose id would lead out of the directory',
       ['init', '--dir', 'DIR/none', '--scribe', '..=127.0.0.1:1'],
       /^the cluster: scribes\[0\]\.scribeId must not be \.\.$/,
     ],
@@ -118,57 +133,57 @@ describe('usage', () => {
       /^cannot make .*none\/probe-disk-…: its parent directory does not exist$/,
     ],
     [
-      'a report that could not be written afterwards',
+      'a report in a directory that does not exist',
       ['bench', '--out', 'DIR/none/report.json'],
       /^cannot make .*report\.json: its parent directory does not exist$/,
     ],
     [
-      'calls that no log would take',
+      'a load whose batches are too large for the log',
       ['bench', '--batch', '10000', '--value-bytes', '1000'],
       /^--batch with --value-bytes: a batch takes \d+ bytes, the bound is \d+; split it$/,
     ],
     [
-      'a Redis for a load that does not speak to one',
+      '--redis without the key-value workload',
       ['bench', '--redis', '127.0.0.1:6379'],
       /^--redis goes with --workload kv$/,
     ],
-    ['a share that is none', ['bench', '--entropy', '1.5'], /^--entropy: "1\.5" is not a number from 0 to 1$/],
+    ['an entropy above 1', ['bench', '--entropy', '1.5'], /^--entropy: "1\.5" is not a number from 0 to 1$/],
     [
-      'a store that nobody can measure',
+      'an unknown store to compare against',
       ['bench', '--against', 'redis,mongo'],
       /^--against: "mongo" is not one of etcd, redis, lmdb, sqlite, level$/,
     ],
     [
-      'a goal that is none',
+      'a tuning target with an unknown percentile',
       ['tune', '--target', 'p98<2ms'],
       /^--target: "p98<2ms" is not max-throughput, or p50, p90, p99 or p99\.9 with a time, like p99<2ms$/,
     ],
-    ['quorums without any', ['members', 'quorums'], /^--commit-quorum with --vote-quorum is needed/],
+    ['members quorums without quorums', ['members', 'quorums'], /^--commit-quorum with --vote-quorum is needed/],
     [
-      'half of the numbers',
+      'a vote quorum without a commit quorum',
       ['members', 'add', '--non-voter', 'h:1', '--vote-quorum', '3'],
       /^--commit-quorum and --vote-quorum go together$/,
     ],
     [
-      'numbers and majorities',
+      'quorum sizes together with --majorities',
       ['members', 'quorums', '--commit-quorum', '2', '--vote-quorum', '3', '--majorities'],
       /^--majorities does not go with numbers$/,
     ],
     [
-      'a cluster whose votes could miss what is committed',
+      'a vote quorum and a commit quorum that need not overlap',
       ['init', '--dir', 'DIR/none', '--scribe', 'a=h:1,b=h:2,c=h:3', '--commit-quorum', '1', '--vote-quorum', '2'],
       /^the cluster: quorums: .*vote quorum of at least 3$/,
     ],
-    ['nobody to remove', ['members', 'remove'], /^--id is needed/],
+    ['members remove without an id', ['members', 'remove'], /^--id is needed/],
     [
-      'a non-voter without a name',
+      '--join without an id',
       ['scribe', '--dir', 'DIR/none', '--join', 'cluster.json'],
       /^--join and --id go together$/,
     ],
-    ['verify of nothing', ['verify'], /^--dir or --cluster is needed$/],
+    ['verify without a directory or a cluster', ['verify'], /^--dir or --cluster is needed$/],
   ];
   for (const [name, args, message] of wrong)
-    test(`refuses ${name}`, async () => {
+    test(`the command line refuses ${name}`, async () => {
       const error = await runHere(...args.map((word) => word.replace('DIR', folder))).catch((thrown) => thrown);
       assert.ok(isScriptoriumError(error), String(error));
       assert.match(error.message, message);
@@ -176,7 +191,7 @@ describe('usage', () => {
       assert.equal(existsSync(join(folder, 'none')), false);
     });
 
-  test('--print-config says where each setting comes from and does nothing', async () => {
+  test('--print-config shows where each setting comes from, without running the command', async () => {
     const stdout = await succeed('dev', '--worker-count', '3', '--print-config', '--dir', join(folder, 'none'));
     assert.match(stdout, /^worker-count = 3 {2}# flag$/m);
     assert.match(stdout, /^transport = "auto" {2}# default$/m);

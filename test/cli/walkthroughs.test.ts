@@ -1,4 +1,4 @@
-/** README.md works from top to bottom in one folder, and prints what it says. */
+/** Runs the commands of README.md from top to bottom in one folder, and compares the tutorial with examples/seats. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,16 +10,16 @@ import { ROOT } from '../harness/root.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { linkPackage, stepsIn, walkThrough } from './document-programs.ts';
 
-test('README.md does what it says', async () => {
+test('the commands of README.md print what it says', async () => {
   const folder = temporaryDirectory();
   linkPackage(folder);
-  // The lines with npm build and install, which e2e/install.test.ts tries with the tutorial.
+  // The npm commands only build and install, so they are left out. e2e/install.test.ts tests the installation.
   await walkThrough('README.md', folder, await reservePortBlock(), (script) => script.replace(/^npm .*$/gm, ''));
 });
 
 // The reservation service of examples/seats is the one that the tutorial builds and runs.
 
-/** Without the comment in its first line. */
+/** Returns a file of examples/seats without the comment in its first line, which the tutorial does not show. */
 const sourceOf = (name: string): string => readFileSync(join(ROOT, 'examples/seats', name), 'utf8').replace(/.*\n/, '');
 
 test('the machine and the server of the tutorial need no cast', () => {
@@ -27,7 +27,7 @@ test('the machine and the server of the tutorial need no cast', () => {
   assert.doesNotMatch(code, /\b(as|any)\b|[\w)\]]!(?!=)/);
 });
 
-test('the tutorial has these files', () => {
+test('the files of the tutorial equal those of examples/seats', () => {
   const saved = stepsIn('docs/tutorial.md').filter(({ file }) => file?.endsWith('.ts'));
   assert.deepEqual(
     saved.map(({ text }) => text),

@@ -1,4 +1,4 @@
-/** The house rules, applied to this repository. A breach is fixed, not listed: there is no file of exceptions. */
+/** Checks this repository against its own conventions. There is no list of exceptions: a violation must be fixed. */
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: the checker is shown source text as strings.
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -12,18 +12,18 @@ import { faultsInTestNames } from './faults.ts';
 import { checkPurity } from './purity.ts';
 import { blankCommentsAndStrings } from './scan.ts';
 
-test('the core is pure, and servers take time and randomness from one file each', () => {
+test('only the designated files read clocks or draw random numbers, and the core does no I/O', () => {
   assert.deepEqual(checkPurity(join(ROOT, 'src')), []);
 });
 
-test('what binding.gyp needs to compile an installed package is a dependency of it', () => {
+test('every package that binding.gyp requires is a dependency in package.json', () => {
   const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
   const required = [...readFileSync(join(ROOT, 'binding.gyp'), 'utf8').matchAll(/\brequire\('([^']+)'\)/g)];
   assert.notDeepEqual(required, [], 'the search finds nothing');
   for (const [, name = ''] of required) assert.ok(Object.hasOwn(dependencies, name), name);
 });
 
-test('each fault of a disk, S01 to S57, and of the protocol, P01 to P39, stands in the name of a test', () => {
+test('every disk fault (S01 to S57) and protocol fault (P01 to P39) appears in the name of a test', () => {
   const named = faultsInTestNames([join(ROOT, 'test'), join(ROOT, 'native', 'test')]);
   const codes = (letter: string, length: number): string[] =>
     Array.from({ length }, (_, at) => `${letter}${String(at + 1).padStart(2, '0')}`);
@@ -33,7 +33,7 @@ test('each fault of a disk, S01 to S57, and of the protocol, P01 to P39, stands 
   );
 });
 
-test('every error stands in docs/reference/errors.md with its outcome and meaning, and nothing else does', () => {
+test('docs/reference/errors.md lists exactly the error codes, each with its outcome and meaning', () => {
   const documented = listItemsOf('errors.md').map(({ heading, item }) => `${item} ${heading}`);
   const expected = Object.entries(ERRORS).map(
     ([code, { outcome, retriable, meaning }]) =>
@@ -42,14 +42,14 @@ test('every error stands in docs/reference/errors.md with its outcome and meanin
   assert.deepEqual(documented.toSorted(), expected.toSorted());
 });
 
-// A test that no schedule runs rots. `.ci/run` runs every test file; nothing may get around that.
+// A test that never runs goes stale. `.ci/run` runs every test file, and the checks below keep tests from escaping it.
 
 const read = (...path: string[]): string => readFileSync(join(ROOT, ...path), 'utf8');
 const SOURCES = readdirSync(join(ROOT, 'test'), { recursive: true, encoding: 'utf8' }).filter((name) =>
   name.endsWith('.ts'),
 );
 
-/** These check nothing of their own: they run a part of a test, for the test itself or for somebody who debugs it. */
+/** Programs that check nothing by themselves. Each runs a part of a test, for that test or for debugging. */
 const AIDS = [
   'e2e/fleet/hosts-main.ts',
   'model/main.ts',
@@ -67,7 +67,7 @@ test('every test file has a test', () => {
   );
 });
 
-test('the workflow runs each program of test/', () => {
+test('the weekly workflow runs every stand-alone test program', () => {
   const scheduled = [...read('.github/workflows/weekly.yml').matchAll(/- e2e -- (\S+)/g)];
   assert.deepEqual(
     SOURCES.filter((name) => /\bmain\.ts$/.test(name)).sort(),
@@ -75,13 +75,13 @@ test('the workflow runs each program of test/', () => {
   );
 });
 
-test('each native program has a name by which test/native finds it', () => {
+test('every native test and fuzzer has a file name by which test/native finds it', () => {
   for (const folder of ['test', 'fuzz'])
     for (const name of readdirSync(join(ROOT, 'native', folder)))
       assert.ok(!name.endsWith('.cc') || name.endsWith(`_${folder}.cc`) || name === 'make_seeds.cc', name);
 });
 
-test('no test is switched off, or left to the soak', () => {
+test('no test is switched off or runs only in a soak', () => {
   const switchedOff = /\b(test|it|describe)\.(skip|todo|only)\b|\bskip(:| =) (true|[^,;}]*(soak|budget\())/i;
   assert.deepEqual(
     SOURCES.filter((name) => switchedOff.test(read('test', name))),
@@ -89,38 +89,45 @@ test('no test is switched off, or left to the soak', () => {
   );
 });
 
-// The checker itself: every rule is shown a breach it must name and a lookalike it must leave alone.
+// Tests of the purity check itself. It must report each real violation, and ignore code that only looks like one.
 
 const BREACHES: readonly (readonly [string, Readonly<Record<string, string>>, RegExp])[] = [
   ['time in the core', { 'core/a.ts': 'export const now = () => Date.now();\n' }, /core uses Date/],
   ['randomness in the core', { 'core/a.ts': 'export const r = Math.random();\n' }, /core uses Math.random/],
   ['a timer in the core', { 'core/a.ts': 'setTimeout(() => {}, 1);\n' }, /core uses a timer/],
   ['a promise in the core', { 'core/a.ts': 'export async function f() {}\n' }, /core uses a promise/],
-  ['a clock elsewhere', { 'node/a.ts': 'performance.now();\n' }, /reads a clock/],
-  ['randomness elsewhere', { 'node/a.ts': 'randomBytes(4);\n' }, /draws a random number/],
-  ['a breach inside a template', { 'core/a.ts': 'export const t = `${Date.now()}`;\n' }, /core uses Date/],
+  ['a clock outside the core', { 'node/a.ts': 'performance.now();\n' }, /reads a clock/],
+  ['randomness outside the core', { 'node/a.ts': 'randomBytes(4);\n' }, /draws a random number/],
+  [
+    'a clock in the substitution of a template',
+    { 'core/a.ts': 'export const t = `${Date.now()}`;\n' },
+    /core uses Date/,
+  ],
 ];
 
 const LAWFUL: readonly (readonly [string, Readonly<Record<string, string>>])[] = [
-  ['a breach in a comment', { 'core/a.ts': '// Date.now()\n/* setTimeout */\n' }],
-  ['a breach in a string', { 'core/a.ts': 'export const text = "Date \' Math.random()";\n' }],
-  ['a breach in template text', { 'core/a.ts': 'export const text = `Date await ${1} process`;\n' }],
-  ['a breach in a regular expression', { 'core/a.ts': 'export const pattern = /Date["\'`]/;\nexport const x = 1;\n' }],
-  ['the clock in its file', { 'base/clock.ts': 'performance.now();\n' }],
+  ['forbidden names in a comment', { 'core/a.ts': '// Date.now()\n/* setTimeout */\n' }],
+  ['forbidden names in a string', { 'core/a.ts': 'export const text = "Date \' Math.random()";\n' }],
+  ['forbidden names in template text', { 'core/a.ts': 'export const text = `Date await ${1} process`;\n' }],
+  [
+    'forbidden names in a regular expression',
+    { 'core/a.ts': 'export const pattern = /Date["\'`]/;\nexport const x = 1;\n' },
+  ],
+  ['a clock in base/clock.ts', { 'base/clock.ts': 'performance.now();\n' }],
 ];
 
-describe('the check of purity', () => {
+describe('the purity check', () => {
   for (const [name, files, expected] of BREACHES)
-    test(`names ${name}`, () => {
+    test(`the check reports ${name}`, () => {
       assert.match(checkPurity(writeTree(files)).join('\n'), expected);
     });
 
   for (const [name, files] of LAWFUL)
-    test(`leaves ${name} alone`, () => {
+    test(`the check allows ${name}`, () => {
       assert.deepEqual(checkPurity(writeTree(files)), []);
     });
 
-  test('keeps length and lines when it blanks', () => {
+  test('blanking comments and strings keeps the length and the line breaks', () => {
     const text = 'a = "x\\"y"; // z\nb = `p${q + `r`}s` / 2; /* t\nu */ c = 1 / 2 / 3;\n';
     const blanked = blankCommentsAndStrings(text);
     assert.equal(blanked.length, text.length);

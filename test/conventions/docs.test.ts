@@ -1,5 +1,5 @@
 /**
- * The pages lead where they say: named paths and tests exist, and the index reaches every page.
+ * Checks that the paths, tests and rule labels that the docs name exist, and that the index leads to every page.
  * `npm run lint` checks links and their anchors, with remark-validate-links.
  */
 
@@ -21,7 +21,7 @@ const PAGES = [...readdirSync(ROOT), ...DOCS].filter((path) => path.endsWith('.m
 const exists = (path: string): boolean => existsSync(join(ROOT, path));
 const proseOf = (page: string): string => readFileSync(join(ROOT, page), 'utf8').replaceAll(/^ *```.*?^ *```/gms, '');
 
-/** The files that a page links to, with paths from the root of the checkout. */
+/** Returns the files that a page links to, as paths from the root of the checkout. */
 const linkedFrom = (page: string): string[] =>
   [...proseOf(page).matchAll(/\]\(([^)#\s]+)/g)].map(([, target = '']) => join(dirname(page), target));
 
@@ -39,7 +39,7 @@ test('the check of links fails for a missing file and for a missing heading', ()
   ]);
 });
 
-test('every path of the checkout in backticks exists, except in the changelog', () => {
+test('every path that a page names in backticks exists, except in the changelog', () => {
   const missing = PAGES.filter((page) => page !== 'CHANGELOG.md').flatMap((page) =>
     [...proseOf(page).matchAll(/`((?:src|native|test|bench|scripts|examples|docs|\.ci|\.github)\/[\w./-]*)[` ]/g)]
       .filter(([, path = '']) => !exists(path))
@@ -57,18 +57,16 @@ test('the index reaches every page', () => {
   );
 });
 
-// What docs/ says of tests is so: each claim names tests that exist.
+// Some lists in docs/ say where a claim is tested. An item names files of test/ in backticks. A file may be followed
+// by a part of a test's name in quotes. The file must exist, and must have a test with that name.
 
-// Lists in docs/ that say where something is tested: an item names files of test/ in backquotes, and after a file
-// perhaps part of a test's name in quotes. The file must be there, and have a test of that name.
-
-/** The list items below `heading`, each unwrapped to one line, up to the next heading like it. */
+/** Returns the list items between `heading` and the next heading of level 2, each unwrapped to one line. */
 function itemsUnder(text: string, heading: string): readonly string[] {
   const sections = text.replaceAll(/\n +/g, ' ').split(/^(?=## )/m);
   return sections.find((section) => section.startsWith(`${heading}\n`))?.match(/^- .*/gm) ?? [];
 }
 
-/** What is wrong with the citations of one item. */
+/** Returns one message for each file or test that the list item cites and that does not exist. */
 function brokenCitations(tests: string, item: string): readonly string[] {
   const cited = [...item.matchAll(/`([\w/.-]+\.(?:test\.ts|txt))`(?:\s+"([^"]*)")?/g)];
   if (cited.length === 0) return [`no test is named in: ${item}`];
@@ -80,7 +78,7 @@ function brokenCitations(tests: string, item: string): readonly string[] {
 }
 
 for (const heading of ['## What holds as in Raft', '## What the design adds']) {
-  test(`the tests of raft-paper.md under "${heading.slice(3)}" exist`, () => {
+  test(`the tests that raft-paper.md cites under "${heading.slice(3)}" exist`, () => {
     const items = itemsUnder(readFileSync(join(ROOT, 'docs', 'internals', 'raft-paper.md'), 'utf8'), heading);
     assert.ok(items.length > 10, `${items.length} items`);
     assert.deepEqual(
@@ -90,43 +88,41 @@ for (const heading of ['## What holds as in Raft', '## What the design adds']) {
   });
 }
 
-describe('a list of tests', () => {
+describe('the check of cited tests', () => {
   const tree = {
     'core/a.test.ts': "test('P01: it holds', () => {});",
     'transcripts/b.txt': '# P02: so it goes\n> state\n',
   };
 
-  test('may name a test by its file, or by the beginning of its name', () => {
+  test("an item may cite a file alone, or a file and the beginning of a test's name", () => {
     const root = writeTree(tree);
     assert.deepEqual(brokenCitations(root, '`core/a.test.ts` "P01: it", `transcripts/b.txt`'), []);
   });
 
-  test('is found out where a file or a name is not there, or nothing is named', () => {
+  test('an item is reported if it cites a missing file, a missing test, or nothing', () => {
     const root = writeTree(tree);
     assert.equal(brokenCitations(root, '`core/c.test.ts`').length, 1);
     assert.equal(brokenCitations(root, '`core/a.test.ts` "P01: it fails"').length, 1);
     assert.equal(brokenCitations(root, 'by reading').length, 1);
   });
 
-  test('is read item by item under its own heading', () => {
+  test('only the items under the given heading are read', () => {
     const text = '# A\n\n## B\n\n- one\n  two\n\n### b\n\n- three\n\n## C\n\n- four\n';
     assert.deepEqual(itemsUnder(text, '## B'), ['- one two', '- three']);
     assert.deepEqual(itemsUnder(text, '## D'), []);
   });
 });
 
-// Codes of rules and faults mean something: docs/internals/rules.md lists all that are cited, and none that nobody cites.
-
-// Codes of rules and faults (R1, S08, …): where they are cited, and what docs/internals/rules.md lists. A reader who
-// meets one must find it there.
+// Comments and tests cite rules and faults by labels such as R1 and S08. A reader must find each cited label in
+// docs/internals/rules.md, and that page must list no label that nothing cites.
 
 const CODE = /\b(?:R[1-9]\d?|[SPNCMO]\d\d)\b/g;
-/** A section without the name of its document: a reader would look it up in the wrong one. */
+/** Matches a section sign without the name of a document before it. A reader could not tell where to look it up. */
 const BARE_SECTION = /(?<!(?:Raft|thesis|RFC \d+) )§/;
 
 const codesIn = (text: string): readonly string[] => text.match(CODE) ?? [];
 
-/** Code to what docs/internals/rules.md says of it: the list item of a rule, or the table row of a fault. */
+/** Maps each label to its text in docs/internals/rules.md: the list item of a rule, or the table row of a fault. */
 function listedCodes(path: string): ReadonlyMap<string, string> {
   const text = readFileSync(path, 'utf8').replaceAll(/\n +/g, ' ');
   return new Map(
@@ -134,7 +130,7 @@ function listedCodes(path: string): ReadonlyMap<string, string> {
   );
 }
 
-/** Lines of `text` that name a section and not its document. */
+/** Returns the lines of `text` that cite a section without naming its document. */
 const bareSections = (text: string): readonly string[] => text.split('\n').filter((line) => BARE_SECTION.test(line));
 
 const LISTED = listedCodes(join(ROOT, 'docs', 'internals', 'rules.md'));
@@ -147,7 +143,7 @@ const filesIn = (...folders: readonly string[]): readonly string[] =>
   );
 const textOf = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 
-test('every code that is cited stands in docs/internals/rules.md, and every code there is cited', () => {
+test('docs/internals/rules.md lists exactly the labels that are cited', () => {
   const cited = new Map(
     filesIn('src', 'native', 'bench', 'test', 'docs').flatMap((path) =>
       codesIn(textOf(path)).map((code) => [code, path]),
@@ -165,7 +161,7 @@ test('every code that is cited stands in docs/internals/rules.md, and every code
   );
 });
 
-test('each rule of docs/internals/rules.md names a file that is there, and a test or a mutant that is there', () => {
+test('each rule of docs/internals/rules.md names an existing source file and an existing test or mutant', () => {
   const isFile = (path = ''): boolean => path !== '' && existsSync(join(ROOT, path));
   const wrong = [...LISTED].filter(([code, text]) => {
     const [, decidedIn, triedBy, mutant] = /\(`(\S+)`; (?:`(\S+)`|mutant "(.+)")\)$/.exec(text) ?? [];

@@ -1,6 +1,6 @@
 /**
- * Shows that each rule of scripts/import-rules.mjs can fail, and that lawful imports pass. `npm run lint` applies the rules to
- * src/. Without these tests, a mistyped pattern or a parser that skips TypeScript would let everything pass unnoticed.
+ * Shows that each rule of scripts/import-rules.mjs can fail, and that allowed imports pass. `npm run lint` applies the
+ * rules to src/. Without these tests, a mistyped pattern or a parser that skips TypeScript would let everything pass.
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -13,7 +13,7 @@ import { writeTree } from '../harness/temporary.ts';
 
 const RULES = join(ROOT, 'scripts/import-rules.mjs');
 
-/** A description, the importing file under src/, what it imports, and the rule that must object or null if none may. */
+/** A description, the importing file under src/, what it imports, and the rule that this breaks (null for none). */
 type Case = readonly [description: string, from: string, to: string, rule: string | null];
 
 const CASES: readonly Case[] = [
@@ -71,7 +71,7 @@ interface Violation {
   readonly rule: { readonly name: string; readonly severity: string };
 }
 
-/** Writes all cases into one tree, because dependency-cruiser takes seconds to start, and returns what it finds there. */
+/** Returns the violations in all cases. The cases share one tree, because dependency-cruiser takes seconds to start. */
 function cruiseCases(): readonly Violation[] {
   const files: Record<string, string> = { ...OTHER_FILES };
   for (const [, from, to] of CASES) {
@@ -96,24 +96,24 @@ for (const [description, from, , rule] of CASES)
     assert.deepEqual(rulesBrokenBy(from), rule === null ? [] : [rule]);
   });
 
-test('an import of a type counts', () => {
+test('the import rules apply to an import of a type', () => {
   assert.deepEqual(rulesBrokenBy('wire/type.ts'), ['order-of-layers']);
   assert.deepEqual(rulesBrokenBy('wire/inline-type.ts'), ['order-of-layers']);
 });
 
-test('a call of import() counts', () => {
+test('the import rules apply to a call of import()', () => {
   assert.deepEqual(rulesBrokenBy('wire/dynamic.ts'), ['order-of-layers']);
 });
 
-test('an export from another file counts', () => {
+test('the import rules apply to an export from another file', () => {
   assert.deepEqual(rulesBrokenBy('wire/export.ts'), ['order-of-layers']);
 });
 
-test('an import in a comment does not count', () => {
+test('the import rules ignore an import in a comment', () => {
   assert.deepEqual(rulesBrokenBy('wire/comment.ts'), []);
 });
 
-test('the import rules refuse a circle of files, even if a type closes it', () => {
+test('the import rules refuse an import cycle, even if an import of a type closes it', () => {
   assert.deepEqual(rulesBrokenBy('wire/hen.ts', 'wire/egg.ts'), ['no-circle']);
 });
 

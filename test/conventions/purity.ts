@@ -1,13 +1,13 @@
 /**
- * Finds the places where a source tree reads a clock, draws a random number or, in the core, touches anything outside itself.
- * The simulators replace time and randomness in one place each, so a run repeats only if no other file reaches them.
- * Comments and strings are blanked first, so they can neither hide a breach nor fake one.
+ * Finds the places where a source tree reads a clock or draws a random number, and where the core uses anything outside
+ * itself. The simulators replace time and randomness in one place each, so a run is repeatable only if no other file
+ * uses them. Comments and strings are blanked first, so that they can neither hide a violation nor fake one.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { blankCommentsAndStrings } from './scan.ts';
 
-/** The addon has the clock that the first of these reads. The last stands in for the clock within a typed state machine. */
+/** The files that may read a clock: the servers' clock, the addon that it reads, and the clock of typed machines. */
 const CLOCK_FILES: readonly string[] = ['base/clock.ts', 'base/addon/addon.ts', 'apps/typed/guards/clock.ts'];
 const RANDOM_FILES: readonly string[] = ['base/random.ts'];
 /** Tools and browsers watch or disturb real processes from outside, so they may read clocks and draw random numbers. */
@@ -33,7 +33,7 @@ function* breachesOf(path: string, code: string): Generator<string> {
   if (RANDOMNESS.test(code) && !RANDOM_FILES.includes(path)) yield `${path}: draws a random number`;
 }
 
-/** Returns each breach of a tree that is laid out like src/, as one line `file: what`. */
+/** Returns each violation in a tree that is laid out like src/, as one line `file: what`. */
 export function checkPurity(root: string): string[] {
   return readdirSync(root, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.ts'))

@@ -1,12 +1,12 @@
 /**
  * Finds the comments and strings of a TypeScript file, so that a check of its code can ignore them.
- * Template substitutions stay code; regular expressions are told from division by what stands before them.
+ * Template substitutions count as code. The text before a slash decides whether it starts a regular expression.
  */
 
 const BEFORE_EXPRESSION =
   /(?:^|[(,=:[!&|?{};+\-*%~^<>]|\b(?:return|typeof|case|in|of|do|else|void|delete|throw|new))\s*$/;
 
-/** Position after the string that starts at `start` with quote `text[start]`. */
+/** Returns the position after the string whose opening quote is at `start`. */
 function endOfString(text: string, start: number): number {
   const quote = text[start];
   let at = start + 1;
@@ -25,7 +25,7 @@ function endOfRegularExpression(text: string, start: number): number {
   return at + 1;
 }
 
-/** Position after the run of template text that starts at `start`: past the closing backquote, or past `${`. */
+/** Returns the position after the template text that begins at `start`: past the closing backquote, or past `${`. */
 function endOfTemplateText(text: string, start: number): { readonly at: number; readonly opensCode: boolean } {
   let at = start;
   while (at < text.length) {
@@ -37,7 +37,7 @@ function endOfTemplateText(text: string, start: number): { readonly at: number; 
   return { at, opensCode: false };
 }
 
-/** Same length and line breaks as `text`, with comments and what stands between quotes as spaces. */
+/** Returns `text` with comments and the contents of literals replaced by spaces. Length and line breaks are kept. */
 export function blankCommentsAndStrings(text: string): string {
   let out = '';
   let at = 0;

@@ -1,4 +1,4 @@
-/** A user's program that serves HTTP, as a process that a test starts and ends. */
+/** Runs a user's program that serves HTTP as a child process, which ends with the test. */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -7,8 +7,9 @@ import { environment } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 
 export class Application {
+  /** Everything that the program has printed, and the bodies of the error responses that `answer` has received. */
   output = '';
-  /** Requests that have not succeeded. */
+  /** The number of requests that got no response or an error response. */
   failures = 0;
   readonly #spawn: () => ChildProcess;
   readonly #url: string;
@@ -35,7 +36,7 @@ export class Application {
     if (this.#child?.kill(signal)) await once(this.#child, 'close');
   }
 
-  /** The first response, once it listens. */
+  /** Repeats a request until the program listens, and returns the first response. */
   ask(method = 'GET'): Promise<Response> {
     return this.#until(async () => {
       const response = await fetch(this.#url, { method }).catch(() => undefined);
@@ -44,7 +45,7 @@ export class Application {
     });
   }
 
-  /** The body of the first response that is a success. */
+  /** Repeats a request until it succeeds, and returns the body of the response. */
   answer(method = 'GET'): Promise<string> {
     return this.#until(async () => {
       const response = await this.ask(method);
@@ -55,7 +56,7 @@ export class Application {
   }
 
   #until<Result>(ask: () => Promise<Result | undefined>): Promise<Result> {
-    return until(this.#url, () => (this.#child ? ask() : assert.fail('it has ended'))).catch((error) =>
+    return until(this.#url, () => (this.#child ? ask() : assert.fail('the program has ended'))).catch((error) =>
       assert.fail(`${error.message}\n${this.output}`),
     );
   }

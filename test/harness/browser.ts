@@ -6,7 +6,7 @@ import { missing } from './missing.ts';
 
 export const NEEDS_BROWSER = { skip: missing('chromium') };
 
-/** Fails if the page throws or logs an error. The browser logs one for whatever a security policy forbids. */
+/** Calls `use` with a new page. Fails if the page throws or logs an error, such as a breach of a security policy. */
 export async function withPage(use: (page: Page) => Promise<void>): Promise<void> {
   const executablePath = execFileSync('which', ['chromium'], { encoding: 'utf8' }).trim();
   await using browser = await chromium.launch({ executablePath });

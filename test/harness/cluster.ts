@@ -1,6 +1,9 @@
 /**
- * Clusters for tests. Those of real processes take turns between the transports: native links, which every second one has,
- * `ws`, and uWebSockets.js. The name of the test file decides who begins, and a soak begins with the next.
+ * Starts clusters for tests, either as real processes or as a rig, which runs all servers in the test's process.
+ *
+ * Clusters of real processes rotate through the transports, so that the suite covers all of them. Every second cluster
+ * has native links, and the others have `ws` or uWebSockets.js. The length of the test file's name decides where the
+ * rotation starts, and a soak starts one step later.
  */
 
 import { basename } from 'node:path';
@@ -12,9 +15,10 @@ import { budget } from './tier.ts';
 
 let turn = basename(process.argv[1] ?? '').length + budget(0, 1);
 
-/** Each scribe fills its first segments with zeros. */
+/** Segments are small outside of a soak, because each scribe fills its first segments with zeros. */
 const SEGMENT_FLAGS = budget(['--segment-mebibytes', '16'], []);
 
+/** Returns the options with the next transport of the rotation. */
 function inTurn(given: ClusterOptions): ClusterOptions {
   const options = { initFlags: SEGMENT_FLAGS, ...given };
   const transport = ['ws', 'auto', options.tls === true || UWS_DOES_NOT_LOAD ? 'ws' : 'uws', 'auto'][turn++ % 4]!;
@@ -27,7 +31,7 @@ export const startCluster = (options: ClusterOptions = {}): Promise<Cluster> => 
 
 export const withCluster: typeof Cluster.with = (options, body) => Cluster.with(inTurn(options), body);
 
-/** A cluster in this process, which ends with the test. Nothing is formatted or started. */
+/** Creates a cluster in this process, which is closed after the test. Nothing is formatted or started yet. */
 export async function createRig(context: TestContext, options?: RigOptions): Promise<Rig> {
   // Tests of real processes need not load the servers.
   const { Rig } = await import('../../src/apps/testing/rig.ts');
@@ -36,7 +40,7 @@ export async function createRig(context: TestContext, options?: RigOptions): Pro
   return rig;
 }
 
-/** A cluster in this process, which ends with the test. Its scribes run, and it has no worker yet. */
+/** Starts the scribes of a cluster in this process, which is closed after the test. No worker runs yet. */
 export async function startRig(context: TestContext, options?: RigOptions): Promise<Rig> {
   const rig = await createRig(context, options);
   await rig.format();

@@ -1,4 +1,4 @@
-/** Limits that the kernel puts on processes: control groups of version 1 or 2. They need root. */
+/** Limits the disk writes or the processor time of processes, with control groups of version 1 or 2. Needs root. */
 import { existsSync, mkdirSync, rmdirSync, statSync, writeFileSync } from 'node:fs';
 
 const ROOT = '/sys/fs/cgroup';
@@ -8,7 +8,7 @@ const PERIOD_MICROS = 20_000;
 type Rule = readonly [controller: string, files: Readonly<Record<string, string>>];
 
 export class ControlGroup {
-  /** Who writes its process id into this file is limited, and so is what it starts. */
+  /** The path of the group's `cgroup.procs`. A process whose id is written there is limited, as are its children. */
   readonly processes: string;
   readonly #path: string;
 
@@ -17,7 +17,7 @@ export class ControlGroup {
     this.processes = `${path}/cgroup.procs`;
   }
 
-  /** Why there can be no limit here, or the limit: so many bytes a second to the disk under `path`. */
+  /** Creates a group that limits writes to the disk of `path`. Returns the reason if that is impossible here. */
   static forWrites(path: string, bytesPerSecond: number): ControlGroup | string {
     const { dev } = statSync(path);
     const device = `${(dev >> 8) & 0xfff}:${(dev & 0xff) | ((dev >> 12) & 0xfff00)}`;
@@ -27,7 +27,7 @@ export class ControlGroup {
     );
   }
 
-  /** The same for a share of one core. */
+  /** Creates a group that may use `share` of one core. Returns the reason if that is impossible here. */
   static forProcessor(share: number): ControlGroup | string {
     const quota = share * PERIOD_MICROS;
     return ControlGroup.#create(
@@ -55,7 +55,7 @@ export class ControlGroup {
     writeFileSync(this.processes, String(pid));
   }
 
-  /** Once none of its processes is left. */
+  /** Removes the group. All of its processes must have ended. */
   remove(): void {
     rmdirSync(this.#path);
   }

@@ -1,4 +1,4 @@
-/** Stands in for the links of a worker's driver. */
+/** A fake for the links of a worker's driver, which passes every outgoing message to a function of the test. */
 import type { Send } from '../../src/core/effects.ts';
 
 export const linksThrough = (send: (one: Send) => void) => ({

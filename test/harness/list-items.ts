@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from './root.ts';
 
-/** The items that begin with a name in backticks, each unwrapped to one line, with the heading above it. */
+/** Returns the items that begin with a name in backticks, each unwrapped to one line and with its heading. */
 export function listItemsOf(page: string): { heading: string; item: string }[] {
   const text = readFileSync(join(ROOT, 'docs', 'reference', page), 'utf8').replaceAll(/\n +/g, ' ');
   return text.split(/^## /m).flatMap((section) => {

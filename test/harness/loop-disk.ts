@@ -1,4 +1,4 @@
-/** A small ext4 of its own in a file, mounted as a loop device: a disk that can be full or read-only. Needs root. */
+/** A small ext4 file system on a loop device, which a test can fill up or make read-only. Needs root. */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,21 +13,21 @@ function shell(program: string, ...args: readonly string[]): void {
   if (status !== 0) throw new Error(`${program} ${args.join(' ')}: ${stderr}`);
 }
 
-/** Why there can be no loop disks here, or false. */
+/** Returns the reason why loop disks cannot be used here, or false. It serves as the `skip` option of a test. */
 export function noLoopDisks(): string | false {
   if (process.getuid?.() !== 0) return 'mounting a loop device takes root';
   return spawnSync('losetup', ['--find']).status === 0 ? false : 'this machine has no loop devices';
 }
 
 export class LoopDisk {
-  /** Where it is mounted. */
+  /** The mount point. */
   readonly path: string;
 
   private constructor(path: string) {
     this.path = path;
   }
 
-  /** Makes the image beside `path`, which must not exist, and mounts it there; `inodes` bounds how many files fit. */
+  /** Creates an image beside `path`, which must not exist, and mounts it at `path`. `inodes` limits the file count. */
   static create(path: string, mebibytes: number, inodes?: number): LoopDisk {
     const image = `${path}.image`;
     writeFileSync(image, '');
@@ -41,7 +41,7 @@ export class LoopDisk {
     return new LoopDisk(path);
   }
 
-  /** Takes all the room that is left, without writing it, with a file of this name. */
+  /** Allocates all free space to a file of this name, without writing any data. */
   fill(name: string): void {
     const path = join(this.path, name);
     let end = 0;
@@ -52,7 +52,7 @@ export class LoopDisk {
     }
   }
 
-  /** Nobody may have a file open for writing. */
+  /** Makes the file system read-only. No file may be open for writing. */
   remountReadOnly(): void {
     shell('mount', '-o', 'remount,ro', this.path);
   }

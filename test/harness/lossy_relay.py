@@ -15,7 +15,7 @@ LOAD_RANDOM = (0x20, 0, 0, 0xFFFFF000 + 56)  # BPF_LD | BPF_W | BPF_ABS, at SKF_
 
 
 def lose(listener, percent):
-    """Accepted connections inherit the filter."""
+    """Makes the kernel drop `percent` of the incoming packets. Accepted connections inherit the listener's filter."""
     limit = int(2**32 * percent / 100)
     jump = (0x35, 0, 1, limit)  # BPF_JMP | BPF_JGE: keep the packet if the random number is not below the limit
     keep, drop = (0x06, 0, 0, 0xFFFFFFFF), (0x06, 0, 0, 0)

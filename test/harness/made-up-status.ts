@@ -1,4 +1,4 @@
-/** Statuses of servers that do not run, for tests of what reads them. */
+/** Builds the statuses of healthy servers and clusters, for tests of code that reads a status. No server runs. */
 
 import type { HistoryStatus } from '../../src/net/status/event-history.ts';
 import { hostStatus } from '../../src/net/status/process-status.ts';
@@ -120,7 +120,7 @@ export const madeUpScribe = (given: Partial<ScribeStatus>): ScribeStatus => {
   };
 };
 
-/** The scribes `a`, `b` and `c`, unless others are given. */
+/** Returns the status of a cluster. By default, it has the scribes `a`, `b` and `c`, and one worker that leads. */
 export const madeUpCluster = (given: Partial<ClusterStatus>): ClusterStatus => {
   const { workers = [madeUpWorker({ role: 'leader' })] } = given;
   return {

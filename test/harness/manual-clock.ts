@@ -1,4 +1,4 @@
-/** Time that passes only when a test says so. */
+/** A clock whose time passes only when a test calls `advance`. */
 import type { Clock } from '../../src/base/clock.ts';
 
 export class ManualClock implements Clock {
@@ -32,7 +32,7 @@ export class ManualClock implements Clock {
     return [...this.#timers].map(({ at }) => at - this.#now).sort((left, right) => left - right);
   }
 
-  /** Lets `millis` pass, running timers as they fall due, those set meanwhile included. */
+  /** Lets `millis` pass and runs the timers that fall due, including timers that their callbacks set. */
   advance(millis: number): void {
     const until = this.#now + millis;
     for (;;) {

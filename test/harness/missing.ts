@@ -1,7 +1,7 @@
-/** Programs that only some machines have. */
+/** Skips tests that need a program which is not installed. */
 import { spawnSync } from 'node:child_process';
 
-/** Why a test that needs `program` is skipped, or false. In CI nothing is skipped: the test fails there instead. */
+/** Returns the reason to skip a test that needs `program`, or false. In CI nothing is skipped, so the test fails. */
 export function missing(program: string): string | false {
   if (process.env.CI !== undefined || spawnSync('which', [program]).status === 0) return false;
   return `${program} is not installed`;

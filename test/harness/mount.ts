@@ -4,7 +4,7 @@ import type { TestContext } from 'node:test';
 
 const undoing = new WeakMap<TestContext, (() => void)[]>();
 
-/** Has this done after the test, and what is given last first: mounts stand on one another. */
+/** Runs `undo` after the test. The steps run in reverse order, because a later mount may depend on an earlier one. */
 export function undoAfter(context: TestContext, undo: () => void): void {
   const known = undoing.get(context);
   if (known !== undefined) {
@@ -18,7 +18,7 @@ export function undoAfter(context: TestContext, undo: () => void): void {
   });
 }
 
-/** Mounts on `directory`, and unmounts after the test; false if that is not allowed here. */
+/** Mounts on `directory`, and unmounts after the test. If mounting fails, skips the test and returns false. */
 export function mount(context: TestContext, directory: string, ...args: string[]): boolean {
   try {
     execFileSync('mount', [...args, directory], { stdio: 'pipe' });
@@ -30,6 +30,6 @@ export function mount(context: TestContext, directory: string, ...args: string[]
   return true;
 }
 
-/** A disk in memory of so many bytes; false if there is none to be had here. */
+/** Mounts a tmpfs of `bytes` bytes on `directory`, in the same way as `mount`. */
 export const mountMemory = (context: TestContext, directory: string, bytes: number): boolean =>
   mount(context, directory, '-t', 'tmpfs', '-o', `size=${bytes}`, 'tmpfs');

@@ -1,6 +1,6 @@
 /**
- * A Redis client that never retries, never reconnects and keeps nothing back: one command out, one reply in, and a
- * rejection when the connection ends. Tests must know exactly what was sent.
+ * A Redis client for tests that must know exactly what was sent. It never retries, reconnects or delays a command.
+ * Each command gets one reply, or is rejected when the connection ends.
  */
 import { connect, type Socket } from 'node:net';
 import { command } from '../../src/apps/resp/encode.ts';
@@ -33,7 +33,7 @@ export class RedisClient {
     });
   }
 
-  /** Speaks over a socket that the caller has opened, such as one with TLS. */
+  /** Returns a client on a socket that the caller has opened, such as a TLS socket. */
   static over(socket: Socket): RedisClient {
     return new RedisClient(socket);
   }
@@ -47,7 +47,7 @@ export class RedisClient {
     });
   }
 
-  /** Resolves to the next message that comes unasked, as to a subscriber. One that came before this call is lost. */
+  /** Resolves to the next message that the server pushes, as to a subscriber. Messages before this call are lost. */
   pushed(): Promise<Reply> {
     return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }));
   }

@@ -1,4 +1,4 @@
 import { join } from 'node:path';
 
-/** The checkout. Compiled tests run from dist/test/. */
+/** The root folder of the checkout. This file runs from dist/test/harness/. */
 export const ROOT = join(import.meta.dirname, '..', '..', '..');

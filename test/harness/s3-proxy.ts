@@ -1,11 +1,11 @@
-/** An HTTP proxy in front of an S3 server, which fails in the ways that a store and the network to it do. */
+/** An HTTP proxy in front of an S3 server, which injects the faults of an object store and of the network. */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, request, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 
-/** What happens to one request. Those from `lostAnswer` on have reached the server. */
+/** What happens to one request. With `lostAnswer` and the faults after it, the server has executed the request. */
 export type S3Fault =
   | 'none'
   | 'reset'
@@ -19,7 +19,7 @@ export type S3Fault =
   | 'cutBody'
   | 'stalledBody';
 
-/** The faults of a store that answers errors at random. */
+/** The faults that make a request fail at once. Tests draw from them to imitate a store that fails at random. */
 export const S3_ERRORS: readonly S3Fault[] = [
   'reset',
   'slowDown',
@@ -32,7 +32,7 @@ export const S3_ERRORS: readonly S3Fault[] = [
 const DELAY_MILLIS = 3000;
 
 export class S3Proxy implements Disposable {
-  /** Asked for each request. */
+  /** Chooses the fault for each request. */
   fault: () => S3Fault = () => 'none';
   /** How many requests have met a fault. */
   faults = 0;

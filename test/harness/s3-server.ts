@@ -1,4 +1,4 @@
-/** Real S3 servers, found on the PATH: `minio` and `weed` (conda-forge has them as minio-server and seaweedfs). */
+/** Starts real S3 servers from the PATH: `minio` and `weed` (conda-forge has them as minio-server and seaweedfs). */
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -37,7 +37,7 @@ export interface S3Server extends AsyncDisposable {
   readonly endpoint: string;
 }
 
-/** Resolves when BUCKET can be written to. */
+/** Starts a server in a temporary directory. Resolves when BUCKET can be written to. */
 export async function startS3Server(kind: S3Kind): Promise<S3Server> {
   const scratch = scratchDirectory();
   const [port = 0, ...ports] = await freePorts(8);
@@ -55,13 +55,14 @@ export async function startS3Server(kind: S3Kind): Promise<S3Server> {
     kill();
     await ended;
     scratch.remove();
-    // SeaweedFS makes these, whatever it is told.
+    // SeaweedFS creates these sockets in /tmp, whatever its flags say.
     for (const name of readdirSync('/tmp'))
       if (ports.includes(Number(/^seaweedfs-.*-(\d+)\.sock$/.exec(name)?.[1]))) rmSync(join('/tmp', name));
   };
   const client = new S3Client({ endpoint, credentials, region: 'us-east-1', forcePathStyle: true });
   try {
-    // A new SeaweedFS takes one write, and holds back the next for up to 15 s; see findings/.
+    // A new SeaweedFS accepts one write, and then delays the next for up to 15 s (see findings/). These writes
+    // absorb that delay.
     for (let write = 0; write < 3; write++)
       await until(`${kind} to take a write`, async () => {
         await client.send(new CreateBucketCommand({ Bucket: BUCKET })).catch(() => {});

@@ -10,8 +10,8 @@ function removeAll(): void {
 }
 
 /**
- * An empty directory in `parent`, or else on a real disk. It is removed only when the process ends: hooks run in the order
- * they were given, and a journal or a server that closes later still needs its files.
+ * Creates an empty directory in `parent`, or by default on a real disk. The directory is removed only when the process
+ * ends. An `after` hook would run before the hooks that close a journal or a server, which still need their files.
  */
 export function temporaryDirectory(parent?: string): string {
   if (directories.length === 0) process.once('exit', removeAll);

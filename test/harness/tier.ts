@@ -1,4 +1,4 @@
-/** How much a test does. A soak runs the same tests as `.ci/run`, with larger budgets. */
+/** Scales the work of a test. A soak runs the same tests as `.ci/run`, but with larger budgets. */
 import { setTimeout as pause } from 'node:timers/promises';
 
 /** How long a soak lasts; 0 outside of one. */
@@ -11,8 +11,9 @@ const FULL_SPEED_MILLIS = budget(200, Number.POSITIVE_INFINITY);
 const SLOW_PAUSE_MILLIS = 200;
 
 /**
- * The speed of a load. It is full while the test waits for answers and a moment longer, so that the next fault meets many calls.
- * Then it drops, except in a soak: a load at full speed takes the processors from the programs that the test starts.
+ * Paces a background load. The load runs at full speed during `fullDuring` and a moment longer, so that the next fault
+ * hits many calls. It then slows down, because it would take the processors from the programs that the test starts.
+ * In a soak, the load stays at full speed.
  */
 export class Throttle {
   #fullUntil = 0;

@@ -1,4 +1,7 @@
-/** A bundle runs without node_modules and without the native binary, and holds none of the libraries that only servers need. */
+/**
+ * Bundles programs with esbuild and runs them. A client's bundle must run without node_modules and without the native
+ * binary, and must contain none of the libraries that only servers need.
+ */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -16,7 +19,7 @@ async function bundled(entry: string, format: 'cjs' | 'esm'): Promise<string> {
   return outfile;
 }
 
-test('a client works as CommonJS and as a module, with no settings for the bundler', () =>
+test('a bundled client works as CommonJS and as an ES module, without settings for the bundler', () =>
   withCluster(SMALL_CLUSTER, async (cluster) => {
     const { address } = await cluster.leader();
     for (const format of ['cjs', 'esm'] as const)
@@ -35,7 +38,7 @@ test('a bundle that keeps all exports of the package can be loaded', async () =>
   }
 });
 
-test('a journal in a bundle says what to tell the bundler', async () => {
+test('a bundled journal fails with the advice to mark the package as external', async () => {
   const said = await outputOf(process.execPath, await bundled(program('journal.mjs'), 'cjs'), temporaryDirectory());
   assert.match(said, /^NOT_BUILT .* `scriptorium` is external$/);
 });

@@ -1,4 +1,4 @@
-/** An application with an embedded node under `node --watch` and bundled by esbuild. */
+/** Runs an application with an embedded node under `node --watch`, and as a bundle made by esbuild. */
 import assert from 'node:assert/strict';
 import { mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ import { ROOT } from '../harness/root.ts';
 import { writeTree } from '../harness/temporary.ts';
 import { budget } from '../harness/tier.ts';
 
-/** It answers with its label, the result of its very first call, and the hash of the code that runs. */
+/** Returns a program that serves its label, the result of its one command, and the hash of the running code. */
 const watchedApplication = ([http, own]: readonly number[], label: string): string => `
   import { createServer } from 'node:http';
   import { startNode } from 'scriptorium';
@@ -47,7 +47,10 @@ const bundledMachine = (schemas: string): string => `
     }),
   });`;
 
-/** It prints what its copy of this package makes of the installed one's node, and exits in the middle of its writes. */
+/**
+ * A program that has a bundled copy of this package, while its node runs from the installed copy. It prints results
+ * that cross between the two copies, and then exits in the middle of its writes.
+ */
 const BUNDLED_APPLICATION = `
   import { ScriptoriumError, startNode } from 'scriptorium';
   import { NAMED_LOGS, NamedLogs } from 'scriptorium/logs';
@@ -80,7 +83,7 @@ function project(application: string, machine: string): string {
   return folder;
 }
 
-/** Leaves only the bundle and this package. */
+/** Bundles the project and returns the bundle's path. Deletes the sources and libraries, so that nothing loads them. */
 async function bundle(folder: string, format: 'cjs' | 'esm', minify: boolean, external: string[]): Promise<string> {
   const outfile = join(folder, format === 'cjs' ? 'out/bundle.cjs' : 'out/bundle.mjs');
   const entryPoints = [join(folder, 'app.mjs')];
@@ -91,7 +94,7 @@ async function bundle(folder: string, format: 'cjs' | 'esm', minify: boolean, ex
 }
 
 for (const node of budget(['node24'], ['node', 'node24', 'node26']))
-  test(`${node} --watch keeps the state, and deploys only an edited machine`, {
+  test(`an application under ${node} --watch keeps its state, and deploys only when the machine is edited`, {
     skip: missing(node),
   }, async (context) => {
     const ports = await freePorts(2);
@@ -114,7 +117,7 @@ const BUILDS = (['cjs', 'esm'] as const).flatMap((format) =>
   [true, false].flatMap((minify) => [[], ['scriptorium']].map((external) => ({ format, minify, external }))),
 );
 for (const { format, minify, external } of budget([BUILDS[0]!], BUILDS))
-  test(`a bundle runs a node and its handlers, by the installed package: ${JSON.stringify({ format, minify, external })}`, async () => {
+  test(`a bundle runs the installed package's node: ${JSON.stringify({ format, minify, external })}`, async () => {
     const folder = project(BUNDLED_APPLICATION, bundledMachine(budget('valibot', 'zod')));
     const file = await bundle(folder, format, minify, external);
     const run = () => runCommand(process.execPath, file, join(folder, 'data'));

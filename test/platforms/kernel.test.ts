@@ -1,4 +1,7 @@
-/** File systems and kernels that lack something, and a network that comes late. Needs root. */
+/**
+ * Runs a journal on file systems and kernels that lack a feature, and a scribe whose network address appears late.
+ * Most tests need root.
+ */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -17,7 +20,7 @@ import { outputOf, program } from './programs.ts';
 const AS_ROOT = { skip: noLoopDisks() };
 const journalIn = (directory: string): string[] => [process.execPath, program('journal.mjs'), directory];
 
-/** Returns a directory for a log on a new file system; null if mounting is not allowed. */
+/** Formats a disk with the command `make`, and returns a path on it for a log. Returns null if mounting is refused. */
 async function onNewDisk(context: TestContext, ...make: readonly string[]): Promise<string | null> {
   const path = join(temporaryDirectory(), 'disk');
   mkdirSync(path);
@@ -25,7 +28,7 @@ async function onNewDisk(context: TestContext, ...make: readonly string[]): Prom
   return mount(context, path, '-o', 'loop', `${path}.image`) ? join(path, 'log') : null;
 }
 
-test('ext3 has no fallocate, and its segments get their space all the same', AS_ROOT, async (context) => {
+test('segments are fully allocated on ext3, which has no fallocate', AS_ROOT, async (context) => {
   const directory = await onNewDisk(context, 'mkfs.ext3');
   if (directory === null) return;
   assert.match(await outputOf(...journalIn(directory)), /^ok \w+ direct/);
@@ -35,13 +38,17 @@ test('ext3 has no fallocate, and its segments get their space all the same', AS_
   }
 });
 
-test('ext4 with inline_data has direct I/O, although it denies that for tiny files', AS_ROOT, async (context) => {
-  const directory = await onNewDisk(context, 'mkfs.ext4', '-O', 'inline_data');
-  if (directory !== null) assert.match(await outputOf(...journalIn(directory)), /^ok \w+ direct/);
-});
+test(
+  'the journal uses direct I/O on ext4 with inline_data, which denies it to tiny files',
+  AS_ROOT,
+  async (context) => {
+    const directory = await onNewDisk(context, 'mkfs.ext4', '-O', 'inline_data');
+    if (directory !== null) assert.match(await outputOf(...journalIn(directory)), /^ok \w+ direct/);
+  },
+);
 
-// Few kernels of test machines have f2fs. So the process is shown a table of mounts in which all have its option.
-test('a mount with fsync_mode=nobarrier gets the warning', AS_ROOT, async () => {
+// The option belongs to f2fs, which few test machines have. So the process is shown a faked table of mounts.
+test('the journal warns about a mount with fsync_mode=nobarrier', AS_ROOT, async () => {
   const script = `sed 's/$/,fsync_mode=nobarrier/' /proc/$$/mountinfo >"$0"
     mount --no-canonicalize --bind "$0" /proc/$$/mountinfo && exec "$@"`;
   const shown = ['unshare', '--mount', 'sh', '-c', script, join(temporaryDirectory(), 'mountinfo')];
@@ -55,14 +62,14 @@ for (const [call, error] of [
   ['io_uring_enter', 'ENOMEM'],
   ['io_uring_enter', 'EPERM'],
 ])
-  test(`the next write mode is used if ${call} fails with ${error}`, { skip: missing('strace') }, async () => {
+  test(`the journal avoids io_uring if ${call} fails with ${error}`, { skip: missing('strace') }, async () => {
     const faults = ['-e', `trace=${call}`, '-e', `inject=${call}:error=${error}`];
-    // Some versions of Node have rings of their own, and abort if those fail.
+    // Some versions of Node.js use io_uring themselves, and abort if it fails.
     const traced = ['strace', '-E', 'UV_USE_IO_URING=0', '-f', '--seccomp-bpf', '-o', '/dev/null', ...faults];
     assert.match(await outputOf(...traced, ...journalIn(temporaryDirectory())), /^ok (dsync|fdatasync) /);
   });
 
-test('a scribe waits for its address, and serves once that is there', AS_ROOT, async (context) => {
+test('a scribe waits until the host has its address, and then listens', AS_ROOT, async (context) => {
   const data = temporaryDirectory();
   await succeed('init', '--dir', data, '--scribe', 'a=127.0.0.1:7101');
   const flags = ['--dir', join(data, 'a'), '--listen', '192.0.2.1:7101', '--insecure'];
@@ -72,7 +79,7 @@ test('a scribe waits for its address, and serves once that is there', AS_ROOT, a
   const ended = once(scribe, 'close');
   context.after(() => scribe.kill('SIGKILL') && ended);
   for await (const line of createInterface(scribe.stderr)) {
-    if (line.includes('scribe ready')) return assert.fail('it did not have to wait');
+    if (line.includes('scribe ready')) return assert.fail('the scribe did not have to wait');
     if (line.includes('no such address yet')) break;
   }
   const inside = ['nsenter', `--net=/proc/${scribe.pid}/ns/net`];

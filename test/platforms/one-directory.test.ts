@@ -1,4 +1,4 @@
-/** The tutorial's program keeps its data directory while the way in which it is built and started changes. */
+/** Runs the tutorial's program on one data directory, built and started in three ways. No data may be lost. */
 import assert from 'node:assert/strict';
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -15,10 +15,10 @@ import { writeTree } from '../harness/temporary.ts';
 
 const TSC = join(ROOT, 'node_modules/typescript/bin/tsc');
 
-/** A file as the tutorial has it before version 2. */
+/** Returns the first version of a file of the tutorial. */
 const tutorialFile = (name: string): string => stepsIn('docs/tutorial.md').find(({ file }) => file === name)!.text;
 
-/** It compiles only if the commands of a built machine have the types of its source. */
+/** A program that compiles only if the commands of a built machine have the same types as in its source. */
 const TYPES_OF_BUILT = `import { startNode } from 'scriptorium';
 import machine from './seats.built.js';
 
@@ -41,7 +41,7 @@ function installWithoutBundler(folder: string): void {
   assert.throws(() => createRequire(join(installed, 'package.json')).resolve('esbuild'), { code: 'MODULE_NOT_FOUND' });
 }
 
-test('one data directory serves the tutorial under tsx, compiled by tsc, and bundled with a built machine', async (context) => {
+test("the tutorial's program keeps its data when it runs under tsx, compiled by tsc, and bundled", async (context) => {
   const folder = writeTree({
     'package.json': '{ "type": "module" }',
     'tsconfig.json': tutorialFile('tsconfig.json'),
@@ -54,7 +54,7 @@ test('one data directory serves the tutorial under tsx, compiled by tsc, and bun
   const environment = { PORT: String(port), ADDRESS: `127.0.0.1:${nodePort}` };
   const sold: string[] = [];
 
-  /** Starts the program, sees that it has all seats that were sold so far, sells another, and stops it. */
+  /** Starts the program, checks that it has all seats that were sold so far, sells `seat`, and stops the program. */
   async function sell(seat: string, ...programArguments: string[]): Promise<void> {
     const application = new Application(context, folder, port, [process.execPath, ...programArguments], environment);
     await application.start().ask();

@@ -7,7 +7,7 @@ import { ROOT } from '../harness/root.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { SEGMENT_BYTES } from '../storage/temporary.ts';
 
-/** Sizes on both sides of the limits at which frames are copied, cut and pooled. */
+/** Code that the programs share. Its records have sizes on both sides of the limits for copying and pooling frames. */
 const RECORDS = `
   import assert from 'node:assert';
   const records = [1, 3000, 70_000, 600_000].map((length) => Buffer.alloc(length, String(length)));
@@ -21,7 +21,7 @@ const RECORDS = `
 `;
 
 const PROGRAMS = {
-  /** Arguments: a worker, the name of a new log, and perhaps a directory with certificates. */
+  /** Arguments: a worker's address, the name of a new log, and optionally a directory with certificates. */
   'client.mjs': `${RECORDS}
     import { Client } from 'scriptorium';
     import { NamedLogs } from 'scriptorium/logs';
@@ -52,7 +52,10 @@ const PROGRAMS = {
     report(() => startNode({ directory: 'none', roles: ['scribe'] }));`,
 };
 
-/** Returns its path, which is outside of the checkout: there no program finds its packages, and no build a link that leads back. */
+/**
+ * Writes a program into a new project and returns the program's path. The project is outside the checkout, so that the
+ * program cannot find the checkout's packages, and a build of the checkout cannot follow the link back into it.
+ */
 export function program(name: keyof typeof PROGRAMS): string {
   const folder = temporaryDirectory();
   mkdirSync(join(folder, 'node_modules'));
@@ -62,7 +65,7 @@ export function program(name: keyof typeof PROGRAMS): string {
   return join(folder, name);
 }
 
-/** What a command prints. It must end by itself, and with success. */
+/** Runs a command, which must end by itself and succeed. Returns its standard output. */
 export async function outputOf(...[command, ...args]: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await runCommand(command!, ...args);
   assert.equal(code, 0, stderr);

@@ -1,4 +1,4 @@
-/** Bun and Deno as clients, and with a journal. */
+/** Runs a client and an embedded log under Bun and Deno. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createCluster, withCluster } from '../harness/cluster.ts';
@@ -13,13 +13,13 @@ const needs = (command: string) => ({ skip: missing(command) });
 for (const [name, run] of Object.entries(RUNTIMES)) {
   const client = (...args: string[]) => outputOf(...(name === 'Deno' ? DENO : run), program('client.mjs'), ...args);
 
-  test(`${name} is a client`, needs(run[0]!), () =>
+  test(`a client under ${name} appends and reads records`, needs(run[0]!), () =>
     withCluster(SMALL_CLUSTER, async (cluster) => {
       assert.equal(await client((await cluster.leader()).address, 'log'), 'ok');
     }),
   );
 
-  test(`${name} is a client with certificates, and trusts no other cluster`, needs(run[0]!), (context) =>
+  test(`a client under ${name} connects with TLS only to the cluster of its certificate`, needs(run[0]!), (context) =>
     withCluster({ ...SMALL_CLUSTER, tls: true }, async (cluster) => {
       const { address } = await cluster.leader();
       assert.equal(await client(address, 'log', await cluster.certify('client', 'own')), 'ok');
@@ -27,17 +27,20 @@ for (const [name, run] of Object.entries(RUNTIMES)) {
       context.after(() => other.end());
       const said = await client(address, 'log', await other.certify('client', 'foreign'));
       assert.match(said, /unknown authority/);
-      assert.doesNotMatch(said, /refused: /, 'it has listened to the server');
+      assert.doesNotMatch(said, /refused: /, 'the client has read a message of a server that it does not trust');
     }),
   );
 
-  test(`${name} keeps a journal, and refuses to be a server`, needs(run[0]!), async () => {
+  test(`an embedded log under ${name} keeps its records`, needs(run[0]!), async () => {
     assert.match(await outputOf(...run, program('journal.mjs'), temporaryDirectory()), /^ok fdatasync /);
+  });
+
+  test(`startNode refuses to run a server under ${name}`, needs(run[0]!), async () => {
     assert.match(await outputOf(...run, program('scribe.mjs')), new RegExp(`^BAD_OPTION ${name} can be a client`));
   });
 }
 
-test('Deno names the permission that the journal lacks', needs('deno'), async () => {
+test('a journal under Deno names the permission that it lacks', needs('deno'), async () => {
   const said = await outputOf(...DENO, '--allow-write', program('journal.mjs'), temporaryDirectory());
   assert.match(said, /^NOT_BUILT .*--allow-ffi/);
 });

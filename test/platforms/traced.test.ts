@@ -1,4 +1,7 @@
-/** Next.js and Vercel ship only the files that they can trace. The tracer is installed from the registry. */
+/**
+ * Next.js and Vercel ship only the files that their tracer, @vercel/nft, finds. This test installs the tracer from the
+ * registry, and runs a program with only the traced files.
+ */
 import assert from 'node:assert/strict';
 import { cpSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';

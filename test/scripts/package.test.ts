@@ -1,4 +1,4 @@
-/** What the npm package contains, and how its program behaves where something of it is missing. */
+/** Checks what `npm pack` puts into the package, and how an installed copy behaves when a part of it is missing. */
 
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
@@ -20,7 +20,7 @@ import { ROOT } from '../harness/root.ts';
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 const manifest = JSON.parse(read('package.json'));
 
-/** Returns the files that `paths` name with one of the patterns, and the files that those name, and so on. */
+/** Returns `paths` and all files that they refer to, directly or not. Each pattern captures the path in a reference. */
 function filesFrom(paths: readonly string[], patterns: readonly RegExp[], base?: string): Set<string> {
   const found = new Set(paths);
   // An example in a comment or a message names no file.
@@ -43,7 +43,7 @@ describe('the npm package', () => {
     files = new Set(packed.files.map(({ path }: { path: string }) => path));
   });
 
-  test('has every module that its commands and its exports load', () => {
+  test('the package has every module that its commands and its exports load', () => {
     const exported = Object.values<string | { default: string }>(manifest.exports).flatMap((entry) =>
       typeof entry === 'string' ? [] : entry.default,
     );
@@ -66,12 +66,12 @@ describe('the npm package', () => {
     );
   });
 
-  test('has the scripts and the style of its pages', () => {
+  test('the package has the scripts and the style sheet of its web pages', () => {
     for (const name of ['dashboard.js', 'report.js', 'plots.js', 'style.css'])
       assert.ok(files.has(`dist/src/ops/web/browser/${name}`), name);
   });
 
-  test('has only code that was compiled from src/, and no copy of a library', () => {
+  test('the package has only code that was compiled from src/, and no copy of a library', () => {
     const compiled = [...files].filter((path) => /^dist\/.*\.[cm]?js$/.test(path));
     assert.ok(compiled.includes('dist/src/index.js'), 'the search finds too little');
     const sourceOf = (path: string): string => join(ROOT, path.replace(/^dist\//, '').replace(/js$/, 'ts'));
@@ -81,7 +81,7 @@ describe('the npm package', () => {
     );
   });
 
-  test('has every file that its documents link to', () => {
+  test('the package has every file that its documents link to', () => {
     const links = [...files]
       .filter((path) => path.endsWith('.md'))
       .flatMap((path) => [...read(path).matchAll(/\]\(([\w./-]+)[#)]/g)].map(([, to]) => join(dirname(path), to!)));
@@ -92,7 +92,7 @@ describe('the npm package', () => {
     );
   });
 
-  test('has every source that the addon is compiled from', () => {
+  test('the package has every source that the addon is compiled from', () => {
     const named = [...read('binding.gyp').matchAll(/'(native\/[^']+\.cc)'/g)].map(([, path]) => path!);
     const sources = filesFrom(named, [/^#include "([^"]+)"/gm], 'native');
     assert.ok(sources.has('native/journal/journal.h'));
@@ -102,7 +102,7 @@ describe('the npm package', () => {
     );
   });
 
-  test('has no tests, no fault injection, no source maps and no benchmarks of its own', () => {
+  test('the package has no tests, fault injection, source maps or benchmark scripts', () => {
     const unwanted =
       /^(dist\/)?(test|bench)\/|^native\/(fuzz|test|testing)\/|_fault|_trace|\.map$|\.tsbuildinfo$|^scripts\/|^build\//;
     assert.deepEqual(
@@ -111,7 +111,7 @@ describe('the npm package', () => {
     );
   });
 
-  test("recommends only the makers' releases of uWebSockets.js, and the same ones everywhere", () => {
+  test('the package recommends only the official releases of uWebSockets.js that SECURITY.md names', () => {
     const paths = [...files, 'CONTRIBUTING.md', '.github/workflows/ci.yml'].filter(
       (path) => !/^(SECURITY\.md|package\.json|prebuilds\/)/.test(path),
     );
@@ -125,18 +125,19 @@ describe('the npm package', () => {
     assert.deepEqual(releasesIn(paths.map(read).join('\n')), releasesIn(read('SECURITY.md')));
   });
 
-  test('makes npm ask no registry for uWebSockets.js, which it does even for an optional peer', () => {
+  test('the package declares no dependency on uWebSockets.js, not even as an optional peer', () => {
+    // npm asks the registry even for an optional peer, and the registry has only a third party's copy.
     const { dependencies, optionalDependencies, peerDependencies } = manifest;
     assert.doesNotMatch(JSON.stringify([dependencies, optionalDependencies, peerDependencies]), /uwebsockets/i);
   });
 
-  test('runs nothing when it is installed', () => {
+  test('the package runs no script when it is installed', () => {
     const hooks = ['preinstall', 'install', 'postinstall', 'prepare'];
     assert.deepEqual(
       hooks.filter((name) => name in manifest.scripts),
       [],
     );
-    // Both npm and pnpm take a binding.gyp at the top for an install script. pnpm 10 does so whatever `gypfile` says.
+    // npm and pnpm treat a binding.gyp at the top as an install script. pnpm 10 does so whatever `gypfile` says.
     assert.equal(manifest.gypfile, false);
     assert.ok(!files.has('binding.gyp') && files.has('dist/binding.gyp'));
   });
@@ -157,7 +158,7 @@ describe('an installed package', () => {
   });
   after(() => rmSync(folder, { recursive: true, force: true }));
 
-  test('without a binary for this system names the command that builds it', () => {
+  test('a package without a binary for this system names the command that builds one', () => {
     const { status, stderr } = start();
     assert.equal(status, 4);
     assert.match(
@@ -168,7 +169,7 @@ describe('an installed package', () => {
     assert.ok('compile' in manifest.scripts);
   });
 
-  test("made without Zig has only this machine's binary, says so, and uses it", () => {
+  test("a package that is made without Zig runs with this machine's binary as its only one", () => {
     const checkoutOnly = ['scripts', join('build', 'Release', 'scriptorium.node')];
     for (const name of checkoutOnly) cpSync(join(ROOT, name), join(folder, name), { recursive: true });
     const prebuilds = join(folder, 'prebuilds');
@@ -189,7 +190,7 @@ describe('an installed package', () => {
     assert.equal(status, 0, stderr);
   });
 
-  test('whose files are cut off or missing says so in one line', () => {
+  test('a package with a truncated or missing file reports an incomplete build in one line', () => {
     const module = join(folder, 'dist', 'src', 'cli', 'program.js');
     truncateSync(module, 1000);
     const cutOff = start();

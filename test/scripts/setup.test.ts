@@ -1,4 +1,4 @@
-/** `scripts/setup.mjs` on copies of this checkout whose packages are linked in. */
+/** Runs scripts/setup.mjs on a partial copy of this checkout. The tests share the copy and run in order. */
 
 import assert from 'node:assert/strict';
 import { execFile, execFileSync, spawnSync } from 'node:child_process';
@@ -43,13 +43,13 @@ describe('setup', { timeout: 120_000 }, () => {
     const files = ['package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.run.json'];
     for (const name of ['scripts', 'native', 'src/ops/web/browser', 'binding.gyp', ...files])
       cpSync(join(ROOT, name), join(copy, name), { recursive: true });
-    // Enough to compile: what is looked at here is when steps run, not what they make.
+    // One small source is enough, because these tests check when a step runs and not what it produces.
     writeFileSync(join(copy, 'src', 'index.ts'), 'export const answer: number = 42;\n');
     symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'));
   });
   after(() => rmSync(copy, { recursive: true, force: true }));
 
-  test('without a compiler it says in one line what is missing and how to get it', async () => {
+  test('setup without a compiler says in one line what is missing and how to get it', async () => {
     const empty = join(copy, 'no-tools');
     mkdirSync(empty);
     const { code, output } = await setup({ PATH: empty });
@@ -61,8 +61,8 @@ describe('setup', { timeout: 120_000 }, () => {
     assert.equal(output.trim().split('\n').length, 1);
   });
 
-  test('builds what is missing, once, however many ask', async () => {
-    // Other tests write into build/ meanwhile.
+  test('two concurrent setups compile only once', async () => {
+    // Only these two files are copied, because other tests write into build/ meanwhile.
     for (const name of ['scriptorium.node', 'made-from.txt'])
       cpSync(join(ROOT, 'build', 'Release', name), join(copy, 'build', 'Release', name));
     const both = await Promise.all([setup(), setup()]);
@@ -75,23 +75,26 @@ describe('setup', { timeout: 120_000 }, () => {
     assert.equal(compiled.length, 1);
   });
 
-  test('is silent when everything is current', async () => {
+  test('setup prints nothing when everything is up to date', async () => {
     assert.deepEqual(await setup(), { code: 0, output: '' });
   });
 
-  test('compiles no tests to run a server, and deletes what was compiled from sources that are gone', async () => {
+  test('setup --to-run compiles no tests', async () => {
     rmSync(join(copy, 'dist'), { recursive: true });
     mkdirSync(join(copy, 'test'));
     writeFileSync(join(copy, 'test', 'some.test.ts'), 'export {};\n');
     writeFileSync(join(copy, 'src', 'gone.ts'), 'export {};\n');
     assert.equal((await setup(process.env, '--to-run')).code, 0);
     assert.deepEqual(existing('src/gone.js', 'test/some.test.js'), ['src/gone.js']);
+  });
+
+  test('setup deletes what was compiled from a source that is gone', async () => {
     rmSync(join(copy, 'src', 'gone.ts'));
     assert.equal((await setup()).code, 0);
     assert.deepEqual(existing('src/gone.js', 'test/some.test.js'), ['test/some.test.js']);
   });
 
-  test('installs the copy of uWebSockets.js for the tests, but not to run the program', async () => {
+  test('setup installs the copy of uWebSockets.js only without --to-run', async () => {
     const project = join(copy, 'small-project');
     const packed = (name: string): string => {
       const folder = join(copy, 'packages', name);
@@ -116,14 +119,14 @@ describe('setup', { timeout: 120_000 }, () => {
     assert.deepEqual(installedBy('--to-run'), ['other', 'uWebSockets.js']);
   });
 
-  test('takes over the turn of a setup that died', async () => {
+  test('setup takes over the lock of a setup that has died', async () => {
     const dead = execFile(process.execPath, ['--version']);
     await new Promise((resolve) => dead.once('exit', resolve));
     writeFileSync(join(copy, 'dist', '.setup', 'lock'), String(dead.pid));
     assert.deepEqual(await setup(), { code: 0, output: '' });
   });
 
-  test('does not build upon what a killed build left', async () => {
+  test('setup discards the object files of a build that was killed', async () => {
     rmSync(join(copy, 'build'), { recursive: true });
     rmSync(join(copy, 'native'), { recursive: true });
     mkdirSync(join(copy, 'native'));
@@ -140,7 +143,7 @@ describe('setup', { timeout: 120_000 }, () => {
     assert.doesNotThrow(() => createRequire(import.meta.url)(join(release, 'scriptorium.node')));
   });
 
-  test('a type error fails it and is shown', async () => {
+  test('setup fails and shows the error when a source has a type error', async () => {
     writeFileSync(join(copy, 'src', 'index.ts'), 'export const answer: number = "42";\n');
     const { code, output } = await setup();
     assert.equal(code, 1);
